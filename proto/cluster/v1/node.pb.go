@@ -439,7 +439,11 @@ type NodeDescription struct {
 	EncryptedMtu uint32 `protobuf:"varint,18,opt,name=encrypted_mtu,json=encryptedMtu,proto3" json:"encrypted_mtu,omitempty"`
 	// wireguard_key is the public key, of 32 bytes, by which others encrypt what they
 	// send the node. Without one it is not reached in encrypted networks.
-	WireguardKey  []byte `protobuf:"bytes,17,opt,name=wireguard_key,json=wireguardKey,proto3" json:"wireguard_key,omitempty"`
+	WireguardKey []byte `protobuf:"bytes,17,opt,name=wireguard_key,json=wireguardKey,proto3" json:"wireguard_key,omitempty"`
+	// devices are the paths in /dev and the CDI names of the node's devices, sorted.
+	// A path that ends in a slash is a directory whose content is not listed. Empty
+	// if the node does not say.
+	Devices       []string `protobuf:"bytes,60,rep,name=devices,proto3" json:"devices,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -596,6 +600,13 @@ func (x *NodeDescription) GetEncryptedMtu() uint32 {
 func (x *NodeDescription) GetWireguardKey() []byte {
 	if x != nil {
 		return x.WireguardKey
+	}
+	return nil
+}
+
+func (x *NodeDescription) GetDevices() []string {
+	if x != nil {
+		return x.Devices
 	}
 	return nil
 }
@@ -797,7 +808,7 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\x18AVAILABILITY_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13AVAILABILITY_ACTIVE\x10\x01\x12\x16\n" +
 	"\x12AVAILABILITY_PAUSE\x10\x02\x12\x16\n" +
-	"\x12AVAILABILITY_DRAIN\x10\x03\"\xbc\x05\n" +
+	"\x12AVAILABILITY_DRAIN\x10\x03\"\xd6\x05\n" +
 	"\x0fNodeDescription\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x120\n" +
 	"\bplatform\x18\x02 \x01(\v2\x14.cluster.v1.PlatformR\bplatform\x123\n" +
@@ -818,7 +829,8 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\bnetworks\x18\x0f \x03(\tR\bnetworks\x12\x10\n" +
 	"\x03mtu\x18\x10 \x01(\rR\x03mtu\x12#\n" +
 	"\rencrypted_mtu\x18\x12 \x01(\rR\fencryptedMtu\x12#\n" +
-	"\rwireguard_key\x18\x11 \x01(\fR\fwireguardKey\x1a9\n" +
+	"\rwireguard_key\x18\x11 \x01(\fR\fwireguardKey\x12\x18\n" +
+	"\adevices\x18< \x03(\tR\adevices\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xba\x02\n" +

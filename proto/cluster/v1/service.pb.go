@@ -580,6 +580,8 @@ type Service struct {
 	Ports []*Port `protobuf:"bytes,7,rep,name=ports,proto3" json:"ports,omitempty"`
 	// update is the progress of the last change of spec_version.
 	Update *UpdateStatus `protobuf:"bytes,8,opt,name=update,proto3" json:"update,omitempty"`
+	// rebalance is the progress of the last rebalance; unset if there was none.
+	Rebalance *RebalanceStatus `protobuf:"bytes,60,opt,name=rebalance,proto3" json:"rebalance,omitempty"`
 	// history holds earlier specs, oldest first, at most 10.
 	History []*SpecRecord `protobuf:"bytes,9,rep,name=history,proto3" json:"history,omitempty"`
 	// images are what the images of spec were resolved to, in the order of the
@@ -688,6 +690,13 @@ func (x *Service) GetPorts() []*Port {
 func (x *Service) GetUpdate() *UpdateStatus {
 	if x != nil {
 		return x.Update
+	}
+	return nil
+}
+
+func (x *Service) GetRebalance() *RebalanceStatus {
+	if x != nil {
+		return x.Rebalance
 	}
 	return nil
 }
@@ -936,11 +945,19 @@ type ServiceSpec struct {
 	//	*ServiceSpec_Global
 	//	*ServiceSpec_ReplicatedJob
 	//	*ServiceSpec_GlobalJob
-	Mode         isServiceSpec_Mode       `protobuf_oneof:"mode"`
-	Update       *UpdateConfig            `protobuf:"bytes,5,opt,name=update,proto3" json:"update,omitempty"`
-	Rollback     *UpdateConfig            `protobuf:"bytes,6,opt,name=rollback,proto3" json:"rollback,omitempty"`
-	Ports        []*Port                  `protobuf:"bytes,7,rep,name=ports,proto3" json:"ports,omitempty"`
-	EndpointMode ServiceSpec_EndpointMode `protobuf:"varint,8,opt,name=endpoint_mode,json=endpointMode,proto3,enum=cluster.v1.ServiceSpec_EndpointMode" json:"endpoint_mode,omitempty"`
+	Mode     isServiceSpec_Mode `protobuf_oneof:"mode"`
+	Update   *UpdateConfig      `protobuf:"bytes,5,opt,name=update,proto3" json:"update,omitempty"`
+	Rollback *UpdateConfig      `protobuf:"bytes,6,opt,name=rollback,proto3" json:"rollback,omitempty"`
+	Ports    []*Port            `protobuf:"bytes,7,rep,name=ports,proto3" json:"ports,omitempty"`
+	// priority orders services that compete for room, -1000..1000. Tasks of a higher
+	// one are placed first, and preempt tasks of a lower one if no node has room.
+	// Changing it replaces no task.
+	Priority int32 `protobuf:"varint,60,opt,name=priority,proto3" json:"priority,omitempty"`
+	// preemption_budget protects the service: a task that serves is preempted only
+	// while fewer replicas than this are unavailable. 0 forbids preemption; unset
+	// is no limit.
+	PreemptionBudget *uint32                  `protobuf:"varint,61,opt,name=preemption_budget,json=preemptionBudget,proto3,oneof" json:"preemption_budget,omitempty"`
+	EndpointMode     ServiceSpec_EndpointMode `protobuf:"varint,8,opt,name=endpoint_mode,json=endpointMode,proto3,enum=cluster.v1.ServiceSpec_EndpointMode" json:"endpoint_mode,omitempty"`
 	// allow_from are who may call the tasks in the service's networks. Without any
 	// that is whoever shares the network, unless the network's policy is deny.
 	AllowFrom     []*Caller `protobuf:"bytes,9,rep,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
@@ -1061,6 +1078,20 @@ func (x *ServiceSpec) GetPorts() []*Port {
 		return x.Ports
 	}
 	return nil
+}
+
+func (x *ServiceSpec) GetPriority() int32 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
+func (x *ServiceSpec) GetPreemptionBudget() uint32 {
+	if x != nil && x.PreemptionBudget != nil {
+		return *x.PreemptionBudget
+	}
+	return 0
 }
 
 func (x *ServiceSpec) GetEndpointMode() ServiceSpec_EndpointMode {
@@ -1375,6 +1406,9 @@ type TaskSpec struct {
 	Ipc      NamespaceMode `protobuf:"varint,22,opt,name=ipc,proto3,enum=cluster.v1.NamespaceMode" json:"ipc,omitempty"`
 	Uts      NamespaceMode `protobuf:"varint,23,opt,name=uts,proto3,enum=cluster.v1.NamespaceMode" json:"uts,omitempty"`
 	Cgroupns NamespaceMode `protobuf:"varint,24,opt,name=cgroupns,proto3,enum=cluster.v1.NamespaceMode" json:"cgroupns,omitempty"`
+	// userns gives each task a user namespace, in which users and groups 0..65535
+	// are unprivileged ids of the node that no other task has.
+	Userns bool `protobuf:"varint,60,opt,name=userns,proto3" json:"userns,omitempty"`
 	// shm_bytes is the size of /dev/shm; 64 MiB when 0.
 	ShmBytes      int64 `protobuf:"varint,25,opt,name=shm_bytes,json=shmBytes,proto3" json:"shm_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1514,6 +1548,13 @@ func (x *TaskSpec) GetCgroupns() NamespaceMode {
 		return x.Cgroupns
 	}
 	return NamespaceMode_NAMESPACE_MODE_UNSPECIFIED
+}
+
+func (x *TaskSpec) GetUserns() bool {
+	if x != nil {
+		return x.Userns
+	}
+	return false
 }
 
 func (x *TaskSpec) GetShmBytes() int64 {
@@ -1886,7 +1927,8 @@ func (x *ContainerSpec) GetDeviceRules() []string {
 // Device of the node that a container has.
 type Device struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// path on the node, of a device or of a directory of some.
+	// path on the node, of a device or of a directory of some; or the name of a CDI
+	// device, VENDOR/CLASS=NAME, which has neither target nor permissions.
 	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	// target is its path in the container; path when empty.
 	Target string `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
@@ -3018,6 +3060,97 @@ func (x *UpdateStatus) GetResumedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+// RebalanceStatus is the replicated progress of a rebalance, which moves the tasks
+// of a service to less loaded nodes, one at a time.
+type RebalanceStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// version is the log index of the last change, set by the state machine.
+	Version uint64 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	// planned is the most tasks to move; moved is how many have.
+	Planned uint32 `protobuf:"varint,2,opt,name=planned,proto3" json:"planned,omitempty"`
+	Moved   uint32 `protobuf:"varint,3,opt,name=moved,proto3" json:"moved,omitempty"`
+	// task_id is the new task of the move that is under way.
+	TaskId string `protobuf:"bytes,4,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	// ended_at is unset while the rebalance goes on.
+	EndedAt *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	// err says why it ended early.
+	Err           string `protobuf:"bytes,6,opt,name=err,proto3" json:"err,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RebalanceStatus) Reset() {
+	*x = RebalanceStatus{}
+	mi := &file_cluster_v1_service_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RebalanceStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RebalanceStatus) ProtoMessage() {}
+
+func (x *RebalanceStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_service_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RebalanceStatus.ProtoReflect.Descriptor instead.
+func (*RebalanceStatus) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *RebalanceStatus) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *RebalanceStatus) GetPlanned() uint32 {
+	if x != nil {
+		return x.Planned
+	}
+	return 0
+}
+
+func (x *RebalanceStatus) GetMoved() uint32 {
+	if x != nil {
+		return x.Moved
+	}
+	return 0
+}
+
+func (x *RebalanceStatus) GetTaskId() string {
+	if x != nil {
+		return x.TaskId
+	}
+	return ""
+}
+
+func (x *RebalanceStatus) GetEndedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EndedAt
+	}
+	return nil
+}
+
+func (x *RebalanceStatus) GetErr() string {
+	if x != nil {
+		return x.Err
+	}
+	return ""
+}
+
 // SlotUpdate is how far one slot is in a rollout. A slot without one has not
 // been started.
 type SlotUpdate struct {
@@ -3041,7 +3174,7 @@ type SlotUpdate struct {
 
 func (x *SlotUpdate) Reset() {
 	*x = SlotUpdate{}
-	mi := &file_cluster_v1_service_proto_msgTypes[25]
+	mi := &file_cluster_v1_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3053,7 +3186,7 @@ func (x *SlotUpdate) String() string {
 func (*SlotUpdate) ProtoMessage() {}
 
 func (x *SlotUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[25]
+	mi := &file_cluster_v1_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3066,7 +3199,7 @@ func (x *SlotUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotUpdate.ProtoReflect.Descriptor instead.
 func (*SlotUpdate) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{25}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SlotUpdate) GetSlot() uint32 {
@@ -3130,7 +3263,7 @@ var File_cluster_v1_service_proto protoreflect.FileDescriptor
 const file_cluster_v1_service_proto_rawDesc = "" +
 	"\n" +
 	"\x18cluster/v1/service.proto\x12\n" +
-	"cluster.v1\x1a\x15cluster/v1/file.proto\x1a\x16cluster/v1/mount.proto\x1a\x18cluster/v1/network.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe9\x04\n" +
+	"cluster.v1\x1a\x15cluster/v1/file.proto\x1a\x16cluster/v1/mount.proto\x1a\x18cluster/v1/network.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa4\x05\n" +
 	"\aService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -3141,7 +3274,8 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x04spec\x18\x05 \x01(\v2\x17.cluster.v1.ServiceSpecR\x04spec\x12!\n" +
 	"\fspec_version\x18\x06 \x01(\x04R\vspecVersion\x12&\n" +
 	"\x05ports\x18\a \x03(\v2\x10.cluster.v1.PortR\x05ports\x120\n" +
-	"\x06update\x18\b \x01(\v2\x18.cluster.v1.UpdateStatusR\x06update\x120\n" +
+	"\x06update\x18\b \x01(\v2\x18.cluster.v1.UpdateStatusR\x06update\x129\n" +
+	"\trebalance\x18< \x01(\v2\x1b.cluster.v1.RebalanceStatusR\trebalance\x120\n" +
 	"\ahistory\x18\t \x03(\v2\x16.cluster.v1.SpecRecordR\ahistory\x121\n" +
 	"\x06images\x18\n" +
 	" \x03(\v2\x19.cluster.v1.ResolvedImageR\x06images\x12\x1a\n" +
@@ -3173,7 +3307,7 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x1aOUTCOME_ROLLBACK_COMPLETED\x10\x02\x12\x17\n" +
 	"\x13OUTCOME_INTERRUPTED\x10\x03\x12\x17\n" +
 	"\x13OUTCOME_ROLLED_BACK\x10\x04\x12\x12\n" +
-	"\x0eOUTCOME_FAILED\x10\x05\"\xac\x06\n" +
+	"\x0eOUTCOME_FAILED\x10\x05\"\x90\a\n" +
 	"\vServiceSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12;\n" +
 	"\x06labels\x18\x02 \x03(\v2#.cluster.v1.ServiceSpec.LabelsEntryR\x06labels\x12(\n" +
@@ -3188,7 +3322,9 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"global_job\x18\f \x01(\v2\x19.cluster.v1.GlobalJobModeH\x00R\tglobalJob\x120\n" +
 	"\x06update\x18\x05 \x01(\v2\x18.cluster.v1.UpdateConfigR\x06update\x124\n" +
 	"\brollback\x18\x06 \x01(\v2\x18.cluster.v1.UpdateConfigR\brollback\x12&\n" +
-	"\x05ports\x18\a \x03(\v2\x10.cluster.v1.PortR\x05ports\x12I\n" +
+	"\x05ports\x18\a \x03(\v2\x10.cluster.v1.PortR\x05ports\x12\x1a\n" +
+	"\bpriority\x18< \x01(\x05R\bpriority\x120\n" +
+	"\x11preemption_budget\x18= \x01(\rH\x01R\x10preemptionBudget\x88\x01\x01\x12I\n" +
 	"\rendpoint_mode\x18\b \x01(\x0e2$.cluster.v1.ServiceSpec.EndpointModeR\fendpointMode\x121\n" +
 	"\n" +
 	"allow_from\x18\t \x03(\v2\x12.cluster.v1.CallerR\tallowFrom\x1a9\n" +
@@ -3199,7 +3335,8 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x19ENDPOINT_MODE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11ENDPOINT_MODE_VIP\x10\x01\x12\x17\n" +
 	"\x13ENDPOINT_MODE_DNSRR\x10\x02B\x06\n" +
-	"\x04mode\"g\n" +
+	"\x04modeB\x14\n" +
+	"\x12_preemption_budget\"g\n" +
 	"\x06Caller\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x125\n" +
@@ -3211,7 +3348,7 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x11ReplicatedJobMode\x12 \n" +
 	"\vcompletions\x18\x01 \x01(\rR\vcompletions\x12%\n" +
 	"\x0emax_concurrent\x18\x02 \x01(\rR\rmaxConcurrent\"\x0f\n" +
-	"\rGlobalJobMode\"\xa9\x06\n" +
+	"\rGlobalJobMode\"\xc1\x06\n" +
 	"\bTaskSpec\x129\n" +
 	"\n" +
 	"containers\x18\x01 \x03(\v2\x19.cluster.v1.ContainerSpecR\n" +
@@ -3230,7 +3367,8 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x03pid\x18\x15 \x01(\x0e2\x19.cluster.v1.NamespaceModeR\x03pid\x12+\n" +
 	"\x03ipc\x18\x16 \x01(\x0e2\x19.cluster.v1.NamespaceModeR\x03ipc\x12+\n" +
 	"\x03uts\x18\x17 \x01(\x0e2\x19.cluster.v1.NamespaceModeR\x03uts\x125\n" +
-	"\bcgroupns\x18\x18 \x01(\x0e2\x19.cluster.v1.NamespaceModeR\bcgroupns\x12\x1b\n" +
+	"\bcgroupns\x18\x18 \x01(\x0e2\x19.cluster.v1.NamespaceModeR\bcgroupns\x12\x16\n" +
+	"\x06userns\x18< \x01(\bR\x06userns\x12\x1b\n" +
 	"\tshm_bytes\x18\x19 \x01(\x03R\bshmBytes\x1a:\n" +
 	"\fSysctlsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -3421,7 +3559,14 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x16STATE_ROLLBACK_STARTED\x10\x04\x12\x19\n" +
 	"\x15STATE_ROLLBACK_PAUSED\x10\x05\x12\x1c\n" +
 	"\x18STATE_ROLLBACK_COMPLETED\x10\x06\x12\x10\n" +
-	"\fSTATE_CANARY\x10\a\"\xa7\x02\n" +
+	"\fSTATE_CANARY\x10\a\"\xbd\x01\n" +
+	"\x0fRebalanceStatus\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x18\n" +
+	"\aplanned\x18\x02 \x01(\rR\aplanned\x12\x14\n" +
+	"\x05moved\x18\x03 \x01(\rR\x05moved\x12\x17\n" +
+	"\atask_id\x18\x04 \x01(\tR\x06taskId\x125\n" +
+	"\bended_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12\x10\n" +
+	"\x03err\x18\x06 \x01(\tR\x03err\"\xa7\x02\n" +
 	"\n" +
 	"SlotUpdate\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x17\n" +
@@ -3457,7 +3602,7 @@ func file_cluster_v1_service_proto_rawDescGZIP() []byte {
 
 var (
 	file_cluster_v1_service_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-	file_cluster_v1_service_proto_msgTypes  = make([]protoimpl.MessageInfo, 30)
+	file_cluster_v1_service_proto_msgTypes  = make([]protoimpl.MessageInfo, 31)
 	file_cluster_v1_service_proto_goTypes   = []any{
 		NamespaceMode(0),              // 0: cluster.v1.NamespaceMode
 		SpecRecord_Outcome(0),         // 1: cluster.v1.SpecRecord.Outcome
@@ -3494,105 +3639,108 @@ var (
 		(*Port)(nil),                  // 32: cluster.v1.Port
 		(*UpdateConfig)(nil),          // 33: cluster.v1.UpdateConfig
 		(*UpdateStatus)(nil),          // 34: cluster.v1.UpdateStatus
-		(*SlotUpdate)(nil),            // 35: cluster.v1.SlotUpdate
-		nil,                           // 36: cluster.v1.ServiceSpec.LabelsEntry
-		nil,                           // 37: cluster.v1.TaskSpec.SysctlsEntry
-		nil,                           // 38: cluster.v1.LogDriver.OptionsEntry
-		nil,                           // 39: cluster.v1.ContainerSpec.LabelsEntry
-		(*timestamppb.Timestamp)(nil), // 40: google.protobuf.Timestamp
-		(*Attachment)(nil),            // 41: cluster.v1.Attachment
-		(*ResolvedFile)(nil),          // 42: cluster.v1.ResolvedFile
-		(*AttachmentSpec)(nil),        // 43: cluster.v1.AttachmentSpec
-		(*durationpb.Duration)(nil),   // 44: google.protobuf.Duration
-		(*FileReference)(nil),         // 45: cluster.v1.FileReference
-		(*Mount)(nil),                 // 46: cluster.v1.Mount
+		(*RebalanceStatus)(nil),       // 35: cluster.v1.RebalanceStatus
+		(*SlotUpdate)(nil),            // 36: cluster.v1.SlotUpdate
+		nil,                           // 37: cluster.v1.ServiceSpec.LabelsEntry
+		nil,                           // 38: cluster.v1.TaskSpec.SysctlsEntry
+		nil,                           // 39: cluster.v1.LogDriver.OptionsEntry
+		nil,                           // 40: cluster.v1.ContainerSpec.LabelsEntry
+		(*timestamppb.Timestamp)(nil), // 41: google.protobuf.Timestamp
+		(*Attachment)(nil),            // 42: cluster.v1.Attachment
+		(*ResolvedFile)(nil),          // 43: cluster.v1.ResolvedFile
+		(*AttachmentSpec)(nil),        // 44: cluster.v1.AttachmentSpec
+		(*durationpb.Duration)(nil),   // 45: google.protobuf.Duration
+		(*FileReference)(nil),         // 46: cluster.v1.FileReference
+		(*Mount)(nil),                 // 47: cluster.v1.Mount
 	}
 )
 
 var file_cluster_v1_service_proto_depIdxs = []int32{
-	40, // 0: cluster.v1.Service.created_at:type_name -> google.protobuf.Timestamp
-	40, // 1: cluster.v1.Service.updated_at:type_name -> google.protobuf.Timestamp
+	41, // 0: cluster.v1.Service.created_at:type_name -> google.protobuf.Timestamp
+	41, // 1: cluster.v1.Service.updated_at:type_name -> google.protobuf.Timestamp
 	13, // 2: cluster.v1.Service.spec:type_name -> cluster.v1.ServiceSpec
 	32, // 3: cluster.v1.Service.ports:type_name -> cluster.v1.Port
 	34, // 4: cluster.v1.Service.update:type_name -> cluster.v1.UpdateStatus
-	12, // 5: cluster.v1.Service.history:type_name -> cluster.v1.SpecRecord
-	11, // 6: cluster.v1.Service.images:type_name -> cluster.v1.ResolvedImage
-	41, // 7: cluster.v1.Service.virtual:type_name -> cluster.v1.Attachment
-	42, // 8: cluster.v1.Service.files:type_name -> cluster.v1.ResolvedFile
-	40, // 9: cluster.v1.Service.run_at:type_name -> google.protobuf.Timestamp
-	31, // 10: cluster.v1.ResolvedImage.platforms:type_name -> cluster.v1.Platform
-	13, // 11: cluster.v1.SpecRecord.spec:type_name -> cluster.v1.ServiceSpec
-	40, // 12: cluster.v1.SpecRecord.created_at:type_name -> google.protobuf.Timestamp
-	1,  // 13: cluster.v1.SpecRecord.outcome:type_name -> cluster.v1.SpecRecord.Outcome
-	11, // 14: cluster.v1.SpecRecord.images:type_name -> cluster.v1.ResolvedImage
-	32, // 15: cluster.v1.SpecRecord.ports:type_name -> cluster.v1.Port
-	42, // 16: cluster.v1.SpecRecord.files:type_name -> cluster.v1.ResolvedFile
-	36, // 17: cluster.v1.ServiceSpec.labels:type_name -> cluster.v1.ServiceSpec.LabelsEntry
-	19, // 18: cluster.v1.ServiceSpec.task:type_name -> cluster.v1.TaskSpec
-	15, // 19: cluster.v1.ServiceSpec.replicated:type_name -> cluster.v1.ReplicatedMode
-	16, // 20: cluster.v1.ServiceSpec.global:type_name -> cluster.v1.GlobalMode
-	17, // 21: cluster.v1.ServiceSpec.replicated_job:type_name -> cluster.v1.ReplicatedJobMode
-	18, // 22: cluster.v1.ServiceSpec.global_job:type_name -> cluster.v1.GlobalJobMode
-	33, // 23: cluster.v1.ServiceSpec.update:type_name -> cluster.v1.UpdateConfig
-	33, // 24: cluster.v1.ServiceSpec.rollback:type_name -> cluster.v1.UpdateConfig
-	32, // 25: cluster.v1.ServiceSpec.ports:type_name -> cluster.v1.Port
-	2,  // 26: cluster.v1.ServiceSpec.endpoint_mode:type_name -> cluster.v1.ServiceSpec.EndpointMode
-	14, // 27: cluster.v1.ServiceSpec.allow_from:type_name -> cluster.v1.Caller
-	4,  // 28: cluster.v1.Caller.protocol:type_name -> cluster.v1.Port.Protocol
-	21, // 29: cluster.v1.TaskSpec.containers:type_name -> cluster.v1.ContainerSpec
-	26, // 30: cluster.v1.TaskSpec.limits:type_name -> cluster.v1.Resources
-	26, // 31: cluster.v1.TaskSpec.reservations:type_name -> cluster.v1.Resources
-	29, // 32: cluster.v1.TaskSpec.restart:type_name -> cluster.v1.RestartPolicy
-	30, // 33: cluster.v1.TaskSpec.placement:type_name -> cluster.v1.Placement
-	23, // 34: cluster.v1.TaskSpec.dns:type_name -> cluster.v1.DNSConfig
-	37, // 35: cluster.v1.TaskSpec.sysctls:type_name -> cluster.v1.TaskSpec.SysctlsEntry
-	43, // 36: cluster.v1.TaskSpec.networks:type_name -> cluster.v1.AttachmentSpec
-	20, // 37: cluster.v1.TaskSpec.log:type_name -> cluster.v1.LogDriver
-	0,  // 38: cluster.v1.TaskSpec.pid:type_name -> cluster.v1.NamespaceMode
-	0,  // 39: cluster.v1.TaskSpec.ipc:type_name -> cluster.v1.NamespaceMode
-	0,  // 40: cluster.v1.TaskSpec.uts:type_name -> cluster.v1.NamespaceMode
-	0,  // 41: cluster.v1.TaskSpec.cgroupns:type_name -> cluster.v1.NamespaceMode
-	38, // 42: cluster.v1.LogDriver.options:type_name -> cluster.v1.LogDriver.OptionsEntry
-	39, // 43: cluster.v1.ContainerSpec.labels:type_name -> cluster.v1.ContainerSpec.LabelsEntry
-	44, // 44: cluster.v1.ContainerSpec.stop_grace_period:type_name -> google.protobuf.Duration
-	44, // 45: cluster.v1.ContainerSpec.drain_timeout:type_name -> google.protobuf.Duration
-	25, // 46: cluster.v1.ContainerSpec.health:type_name -> cluster.v1.HealthCheck
-	24, // 47: cluster.v1.ContainerSpec.ulimits:type_name -> cluster.v1.Ulimit
-	45, // 48: cluster.v1.ContainerSpec.files:type_name -> cluster.v1.FileReference
-	46, // 49: cluster.v1.ContainerSpec.mounts:type_name -> cluster.v1.Mount
-	22, // 50: cluster.v1.ContainerSpec.devices:type_name -> cluster.v1.Device
-	44, // 51: cluster.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
-	44, // 52: cluster.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	44, // 53: cluster.v1.HealthCheck.start_period:type_name -> google.protobuf.Duration
-	44, // 54: cluster.v1.HealthCheck.start_interval:type_name -> google.protobuf.Duration
-	27, // 55: cluster.v1.Resources.blocks:type_name -> cluster.v1.BlockLimit
-	28, // 56: cluster.v1.Resources.generic:type_name -> cluster.v1.GenericResource
-	3,  // 57: cluster.v1.RestartPolicy.condition:type_name -> cluster.v1.RestartPolicy.Condition
-	44, // 58: cluster.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
-	44, // 59: cluster.v1.RestartPolicy.max_delay:type_name -> google.protobuf.Duration
-	44, // 60: cluster.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
-	4,  // 61: cluster.v1.Port.protocol:type_name -> cluster.v1.Port.Protocol
-	5,  // 62: cluster.v1.Port.mode:type_name -> cluster.v1.Port.Mode
-	44, // 63: cluster.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
-	6,  // 64: cluster.v1.UpdateConfig.failure_action:type_name -> cluster.v1.UpdateConfig.FailureAction
-	44, // 65: cluster.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
-	7,  // 66: cluster.v1.UpdateConfig.order:type_name -> cluster.v1.UpdateConfig.Order
-	44, // 67: cluster.v1.UpdateConfig.progress_deadline:type_name -> google.protobuf.Duration
-	8,  // 68: cluster.v1.UpdateConfig.promote:type_name -> cluster.v1.UpdateConfig.Promote
-	9,  // 69: cluster.v1.UpdateStatus.state:type_name -> cluster.v1.UpdateStatus.State
-	40, // 70: cluster.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
-	40, // 71: cluster.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
-	35, // 72: cluster.v1.UpdateStatus.progress:type_name -> cluster.v1.SlotUpdate
-	9,  // 73: cluster.v1.UpdateStatus.paused_from:type_name -> cluster.v1.UpdateStatus.State
-	40, // 74: cluster.v1.UpdateStatus.resumed_at:type_name -> google.protobuf.Timestamp
-	40, // 75: cluster.v1.SlotUpdate.started_at:type_name -> google.protobuf.Timestamp
-	40, // 76: cluster.v1.SlotUpdate.running_at:type_name -> google.protobuf.Timestamp
-	40, // 77: cluster.v1.SlotUpdate.done_at:type_name -> google.protobuf.Timestamp
-	78, // [78:78] is the sub-list for method output_type
-	78, // [78:78] is the sub-list for method input_type
-	78, // [78:78] is the sub-list for extension type_name
-	78, // [78:78] is the sub-list for extension extendee
-	0,  // [0:78] is the sub-list for field type_name
+	35, // 5: cluster.v1.Service.rebalance:type_name -> cluster.v1.RebalanceStatus
+	12, // 6: cluster.v1.Service.history:type_name -> cluster.v1.SpecRecord
+	11, // 7: cluster.v1.Service.images:type_name -> cluster.v1.ResolvedImage
+	42, // 8: cluster.v1.Service.virtual:type_name -> cluster.v1.Attachment
+	43, // 9: cluster.v1.Service.files:type_name -> cluster.v1.ResolvedFile
+	41, // 10: cluster.v1.Service.run_at:type_name -> google.protobuf.Timestamp
+	31, // 11: cluster.v1.ResolvedImage.platforms:type_name -> cluster.v1.Platform
+	13, // 12: cluster.v1.SpecRecord.spec:type_name -> cluster.v1.ServiceSpec
+	41, // 13: cluster.v1.SpecRecord.created_at:type_name -> google.protobuf.Timestamp
+	1,  // 14: cluster.v1.SpecRecord.outcome:type_name -> cluster.v1.SpecRecord.Outcome
+	11, // 15: cluster.v1.SpecRecord.images:type_name -> cluster.v1.ResolvedImage
+	32, // 16: cluster.v1.SpecRecord.ports:type_name -> cluster.v1.Port
+	43, // 17: cluster.v1.SpecRecord.files:type_name -> cluster.v1.ResolvedFile
+	37, // 18: cluster.v1.ServiceSpec.labels:type_name -> cluster.v1.ServiceSpec.LabelsEntry
+	19, // 19: cluster.v1.ServiceSpec.task:type_name -> cluster.v1.TaskSpec
+	15, // 20: cluster.v1.ServiceSpec.replicated:type_name -> cluster.v1.ReplicatedMode
+	16, // 21: cluster.v1.ServiceSpec.global:type_name -> cluster.v1.GlobalMode
+	17, // 22: cluster.v1.ServiceSpec.replicated_job:type_name -> cluster.v1.ReplicatedJobMode
+	18, // 23: cluster.v1.ServiceSpec.global_job:type_name -> cluster.v1.GlobalJobMode
+	33, // 24: cluster.v1.ServiceSpec.update:type_name -> cluster.v1.UpdateConfig
+	33, // 25: cluster.v1.ServiceSpec.rollback:type_name -> cluster.v1.UpdateConfig
+	32, // 26: cluster.v1.ServiceSpec.ports:type_name -> cluster.v1.Port
+	2,  // 27: cluster.v1.ServiceSpec.endpoint_mode:type_name -> cluster.v1.ServiceSpec.EndpointMode
+	14, // 28: cluster.v1.ServiceSpec.allow_from:type_name -> cluster.v1.Caller
+	4,  // 29: cluster.v1.Caller.protocol:type_name -> cluster.v1.Port.Protocol
+	21, // 30: cluster.v1.TaskSpec.containers:type_name -> cluster.v1.ContainerSpec
+	26, // 31: cluster.v1.TaskSpec.limits:type_name -> cluster.v1.Resources
+	26, // 32: cluster.v1.TaskSpec.reservations:type_name -> cluster.v1.Resources
+	29, // 33: cluster.v1.TaskSpec.restart:type_name -> cluster.v1.RestartPolicy
+	30, // 34: cluster.v1.TaskSpec.placement:type_name -> cluster.v1.Placement
+	23, // 35: cluster.v1.TaskSpec.dns:type_name -> cluster.v1.DNSConfig
+	38, // 36: cluster.v1.TaskSpec.sysctls:type_name -> cluster.v1.TaskSpec.SysctlsEntry
+	44, // 37: cluster.v1.TaskSpec.networks:type_name -> cluster.v1.AttachmentSpec
+	20, // 38: cluster.v1.TaskSpec.log:type_name -> cluster.v1.LogDriver
+	0,  // 39: cluster.v1.TaskSpec.pid:type_name -> cluster.v1.NamespaceMode
+	0,  // 40: cluster.v1.TaskSpec.ipc:type_name -> cluster.v1.NamespaceMode
+	0,  // 41: cluster.v1.TaskSpec.uts:type_name -> cluster.v1.NamespaceMode
+	0,  // 42: cluster.v1.TaskSpec.cgroupns:type_name -> cluster.v1.NamespaceMode
+	39, // 43: cluster.v1.LogDriver.options:type_name -> cluster.v1.LogDriver.OptionsEntry
+	40, // 44: cluster.v1.ContainerSpec.labels:type_name -> cluster.v1.ContainerSpec.LabelsEntry
+	45, // 45: cluster.v1.ContainerSpec.stop_grace_period:type_name -> google.protobuf.Duration
+	45, // 46: cluster.v1.ContainerSpec.drain_timeout:type_name -> google.protobuf.Duration
+	25, // 47: cluster.v1.ContainerSpec.health:type_name -> cluster.v1.HealthCheck
+	24, // 48: cluster.v1.ContainerSpec.ulimits:type_name -> cluster.v1.Ulimit
+	46, // 49: cluster.v1.ContainerSpec.files:type_name -> cluster.v1.FileReference
+	47, // 50: cluster.v1.ContainerSpec.mounts:type_name -> cluster.v1.Mount
+	22, // 51: cluster.v1.ContainerSpec.devices:type_name -> cluster.v1.Device
+	45, // 52: cluster.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
+	45, // 53: cluster.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	45, // 54: cluster.v1.HealthCheck.start_period:type_name -> google.protobuf.Duration
+	45, // 55: cluster.v1.HealthCheck.start_interval:type_name -> google.protobuf.Duration
+	27, // 56: cluster.v1.Resources.blocks:type_name -> cluster.v1.BlockLimit
+	28, // 57: cluster.v1.Resources.generic:type_name -> cluster.v1.GenericResource
+	3,  // 58: cluster.v1.RestartPolicy.condition:type_name -> cluster.v1.RestartPolicy.Condition
+	45, // 59: cluster.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
+	45, // 60: cluster.v1.RestartPolicy.max_delay:type_name -> google.protobuf.Duration
+	45, // 61: cluster.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
+	4,  // 62: cluster.v1.Port.protocol:type_name -> cluster.v1.Port.Protocol
+	5,  // 63: cluster.v1.Port.mode:type_name -> cluster.v1.Port.Mode
+	45, // 64: cluster.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
+	6,  // 65: cluster.v1.UpdateConfig.failure_action:type_name -> cluster.v1.UpdateConfig.FailureAction
+	45, // 66: cluster.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
+	7,  // 67: cluster.v1.UpdateConfig.order:type_name -> cluster.v1.UpdateConfig.Order
+	45, // 68: cluster.v1.UpdateConfig.progress_deadline:type_name -> google.protobuf.Duration
+	8,  // 69: cluster.v1.UpdateConfig.promote:type_name -> cluster.v1.UpdateConfig.Promote
+	9,  // 70: cluster.v1.UpdateStatus.state:type_name -> cluster.v1.UpdateStatus.State
+	41, // 71: cluster.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
+	41, // 72: cluster.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
+	36, // 73: cluster.v1.UpdateStatus.progress:type_name -> cluster.v1.SlotUpdate
+	9,  // 74: cluster.v1.UpdateStatus.paused_from:type_name -> cluster.v1.UpdateStatus.State
+	41, // 75: cluster.v1.UpdateStatus.resumed_at:type_name -> google.protobuf.Timestamp
+	41, // 76: cluster.v1.RebalanceStatus.ended_at:type_name -> google.protobuf.Timestamp
+	41, // 77: cluster.v1.SlotUpdate.started_at:type_name -> google.protobuf.Timestamp
+	41, // 78: cluster.v1.SlotUpdate.running_at:type_name -> google.protobuf.Timestamp
+	41, // 79: cluster.v1.SlotUpdate.done_at:type_name -> google.protobuf.Timestamp
+	80, // [80:80] is the sub-list for method output_type
+	80, // [80:80] is the sub-list for method input_type
+	80, // [80:80] is the sub-list for extension type_name
+	80, // [80:80] is the sub-list for extension extendee
+	0,  // [0:80] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_service_proto_init() }
@@ -3618,7 +3766,7 @@ func file_cluster_v1_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_service_proto_rawDesc), len(file_cluster_v1_service_proto_rawDesc)),
 			NumEnums:      10,
-			NumMessages:   30,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

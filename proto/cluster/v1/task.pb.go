@@ -228,6 +228,10 @@ type Task struct {
 	// or its node be down, before this one is started.
 	Predecessor string `protobuf:"bytes,16,opt,name=predecessor,proto3" json:"predecessor,omitempty"`
 	Hold        bool   `protobuf:"varint,17,opt,name=hold,proto3" json:"hold,omitempty"`
+	// move_to is the id of the node that a rebalance chose for this task.
+	MoveTo string `protobuf:"bytes,60,opt,name=move_to,json=moveTo,proto3" json:"move_to,omitempty"`
+	// preempted_by is the id of the task that this one was stopped to make room for.
+	PreemptedBy string `protobuf:"bytes,61,opt,name=preempted_by,json=preemptedBy,proto3" json:"preempted_by,omitempty"`
 	// attempt is how many times in a row this slot was restarted with this
 	// spec_version without staying up; it sets the back-off delay.
 	Attempt uint32 `protobuf:"varint,18,opt,name=attempt,proto3" json:"attempt,omitempty"`
@@ -440,6 +444,20 @@ func (x *Task) GetHold() bool {
 		return x.Hold
 	}
 	return false
+}
+
+func (x *Task) GetMoveTo() string {
+	if x != nil {
+		return x.MoveTo
+	}
+	return ""
+}
+
+func (x *Task) GetPreemptedBy() string {
+	if x != nil {
+		return x.PreemptedBy
+	}
+	return ""
 }
 
 func (x *Task) GetAttempt() uint32 {
@@ -804,7 +822,8 @@ var File_cluster_v1_task_proto protoreflect.FileDescriptor
 const file_cluster_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"\x15cluster/v1/task.proto\x12\n" +
-	"cluster.v1\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x18cluster/v1/service.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd5\t\n" +
+	"cluster.v1\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x18cluster/v1/service.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x91\n" +
+	"\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -834,7 +853,9 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\vstart_after\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"startAfter\x12 \n" +
 	"\vpredecessor\x18\x10 \x01(\tR\vpredecessor\x12\x12\n" +
-	"\x04hold\x18\x11 \x01(\bR\x04hold\x12\x18\n" +
+	"\x04hold\x18\x11 \x01(\bR\x04hold\x12\x17\n" +
+	"\amove_to\x18< \x01(\tR\x06moveTo\x12!\n" +
+	"\fpreempted_by\x18= \x01(\tR\vpreemptedBy\x12\x18\n" +
 	"\aattempt\x18\x12 \x01(\rR\aattempt\x12\x1c\n" +
 	"\trestarted\x18\x19 \x01(\rR\trestarted\x12.\n" +
 	"\x06status\x18\x13 \x01(\v2\x16.cluster.v1.TaskStatusR\x06status\x12\x16\n" +

@@ -134,7 +134,7 @@ func (x ControlRolloutRequest_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ControlRolloutRequest_Action.Descriptor instead.
 func (ControlRolloutRequest_Action) EnumDescriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{18, 0}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{21, 0}
 }
 
 type ListServicesRequest struct {
@@ -680,6 +680,182 @@ func (x *NodeVerdict) GetWhy() []string {
 	return nil
 }
 
+type RebalanceServiceRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// service is an id, a unique id prefix, or a name.
+	Service string `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	// plan answers with the moves and changes nothing.
+	Plan          bool `protobuf:"varint,2,opt,name=plan,proto3" json:"plan,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RebalanceServiceRequest) Reset() {
+	*x = RebalanceServiceRequest{}
+	mi := &file_control_v1_service_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RebalanceServiceRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RebalanceServiceRequest) ProtoMessage() {}
+
+func (x *RebalanceServiceRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_service_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RebalanceServiceRequest.ProtoReflect.Descriptor instead.
+func (*RebalanceServiceRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_service_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *RebalanceServiceRequest) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *RebalanceServiceRequest) GetPlan() bool {
+	if x != nil {
+		return x.Plan
+	}
+	return false
+}
+
+type RebalanceServiceResponse struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Service *v1.Service            `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	// plan is set when asked for: at most 1,000 moves, in their order.
+	Plan          []*PlannedMove `protobuf:"bytes,2,rep,name=plan,proto3" json:"plan,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RebalanceServiceResponse) Reset() {
+	*x = RebalanceServiceResponse{}
+	mi := &file_control_v1_service_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RebalanceServiceResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RebalanceServiceResponse) ProtoMessage() {}
+
+func (x *RebalanceServiceResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_service_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RebalanceServiceResponse.ProtoReflect.Descriptor instead.
+func (*RebalanceServiceResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_service_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *RebalanceServiceResponse) GetService() *v1.Service {
+	if x != nil {
+		return x.Service
+	}
+	return nil
+}
+
+func (x *RebalanceServiceResponse) GetPlan() []*PlannedMove {
+	if x != nil {
+		return x.Plan
+	}
+	return nil
+}
+
+// PlannedMove is a task that a rebalance would replace by one on another node.
+type PlannedMove struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Slot          uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
+	TaskId        string                 `protobuf:"bytes,2,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
+	FromNodeId    string                 `protobuf:"bytes,3,opt,name=from_node_id,json=fromNodeId,proto3" json:"from_node_id,omitempty"`
+	ToNodeId      string                 `protobuf:"bytes,4,opt,name=to_node_id,json=toNodeId,proto3" json:"to_node_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlannedMove) Reset() {
+	*x = PlannedMove{}
+	mi := &file_control_v1_service_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlannedMove) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlannedMove) ProtoMessage() {}
+
+func (x *PlannedMove) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_service_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlannedMove.ProtoReflect.Descriptor instead.
+func (*PlannedMove) Descriptor() ([]byte, []int) {
+	return file_control_v1_service_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *PlannedMove) GetSlot() uint32 {
+	if x != nil {
+		return x.Slot
+	}
+	return 0
+}
+
+func (x *PlannedMove) GetTaskId() string {
+	if x != nil {
+		return x.TaskId
+	}
+	return ""
+}
+
+func (x *PlannedMove) GetFromNodeId() string {
+	if x != nil {
+		return x.FromNodeId
+	}
+	return ""
+}
+
+func (x *PlannedMove) GetToNodeId() string {
+	if x != nil {
+		return x.ToNodeId
+	}
+	return ""
+}
+
 type CreateServiceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Spec          *v1.ServiceSpec        `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -690,7 +866,7 @@ type CreateServiceRequest struct {
 
 func (x *CreateServiceRequest) Reset() {
 	*x = CreateServiceRequest{}
-	mi := &file_control_v1_service_proto_msgTypes[9]
+	mi := &file_control_v1_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -702,7 +878,7 @@ func (x *CreateServiceRequest) String() string {
 func (*CreateServiceRequest) ProtoMessage() {}
 
 func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[9]
+	mi := &file_control_v1_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -715,7 +891,7 @@ func (x *CreateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceRequest.ProtoReflect.Descriptor instead.
 func (*CreateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{9}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CreateServiceRequest) GetSpec() *v1.ServiceSpec {
@@ -742,7 +918,7 @@ type CreateServiceResponse struct {
 
 func (x *CreateServiceResponse) Reset() {
 	*x = CreateServiceResponse{}
-	mi := &file_control_v1_service_proto_msgTypes[10]
+	mi := &file_control_v1_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -754,7 +930,7 @@ func (x *CreateServiceResponse) String() string {
 func (*CreateServiceResponse) ProtoMessage() {}
 
 func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[10]
+	mi := &file_control_v1_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -767,7 +943,7 @@ func (x *CreateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateServiceResponse.ProtoReflect.Descriptor instead.
 func (*CreateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{10}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CreateServiceResponse) GetService() *v1.Service {
@@ -801,7 +977,7 @@ type UpdateServiceRequest struct {
 
 func (x *UpdateServiceRequest) Reset() {
 	*x = UpdateServiceRequest{}
-	mi := &file_control_v1_service_proto_msgTypes[11]
+	mi := &file_control_v1_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -813,7 +989,7 @@ func (x *UpdateServiceRequest) String() string {
 func (*UpdateServiceRequest) ProtoMessage() {}
 
 func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[11]
+	mi := &file_control_v1_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -826,7 +1002,7 @@ func (x *UpdateServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateServiceRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{11}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *UpdateServiceRequest) GetService() string {
@@ -883,7 +1059,7 @@ type UpdateServiceResponse struct {
 
 func (x *UpdateServiceResponse) Reset() {
 	*x = UpdateServiceResponse{}
-	mi := &file_control_v1_service_proto_msgTypes[12]
+	mi := &file_control_v1_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -895,7 +1071,7 @@ func (x *UpdateServiceResponse) String() string {
 func (*UpdateServiceResponse) ProtoMessage() {}
 
 func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[12]
+	mi := &file_control_v1_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -908,7 +1084,7 @@ func (x *UpdateServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateServiceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateServiceResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{12}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *UpdateServiceResponse) GetService() *v1.Service {
@@ -947,7 +1123,7 @@ type PlannedSlot struct {
 
 func (x *PlannedSlot) Reset() {
 	*x = PlannedSlot{}
-	mi := &file_control_v1_service_proto_msgTypes[13]
+	mi := &file_control_v1_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -959,7 +1135,7 @@ func (x *PlannedSlot) String() string {
 func (*PlannedSlot) ProtoMessage() {}
 
 func (x *PlannedSlot) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[13]
+	mi := &file_control_v1_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -972,7 +1148,7 @@ func (x *PlannedSlot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlannedSlot.ProtoReflect.Descriptor instead.
 func (*PlannedSlot) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{13}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PlannedSlot) GetSlot() uint32 {
@@ -1013,7 +1189,7 @@ type ScaleServiceRequest struct {
 
 func (x *ScaleServiceRequest) Reset() {
 	*x = ScaleServiceRequest{}
-	mi := &file_control_v1_service_proto_msgTypes[14]
+	mi := &file_control_v1_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1025,7 +1201,7 @@ func (x *ScaleServiceRequest) String() string {
 func (*ScaleServiceRequest) ProtoMessage() {}
 
 func (x *ScaleServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[14]
+	mi := &file_control_v1_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1038,7 +1214,7 @@ func (x *ScaleServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleServiceRequest.ProtoReflect.Descriptor instead.
 func (*ScaleServiceRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{14}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ScaleServiceRequest) GetService() string {
@@ -1064,7 +1240,7 @@ type ScaleServiceResponse struct {
 
 func (x *ScaleServiceResponse) Reset() {
 	*x = ScaleServiceResponse{}
-	mi := &file_control_v1_service_proto_msgTypes[15]
+	mi := &file_control_v1_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1076,7 +1252,7 @@ func (x *ScaleServiceResponse) String() string {
 func (*ScaleServiceResponse) ProtoMessage() {}
 
 func (x *ScaleServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[15]
+	mi := &file_control_v1_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1089,7 +1265,7 @@ func (x *ScaleServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScaleServiceResponse.ProtoReflect.Descriptor instead.
 func (*ScaleServiceResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{15}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ScaleServiceResponse) GetService() *v1.Service {
@@ -1112,7 +1288,7 @@ type RollbackServiceRequest struct {
 
 func (x *RollbackServiceRequest) Reset() {
 	*x = RollbackServiceRequest{}
-	mi := &file_control_v1_service_proto_msgTypes[16]
+	mi := &file_control_v1_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1124,7 +1300,7 @@ func (x *RollbackServiceRequest) String() string {
 func (*RollbackServiceRequest) ProtoMessage() {}
 
 func (x *RollbackServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[16]
+	mi := &file_control_v1_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1137,7 +1313,7 @@ func (x *RollbackServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackServiceRequest.ProtoReflect.Descriptor instead.
 func (*RollbackServiceRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{16}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RollbackServiceRequest) GetService() string {
@@ -1173,7 +1349,7 @@ type RollbackServiceResponse struct {
 
 func (x *RollbackServiceResponse) Reset() {
 	*x = RollbackServiceResponse{}
-	mi := &file_control_v1_service_proto_msgTypes[17]
+	mi := &file_control_v1_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1185,7 +1361,7 @@ func (x *RollbackServiceResponse) String() string {
 func (*RollbackServiceResponse) ProtoMessage() {}
 
 func (x *RollbackServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[17]
+	mi := &file_control_v1_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1198,7 +1374,7 @@ func (x *RollbackServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackServiceResponse.ProtoReflect.Descriptor instead.
 func (*RollbackServiceResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{17}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RollbackServiceResponse) GetService() *v1.Service {
@@ -1225,7 +1401,7 @@ type ControlRolloutRequest struct {
 
 func (x *ControlRolloutRequest) Reset() {
 	*x = ControlRolloutRequest{}
-	mi := &file_control_v1_service_proto_msgTypes[18]
+	mi := &file_control_v1_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1237,7 +1413,7 @@ func (x *ControlRolloutRequest) String() string {
 func (*ControlRolloutRequest) ProtoMessage() {}
 
 func (x *ControlRolloutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[18]
+	mi := &file_control_v1_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1250,7 +1426,7 @@ func (x *ControlRolloutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlRolloutRequest.ProtoReflect.Descriptor instead.
 func (*ControlRolloutRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{18}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ControlRolloutRequest) GetService() string {
@@ -1276,7 +1452,7 @@ type ControlRolloutResponse struct {
 
 func (x *ControlRolloutResponse) Reset() {
 	*x = ControlRolloutResponse{}
-	mi := &file_control_v1_service_proto_msgTypes[19]
+	mi := &file_control_v1_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1288,7 +1464,7 @@ func (x *ControlRolloutResponse) String() string {
 func (*ControlRolloutResponse) ProtoMessage() {}
 
 func (x *ControlRolloutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[19]
+	mi := &file_control_v1_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1301,7 +1477,7 @@ func (x *ControlRolloutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlRolloutResponse.ProtoReflect.Descriptor instead.
 func (*ControlRolloutResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{19}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ControlRolloutResponse) GetService() *v1.Service {
@@ -1320,7 +1496,7 @@ type RemoveServiceRequest struct {
 
 func (x *RemoveServiceRequest) Reset() {
 	*x = RemoveServiceRequest{}
-	mi := &file_control_v1_service_proto_msgTypes[20]
+	mi := &file_control_v1_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1332,7 +1508,7 @@ func (x *RemoveServiceRequest) String() string {
 func (*RemoveServiceRequest) ProtoMessage() {}
 
 func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[20]
+	mi := &file_control_v1_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1345,7 +1521,7 @@ func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServiceRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{20}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RemoveServiceRequest) GetService() string {
@@ -1364,7 +1540,7 @@ type RemoveServiceResponse struct {
 
 func (x *RemoveServiceResponse) Reset() {
 	*x = RemoveServiceResponse{}
-	mi := &file_control_v1_service_proto_msgTypes[21]
+	mi := &file_control_v1_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1376,7 +1552,7 @@ func (x *RemoveServiceResponse) String() string {
 func (*RemoveServiceResponse) ProtoMessage() {}
 
 func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[21]
+	mi := &file_control_v1_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1389,7 +1565,7 @@ func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServiceResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{21}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RemoveServiceResponse) GetId() string {
@@ -1408,7 +1584,7 @@ type FollowServiceRequest struct {
 
 func (x *FollowServiceRequest) Reset() {
 	*x = FollowServiceRequest{}
-	mi := &file_control_v1_service_proto_msgTypes[22]
+	mi := &file_control_v1_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1420,7 +1596,7 @@ func (x *FollowServiceRequest) String() string {
 func (*FollowServiceRequest) ProtoMessage() {}
 
 func (x *FollowServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[22]
+	mi := &file_control_v1_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1433,7 +1609,7 @@ func (x *FollowServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowServiceRequest.ProtoReflect.Descriptor instead.
 func (*FollowServiceRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{22}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FollowServiceRequest) GetService() string {
@@ -1472,7 +1648,7 @@ type FollowServiceResponse struct {
 
 func (x *FollowServiceResponse) Reset() {
 	*x = FollowServiceResponse{}
-	mi := &file_control_v1_service_proto_msgTypes[23]
+	mi := &file_control_v1_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1484,7 +1660,7 @@ func (x *FollowServiceResponse) String() string {
 func (*FollowServiceResponse) ProtoMessage() {}
 
 func (x *FollowServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[23]
+	mi := &file_control_v1_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1497,7 +1673,7 @@ func (x *FollowServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowServiceResponse.ProtoReflect.Descriptor instead.
 func (*FollowServiceResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{23}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FollowServiceResponse) GetService() *v1.Service {
@@ -1595,7 +1771,20 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\bhostname\x18\x02 \x01(\tR\bhostname\x12\x14\n" +
 	"\x05tasks\x18\x03 \x03(\tR\x05tasks\x12\x14\n" +
 	"\x05place\x18\x04 \x01(\rR\x05place\x12\x10\n" +
-	"\x03why\x18\x05 \x03(\tR\x03why\"~\n" +
+	"\x03why\x18\x05 \x03(\tR\x03why\"M\n" +
+	"\x17RebalanceServiceRequest\x12\x1e\n" +
+	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\x12\x12\n" +
+	"\x04plan\x18\x02 \x01(\bR\x04plan\"v\n" +
+	"\x18RebalanceServiceResponse\x12-\n" +
+	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12+\n" +
+	"\x04plan\x18\x02 \x03(\v2\x17.control.v1.PlannedMoveR\x04plan\"z\n" +
+	"\vPlannedMove\x12\x12\n" +
+	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x17\n" +
+	"\atask_id\x18\x02 \x01(\tR\x06taskId\x12 \n" +
+	"\ffrom_node_id\x18\x03 \x01(\tR\n" +
+	"fromNodeId\x12\x1c\n" +
+	"\n" +
+	"to_node_id\x18\x04 \x01(\tR\btoNodeId\"~\n" +
 	"\x14CreateServiceRequest\x121\n" +
 	"\x04spec\x18\x01 \x01(\v2\x17.cluster.v1.ServiceSpecB\x04\xe0\xf3\x18\x01R\x04spec\x123\n" +
 	"\aresolve\x18\x02 \x01(\x0e2\x19.control.v1.ResolveImagesR\aresolve\"b\n" +
@@ -1660,12 +1849,13 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\x1aRESOLVE_IMAGES_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16RESOLVE_IMAGES_CHANGED\x10\x01\x12\x19\n" +
 	"\x15RESOLVE_IMAGES_ALWAYS\x10\x02\x12\x18\n" +
-	"\x14RESOLVE_IMAGES_NEVER\x10\x032\x8b\b\n" +
+	"\x14RESOLVE_IMAGES_NEVER\x10\x032\xfa\b\n" +
 	"\x0eServiceService\x12a\n" +
 	"\fListServices\x12\x1f.control.v1.ListServicesRequest\x1a .control.v1.ListServicesResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12[\n" +
 	"\n" +
 	"GetService\x12\x1d.control.v1.GetServiceRequest\x1a\x1e.control.v1.GetServiceResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12g\n" +
-	"\x0eExplainService\x12!.control.v1.ExplainServiceRequest\x1a\".control.v1.ExplainServiceResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12d\n" +
+	"\x0eExplainService\x12!.control.v1.ExplainServiceRequest\x1a\".control.v1.ExplainServiceResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12m\n" +
+	"\x10RebalanceService\x12#.control.v1.RebalanceServiceRequest\x1a$.control.v1.RebalanceServiceResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12d\n" +
 	"\rCreateService\x12 .control.v1.CreateServiceRequest\x1a!.control.v1.CreateServiceResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12d\n" +
 	"\rUpdateService\x12 .control.v1.UpdateServiceRequest\x1a!.control.v1.UpdateServiceResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12a\n" +
 	"\fScaleService\x12\x1f.control.v1.ScaleServiceRequest\x1a .control.v1.ScaleServiceResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12j\n" +
@@ -1691,86 +1881,93 @@ func file_control_v1_service_proto_rawDescGZIP() []byte {
 
 var (
 	file_control_v1_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-	file_control_v1_service_proto_msgTypes  = make([]protoimpl.MessageInfo, 24)
+	file_control_v1_service_proto_msgTypes  = make([]protoimpl.MessageInfo, 27)
 	file_control_v1_service_proto_goTypes   = []any{
-		ResolveImages(0),                // 0: control.v1.ResolveImages
-		ControlRolloutRequest_Action(0), // 1: control.v1.ControlRolloutRequest.Action
-		(*ListServicesRequest)(nil),     // 2: control.v1.ListServicesRequest
-		(*ListServicesResponse)(nil),    // 3: control.v1.ListServicesResponse
-		(*ServiceView)(nil),             // 4: control.v1.ServiceView
-		(*GetServiceRequest)(nil),       // 5: control.v1.GetServiceRequest
-		(*GetServiceResponse)(nil),      // 6: control.v1.GetServiceResponse
-		(*ExplainServiceRequest)(nil),   // 7: control.v1.ExplainServiceRequest
-		(*ExplainServiceResponse)(nil),  // 8: control.v1.ExplainServiceResponse
-		(*WaitingTask)(nil),             // 9: control.v1.WaitingTask
-		(*NodeVerdict)(nil),             // 10: control.v1.NodeVerdict
-		(*CreateServiceRequest)(nil),    // 11: control.v1.CreateServiceRequest
-		(*CreateServiceResponse)(nil),   // 12: control.v1.CreateServiceResponse
-		(*UpdateServiceRequest)(nil),    // 13: control.v1.UpdateServiceRequest
-		(*UpdateServiceResponse)(nil),   // 14: control.v1.UpdateServiceResponse
-		(*PlannedSlot)(nil),             // 15: control.v1.PlannedSlot
-		(*ScaleServiceRequest)(nil),     // 16: control.v1.ScaleServiceRequest
-		(*ScaleServiceResponse)(nil),    // 17: control.v1.ScaleServiceResponse
-		(*RollbackServiceRequest)(nil),  // 18: control.v1.RollbackServiceRequest
-		(*RollbackServiceResponse)(nil), // 19: control.v1.RollbackServiceResponse
-		(*ControlRolloutRequest)(nil),   // 20: control.v1.ControlRolloutRequest
-		(*ControlRolloutResponse)(nil),  // 21: control.v1.ControlRolloutResponse
-		(*RemoveServiceRequest)(nil),    // 22: control.v1.RemoveServiceRequest
-		(*RemoveServiceResponse)(nil),   // 23: control.v1.RemoveServiceResponse
-		(*FollowServiceRequest)(nil),    // 24: control.v1.FollowServiceRequest
-		(*FollowServiceResponse)(nil),   // 25: control.v1.FollowServiceResponse
-		(*v1.Service)(nil),              // 26: cluster.v1.Service
-		(*v1.ServiceSpec)(nil),          // 27: cluster.v1.ServiceSpec
-		(*v1.Task)(nil),                 // 28: cluster.v1.Task
-		(*v1.SlotUpdate)(nil),           // 29: cluster.v1.SlotUpdate
+		ResolveImages(0),                 // 0: control.v1.ResolveImages
+		ControlRolloutRequest_Action(0),  // 1: control.v1.ControlRolloutRequest.Action
+		(*ListServicesRequest)(nil),      // 2: control.v1.ListServicesRequest
+		(*ListServicesResponse)(nil),     // 3: control.v1.ListServicesResponse
+		(*ServiceView)(nil),              // 4: control.v1.ServiceView
+		(*GetServiceRequest)(nil),        // 5: control.v1.GetServiceRequest
+		(*GetServiceResponse)(nil),       // 6: control.v1.GetServiceResponse
+		(*ExplainServiceRequest)(nil),    // 7: control.v1.ExplainServiceRequest
+		(*ExplainServiceResponse)(nil),   // 8: control.v1.ExplainServiceResponse
+		(*WaitingTask)(nil),              // 9: control.v1.WaitingTask
+		(*NodeVerdict)(nil),              // 10: control.v1.NodeVerdict
+		(*RebalanceServiceRequest)(nil),  // 11: control.v1.RebalanceServiceRequest
+		(*RebalanceServiceResponse)(nil), // 12: control.v1.RebalanceServiceResponse
+		(*PlannedMove)(nil),              // 13: control.v1.PlannedMove
+		(*CreateServiceRequest)(nil),     // 14: control.v1.CreateServiceRequest
+		(*CreateServiceResponse)(nil),    // 15: control.v1.CreateServiceResponse
+		(*UpdateServiceRequest)(nil),     // 16: control.v1.UpdateServiceRequest
+		(*UpdateServiceResponse)(nil),    // 17: control.v1.UpdateServiceResponse
+		(*PlannedSlot)(nil),              // 18: control.v1.PlannedSlot
+		(*ScaleServiceRequest)(nil),      // 19: control.v1.ScaleServiceRequest
+		(*ScaleServiceResponse)(nil),     // 20: control.v1.ScaleServiceResponse
+		(*RollbackServiceRequest)(nil),   // 21: control.v1.RollbackServiceRequest
+		(*RollbackServiceResponse)(nil),  // 22: control.v1.RollbackServiceResponse
+		(*ControlRolloutRequest)(nil),    // 23: control.v1.ControlRolloutRequest
+		(*ControlRolloutResponse)(nil),   // 24: control.v1.ControlRolloutResponse
+		(*RemoveServiceRequest)(nil),     // 25: control.v1.RemoveServiceRequest
+		(*RemoveServiceResponse)(nil),    // 26: control.v1.RemoveServiceResponse
+		(*FollowServiceRequest)(nil),     // 27: control.v1.FollowServiceRequest
+		(*FollowServiceResponse)(nil),    // 28: control.v1.FollowServiceResponse
+		(*v1.Service)(nil),               // 29: cluster.v1.Service
+		(*v1.ServiceSpec)(nil),           // 30: cluster.v1.ServiceSpec
+		(*v1.Task)(nil),                  // 31: cluster.v1.Task
+		(*v1.SlotUpdate)(nil),            // 32: cluster.v1.SlotUpdate
 	}
 )
 
 var file_control_v1_service_proto_depIdxs = []int32{
 	4,  // 0: control.v1.ListServicesResponse.services:type_name -> control.v1.ServiceView
-	26, // 1: control.v1.ServiceView.service:type_name -> cluster.v1.Service
-	26, // 2: control.v1.GetServiceResponse.service:type_name -> cluster.v1.Service
+	29, // 1: control.v1.ServiceView.service:type_name -> cluster.v1.Service
+	29, // 2: control.v1.GetServiceResponse.service:type_name -> cluster.v1.Service
 	9,  // 3: control.v1.ExplainServiceResponse.waiting:type_name -> control.v1.WaitingTask
 	10, // 4: control.v1.ExplainServiceResponse.nodes:type_name -> control.v1.NodeVerdict
-	27, // 5: control.v1.CreateServiceRequest.spec:type_name -> cluster.v1.ServiceSpec
-	0,  // 6: control.v1.CreateServiceRequest.resolve:type_name -> control.v1.ResolveImages
-	26, // 7: control.v1.CreateServiceResponse.service:type_name -> cluster.v1.Service
-	27, // 8: control.v1.UpdateServiceRequest.spec:type_name -> cluster.v1.ServiceSpec
-	0,  // 9: control.v1.UpdateServiceRequest.resolve:type_name -> control.v1.ResolveImages
-	26, // 10: control.v1.UpdateServiceResponse.service:type_name -> cluster.v1.Service
-	15, // 11: control.v1.UpdateServiceResponse.plan:type_name -> control.v1.PlannedSlot
-	26, // 12: control.v1.ScaleServiceResponse.service:type_name -> cluster.v1.Service
-	26, // 13: control.v1.RollbackServiceResponse.service:type_name -> cluster.v1.Service
-	1,  // 14: control.v1.ControlRolloutRequest.action:type_name -> control.v1.ControlRolloutRequest.Action
-	26, // 15: control.v1.ControlRolloutResponse.service:type_name -> cluster.v1.Service
-	26, // 16: control.v1.FollowServiceResponse.service:type_name -> cluster.v1.Service
-	28, // 17: control.v1.FollowServiceResponse.tasks:type_name -> cluster.v1.Task
-	29, // 18: control.v1.FollowServiceResponse.progress:type_name -> cluster.v1.SlotUpdate
-	2,  // 19: control.v1.ServiceService.ListServices:input_type -> control.v1.ListServicesRequest
-	5,  // 20: control.v1.ServiceService.GetService:input_type -> control.v1.GetServiceRequest
-	7,  // 21: control.v1.ServiceService.ExplainService:input_type -> control.v1.ExplainServiceRequest
-	11, // 22: control.v1.ServiceService.CreateService:input_type -> control.v1.CreateServiceRequest
-	13, // 23: control.v1.ServiceService.UpdateService:input_type -> control.v1.UpdateServiceRequest
-	16, // 24: control.v1.ServiceService.ScaleService:input_type -> control.v1.ScaleServiceRequest
-	18, // 25: control.v1.ServiceService.RollbackService:input_type -> control.v1.RollbackServiceRequest
-	20, // 26: control.v1.ServiceService.ControlRollout:input_type -> control.v1.ControlRolloutRequest
-	22, // 27: control.v1.ServiceService.RemoveService:input_type -> control.v1.RemoveServiceRequest
-	24, // 28: control.v1.ServiceService.FollowService:input_type -> control.v1.FollowServiceRequest
-	3,  // 29: control.v1.ServiceService.ListServices:output_type -> control.v1.ListServicesResponse
-	6,  // 30: control.v1.ServiceService.GetService:output_type -> control.v1.GetServiceResponse
-	8,  // 31: control.v1.ServiceService.ExplainService:output_type -> control.v1.ExplainServiceResponse
-	12, // 32: control.v1.ServiceService.CreateService:output_type -> control.v1.CreateServiceResponse
-	14, // 33: control.v1.ServiceService.UpdateService:output_type -> control.v1.UpdateServiceResponse
-	17, // 34: control.v1.ServiceService.ScaleService:output_type -> control.v1.ScaleServiceResponse
-	19, // 35: control.v1.ServiceService.RollbackService:output_type -> control.v1.RollbackServiceResponse
-	21, // 36: control.v1.ServiceService.ControlRollout:output_type -> control.v1.ControlRolloutResponse
-	23, // 37: control.v1.ServiceService.RemoveService:output_type -> control.v1.RemoveServiceResponse
-	25, // 38: control.v1.ServiceService.FollowService:output_type -> control.v1.FollowServiceResponse
-	29, // [29:39] is the sub-list for method output_type
-	19, // [19:29] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	29, // 5: control.v1.RebalanceServiceResponse.service:type_name -> cluster.v1.Service
+	13, // 6: control.v1.RebalanceServiceResponse.plan:type_name -> control.v1.PlannedMove
+	30, // 7: control.v1.CreateServiceRequest.spec:type_name -> cluster.v1.ServiceSpec
+	0,  // 8: control.v1.CreateServiceRequest.resolve:type_name -> control.v1.ResolveImages
+	29, // 9: control.v1.CreateServiceResponse.service:type_name -> cluster.v1.Service
+	30, // 10: control.v1.UpdateServiceRequest.spec:type_name -> cluster.v1.ServiceSpec
+	0,  // 11: control.v1.UpdateServiceRequest.resolve:type_name -> control.v1.ResolveImages
+	29, // 12: control.v1.UpdateServiceResponse.service:type_name -> cluster.v1.Service
+	18, // 13: control.v1.UpdateServiceResponse.plan:type_name -> control.v1.PlannedSlot
+	29, // 14: control.v1.ScaleServiceResponse.service:type_name -> cluster.v1.Service
+	29, // 15: control.v1.RollbackServiceResponse.service:type_name -> cluster.v1.Service
+	1,  // 16: control.v1.ControlRolloutRequest.action:type_name -> control.v1.ControlRolloutRequest.Action
+	29, // 17: control.v1.ControlRolloutResponse.service:type_name -> cluster.v1.Service
+	29, // 18: control.v1.FollowServiceResponse.service:type_name -> cluster.v1.Service
+	31, // 19: control.v1.FollowServiceResponse.tasks:type_name -> cluster.v1.Task
+	32, // 20: control.v1.FollowServiceResponse.progress:type_name -> cluster.v1.SlotUpdate
+	2,  // 21: control.v1.ServiceService.ListServices:input_type -> control.v1.ListServicesRequest
+	5,  // 22: control.v1.ServiceService.GetService:input_type -> control.v1.GetServiceRequest
+	7,  // 23: control.v1.ServiceService.ExplainService:input_type -> control.v1.ExplainServiceRequest
+	11, // 24: control.v1.ServiceService.RebalanceService:input_type -> control.v1.RebalanceServiceRequest
+	14, // 25: control.v1.ServiceService.CreateService:input_type -> control.v1.CreateServiceRequest
+	16, // 26: control.v1.ServiceService.UpdateService:input_type -> control.v1.UpdateServiceRequest
+	19, // 27: control.v1.ServiceService.ScaleService:input_type -> control.v1.ScaleServiceRequest
+	21, // 28: control.v1.ServiceService.RollbackService:input_type -> control.v1.RollbackServiceRequest
+	23, // 29: control.v1.ServiceService.ControlRollout:input_type -> control.v1.ControlRolloutRequest
+	25, // 30: control.v1.ServiceService.RemoveService:input_type -> control.v1.RemoveServiceRequest
+	27, // 31: control.v1.ServiceService.FollowService:input_type -> control.v1.FollowServiceRequest
+	3,  // 32: control.v1.ServiceService.ListServices:output_type -> control.v1.ListServicesResponse
+	6,  // 33: control.v1.ServiceService.GetService:output_type -> control.v1.GetServiceResponse
+	8,  // 34: control.v1.ServiceService.ExplainService:output_type -> control.v1.ExplainServiceResponse
+	12, // 35: control.v1.ServiceService.RebalanceService:output_type -> control.v1.RebalanceServiceResponse
+	15, // 36: control.v1.ServiceService.CreateService:output_type -> control.v1.CreateServiceResponse
+	17, // 37: control.v1.ServiceService.UpdateService:output_type -> control.v1.UpdateServiceResponse
+	20, // 38: control.v1.ServiceService.ScaleService:output_type -> control.v1.ScaleServiceResponse
+	22, // 39: control.v1.ServiceService.RollbackService:output_type -> control.v1.RollbackServiceResponse
+	24, // 40: control.v1.ServiceService.ControlRollout:output_type -> control.v1.ControlRolloutResponse
+	26, // 41: control.v1.ServiceService.RemoveService:output_type -> control.v1.RemoveServiceResponse
+	28, // 42: control.v1.ServiceService.FollowService:output_type -> control.v1.FollowServiceResponse
+	32, // [32:43] is the sub-list for method output_type
+	21, // [21:32] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_service_proto_init() }
@@ -1784,7 +1981,7 @@ func file_control_v1_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_control_v1_service_proto_rawDesc), len(file_control_v1_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   24,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

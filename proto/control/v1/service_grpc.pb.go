@@ -20,16 +20,17 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	ServiceService_ListServices_FullMethodName    = "/control.v1.ServiceService/ListServices"
-	ServiceService_GetService_FullMethodName      = "/control.v1.ServiceService/GetService"
-	ServiceService_ExplainService_FullMethodName  = "/control.v1.ServiceService/ExplainService"
-	ServiceService_CreateService_FullMethodName   = "/control.v1.ServiceService/CreateService"
-	ServiceService_UpdateService_FullMethodName   = "/control.v1.ServiceService/UpdateService"
-	ServiceService_ScaleService_FullMethodName    = "/control.v1.ServiceService/ScaleService"
-	ServiceService_RollbackService_FullMethodName = "/control.v1.ServiceService/RollbackService"
-	ServiceService_ControlRollout_FullMethodName  = "/control.v1.ServiceService/ControlRollout"
-	ServiceService_RemoveService_FullMethodName   = "/control.v1.ServiceService/RemoveService"
-	ServiceService_FollowService_FullMethodName   = "/control.v1.ServiceService/FollowService"
+	ServiceService_ListServices_FullMethodName     = "/control.v1.ServiceService/ListServices"
+	ServiceService_GetService_FullMethodName       = "/control.v1.ServiceService/GetService"
+	ServiceService_ExplainService_FullMethodName   = "/control.v1.ServiceService/ExplainService"
+	ServiceService_RebalanceService_FullMethodName = "/control.v1.ServiceService/RebalanceService"
+	ServiceService_CreateService_FullMethodName    = "/control.v1.ServiceService/CreateService"
+	ServiceService_UpdateService_FullMethodName    = "/control.v1.ServiceService/UpdateService"
+	ServiceService_ScaleService_FullMethodName     = "/control.v1.ServiceService/ScaleService"
+	ServiceService_RollbackService_FullMethodName  = "/control.v1.ServiceService/RollbackService"
+	ServiceService_ControlRollout_FullMethodName   = "/control.v1.ServiceService/ControlRollout"
+	ServiceService_RemoveService_FullMethodName    = "/control.v1.ServiceService/RemoveService"
+	ServiceService_FollowService_FullMethodName    = "/control.v1.ServiceService/FollowService"
 )
 
 // ServiceServiceClient is the client API for ServiceService service.
@@ -43,6 +44,10 @@ type ServiceServiceClient interface {
 	// ExplainService judges nodes for one more task of the service, as the scheduler
 	// would now: which of them could take it, in which order, and why others could not.
 	ExplainService(ctx context.Context, in *ExplainServiceRequest, opts ...grpc.CallOption) (*ExplainServiceResponse, error)
+	// RebalanceService begins to move tasks of a replicated service to less loaded
+	// nodes; Service.rebalance tells how far that is. It is refused during a rollout
+	// or another rebalance.
+	RebalanceService(ctx context.Context, in *RebalanceServiceRequest, opts ...grpc.CallOption) (*RebalanceServiceResponse, error)
 	CreateService(ctx context.Context, in *CreateServiceRequest, opts ...grpc.CallOption) (*CreateServiceResponse, error)
 	UpdateService(ctx context.Context, in *UpdateServiceRequest, opts ...grpc.CallOption) (*UpdateServiceResponse, error)
 	ScaleService(ctx context.Context, in *ScaleServiceRequest, opts ...grpc.CallOption) (*ScaleServiceResponse, error)
@@ -87,6 +92,16 @@ func (c *serviceServiceClient) ExplainService(ctx context.Context, in *ExplainSe
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ExplainServiceResponse)
 	err := c.cc.Invoke(ctx, ServiceService_ExplainService_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *serviceServiceClient) RebalanceService(ctx context.Context, in *RebalanceServiceRequest, opts ...grpc.CallOption) (*RebalanceServiceResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RebalanceServiceResponse)
+	err := c.cc.Invoke(ctx, ServiceService_RebalanceService_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -183,6 +198,10 @@ type ServiceServiceServer interface {
 	// ExplainService judges nodes for one more task of the service, as the scheduler
 	// would now: which of them could take it, in which order, and why others could not.
 	ExplainService(context.Context, *ExplainServiceRequest) (*ExplainServiceResponse, error)
+	// RebalanceService begins to move tasks of a replicated service to less loaded
+	// nodes; Service.rebalance tells how far that is. It is refused during a rollout
+	// or another rebalance.
+	RebalanceService(context.Context, *RebalanceServiceRequest) (*RebalanceServiceResponse, error)
 	CreateService(context.Context, *CreateServiceRequest) (*CreateServiceResponse, error)
 	UpdateService(context.Context, *UpdateServiceRequest) (*UpdateServiceResponse, error)
 	ScaleService(context.Context, *ScaleServiceRequest) (*ScaleServiceResponse, error)
@@ -213,6 +232,10 @@ func (UnimplementedServiceServiceServer) GetService(context.Context, *GetService
 
 func (UnimplementedServiceServiceServer) ExplainService(context.Context, *ExplainServiceRequest) (*ExplainServiceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ExplainService not implemented")
+}
+
+func (UnimplementedServiceServiceServer) RebalanceService(context.Context, *RebalanceServiceRequest) (*RebalanceServiceResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RebalanceService not implemented")
 }
 
 func (UnimplementedServiceServiceServer) CreateService(context.Context, *CreateServiceRequest) (*CreateServiceResponse, error) {
@@ -313,6 +336,24 @@ func _ServiceService_ExplainService_Handler(srv interface{}, ctx context.Context
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ServiceServiceServer).ExplainService(ctx, req.(*ExplainServiceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ServiceService_RebalanceService_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RebalanceServiceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ServiceServiceServer).RebalanceService(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ServiceService_RebalanceService_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ServiceServiceServer).RebalanceService(ctx, req.(*RebalanceServiceRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -454,6 +495,10 @@ var ServiceService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ExplainService",
 			Handler:    _ServiceService_ExplainService_Handler,
+		},
+		{
+			MethodName: "RebalanceService",
+			Handler:    _ServiceService_RebalanceService_Handler,
 		},
 		{
 			MethodName: "CreateService",

@@ -117,6 +117,7 @@ type Change struct {
 	//	*Change_PutService
 	//	*Change_DeleteService
 	//	*Change_SetUpdateStatus
+	//	*Change_SetRebalanceStatus
 	//	*Change_CreateTask
 	//	*Change_AssignTask
 	//	*Change_SetDesired
@@ -258,6 +259,15 @@ func (x *Change) GetSetUpdateStatus() *SetUpdateStatus {
 	if x != nil {
 		if x, ok := x.Kind.(*Change_SetUpdateStatus); ok {
 			return x.SetUpdateStatus
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetSetRebalanceStatus() *SetRebalanceStatus {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_SetRebalanceStatus); ok {
+			return x.SetRebalanceStatus
 		}
 	}
 	return nil
@@ -433,6 +443,10 @@ type Change_SetUpdateStatus struct {
 	SetUpdateStatus *SetUpdateStatus `protobuf:"bytes,10,opt,name=set_update_status,json=setUpdateStatus,proto3,oneof"`
 }
 
+type Change_SetRebalanceStatus struct {
+	SetRebalanceStatus *SetRebalanceStatus `protobuf:"bytes,60,opt,name=set_rebalance_status,json=setRebalanceStatus,proto3,oneof"`
+}
+
 type Change_CreateTask struct {
 	CreateTask *CreateTask `protobuf:"bytes,11,opt,name=create_task,json=createTask,proto3,oneof"`
 }
@@ -508,6 +522,8 @@ func (*Change_PutService) isChange_Kind() {}
 func (*Change_DeleteService) isChange_Kind() {}
 
 func (*Change_SetUpdateStatus) isChange_Kind() {}
+
+func (*Change_SetRebalanceStatus) isChange_Kind() {}
 
 func (*Change_CreateTask) isChange_Kind() {}
 
@@ -1771,6 +1787,60 @@ func (x *SetUpdateStatus) GetFiles() []*v1.ResolvedFile {
 	return nil
 }
 
+// SetRebalanceStatus begins a rebalance or records its progress. Skipped when the
+// service is gone; a conflict when status.version is not the present one.
+type SetRebalanceStatus struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ServiceId     string                 `protobuf:"bytes,1,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
+	Status        *v1.RebalanceStatus    `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetRebalanceStatus) Reset() {
+	*x = SetRebalanceStatus{}
+	mi := &file_raft_v1_command_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetRebalanceStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetRebalanceStatus) ProtoMessage() {}
+
+func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetRebalanceStatus.ProtoReflect.Descriptor instead.
+func (*SetRebalanceStatus) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *SetRebalanceStatus) GetServiceId() string {
+	if x != nil {
+		return x.ServiceId
+	}
+	return ""
+}
+
+func (x *SetRebalanceStatus) GetStatus() *v1.RebalanceStatus {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
 // CreateTask adds a task. Skipped when the id exists.
 type CreateTask struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1781,7 +1851,7 @@ type CreateTask struct {
 
 func (x *CreateTask) Reset() {
 	*x = CreateTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[21]
+	mi := &file_raft_v1_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1793,7 +1863,7 @@ func (x *CreateTask) String() string {
 func (*CreateTask) ProtoMessage() {}
 
 func (x *CreateTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[21]
+	mi := &file_raft_v1_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1806,7 +1876,7 @@ func (x *CreateTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTask.ProtoReflect.Descriptor instead.
 func (*CreateTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{21}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CreateTask) GetTask() *v1.Task {
@@ -1832,7 +1902,7 @@ type AssignTask struct {
 
 func (x *AssignTask) Reset() {
 	*x = AssignTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[22]
+	mi := &file_raft_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1844,7 +1914,7 @@ func (x *AssignTask) String() string {
 func (*AssignTask) ProtoMessage() {}
 
 func (x *AssignTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[22]
+	mi := &file_raft_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1857,7 +1927,7 @@ func (x *AssignTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignTask.ProtoReflect.Descriptor instead.
 func (*AssignTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{22}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *AssignTask) GetId() string {
@@ -1902,7 +1972,7 @@ type ConnectTask struct {
 
 func (x *ConnectTask) Reset() {
 	*x = ConnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1914,7 +1984,7 @@ func (x *ConnectTask) String() string {
 func (*ConnectTask) ProtoMessage() {}
 
 func (x *ConnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1927,7 +1997,7 @@ func (x *ConnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectTask.ProtoReflect.Descriptor instead.
 func (*ConnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ConnectTask) GetId() string {
@@ -1969,7 +2039,7 @@ type DisconnectTask struct {
 
 func (x *DisconnectTask) Reset() {
 	*x = DisconnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1981,7 +2051,7 @@ func (x *DisconnectTask) String() string {
 func (*DisconnectTask) ProtoMessage() {}
 
 func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1994,7 +2064,7 @@ func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectTask.ProtoReflect.Descriptor instead.
 func (*DisconnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DisconnectTask) GetId() string {
@@ -2017,14 +2087,16 @@ type SetDesired struct {
 	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Desired v1.TaskState           `protobuf:"varint,2,opt,name=desired,proto3,enum=cluster.v1.TaskState" json:"desired,omitempty"`
 	// reason replaces Task.desired_reason.
-	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// preempted_by becomes Task.preempted_by.
+	PreemptedBy   string `protobuf:"bytes,4,opt,name=preempted_by,json=preemptedBy,proto3" json:"preempted_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SetDesired) Reset() {
 	*x = SetDesired{}
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2036,7 +2108,7 @@ func (x *SetDesired) String() string {
 func (*SetDesired) ProtoMessage() {}
 
 func (x *SetDesired) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2049,7 +2121,7 @@ func (x *SetDesired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDesired.ProtoReflect.Descriptor instead.
 func (*SetDesired) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SetDesired) GetId() string {
@@ -2073,6 +2145,13 @@ func (x *SetDesired) GetReason() string {
 	return ""
 }
 
+func (x *SetDesired) GetPreemptedBy() string {
+	if x != nil {
+		return x.PreemptedBy
+	}
+	return ""
+}
+
 // ObserveTask records what was seen of a task. Skipped when it is behind what
 // is known.
 type ObserveTask struct {
@@ -2085,7 +2164,7 @@ type ObserveTask struct {
 
 func (x *ObserveTask) Reset() {
 	*x = ObserveTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2097,7 +2176,7 @@ func (x *ObserveTask) String() string {
 func (*ObserveTask) ProtoMessage() {}
 
 func (x *ObserveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2110,7 +2189,7 @@ func (x *ObserveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveTask.ProtoReflect.Descriptor instead.
 func (*ObserveTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ObserveTask) GetId() string {
@@ -2137,7 +2216,7 @@ type DeleteTask struct {
 
 func (x *DeleteTask) Reset() {
 	*x = DeleteTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2149,7 +2228,7 @@ func (x *DeleteTask) String() string {
 func (*DeleteTask) ProtoMessage() {}
 
 func (x *DeleteTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2162,7 +2241,7 @@ func (x *DeleteTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTask.ProtoReflect.Descriptor instead.
 func (*DeleteTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DeleteTask) GetId() string {
@@ -2182,7 +2261,7 @@ type SetClock struct {
 
 func (x *SetClock) Reset() {
 	*x = SetClock{}
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2194,7 +2273,7 @@ func (x *SetClock) String() string {
 func (*SetClock) ProtoMessage() {}
 
 func (x *SetClock) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2207,7 +2286,7 @@ func (x *SetClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClock.ProtoReflect.Descriptor instead.
 func (*SetClock) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 var File_raft_v1_command_proto protoreflect.FileDescriptor
@@ -2222,7 +2301,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12\x1d\n" +
 	"\n" +
-	"request_of\x18\x04 \x01(\tR\trequestOf\"\xc0\v\n" +
+	"request_of\x18\x04 \x01(\tR\trequestOf\"\x91\f\n" +
 	"\x06Change\x12?\n" +
 	"\x0ecreate_cluster\x18\x01 \x01(\v2\x16.raft.v1.CreateClusterH\x00R\rcreateCluster\x12C\n" +
 	"\x10put_cluster_spec\x18\x02 \x01(\v2\x17.raft.v1.PutClusterSpecH\x00R\x0eputClusterSpec\x12I\n" +
@@ -2236,7 +2315,8 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"putService\x12?\n" +
 	"\x0edelete_service\x18\t \x01(\v2\x16.raft.v1.DeleteServiceH\x00R\rdeleteService\x12F\n" +
 	"\x11set_update_status\x18\n" +
-	" \x01(\v2\x18.raft.v1.SetUpdateStatusH\x00R\x0fsetUpdateStatus\x126\n" +
+	" \x01(\v2\x18.raft.v1.SetUpdateStatusH\x00R\x0fsetUpdateStatus\x12O\n" +
+	"\x14set_rebalance_status\x18< \x01(\v2\x1b.raft.v1.SetRebalanceStatusH\x00R\x12setRebalanceStatus\x126\n" +
 	"\vcreate_task\x18\v \x01(\v2\x13.raft.v1.CreateTaskH\x00R\n" +
 	"createTask\x126\n" +
 	"\vassign_task\x18\f \x01(\v2\x13.raft.v1.AssignTaskH\x00R\n" +
@@ -2345,7 +2425,11 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x06images\x18\x05 \x03(\v2\x19.cluster.v1.ResolvedImageR\x06images\x12\x1a\n" +
 	"\brestarts\x18\x06 \x01(\x04R\brestarts\x12\x18\n" +
 	"\adropped\x18\a \x03(\rR\adropped\x12.\n" +
-	"\x05files\x18\b \x03(\v2\x18.cluster.v1.ResolvedFileR\x05files\"2\n" +
+	"\x05files\x18\b \x03(\v2\x18.cluster.v1.ResolvedFileR\x05files\"h\n" +
+	"\x12SetRebalanceStatus\x12\x1d\n" +
+	"\n" +
+	"service_id\x18\x01 \x01(\tR\tserviceId\x123\n" +
+	"\x06status\x18\x02 \x01(\v2\x1b.cluster.v1.RebalanceStatusR\x06status\"2\n" +
 	"\n" +
 	"CreateTask\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.cluster.v1.TaskR\x04task\"\xa6\x01\n" +
@@ -2365,12 +2449,13 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x0eDisconnectTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
-	"network_id\x18\x02 \x01(\tR\tnetworkId\"e\n" +
+	"network_id\x18\x02 \x01(\tR\tnetworkId\"\x88\x01\n" +
 	"\n" +
 	"SetDesired\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12/\n" +
 	"\adesired\x18\x02 \x01(\x0e2\x15.cluster.v1.TaskStateR\adesired\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"M\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12!\n" +
+	"\fpreempted_by\x18\x04 \x01(\tR\vpreemptedBy\"M\n" +
 	"\vObserveTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x06status\x18\x02 \x01(\v2\x16.cluster.v1.TaskStatusR\x06status\"\x1c\n" +
@@ -2394,7 +2479,7 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 	file_raft_v1_command_proto_goTypes  = []any{
 		(*Command)(nil),               // 0: raft.v1.Command
 		(*Change)(nil),                // 1: raft.v1.Change
@@ -2417,41 +2502,43 @@ var (
 		(*PutService)(nil),            // 18: raft.v1.PutService
 		(*DeleteService)(nil),         // 19: raft.v1.DeleteService
 		(*SetUpdateStatus)(nil),       // 20: raft.v1.SetUpdateStatus
-		(*CreateTask)(nil),            // 21: raft.v1.CreateTask
-		(*AssignTask)(nil),            // 22: raft.v1.AssignTask
-		(*ConnectTask)(nil),           // 23: raft.v1.ConnectTask
-		(*DisconnectTask)(nil),        // 24: raft.v1.DisconnectTask
-		(*SetDesired)(nil),            // 25: raft.v1.SetDesired
-		(*ObserveTask)(nil),           // 26: raft.v1.ObserveTask
-		(*DeleteTask)(nil),            // 27: raft.v1.DeleteTask
-		(*SetClock)(nil),              // 28: raft.v1.SetClock
-		(*timestamppb.Timestamp)(nil), // 29: google.protobuf.Timestamp
-		(*v1.ClusterSpec)(nil),        // 30: cluster.v1.ClusterSpec
-		(*v1.AddrPool)(nil),           // 31: cluster.v1.AddrPool
-		v1.NodeRole(0),                // 32: cluster.v1.NodeRole
-		(*v1.NetworkSpec)(nil),        // 33: cluster.v1.NetworkSpec
-		(*v1.FileSpec)(nil),           // 34: cluster.v1.FileSpec
-		(*v1.VolumeSpec)(nil),         // 35: cluster.v1.VolumeSpec
-		(*v1.NodeSpec)(nil),           // 36: cluster.v1.NodeSpec
-		(*v1.NodeDescription)(nil),    // 37: cluster.v1.NodeDescription
-		(*v1.NodeStatus)(nil),         // 38: cluster.v1.NodeStatus
-		(*v1.NodeImage)(nil),          // 39: cluster.v1.NodeImage
-		(*v1.NodeVolume)(nil),         // 40: cluster.v1.NodeVolume
-		(*v1.ServiceSpec)(nil),        // 41: cluster.v1.ServiceSpec
-		(*v1.Port)(nil),               // 42: cluster.v1.Port
-		(*v1.ResolvedImage)(nil),      // 43: cluster.v1.ResolvedImage
-		(*v1.ResolvedFile)(nil),       // 44: cluster.v1.ResolvedFile
-		(*v1.UpdateStatus)(nil),       // 45: cluster.v1.UpdateStatus
-		(*v1.Task)(nil),               // 46: cluster.v1.Task
-		(*v1.Attachment)(nil),         // 47: cluster.v1.Attachment
-		(*v1.GenericResource)(nil),    // 48: cluster.v1.GenericResource
-		v1.TaskState(0),               // 49: cluster.v1.TaskState
-		(*v1.TaskStatus)(nil),         // 50: cluster.v1.TaskStatus
+		(*SetRebalanceStatus)(nil),    // 21: raft.v1.SetRebalanceStatus
+		(*CreateTask)(nil),            // 22: raft.v1.CreateTask
+		(*AssignTask)(nil),            // 23: raft.v1.AssignTask
+		(*ConnectTask)(nil),           // 24: raft.v1.ConnectTask
+		(*DisconnectTask)(nil),        // 25: raft.v1.DisconnectTask
+		(*SetDesired)(nil),            // 26: raft.v1.SetDesired
+		(*ObserveTask)(nil),           // 27: raft.v1.ObserveTask
+		(*DeleteTask)(nil),            // 28: raft.v1.DeleteTask
+		(*SetClock)(nil),              // 29: raft.v1.SetClock
+		(*timestamppb.Timestamp)(nil), // 30: google.protobuf.Timestamp
+		(*v1.ClusterSpec)(nil),        // 31: cluster.v1.ClusterSpec
+		(*v1.AddrPool)(nil),           // 32: cluster.v1.AddrPool
+		v1.NodeRole(0),                // 33: cluster.v1.NodeRole
+		(*v1.NetworkSpec)(nil),        // 34: cluster.v1.NetworkSpec
+		(*v1.FileSpec)(nil),           // 35: cluster.v1.FileSpec
+		(*v1.VolumeSpec)(nil),         // 36: cluster.v1.VolumeSpec
+		(*v1.NodeSpec)(nil),           // 37: cluster.v1.NodeSpec
+		(*v1.NodeDescription)(nil),    // 38: cluster.v1.NodeDescription
+		(*v1.NodeStatus)(nil),         // 39: cluster.v1.NodeStatus
+		(*v1.NodeImage)(nil),          // 40: cluster.v1.NodeImage
+		(*v1.NodeVolume)(nil),         // 41: cluster.v1.NodeVolume
+		(*v1.ServiceSpec)(nil),        // 42: cluster.v1.ServiceSpec
+		(*v1.Port)(nil),               // 43: cluster.v1.Port
+		(*v1.ResolvedImage)(nil),      // 44: cluster.v1.ResolvedImage
+		(*v1.ResolvedFile)(nil),       // 45: cluster.v1.ResolvedFile
+		(*v1.UpdateStatus)(nil),       // 46: cluster.v1.UpdateStatus
+		(*v1.RebalanceStatus)(nil),    // 47: cluster.v1.RebalanceStatus
+		(*v1.Task)(nil),               // 48: cluster.v1.Task
+		(*v1.Attachment)(nil),         // 49: cluster.v1.Attachment
+		(*v1.GenericResource)(nil),    // 50: cluster.v1.GenericResource
+		v1.TaskState(0),               // 51: cluster.v1.TaskState
+		(*v1.TaskStatus)(nil),         // 52: cluster.v1.TaskStatus
 	}
 )
 
 var file_raft_v1_command_proto_depIdxs = []int32{
-	29, // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
+	30, // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
 	1,  // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
 	2,  // 2: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
 	3,  // 3: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
@@ -2463,55 +2550,57 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	18, // 9: raft.v1.Change.put_service:type_name -> raft.v1.PutService
 	19, // 10: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
 	20, // 11: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
-	21, // 12: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
-	22, // 13: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
-	25, // 14: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
-	26, // 15: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
-	27, // 16: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
-	6,  // 17: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
-	28, // 18: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
-	7,  // 19: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
-	8,  // 20: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
-	9,  // 21: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
-	23, // 22: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
-	24, // 23: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
-	10, // 24: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
-	11, // 25: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
-	30, // 26: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	31, // 27: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	30, // 28: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	32, // 29: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	33, // 30: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	34, // 31: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	35, // 32: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	36, // 33: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	32, // 34: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	37, // 35: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	38, // 36: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	15, // 37: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	14, // 38: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	16, // 39: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	39, // 40: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	40, // 41: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	29, // 42: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	41, // 43: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	42, // 44: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	43, // 45: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	44, // 46: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	45, // 47: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	41, // 48: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	43, // 49: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	44, // 50: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	46, // 51: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	47, // 52: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	48, // 53: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	49, // 54: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	50, // 55: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	56, // [56:56] is the sub-list for method output_type
-	56, // [56:56] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	21, // 12: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
+	22, // 13: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
+	23, // 14: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
+	26, // 15: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
+	27, // 16: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
+	28, // 17: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
+	6,  // 18: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
+	29, // 19: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
+	7,  // 20: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
+	8,  // 21: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
+	9,  // 22: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
+	24, // 23: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
+	25, // 24: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
+	10, // 25: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
+	11, // 26: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
+	31, // 27: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	32, // 28: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	31, // 29: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	33, // 30: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	34, // 31: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	35, // 32: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	36, // 33: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	37, // 34: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	33, // 35: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	38, // 36: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	39, // 37: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	15, // 38: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	14, // 39: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	16, // 40: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	40, // 41: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	41, // 42: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	30, // 43: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	42, // 44: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	43, // 45: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	44, // 46: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	45, // 47: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	46, // 48: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	42, // 49: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	44, // 50: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	45, // 51: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	47, // 52: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	48, // 53: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	49, // 54: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	50, // 55: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	51, // 56: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	52, // 57: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	58, // [58:58] is the sub-list for method output_type
+	58, // [58:58] is the sub-list for method input_type
+	58, // [58:58] is the sub-list for extension type_name
+	58, // [58:58] is the sub-list for extension extendee
+	0,  // [0:58] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -2530,6 +2619,7 @@ func file_raft_v1_command_proto_init() {
 		(*Change_PutService)(nil),
 		(*Change_DeleteService)(nil),
 		(*Change_SetUpdateStatus)(nil),
+		(*Change_SetRebalanceStatus)(nil),
 		(*Change_CreateTask)(nil),
 		(*Change_AssignTask)(nil),
 		(*Change_SetDesired)(nil),
@@ -2551,7 +2641,7 @@ func file_raft_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_command_proto_rawDesc), len(file_raft_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   29,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

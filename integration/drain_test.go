@@ -86,6 +86,9 @@ func TestStopSignalComesAfterTheMesh(t *testing.T) {
 			t.Helper()
 			availability(ctx, t, c, "w1", clusterpb.NodeSpec_AVAILABILITY_DRAIN)
 		},
+		"preempted": func(_ context.Context, _ *testing.T, c *cluster.Cluster) {
+			c.CreateService("urgent", 1, reserveCores(nodeCores), func(s *clusterpb.ServiceSpec) { s.Priority = 1 })
+		},
 		"service removed": func(ctx context.Context, t *testing.T, c *cluster.Cluster) {
 			t.Helper()
 			remove(ctx, t, c, "web")
@@ -104,7 +107,7 @@ func TestStopSignalComesAfterTheMesh(t *testing.T) {
 	for name, do := range reasons {
 		t.Run(name, func(t *testing.T) {
 			cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(ctx context.Context, c *cluster.Cluster) {
-				c.CreateService("web", 6, published(8111))
+				c.CreateService("web", 6, published(8111), reserveCores(1))
 				c.Eventually("six tasks", func() bool { return len(c.Serving("web")) == 6 })
 				time.Sleep(10 * time.Second)
 				delay := 20 * time.Millisecond

@@ -49,6 +49,7 @@ func TestModel(t *testing.T) {
 					}
 				}
 				m.converge()
+				checkPreemptions(c)
 			})
 		})
 	}
@@ -82,6 +83,7 @@ func (m *model) step() {
 	m.t.Helper()
 	things := []func() string{
 		m.create, m.create, m.scale, m.scale, m.update, m.update, m.remove, m.restart,
+		func() string { return crowd(m) },
 		m.drain, m.activate, m.activate, m.crash, m.powerOff, m.isolate, m.repair, m.repair, m.repair,
 		m.leaderAway, m.leaderAway, m.endTask, m.addNetwork, m.removeNetwork, m.connect,
 	}
@@ -122,6 +124,7 @@ func (m *model) create() string {
 			published(w.port)(s)
 		}
 		inNetworks(w.networks)(s)
+		reserveCores(modelCores)(s)
 		pod.Main(s.Task).DrainTimeout = seconds(1)
 		s.Task.Restart = &clusterpb.RestartPolicy{Delay: seconds(1)}
 		pod.Main(s.Task).Image = w.image

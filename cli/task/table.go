@@ -89,11 +89,12 @@ func CurrentState(t *clusterpb.Task, now time.Time) string {
 }
 
 // taskError says why the task does not run. A failed task also tells what
-// became of its slot, such as that no attempt is left.
+// became of its slot, such as that no attempt is left, and a preempted one for whom
+// it made room.
 func taskError(t *clusterpb.Task, noTrunc bool) render.Cell {
 	text := strings.Join(strings.Fields(t.GetStatus().GetErr()), " ")
 	// Of one that is still asked for, it is what it waited for: the end of another.
-	said := t.GetDesired() <= lifecycle.Running || t.GetStatus().GetState() < lifecycle.Failed
+	said := t.GetDesired() <= lifecycle.Running || t.GetStatus().GetState() < lifecycle.Failed && t.GetPreemptedBy() == ""
 	if reason := t.GetDesiredReason(); !said && reason != "" {
 		if !strings.HasPrefix(reason, text) {
 			reason = text + ": " + reason

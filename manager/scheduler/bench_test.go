@@ -59,6 +59,35 @@ func BenchmarkPlan(b *testing.B) {
 	}
 }
 
+// BenchmarkPreempt has 5,000 nodes that are full with 100,000 tasks, and 10,000
+// tasks of a higher priority that need one victim each.
+func BenchmarkPreempt(b *testing.B) {
+	const nodes, low, high = 5000, 100_000, 10_000
+	changes := []*raftpb.Change{
+		state.PutService(&raftpb.PutService{Id: "low", Spec: &clusterpb.ServiceSpec{Name: "low"}}),
+		state.PutService(&raftpb.PutService{Id: "high", Spec: &clusterpb.ServiceSpec{Name: "high", Priority: 1}}),
+	}
+	for i := range nodes {
+		changes = append(changes, state.ObserveNode(&raftpb.ObserveNode{
+			Id: fmt.Sprintf("n%05d", i), Description: &clusterpb.NodeDescription{Resources: &clusterpb.Resources{MemoryBytes: low / nodes}},
+		}))
+	}
+	one := reserve(1, 0)
+	for i := range low + high {
+		t := &clusterpb.Task{Id: fmt.Sprintf("t%06d", i), ServiceId: "high", Slot: uint32(i + 1), Spec: one, Desired: lifecycle.Running}
+		if i < low {
+			t.ServiceId, t.NodeId = "low", fmt.Sprintf("n%05d", i%nodes)
+		}
+		changes = append(changes, state.CreateTask(t))
+	}
+	s := apply(b, populate(b, nodes, 0, 0, nil), changes)
+	for b.Loop() {
+		if changes, _ := plan(s, allocator.New(), time.Unix(1e9, 0)); len(changes) != 2*high {
+			b.Fatalf("%d changes, want a victim and a reason for each of %d tasks", len(changes), high)
+		}
+	}
+}
+
 func populate(b *testing.B, nodes, services, tasks int, placement *clusterpb.Placement) *state.State {
 	b.Helper()
 	s := apply(b, state.NewState(), []*raftpb.Change{state.CreateNetwork(&raftpb.CreateNetwork{

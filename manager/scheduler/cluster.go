@@ -26,6 +26,7 @@ type cluster struct {
 	byID         map[string]*host
 	copies       map[string]map[*host]int // wanted tasks by service, of those that matter to a group
 	failureLimit int
+	delayed      []*clusterpb.Task // wanted, but not to be placed yet
 	task         func(id string) (*clusterpb.Task, bool)
 	service      func(id string) (*clusterpb.Service, bool)
 	volume       func(name string) (*clusterpb.Volume, bool)
@@ -40,6 +41,8 @@ type host struct {
 	stock  resource.Stock   // not reserved
 	tasks  int              // wanted
 	ports  map[port.Key]int // how many hold each: tasks, two only while one waits for the other, and the cluster itself
+	// stopping are the tasks that are asked to stop and still hold what they reserve.
+	stopping []*clusterpb.Task
 }
 
 // survey looks at every node and task once.
@@ -78,6 +81,8 @@ func survey(s *state.State, groups []*group, now time.Time) *cluster {
 	for t := range s.Tasks() {
 		if h := c.byID[t.GetNodeId()]; h != nil {
 			c.count(t, h, byService[t.GetServiceId()], now)
+		} else if t.GetDesired() == lifecycle.Pending {
+			c.delayed = append(c.delayed, t)
 		}
 	}
 	return c
@@ -96,11 +101,13 @@ func (c *cluster) count(t *clusterpb.Task, h *host, groups []*group, now time.Ti
 	observed := t.GetStatus().GetState()
 	if !lifecycle.Ended(observed) {
 		h.hold(t)
-		if t.GetDesired() <= lifecycle.Running {
-			h.tasks++
-			if copies := c.copies[t.GetServiceId()]; copies != nil {
-				copies[h]++
-			}
+		if t.GetDesired() > lifecycle.Running {
+			h.stopping = append(h.stopping, t)
+			return
+		}
+		h.tasks++
+		if copies := c.copies[t.GetServiceId()]; copies != nil {
+			copies[h]++
 		}
 		return
 	}
@@ -145,6 +152,18 @@ func (h *host) release(t *clusterpb.Task) {
 	for _, p := range t.GetPorts() {
 		if port.IsFixedOnHost(p) {
 			h.ports[port.Of(p)]--
+		}
+	}
+}
+
+// without releases what the tasks hold until restore is called.
+func (h *host) without(tasks []*clusterpb.Task) (restore func()) {
+	for _, t := range tasks {
+		h.release(t)
+	}
+	return func() {
+		for _, t := range tasks {
+			h.hold(t)
 		}
 	}
 }

@@ -9,6 +9,9 @@
 // then nodes where the service does not keep failing, then the fewest tasks of
 // the service, then the fewest tasks. A task that cannot be placed says why.
 //
+// Services with a higher priority are placed first, and make room by stopping
+// tasks of lower ones (preempt.go).
+//
 // Addresses are not its business: manager/allocator gives them to what it
 // placed, within the same change.
 //

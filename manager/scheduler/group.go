@@ -13,9 +13,10 @@ import (
 
 // group is the waiting tasks of one service and spec_version: all alike.
 type group struct {
-	service string
-	version uint64
-	tasks   []*clusterpb.Task // by slot
+	service  string
+	version  uint64
+	priority int32
+	tasks    []*clusterpb.Task // by slot
 
 	spec        *clusterpb.TaskSpec
 	images      []*clusterpb.ResolvedImage
@@ -31,8 +32,19 @@ type group struct {
 	tree *branch
 	// refused counts nodes by the reason why they cannot take a task.
 	refused map[reason]int
+	// unplaced are the tasks that no node took.
+	unplaced []*unplaced
 	// unsettled: a reason was not written since another was only just now.
 	unsettled bool
+}
+
+// unplaced is a task that no node takes as things are.
+type unplaced struct {
+	task *clusterpb.Task
+	only *host // the node that it is bound to, if any
+	why  string
+	// nominated: room that is being freed is kept for it.
+	nominated bool
 }
 
 // affinity is one to nodes, or to those that have tasks of a service.
@@ -54,8 +66,8 @@ type groupKey struct {
 	version uint64
 }
 
-// waiting returns the tasks without a node in groups, the group with the
-// oldest task first.
+// waiting returns the tasks without a node in groups, ordered by priority and then
+// by their oldest task.
 func waiting(s *state.State) []*group {
 	byKey := make(map[groupKey]*group)
 	var groups []*group
@@ -64,6 +76,7 @@ func waiting(s *state.State) []*group {
 		g := byKey[k]
 		if g == nil {
 			g = newGroup(t)
+			g.priority = priorityOf(s, t)
 			byKey[k] = g
 			groups = append(groups, g)
 		}
@@ -75,9 +88,26 @@ func waiting(s *state.State) []*group {
 		})
 	}
 	slices.SortStableFunc(groups, func(a, b *group) int {
-		return cmp.Or(oldest(a).Compare(oldest(b)), cmp.Compare(a.service, b.service), cmp.Compare(a.version, b.version))
+		return cmp.Or(cmp.Compare(b.priority, a.priority), oldest(a).Compare(oldest(b)), cmp.Compare(a.service, b.service), cmp.Compare(a.version, b.version))
 	})
 	return groups
+}
+
+// priorityOf is the present priority of the task's service.
+func priorityOf(s *state.State, t *clusterpb.Task) int32 {
+	svc, _ := s.Service(t.GetServiceId())
+	return svc.GetSpec().GetPriority()
+}
+
+// byPriority cuts ordered groups into runs of the same priority.
+func byPriority(groups []*group) (levels [][]*group) {
+	for i, g := range groups {
+		if i == 0 || g.priority != groups[i-1].priority {
+			levels = append(levels, nil)
+		}
+		levels[len(levels)-1] = append(levels[len(levels)-1], g)
+	}
+	return levels
 }
 
 func newGroup(t *clusterpb.Task) *group {
@@ -113,38 +143,32 @@ func (g *group) pull(h *host) (sum int) {
 // choose returns the node for the task: the best one, or nil when there is none.
 // A task of a global service has its node from the start, which may not take it
 // for the reason returned.
-func (g *group) choose(t *clusterpb.Task, c *cluster) (*host, reason) {
+func (g *group) choose(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 	if t.GetSlotNodeId() == "" {
 		if g.tree == nil {
 			g.judge(c)
 		}
 		return g.pick(t, c), ""
 	}
-	h := c.byID[t.GetSlotNodeId()]
-	if h == nil {
-		return nil, notReady // and its slot is about to go
+	why := notReady // without a node, its slot is about to go
+	if h = c.byID[t.GetSlotNodeId()]; h != nil {
+		why = g.refuses(h)
 	}
-	why := g.refuses(h)
-	if why != "" && g.inherit(t, c) != nil {
+	if why == "" || g.inherit(t, c) != nil {
 		return h, ""
 	}
-	return h, why
+	return h, g.explain(map[reason]int{why: 1})
 }
 
 // judge runs every node through the filters and arranges those that pass.
 func (g *group) judge(c *cluster) {
-	keys := g.spec.GetPlacement().GetSpread()
-	g.tree = newBranch("", len(keys) > 0)
-	for _, h := range c.hosts {
-		var s *seat
-		if why := g.refuses(h); why != "" {
+	g.tree = c.arrange(g, func(h *host) bool {
+		why := g.refuses(h)
+		if why != "" {
 			g.refused[why]++
-		} else {
-			s = &seat{host: h, copies: g.copies[h], pull: g.pull(h), failing: g.failures[h] >= c.failureLimit}
 		}
-		g.tree.add(h, g.copies[h], s, keys)
-	}
-	g.tree.settle()
+		return why == ""
+	})
 }
 
 // pick returns the best node for the task, or nil. What a node cannot take it
@@ -182,6 +206,7 @@ func (g *group) inherit(t *clusterpb.Task, c *cluster) *host {
 	}
 	h.release(old)
 	if g.lacks(h) == "" {
+		h.stopping = slices.DeleteFunc(h.stopping, func(s *clusterpb.Task) bool { return s == old })
 		return h // and what old holds is t's from now on
 	}
 	h.hold(old)

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -35,11 +36,12 @@ func Controller() *control.Controller {
 }
 
 // keysOf wakes the scheduler when tasks wait and the change may matter to
-// them: a new task, one that gave back what it held, or a node.
+// them: a new task, one that gave back what it held or restored a preemption
+// budget, a service or a node.
 func keysOf(s *state.State, ref state.Ref) []string {
 	if ref.Kind == state.KindTask {
 		t, ok := s.Task(ref.ID)
-		if ok && t.GetNodeId() != "" && t.GetDesired() <= lifecycle.Running && !lifecycle.Ended(t.GetStatus().GetState()) {
+		if ok && t.GetNodeId() != "" && lifecycle.Wanted(t) && !restoresBudget(s, t) {
 			return nil
 		}
 	}
@@ -49,15 +51,25 @@ func keysOf(s *state.State, ref state.Ref) []string {
 	return nil
 }
 
-// plan places every task that waits for a node.
+// plan places every task that waits for a node, one priority after the other.
 func plan(s *state.State, addresses *allocator.Allocator, now time.Time) (changes []*raftpb.Change, again time.Duration) {
 	groups := waiting(s)
 	if len(groups) == 0 {
 		return nil, 0
 	}
 	c, free := survey(s, groups, now), addresses.On(s)
+	p := newPreemption(s, c)
+	for _, level := range byPriority(groups) {
+		p.holdForRetries(level[0].priority)
+		for _, g := range level {
+			changes = append(changes, c.place(g, free, now)...)
+		}
+		changes = append(changes, p.makeRoom(level, free)...)
+	}
 	for _, g := range groups {
-		changes = append(changes, c.place(g, free, now)...)
+		for _, u := range g.unplaced {
+			changes = append(changes, g.postpone(u.task, u.why, now)...)
+		}
 		if g.unsettled {
 			again = settle
 		}
@@ -65,30 +77,25 @@ func plan(s *state.State, addresses *allocator.Allocator, now time.Time) (change
 	return changes, again
 }
 
-// place gives each task of a group a node, and has addresses given to it.
+// place gives each task of a group a node, and has addresses given to it. Tasks
+// that no node takes are left in g.unplaced.
 func (c *cluster) place(g *group, free *allocator.Pass, now time.Time) (changes []*raftpb.Change) {
-	var left []*clusterpb.Task
 	for _, t := range g.tasks {
 		h, waits := g.atHome(t, c)
-		if waits != "" {
-			changes = append(changes, g.postpone([]*clusterpb.Task{t}, waits, now)...)
-			continue
-		}
-		var why reason
-		if h == nil {
-			h, why = g.choose(t, c)
+		if h == nil && waits == "" {
+			h, waits = g.choose(t, c)
 		}
 		switch {
-		case why != "":
-			changes = append(changes, g.postpone([]*clusterpb.Task{t}, g.explain(map[reason]int{why: 1}), now)...)
+		case h == nil && waits != "": // for something else than room
+			changes = append(changes, g.postpone(t, waits, now)...)
 			continue
-		case h == nil:
-			left = append(left, t)
+		case h == nil || waits != "":
+			g.unplaced = append(g.unplaced, &unplaced{task: t, only: h, why: waits})
 			continue
 		}
 		attachments, err := free.Attach(t)
 		if err != nil {
-			changes = append(changes, g.postpone([]*clusterpb.Task{t}, err.Error(), now)...)
+			changes = append(changes, g.postpone(t, err.Error(), now)...)
 			continue
 		}
 		assigned := state.AssignTask(t.GetId(), h.node.GetId(), attachments)
@@ -96,32 +103,30 @@ func (c *cluster) place(g *group, free *allocator.Pass, now time.Time) (changes 
 		g.placed(h)
 		changes = append(changes, assigned)
 	}
-	if len(left) > 0 {
-		changes = append(changes, g.postpone(left, g.explain(g.refused), now)...)
+	noNode := g.explain(g.refused)
+	for _, u := range g.unplaced {
+		u.why = cmp.Or(u.why, noNode)
 	}
 	return changes
 }
 
-// postpone writes why tasks wait, unless they say so already or said
-// something else only just now.
-func (g *group) postpone(tasks []*clusterpb.Task, reason string, now time.Time) (changes []*raftpb.Change) {
-	for _, t := range tasks {
-		status := t.GetStatus()
-		if status.GetState() == lifecycle.Pending {
-			if status.GetErr() == reason {
-				continue
-			}
-			if now.Sub(status.GetAt().AsTime()) < settle {
-				g.unsettled = true
-				continue
-			}
+// postpone writes why a task waits, unless it says so already or said something
+// else only just now.
+func (g *group) postpone(t *clusterpb.Task, reason string, now time.Time) []*raftpb.Change {
+	status := t.GetStatus()
+	if status.GetState() == lifecycle.Pending {
+		if status.GetErr() == reason {
+			return nil
 		}
-		next := proto.CloneOf(status)
-		if next == nil {
-			next = new(clusterpb.TaskStatus)
+		if now.Sub(status.GetAt().AsTime()) < settle {
+			g.unsettled = true
+			return nil
 		}
-		next.State, next.Err, next.At = lifecycle.Pending, reason, timestamppb.New(now)
-		changes = append(changes, state.ObserveTask(t.GetId(), next))
 	}
-	return changes
+	next := proto.CloneOf(status)
+	if next == nil {
+		next = new(clusterpb.TaskStatus)
+	}
+	next.State, next.Err, next.At = lifecycle.Pending, reason, timestamppb.New(now)
+	return []*raftpb.Change{state.ObserveTask(t.GetId(), next)}
 }

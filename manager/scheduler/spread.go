@@ -61,6 +61,21 @@ type branch struct {
 	seats    pile[*seat]
 }
 
+// arrange returns the tree in which the nodes that are admitted have a seat.
+func (c *cluster) arrange(g *group, admit func(*host) bool) *branch {
+	keys := g.spec.GetPlacement().GetSpread()
+	tree := newBranch("", len(keys) > 0)
+	for _, h := range c.hosts {
+		var s *seat
+		if admit(h) {
+			s = &seat{host: h, copies: g.copies[h], pull: g.pull(h), failing: g.failures[h] >= c.failureLimit}
+		}
+		tree.add(h, g.copies[h], s, keys)
+	}
+	tree.settle()
+	return tree
+}
+
 func newBranch(value string, inner bool) *branch {
 	b := &branch{value: value, inner: inner}
 	if inner {
@@ -117,6 +132,18 @@ func (b *branch) best() *seat {
 			return s
 		}
 		heap.Pop(&b.children) // no seat comes back
+	}
+	return nil
+}
+
+// next returns the best node that is still admitted, or nil. Better ones lose
+// their seats.
+func (b *branch) next(admit func(*host) bool) *host {
+	for s := b.best(); s != nil; s = b.best() {
+		if admit(s.host) {
+			return s.host
+		}
+		b.drop()
 	}
 	return nil
 }

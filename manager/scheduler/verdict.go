@@ -25,10 +25,12 @@ import (
 func Explain(s *state.State, svc *clusterpb.Service, now time.Time) []*controlpb.NodeVerdict {
 	next := slot.Current(svc).Task("", slot.Slot{}, now)
 	g := newGroup(next)
+	g.priority = svc.GetSpec().GetPriority()
 	c := survey(s, []*group{g}, now)
+	p := newPreemption(s, c)
 	verdicts := make(map[*host]*controlpb.NodeVerdict, len(c.hosts))
 	for _, h := range c.hosts {
-		verdicts[h] = &controlpb.NodeVerdict{NodeId: h.node.GetId(), Hostname: h.node.GetDescription().GetHostname(), Why: g.objections(h)}
+		verdicts[h] = &controlpb.NodeVerdict{NodeId: h.node.GetId(), Hostname: h.node.GetDescription().GetHostname(), Why: append(g.objections(h), p.prospects(g, h)...)}
 	}
 	for t := range s.TasksOf(svc.GetId()) {
 		if h := c.byID[t.GetNodeId()]; h != nil && lifecycle.Wanted(t) {
@@ -77,6 +79,24 @@ func (g *group) objections(h *host) (list []string) {
 		}
 	}
 	return list
+}
+
+// prospects say what preemption could do about a node that has no room.
+func (p *preemption) prospects(g *group, h *host) []string {
+	if g.mismatches(h) != "" || g.lacks(h) == "" {
+		return nil
+	}
+	if victims, _ := p.victims(g, h, g.priority-1); len(victims) > 0 {
+		names := make([]string, len(victims))
+		for i, v := range victims {
+			names[i] = pod.ShortName(v)
+		}
+		return []string{"could preempt " + strings.Join(names, ", ")}
+	}
+	if why := p.protected(g, h); why != "" {
+		return []string{why}
+	}
+	return nil
 }
 
 // words say of one node what a reason says of many, with the figures.

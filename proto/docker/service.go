@@ -30,6 +30,10 @@ type ServiceSpec struct {
 	UpdateConfig   *UpdateConfig
 	RollbackConfig *UpdateConfig
 	EndpointSpec   EndpointSpec
+	// Priority decides which tasks get room that is scarce. PreemptionBudget is how
+	// many replicas preemption may leave unavailable; nil is no limit.
+	Priority         int32   `json:",omitempty"`
+	PreemptionBudget *uint32 `json:",omitempty"`
 	// AllowFrom are who may call the service in its networks.
 	AllowFrom []string `json:",omitempty"`
 }
@@ -66,6 +70,10 @@ func ServiceSpecOf(
 		TaskTemplate: taskSpec(s.GetTask(), images, files, restarts),
 		Mode:         mode(s),
 		EndpointSpec: endpointSpec(s),
+		Priority:     s.GetPriority(),
+	}
+	if n, limited := spec.PreemptionBudget(s); limited {
+		out.PreemptionBudget = &n
 	}
 	if !spec.IsJob(s) {
 		out.UpdateConfig, out.RollbackConfig = updateConfig(s.GetUpdate()), updateConfig(s.GetRollback())

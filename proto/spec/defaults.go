@@ -83,6 +83,12 @@ func ProgressDeadline(u *clusterpb.UpdateConfig) time.Duration {
 	return or(u.GetProgressDeadline(), DefaultProgressDeadline)
 }
 
+// PreemptionBudget is how many replicas preemption may leave unavailable, if the
+// service limits that.
+func PreemptionBudget(s *clusterpb.ServiceSpec) (replicas uint32, limited bool) {
+	return s.GetPreemptionBudget(), s != nil && s.PreemptionBudget != nil
+}
+
 // HistoryLimit is how many tasks a slot keeps; negative keeps all.
 func HistoryLimit(c *clusterpb.ClusterSpec) int32 {
 	if c == nil || c.TaskHistoryLimit == nil {

@@ -60,6 +60,7 @@ func ValidateService(s *clusterpb.ServiceSpec) error {
 		validateConfinement(s.GetTask()),
 		validateShares(s.GetTask().GetLimits(), s.GetTask().GetReservations()),
 		validatePlacement(s.GetName(), s.GetTask().GetPlacement()),
+		validatePriority(s.GetPriority()),
 		validateUpdate("update", s.GetUpdate()),
 		validateUpdate("rollback", s.GetRollback()),
 		ValidatePorts(s.GetPorts()),
@@ -174,6 +175,16 @@ func validatePlacement(service string, p *clusterpb.Placement) error {
 		if a.Service() != "" && strings.EqualFold(a.Service(), service) {
 			return invalid("affinity %q: that is the service itself, whose tasks are spread anyway; use --replicas-max-per-node to keep them apart", s)
 		}
+	}
+	return nil
+}
+
+// MaxPriority is the highest priority of a service, and its negative the lowest.
+const MaxPriority = 1000
+
+func validatePriority(n int32) error {
+	if n < -MaxPriority || n > MaxPriority {
+		return invalid("priority %d: use %d to %d", n, -MaxPriority, MaxPriority)
 	}
 	return nil
 }

@@ -87,7 +87,7 @@ func (tx *tx) promoteCanaries(svc *clusterpb.Service) {
 		tx.setTask(t)
 	}
 	for _, t := range replaced {
-		tx.raise(t, lifecycle.Shutdown, "out of date")
+		tx.raise(t, &raftpb.SetDesired{Desired: lifecycle.Shutdown, Reason: "out of date"})
 	}
 }
 

@@ -137,6 +137,13 @@ func SetDesired(id string, desired clusterpb.TaskState, reason string) *raftpb.C
 	return &raftpb.Change{Kind: &raftpb.Change_SetDesired{SetDesired: &raftpb.SetDesired{Id: id, Desired: desired, Reason: reason}}}
 }
 
+// PreemptTask asks a task to stop in order to make room for the task with the id by.
+func PreemptTask(id, by, reason string) *raftpb.Change {
+	c := SetDesired(id, lifecycle.Shutdown, reason)
+	c.GetSetDesired().PreemptedBy = by
+	return c
+}
+
 // ObserveTask records what was seen of a task; status replaces the one known.
 func ObserveTask(id string, status *clusterpb.TaskStatus) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_ObserveTask{ObserveTask: &raftpb.ObserveTask{Id: id, Status: status}}}
@@ -252,17 +259,17 @@ func (tx *tx) claimAddress(t *clusterpb.Task, text string) (string, error) {
 // already or the task is gone.
 func (tx *tx) setDesired(d *raftpb.SetDesired) error {
 	if old, ok := tx.tasks.get(d.GetId()); ok {
-		tx.raise(old, d.GetDesired(), d.GetReason())
+		tx.raise(old, d)
 	}
 	return nil
 }
 
-func (tx *tx) raise(old *clusterpb.Task, desired clusterpb.TaskState, reason string) {
-	if !lifecycle.Raises(old.GetDesired(), desired) {
+func (tx *tx) raise(old *clusterpb.Task, d *raftpb.SetDesired) {
+	if !lifecycle.Raises(old.GetDesired(), d.GetDesired()) {
 		return
 	}
 	t := shallow(old)
-	t.Desired, t.DesiredReason = desired, reason
+	t.Desired, t.DesiredReason, t.PreemptedBy = d.GetDesired(), d.GetReason(), d.GetPreemptedBy()
 	t.DesiredIndex, t.DesiredAt = tx.index, timestamppb.New(tx.now)
 	tx.setTask(t)
 }

@@ -3,6 +3,7 @@ package edit
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -10,6 +11,7 @@ import (
 	"github.com/muster/muster/cli/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
+	"github.com/muster/muster/proto/spec"
 )
 
 // restart defines what happens when a task ends by itself.
@@ -78,6 +80,20 @@ func (e *Edits) placement() {
 		func(s *Spec, v string) { exclude(&placementOf(s).Tolerations, v) })
 	one(e, "replicas-max-per-node", "", "maximum number of tasks on a node; 0 is unlimited", flags.Count,
 		func(s *Spec, n uint32) { placementOf(s).MaxPerNode = n })
+	priority(e)
+}
+
+// priority defines which services get room that is scarce.
+func priority(e *Edits) {
+	one(e, "priority", "", "from -1000 to 1000: if no node has room, tasks of services with a lower priority are preempted", flags.Int(-spec.MaxPriority, spec.MaxPriority),
+		func(s *Spec, n int64) { s.Priority = int32(n) })
+	e.byDefault(one(e, "preemption-budget", "", "number of this service's replicas that preemption may leave unavailable; -1 is unlimited", flags.Int(-1, math.MaxUint16),
+		func(s *Spec, n int64) {
+			s.PreemptionBudget = nil
+			if n >= 0 {
+				s.PreemptionBudget = new(uint32(n))
+			}
+		}), "-1")
 }
 
 // sameCondition finds an affinity by its condition, whatever its weight.

@@ -45,6 +45,7 @@ func Pretty(w io.Writer, s *clusterpb.Service, now time.Time) {
 		p.line(0, "Last Run", render.Ago(s.GetRunAt(), now))
 	}
 	p.updateStatus(s.GetUpdate(), now)
+	priority(p, v.Spec)
 	p.placement(v.Spec.TaskTemplate.Placement)
 	p.updateConfig("UpdateConfig", v.Spec.UpdateConfig)
 	p.updateConfig("RollbackConfig", v.Spec.RollbackConfig)
@@ -132,6 +133,15 @@ func (p layout) updateStatus(u *clusterpb.UpdateStatus, now time.Time) {
 		default:
 			p.line(1, fmt.Sprintf("Slot %d failed", s.GetSlot()), s.GetErr())
 		}
+	}
+}
+
+func priority(p layout, s docker.ServiceSpec) {
+	if s.Priority != 0 {
+		p.line(0, "Priority", s.Priority)
+	}
+	if s.PreemptionBudget != nil {
+		p.line(0, "Preemption budget", *s.PreemptionBudget)
 	}
 }
 

@@ -43,6 +43,7 @@ func plannedActions() []action {
 			s.replicas = 3 + s.rand.IntN(8)
 			s.manager(n).MustMuster("service", "scale", fmt.Sprintf("web=%d", s.replicas))
 		}},
+		{name: "preempt a task on", planned: true, do: preempt},
 		{name: "drain", planned: true, do: func(s *soak, n *nodes.Node) {
 			by := s.manager(n)
 			by.MustMuster("node", "update", "--availability", "drain", "--wait", n.Name)

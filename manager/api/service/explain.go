@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/muster/muster/manager/api/lookup"
@@ -54,6 +55,9 @@ func waiting(st *state.State, serviceID string) (list []*controlpb.WaitingTask) 
 	byWhy := make(map[string]*controlpb.WaitingTask)
 	for _, t := range tasks {
 		why := t.GetStatus().GetErr()
+		if old, _ := st.Task(t.GetPredecessor()); old.GetPreemptedBy() != "" {
+			why = strings.TrimSuffix(old.GetDesiredReason()+"; "+why, "; ")
+		}
 		if first := byWhy[why]; first != nil {
 			first.Others++
 			continue

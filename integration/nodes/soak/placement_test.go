@@ -1,0 +1,30 @@
+package soak
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/muster/muster/integration/nodes"
+)
+
+// preempt has two services compete for a port of a node. The one with the higher
+// priority gets it, and the other one gets it back.
+func preempt(s *soak, n *nodes.Node) {
+	by := s.manager(n)
+	for priority, name := range []string{"modest", "urgent"} {
+		by.MustMuster("service", "create", "-q", "--name", name, "--priority", strconv.Itoa(priority), "--constraint", "node.hostname=="+n.Name,
+			"--publish", "mode=host,published=8222,target=80", "--update-monitor", "0s", "--stop-grace-period", "1s", "busybox:latest", "httpd", "-f", "-p", "80")
+	}
+	if told := by.MustMuster("service", "ps", "--no-trunc", "modest"); strings.Count(told, "preempted by urgent") != 1 {
+		s.t.Errorf("want one task preempted:\n%s", told)
+	}
+	by.MustMuster("service", "rm", "urgent")
+	s.Eventually("the preempted service to run again", whole, func() error {
+		if running := len(s.Running(by, "modest")); running != 1 {
+			return fmt.Errorf("%d tasks run", running)
+		}
+		return nil
+	})
+	by.MustMuster("service", "rm", "modest")
+}

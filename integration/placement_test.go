@@ -1,0 +1,78 @@
+package integration_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/cluster"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/worker/executor/executortest"
+)
+
+// nodeCores is how many cores each machine of the cluster has.
+const nodeCores = 64
+
+func reserveCores(n int64) func(*clusterpb.ServiceSpec) {
+	return func(s *clusterpb.ServiceSpec) { s.Task.Reservations = &clusterpb.Resources{NanoCpus: n * 1e9} }
+}
+
+// killLeaders ends one leader after the other, each after a few more log entries.
+func killLeaders(c *cluster.Cluster, n uint64) {
+	for entries := range n {
+		leader := c.Leader()
+		c.CrashAtEntry(leader, 1+entries, 5*time.Second)
+		c.Leader()
+		c.Restart(leader)
+	}
+}
+
+// checkPreemptions holds every preemption there ever was against the priorities, and
+// every node against its cores. It returns how many victims there were.
+func checkPreemptions(c *cluster.Cluster) int {
+	c.T().Helper()
+	victims, priority := make(map[string]bool), make(map[string]int32) // by task
+	for s := range c.History() {
+		for svc := range s.Services() {
+			for t := range s.TasksOf(svc.GetId()) {
+				priority[t.GetId()] = svc.GetSpec().GetPriority()
+			}
+		}
+		reserved := make(map[string]int64)
+		for t := range s.Tasks() {
+			if by := t.GetPreemptedBy(); by != "" {
+				victims[t.GetId()] = true
+				if priority[by] <= priority[t.GetId()] {
+					c.T().Fatalf("state %d: %s was preempted by a task of priority %d", s.Index, cluster.Line(t), priority[by])
+				}
+			}
+			if t.GetNodeId() != "" && lifecycle.Wanted(t) {
+				reserved[t.GetNodeId()] += t.GetSpec().GetReservations().GetNanoCpus()
+			}
+			if reserved[t.GetNodeId()] > nodeCores*1e9 {
+				c.T().Fatalf("state %d: the node of %s is overcommitted", s.Index, cluster.Line(t))
+			}
+		}
+	}
+	return len(victims)
+}
+
+// TestPreemptionWhileLeadersDie stops as many tasks as the budget allows, once and
+// only once; they come back when there is room.
+func TestPreemptionWhileLeadersDie(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
+		c.Script("v1", executortest.Behaviour{StopDelay: 8 * time.Second})
+		half := reserveCores(nodeCores / 2)
+		c.CreateService("batch", 4, half, published(8111), func(s *clusterpb.ServiceSpec) { s.PreemptionBudget = new(uint32(2)) })
+		c.Eventually("full nodes", func() bool { return len(c.Serving("batch")) == 4 })
+		c.CreateService("api", 3, half, func(s *clusterpb.ServiceSpec) { s.Priority = 1 })
+		killLeaders(c, 4)
+		c.Eventually("two of each", func() bool { return len(c.Serving("api")) == 2 && len(c.Serving("batch")) == 2 })
+		remove(ctx, t, c, "api")
+		c.Eventually("batch to be whole", func() bool { return len(c.Serving("batch")) == 4 })
+		if victims, starts := checkPreemptions(c), started(c); victims != 2 || starts != 8 {
+			t.Errorf("%d victims and %d starts, want 2 and 8", victims, starts)
+		}
+	})
+}

@@ -1,0 +1,90 @@
+package scheduler
+
+import (
+	"math"
+	"slices"
+
+	"github.com/muster/muster/manager/orchestrator/slot"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// exempt is the budget of a service that is never preempted: not even a task that
+// costs nothing is within it.
+const exempt = -1
+
+// cost is how many more replicas are unavailable without the task.
+func cost(t *clusterpb.Task) int {
+	if lifecycle.Serving(t) {
+		return 1
+	}
+	return 0
+}
+
+// budget is how many more replicas of a service preemption may make unavailable.
+func (p *preemption) budget(service string) int {
+	left, known := p.budgets[service]
+	if !known {
+		left = budgetLeft(p.state, service)
+		p.budgets[service] = left
+	}
+	return left
+}
+
+// budgetLeft counts every replica that should serve and does not, whatever the
+// cause: the budget is about what the service's clients are left with.
+func budgetLeft(s *state.State, service string) int {
+	svc, _ := s.Service(service)
+	budget, limited := spec.PreemptionBudget(svc.GetSpec())
+	switch {
+	case !limited:
+		return math.MaxInt
+	case budget == 0:
+		return exempt
+	}
+	left := int(budget)
+	for _, sl := range slot.Group(s.TasksOf(service)) {
+		awaited := len(sl.Wanted()) > 0 || sl.Newest().GetPreemptedBy() != "" // or about to be replaced
+		if awaited && sl.Serving() == nil {
+			left--
+		}
+	}
+	return max(0, left)
+}
+
+// affordable returns as many of each service's tasks as its budget allows, in order.
+func (p *preemption) affordable(tasks []*clusterpb.Task) (within []*clusterpb.Task) {
+	spent := make(map[string]int)
+	for _, t := range tasks {
+		service := t.GetServiceId()
+		if spent[service] += cost(t); spent[service] <= p.budget(service) {
+			within = append(within, t)
+		}
+	}
+	return within
+}
+
+// protected names a budget without which a task of the group could preempt on a
+// node, or returns "".
+func (p *preemption) protected(g *group, h *host) string {
+	victims, _ := inTheWay(g, h, p.candidatesOn(h, g.priority-1))
+	within := p.affordable(victims)
+	for _, v := range victims {
+		if !slices.Contains(within, v) {
+			return v.GetServiceName() + " is protected by its preemption budget"
+		}
+	}
+	return ""
+}
+
+// restoresBudget reports whether the task, by serving, may let another one of its
+// service be preempted.
+func restoresBudget(s *state.State, t *clusterpb.Task) bool {
+	if !lifecycle.Serving(t) {
+		return false
+	}
+	svc, _ := s.Service(t.GetServiceId())
+	return svc.GetSpec().GetPreemptionBudget() > 0
+}

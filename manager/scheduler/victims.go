@@ -1,0 +1,86 @@
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+)
+
+// candidate is a wanted task on a node.
+type candidate struct {
+	task     *clusterpb.Task
+	priority int32
+}
+
+// candidatesOn returns the tasks on a node with a priority up to ceiling, in the
+// order in which they are given up: the lowest priority first, then those that do
+// not serve, then the newest, which have the least work to lose.
+func (p *preemption) candidatesOn(h *host, ceiling int32) (tasks []*clusterpb.Task) {
+	all, known := p.candidates[h]
+	if !known {
+		for t := range p.state.TasksOn(h.node.GetId()) {
+			if lifecycle.Wanted(t) {
+				all = append(all, candidate{t, priorityOf(p.state, t)})
+			}
+		}
+		slices.SortFunc(all, func(a, b candidate) int {
+			return cmp.Or(cmp.Compare(a.priority, b.priority), cmp.Compare(cost(a.task), cost(b.task)), lifecycle.NewestFirst(a.task, b.task))
+		})
+		p.candidates[h] = all
+	}
+	for _, c := range all {
+		if c.priority <= ceiling {
+			tasks = append(tasks, c.task)
+		}
+	}
+	return tasks
+}
+
+// victims returns the tasks, with a priority up to ceiling and within their
+// budgets, that must stop for a task of the group to fit on a node. There are none
+// if those that are stopping already free enough; ok is false if nothing does.
+func (p *preemption) victims(g *group, h *host, ceiling int32) (victims []*clusterpb.Task, ok bool) {
+	return inTheWay(g, h, p.affordable(p.candidatesOn(h, ceiling)))
+}
+
+// fits reports whether preemption up to a priority makes room on a node.
+func (p *preemption) fits(g *group, h *host, ceiling int32) bool {
+	_, ok := p.victims(g, h, ceiling)
+	return ok
+}
+
+// inTheWay returns which of the tasks must go for a task of the group to fit. As
+// kube-scheduler does, it takes them all away and puts back each one that leaves
+// room, the last first.
+func inTheWay(g *group, h *host, tasks []*clusterpb.Task) (victims []*clusterpb.Task, ok bool) {
+	defer h.without(h.stopping)()
+	restore := h.without(tasks)
+	if g.refuses(h) != "" {
+		restore()
+		return nil, false
+	}
+	for _, t := range slices.Backward(tasks) {
+		h.hold(t)
+		if g.lacks(h) != "" {
+			h.release(t)
+			victims = append(victims, t)
+		}
+	}
+	for _, t := range victims {
+		h.hold(t)
+	}
+	return victims, true
+}
+
+// evict counts a task as stopping for the rest of the pass.
+func (p *preemption) evict(t *clusterpb.Task, h *host) {
+	p.budgets[t.GetServiceId()] = p.budget(t.GetServiceId()) - cost(t)
+	p.candidates[h] = slices.DeleteFunc(p.candidates[h], func(c candidate) bool { return c.task == t })
+	h.stopping = append(h.stopping, t)
+	h.tasks--
+	if copies := p.cluster.copies[t.GetServiceId()]; copies != nil {
+		copies[h]--
+	}
+}

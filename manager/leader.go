@@ -31,7 +31,7 @@ func controllers() []*control.Controller {
 		fill.Controller(id.New),               // fills the slots of services
 		update.Controller(id.New, time.Now()), // rolls slots that are out of date
 		restart.Controller(),                  // starts replacements when their time has come
-		enforce.Controller(id.New),            // moves tasks off nodes that no longer fit
+		enforce.Controller(id.New),            // moves tasks off nodes that have lost resources
 		scheduler.Controller(),                // places tasks and gives them addresses
 		reaper.Controller(),                   // forgets tasks that are history
 		membership.Controller(time.Now()),     // forgets nodes that joined and never connected

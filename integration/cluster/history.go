@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 
 	"github.com/hashicorp/raft"
@@ -102,8 +103,8 @@ func (c *Cluster) check(w witness) {
 // checker looks at one state after the other.
 type checker struct {
 	before *state.State
-	// drained are the nodes that were ever drained, shut down, or had a taint for what
-	// runs there: what moved off them ran beside its replacement.
+	// drained are the nodes that were ever drained, shut down, relabelled, or had a taint for
+	// what runs there: what moved off them ran beside its replacement.
 	drained map[string]bool
 }
 
@@ -112,8 +113,10 @@ func (c *checker) next(now *state.State) (problems []string) {
 	before := c.before
 	c.before = now
 	for n := range now.Nodes() {
+		old, _ := before.Node(n.GetId())
+		relabelled := !maps.Equal(old.GetSpec().GetLabels(), n.GetSpec().GetLabels())
 		expels := len(constraint.Expelling(constraint.Taints(n), nil)) > 0
-		if n.GetSpec().GetAvailability() == clusterpb.NodeSpec_AVAILABILITY_DRAIN || n.GetDescription().GetStopping() || expels {
+		if n.GetSpec().GetAvailability() == clusterpb.NodeSpec_AVAILABILITY_DRAIN || n.GetDescription().GetStopping() || expels || relabelled {
 			c.drained[n.GetId()] = true
 		}
 	}

@@ -29,13 +29,13 @@ func BenchmarkEvict(b *testing.B) {
 	}
 }
 
-// crowded has a service whose tasks all run on node a, which they may not any more.
+// crowded has a service whose tasks all run on node a, which is too small for any of them.
 func crowded(b *testing.B, tasks int) *controltest.World {
 	b.Helper()
 	w := controltest.New(b)
 	w.AddNode("a")
 	w.Put("web", func(s *clusterpb.ServiceSpec) {
-		s.Task.Placement = &clusterpb.Placement{Constraints: []string{"node.labels.zone==x"}}
+		s.Task.Reservations = &clusterpb.Resources{NanoCpus: 65e9}
 	})
 	svc := w.Service("web")
 	var changes []*raftpb.Change

@@ -1,10 +1,6 @@
-// Package enforce moves tasks off nodes that no longer fit them: after labels,
-// the role or the resources of an active node changed, tasks whose constraints
-// are broken or whose reservations are more than there is are replaced.
-//
-// A change of the service's own constraints is not its matter: those tasks are
-// out of date and are rolled by package update. Nothing is ever moved just
-// because another node would be better.
+// Package enforce moves tasks off nodes that no longer have the resources that they
+// reserve. These tasks stop before their replacements start: what they rely on is
+// gone. Tasks that can go on serving meanwhile are moved by package fill.
 //
 // It creates tasks, so it runs in one group with the other orchestrators.
 package enforce

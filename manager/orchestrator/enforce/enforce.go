@@ -10,7 +10,6 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/resource"
-	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -66,12 +65,7 @@ type enforcer struct {
 func (e enforcer) plan() (changes []*raftpb.Change) {
 	var stay []*clusterpb.Task
 	for t := range e.state.TasksOn(e.node.GetId()) {
-		svc, ok := e.state.Service(t.GetServiceId())
-		switch {
-		case !ok || !lifecycle.Wanted(t):
-		case t.GetSlotNodeId() == "" && e.offends(t, svc): // else its slot goes with it: package fill
-			changes = append(changes, e.evict(t, svc, "its node no longer meets its constraints")...)
-		default:
+		if _, ok := e.state.Service(t.GetServiceId()); ok && lifecycle.Wanted(t) {
 			stay = append(stay, t)
 		}
 	}
@@ -80,16 +74,6 @@ func (e enforcer) plan() (changes []*raftpb.Change) {
 		changes = append(changes, e.evict(t, svc, "its node no longer has the resources it reserves")...)
 	}
 	return changes
-}
-
-// offends reports whether the node broke the task's placement. A task that
-// only offends against the present constraints is out of date: while a rollout
-// is under way that will replace it in its turn.
-func (e enforcer) offends(t *clusterpb.Task, svc *clusterpb.Service) bool {
-	if slot.Fits(svc.GetSpec().GetTask().GetPlacement(), svc.GetImages(), e.node) {
-		return false
-	}
-	return rollout.IsOver(svc.GetUpdate().GetState()) || !slot.Fits(t.GetSpec().GetPlacement(), t.GetImages(), e.node)
 }
 
 // tooMuch picks the tasks, the newest first, without which the others'

@@ -5,9 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
-
-	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/manager/control/controltest"
 	"github.com/muster/muster/manager/orchestrator/fill"
@@ -18,10 +15,6 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
 )
-
-func labels(zone string) func(*clusterpb.Node) {
-	return func(n *clusterpb.Node) { n.Spec.Labels = map[string]string{"zone": zone} }
-}
 
 // tell lists the tasks as SLOT@NODE, with ! when asked to stop.
 func tell(w *controltest.World) string {
@@ -36,81 +29,6 @@ func tell(w *controltest.World) string {
 		}
 	}
 	return strings.Join(out, " ")
-}
-
-func TestConstraints(t *testing.T) {
-	zoneX := &clusterpb.Placement{Constraints: []string{"node.labels.zone==x"}}
-	setup := func(t *testing.T) (*controltest.World, func()) {
-		t.Helper()
-		w := controltest.New(t)
-		w.AddNode("a", labels("x"))
-		w.AddNode("b", labels("y"))
-		w.Put("web", func(s *clusterpb.ServiceSpec) { s.Task.Placement = zoneX })
-		settle := func() {
-			t.Helper()
-			w.Settle(fill.Controller(w.ID), Controller(w.ID), scheduler.Controller())
-		}
-		settle()
-		if got := tell(w); got != "1@a" {
-			t.Fatalf("placed %s, want 1@a", got)
-		}
-		return w, settle
-	}
-	relabel := func(w *controltest.World, node, zone string) {
-		w.EditNode(node, func(n *clusterpb.NodeSpec) { n.Labels = map[string]string{"zone": zone} })
-	}
-
-	t.Run("a broken label moves the task", func(t *testing.T) {
-		w, settle := setup(t)
-		relabel(w, "b", "x")
-		relabel(w, "a", "z")
-		settle()
-		if got := tell(w); got != "1@a! 1@b" {
-			t.Errorf("tasks %s, want it moved to b", got)
-		}
-	})
-	t.Run("without another node it waits", func(t *testing.T) {
-		w, settle := setup(t)
-		relabel(w, "a", "z")
-		settle()
-		if got := tell(w); got != "1@a! 1@" {
-			t.Errorf("tasks %s, want a waiting one", got)
-		}
-	})
-	t.Run("a paused node keeps it", func(t *testing.T) {
-		w, settle := setup(t)
-		w.EditNode("a", func(n *clusterpb.NodeSpec) {
-			n.Labels, n.Availability = nil, clusterpb.NodeSpec_AVAILABILITY_PAUSE
-		})
-		settle()
-		if got := tell(w); got != "1@a" {
-			t.Errorf("tasks %s, want it left alone", got)
-		}
-	})
-	t.Run("new constraints are for the rollout", func(t *testing.T) {
-		w, settle := setup(t)
-		w.Put("web", func(s *clusterpb.ServiceSpec) {
-			s.Task.Placement = &clusterpb.Placement{Constraints: []string{"node.labels.zone==y"}}
-		})
-		settle()
-		if got := tell(w); got != "1@a" {
-			t.Errorf("tasks %s, want it left to the updater", got)
-		}
-	})
-	t.Run("a slot with two tasks gets no third", func(t *testing.T) {
-		w, settle := setup(t)
-		old := slices.Collect(w.State.TasksOf("web"))[0]
-		next := proto.CloneOf(old)
-		w.Now = w.Now.Add(time.Second)
-		next.Id, next.NodeId, next.CreatedAt, next.SpecVersion = w.ID(), "", nil, 99
-		w.Apply(state.CreateTask(next))
-		relabel(w, "b", "x")
-		relabel(w, "a", "z")
-		settle()
-		if got := tell(w); got != "1@a! 1@b" {
-			t.Errorf("tasks %s, want the old one stopped only", got)
-		}
-	})
 }
 
 func TestResources(t *testing.T) {

@@ -3,7 +3,8 @@
 //
 // It owns every decision about a slot but one: it creates slots and removes
 // them, replaces tasks that ended by themselves as the restart policy says,
-// and moves tasks off nodes that are lost or being drained. Replacing tasks
+// and moves tasks off nodes that are lost, being drained or no longer meet their
+// constraints. Replacing tasks
 // that are out of date is for package update alone, which may have two tasks
 // in a slot while it does so.
 //

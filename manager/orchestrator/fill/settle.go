@@ -52,7 +52,7 @@ func (p planner) settle(s slot.Slot) (changes []*raftpb.Change) {
 
 // leaves tells why the task has to leave a node that works, or "".
 func (p planner) leaves(t *clusterpb.Task) string {
-	return cmp.Or(slot.Drained(t, p.nodes.Node), slot.Expelled(t, p.svc, p.nodes.Node))
+	return cmp.Or(slot.Drained(t, p.nodes.Node), slot.Expelled(t, p.svc, p.nodes.Node), slot.Misplaced(t, p.svc, p.nodes.Node))
 }
 
 // rest returns the changes for the slot that is a node which rests. Its tasks

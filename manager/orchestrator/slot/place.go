@@ -68,6 +68,21 @@ func Expelled(t *clusterpb.Task, svc *clusterpb.Service, nodes Nodes) string {
 	return "its node has the taint " + expelled[0].String()
 }
 
+// Misplaced tells why the task has to leave a node whose labels or role have changed,
+// or "" when it may stay. A paused node keeps its tasks, and the slot of a global
+// service goes as a whole (Differ). A task that breaks only constraints which a
+// rollout is bringing waits for its turn in that.
+func Misplaced(t *clusterpb.Task, svc *clusterpb.Service, nodes Nodes) string {
+	n, ok := nodes(t.GetNodeId())
+	if !ok || !lifecycle.Active(n) || t.GetSlotNodeId() != "" || Fits(svc.GetSpec().GetTask().GetPlacement(), svc.GetImages(), n) {
+		return ""
+	}
+	if !rollout.IsOver(svc.GetUpdate().GetState()) && Fits(t.GetSpec().GetPlacement(), t.GetImages(), n) {
+		return ""
+	}
+	return "its node no longer meets its constraints"
+}
+
 // expelling returns the taints of the node that send tasks away which are placed so.
 func expelling(n *clusterpb.Node, p *clusterpb.Placement) []constraint.Taint {
 	return constraint.Expelling(constraint.Taints(n), constraint.Tolerations(p))

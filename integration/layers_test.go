@@ -57,6 +57,7 @@ const layers = `
 	raftstore/state < manager/allocator;
 	manager/control, manager/orchestrator/slot < manager/orchestrator/restart, manager/scheduler;
 	manager/allocator < manager/scheduler;
+	manager/scheduler < manager/orchestrator/rebalance < manager;
 	manager/orchestrator/restart < manager/orchestrator/*;
 	manager/control, dispatcher/mtls < manager/*, manager/ca, manager/gossipkeys;
 	manager/ca, manager/gossipkeys, manager/allocator/* < manager/founding;

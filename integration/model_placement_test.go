@@ -4,7 +4,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/containerd/errdefs"
+
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
 // What the model of TestModel does to placement.
@@ -21,4 +24,12 @@ func crowd(m *model) string {
 	time.Sleep(time.Duration(m.r.IntN(5)) * time.Second)
 	remove(m.ctx, m.t, m.Cluster, "urgent")
 	return fmt.Sprintf("take %d nodes by preemption, and %s", n, meanwhile)
+}
+
+// rebalance changes nothing of what a service should be.
+func rebalance(m *model) string {
+	name := m.name()
+	_, err := services(m.Control()).RebalanceService(m.ctx, &controlpb.RebalanceServiceRequest{Service: name})
+	m.accept("rebalance "+name, err, errdefs.IsNotFound, errdefs.IsFailedPrecondition)
+	return "rebalance " + name
 }

@@ -83,7 +83,7 @@ func (m *model) step() {
 	m.t.Helper()
 	things := []func() string{
 		m.create, m.create, m.scale, m.scale, m.update, m.update, m.remove, m.restart,
-		func() string { return crowd(m) },
+		func() string { return crowd(m) }, func() string { return rebalance(m) },
 		m.drain, m.activate, m.activate, m.crash, m.powerOff, m.isolate, m.repair, m.repair, m.repair,
 		m.leaderAway, m.leaderAway, m.endTask, m.addNetwork, m.removeNetwork, m.connect,
 	}

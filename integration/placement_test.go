@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/worker/executor/executortest"
 )
@@ -73,6 +75,32 @@ func TestPreemptionWhileLeadersDie(t *testing.T) {
 		c.Eventually("batch to be whole", func() bool { return len(c.Serving("batch")) == 4 })
 		if victims, starts := checkPreemptions(c), started(c); victims != 2 || starts != 8 {
 			t.Errorf("%d victims and %d starts, want 2 and 8", victims, starts)
+		}
+	})
+}
+
+// TestRebalanceWhileLeadersDie moves each task once, and all replicas serve throughout.
+func TestRebalanceWhileLeadersDie(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
+		availability(ctx, t, c, "w2", clusterpb.NodeSpec_AVAILABILITY_PAUSE)
+		web := c.CreateService("web", 6, published(8111))
+		c.Eventually("six tasks", func() bool { return len(c.Serving("web")) == 6 })
+		availability(ctx, t, c, "w2", clusterpb.NodeSpec_AVAILABILITY_ACTIVE)
+		whole := c.State().Index
+		if _, err := services(c.Control()).RebalanceService(ctx, &controlpb.RebalanceServiceRequest{Service: "web"}); err != nil {
+			t.Fatal(err)
+		}
+		killLeaders(c, 4)
+		c.Eventually("the end", func() bool { return c.Service("web").GetRebalance().GetEndedAt() != nil })
+		if moved, starts := len(c.Nodes["w2"].Runtime.Running()), started(c); moved != 3 || starts != 9 {
+			t.Errorf("%d tasks on w2 after %d starts, want 3 after 9: %v", moved, starts, c.Service("web").GetRebalance())
+		}
+		for s := range c.History() {
+			for _, sl := range slot.Group(s.TasksOf(web.GetId())) {
+				if s.Index >= whole && sl.Serving() == nil {
+					t.Fatalf("state %d: nothing serves in slot %d", s.Index, sl.Number)
+				}
+			}
 		}
 	})
 }

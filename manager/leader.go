@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/manager/orchestrator/enforce"
 	"github.com/muster/muster/manager/orchestrator/fill"
 	"github.com/muster/muster/manager/orchestrator/reaper"
+	"github.com/muster/muster/manager/orchestrator/rebalance"
 	"github.com/muster/muster/manager/orchestrator/restart"
 	"github.com/muster/muster/manager/orchestrator/update"
 	"github.com/muster/muster/manager/scheduler"
@@ -32,6 +33,7 @@ func controllers() []*control.Controller {
 		update.Controller(id.New, time.Now()), // rolls slots that are out of date
 		restart.Controller(),                  // starts replacements when their time has come
 		enforce.Controller(id.New),            // moves tasks off nodes that have lost resources
+		rebalance.Controller(id.New),          // moves tasks to less loaded nodes
 		scheduler.Controller(),                // places tasks and gives them addresses
 		reaper.Controller(),                   // forgets tasks that are history
 		membership.Controller(time.Now()),     // forgets nodes that joined and never connected

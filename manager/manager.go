@@ -92,7 +92,7 @@ func (m *Manager) Register(s grpc.ServiceRegistrar) {
 func (m *Manager) register(s grpc.ServiceRegistrar) {
 	users := api.New(api.Config{
 		Store: m.cfg.Store, Members: m.cfg.Store, Images: m.cfg.Images, Gossip: m.cfg.Gossip,
-		Preview: preview, Explain: scheduler.Explain, Tally: tally,
+		Preview: preview, Explain: scheduler.Explain, Moves: scheduler.Moves, Tally: tally,
 		LowWaterMark: m.dispatcher.LowWaterMark, Node: m.cfg.Node,
 	})
 	users.Register(s)

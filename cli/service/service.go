@@ -25,6 +25,7 @@ func New(env *command.Env) *cobra.Command {
 		newPauseCommand(env),
 		newPromoteCommand(env),
 		newTasksCommand(env),
+		newRebalanceCommand(env),
 		newRestartCommand(env),
 		newResumeCommand(env),
 		newRemoveCommand(env),

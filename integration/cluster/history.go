@@ -226,7 +226,7 @@ func (c *checker) alone(t *clusterpb.Task) bool {
 	if startFirst(update) || startFirst(rollback) {
 		return false
 	}
-	return update.GetOrder() == clusterpb.UpdateConfig_ORDER_STOP_FIRST || !c.drained[t.GetNodeId()]
+	return update.GetOrder() == clusterpb.UpdateConfig_ORDER_STOP_FIRST || !c.drained[t.GetNodeId()] && t.GetId() != svc.GetRebalance().GetTaskId()
 }
 
 func startFirst(u *clusterpb.UpdateConfig) bool {

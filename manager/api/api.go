@@ -37,6 +37,8 @@ type Config struct {
 	Preview func(st *state.State, svc, next *clusterpb.Service) []*controlpb.PlannedSlot
 	// Explain judges every node for one more task of svc, the most interesting first.
 	Explain func(st *state.State, svc *clusterpb.Service, now time.Time) []*controlpb.NodeVerdict
+	// Moves returns up to limit moves of tasks that even out svc.
+	Moves func(st *state.State, svc *clusterpb.Service, limit int, now time.Time) []*controlpb.PlannedMove
 	// Tally returns how many tasks of a service should run as things are, and how many
 	// have completed in the present run of a job.
 	Tally func(st *state.State, svc *clusterpb.Service) (desired, completed uint32)
@@ -66,7 +68,7 @@ func New(c Config) *API {
 		network: &network.Server{Store: c.Store, Node: c.Node},
 		node:    &node.Server{Store: c.Store, Members: c.Members, Gossip: c.Gossip},
 		service: &service.Server{
-			Store: c.Store, Images: c.Images, Preview: c.Preview, Explain: c.Explain, Tally: c.Tally, LowWaterMark: c.LowWaterMark,
+			Store: c.Store, Images: c.Images, Preview: c.Preview, Explain: c.Explain, Moves: c.Moves, Tally: c.Tally, LowWaterMark: c.LowWaterMark,
 		},
 		task:   &task.Server{Store: c.Store},
 		volume: &volume.Server{Store: c.Store},

@@ -122,7 +122,7 @@ func hostPorts(g *group, h *host) reason {
 
 // maxPerNode: the service's cap on copies.
 func maxPerNode(g *group, h *host) reason {
-	if limit := g.spec.GetPlacement().GetMaxPerNode(); limit > 0 && g.copies[h] >= int(limit) {
+	if g.maxPerNode > 0 && g.copies[h] >= g.maxPerNode {
 		return tooMany
 	}
 	return ""

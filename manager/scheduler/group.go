@@ -25,6 +25,7 @@ type group struct {
 	broken      error // why the constraints cannot be read
 	tolerated   []constraint.Toleration
 	affinities  []affinity
+	maxPerNode  int // 0 is no limit
 
 	copies   map[*host]int // wanted tasks of the service, shared by its groups; of survey
 	failures map[*host]int // recent failures of this spec
@@ -113,8 +114,9 @@ func byPriority(groups []*group) (levels [][]*group) {
 func newGroup(t *clusterpb.Task) *group {
 	g := &group{
 		service: t.GetServiceId(), version: t.GetSpecVersion(), spec: t.GetSpec(), images: t.GetImages(),
-		tolerated: constraint.Tolerations(t.GetSpec().GetPlacement()),
-		failures:  make(map[*host]int), refused: make(map[reason]int),
+		tolerated:  constraint.Tolerations(t.GetSpec().GetPlacement()),
+		maxPerNode: int(t.GetSpec().GetPlacement().GetMaxPerNode()),
+		failures:   make(map[*host]int), refused: make(map[reason]int),
 	}
 	for _, p := range t.GetPorts() {
 		if port.IsFixedOnHost(p) {
@@ -144,6 +146,9 @@ func (g *group) pull(h *host) (sum int) {
 // A task of a global service has its node from the start, which may not take it
 // for the reason returned.
 func (g *group) choose(t *clusterpb.Task, c *cluster) (h *host, waits string) {
+	if h, waits = g.destination(t, c); h != nil || waits != "" {
+		return h, waits
+	}
 	if t.GetSlotNodeId() == "" {
 		if g.tree == nil {
 			g.judge(c)

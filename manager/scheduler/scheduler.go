@@ -63,6 +63,7 @@ func plan(s *state.State, addresses *allocator.Allocator, now time.Time) (change
 		p.holdForRetries(level[0].priority)
 		for _, g := range level {
 			changes = append(changes, c.place(g, free, now)...)
+			changes = append(changes, c.overflow(s, g, free, now)...)
 		}
 		changes = append(changes, p.makeRoom(level, free)...)
 	}

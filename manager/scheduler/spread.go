@@ -17,6 +17,10 @@ type seat struct {
 	failing bool
 }
 
+func (c *cluster) seat(g *group, h *host) *seat {
+	return &seat{host: h, copies: g.copies[h], pull: g.pull(h), failing: g.failures[h] >= c.failureLimit}
+}
+
 // standing is what seats of one branch are ordered by, the least first and what
 // counts most first: Swarm's order, where affinities outweigh copies. verdict.go has
 // the words for it.
@@ -68,7 +72,7 @@ func (c *cluster) arrange(g *group, admit func(*host) bool) *branch {
 	for _, h := range c.hosts {
 		var s *seat
 		if admit(h) {
-			s = &seat{host: h, copies: g.copies[h], pull: g.pull(h), failing: g.failures[h] >= c.failureLimit}
+			s = c.seat(g, h)
 		}
 		tree.add(h, g.copies[h], s, keys)
 	}

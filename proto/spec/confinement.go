@@ -14,6 +14,7 @@ import (
 
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
 )
 
@@ -77,6 +78,21 @@ func validateNamespaces(t *clusterpb.TaskSpec) error {
 		}
 	}
 	return nil
+}
+
+// HostNamespaces names the namespaces that a task shares with its node, as their
+// flags do: network, pid, ipc, uts, cgroupns.
+func HostNamespaces(t *clusterpb.TaskSpec) (names []string) {
+	for name, shared := range map[string]bool{
+		"network": network.Instead(t) == network.Host,
+		"pid":     t.GetPid() == onHost, "ipc": t.GetIpc() == onHost, "uts": t.GetUts() == onHost, "cgroupns": t.GetCgroupns() == onHost,
+	} {
+		if shared {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // seccompActions are what a profile may do about a system call. One that asks an

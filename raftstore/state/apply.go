@@ -94,6 +94,8 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // as long as ther
 		return tx.deleteService(k.DeleteService)
 	case *raftpb.Change_SetUpdateStatus:
 		return tx.setUpdateStatus(k.SetUpdateStatus)
+	case *raftpb.Change_SetRebalanceStatus:
+		return setRebalanceStatus(tx, k.SetRebalanceStatus)
 	case *raftpb.Change_CreateTask:
 		return tx.createTask(k.CreateTask)
 	case *raftpb.Change_AssignTask:

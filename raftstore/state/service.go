@@ -62,6 +62,10 @@ func serviceKind() *kind[*clusterpb.Service] {
 // these are shown, and tell it from others.
 func setServiceBack(old *clusterpb.Service, by time.Duration) *clusterpb.Service {
 	svc := shallow(old)
+	if svc.GetRebalance() != nil {
+		svc.Rebalance = shallow(svc.GetRebalance())
+		earlier(by, &svc.Rebalance.EndedAt)
+	}
 	if svc.GetUpdate() == nil {
 		return svc
 	}
@@ -226,5 +230,30 @@ func (tx *tx) deleteService(d *raftpb.DeleteService) error {
 		return refuse(notFound, "service %s is gone", d.GetId())
 	}
 	remove(tx, &tx.services, svc)
+	return nil
+}
+
+// SetRebalanceStatus begins a rebalance of the service or records its progress,
+// unless another such change comes first.
+func SetRebalanceStatus(svc *clusterpb.Service, status *clusterpb.RebalanceStatus) *raftpb.Change {
+	status = shallow(status)
+	status.Version = svc.GetRebalance().GetVersion()
+	return &raftpb.Change{Kind: &raftpb.Change_SetRebalanceStatus{
+		SetRebalanceStatus: &raftpb.SetRebalanceStatus{ServiceId: svc.GetId(), Status: status},
+	}}
+}
+
+func setRebalanceStatus(tx *tx, c *raftpb.SetRebalanceStatus) error {
+	old, ok := tx.services.get(c.GetServiceId())
+	if !ok || c.GetStatus() == nil {
+		return nil
+	}
+	if old.GetRebalance().GetVersion() != c.GetStatus().GetVersion() {
+		return refuse(conflict, "the rebalance of service %s has changed meanwhile", old.GetSpec().GetName())
+	}
+	svc := shallow(old)
+	svc.Rebalance = shallow(c.GetStatus())
+	svc.Rebalance.Version = tx.index
+	set(tx, &tx.services, svc)
 	return nil
 }

@@ -45,6 +45,7 @@ func Pretty(w io.Writer, s *clusterpb.Service, now time.Time) {
 		p.line(0, "Last Run", render.Ago(s.GetRunAt(), now))
 	}
 	p.updateStatus(s.GetUpdate(), now)
+	rebalanceStatus(p, s)
 	priority(p, v.Spec)
 	p.placement(v.Spec.TaskTemplate.Placement)
 	p.updateConfig("UpdateConfig", v.Spec.UpdateConfig)
@@ -134,6 +135,21 @@ func (p layout) updateStatus(u *clusterpb.UpdateStatus, now time.Time) {
 			p.line(1, fmt.Sprintf("Slot %d failed", s.GetSlot()), s.GetErr())
 		}
 	}
+}
+
+func rebalanceStatus(p layout, s *clusterpb.Service) {
+	r, state := s.GetRebalance(), "completed"
+	switch {
+	case r == nil:
+		return
+	case rollout.IsRebalancing(s):
+		state = "moving"
+	case r.GetErr() != "":
+		state = "stopped: " + r.GetErr()
+	}
+	p.section("Rebalance")
+	p.line(1, "State", state)
+	p.line(1, "Moved", fmt.Sprintf("%d of %d", r.GetMoved(), r.GetPlanned()))
 }
 
 func priority(p layout, s docker.ServiceSpec) {

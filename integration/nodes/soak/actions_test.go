@@ -44,6 +44,7 @@ func plannedActions() []action {
 			s.manager(n).MustMuster("service", "scale", fmt.Sprintf("web=%d", s.replicas))
 		}},
 		{name: "preempt a task on", planned: true, do: preempt},
+		{name: "rebalance after a drain of", planned: true, do: rebalance},
 		{name: "drain", planned: true, do: func(s *soak, n *nodes.Node) {
 			by := s.manager(n)
 			by.MustMuster("node", "update", "--availability", "drain", "--wait", n.Name)

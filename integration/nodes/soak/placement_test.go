@@ -28,3 +28,14 @@ func preempt(s *soak, n *nodes.Node) {
 	})
 	by.MustMuster("service", "rm", "modest")
 }
+
+// rebalance empties a node and fills it again.
+func rebalance(s *soak, n *nodes.Node) {
+	by := s.manager(n)
+	by.MustMuster("node", "update", "--availability", "drain", "--wait", n.Name)
+	by.MustMuster("node", "update", "--availability", "active", n.Name)
+	by.MustMuster("service", "rebalance", "-q", "web")
+	if left := by.MustMuster("service", "rebalance", "--plan", "web"); left != "No task would move.\n" {
+		s.t.Errorf("not balanced:\n%s", left)
+	}
+}

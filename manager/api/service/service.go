@@ -35,6 +35,8 @@ type Server struct {
 	Preview func(st *state.State, svc, next *clusterpb.Service) []*controlpb.PlannedSlot
 	// Explain judges every node for one more task of svc, the most interesting first.
 	Explain func(st *state.State, svc *clusterpb.Service, now time.Time) []*controlpb.NodeVerdict
+	// Moves returns up to limit moves of tasks that even out svc.
+	Moves func(st *state.State, svc *clusterpb.Service, limit int, now time.Time) []*controlpb.PlannedMove
 	// Tally returns how many tasks of a service should run as things are, and how many
 	// have completed in the present run of a job.
 	Tally func(st *state.State, svc *clusterpb.Service) (desired, completed uint32)

@@ -9,7 +9,6 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
-	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -35,7 +34,7 @@ func (p planner) settle(s slot.Slot) (changes []*raftpb.Change) {
 			placed = append(placed, t)
 		}
 	}
-	placed, extra := p.best(placed)
+	placed, extra := p.best(p.withoutMover(placed))
 	changes = append(changes, extra...)
 	if len(placed) > 0 {
 		return append(changes, p.letGo(leaving, placed)...)
@@ -48,6 +47,15 @@ func (p planner) settle(s slot.Slot) (changes []*raftpb.Change) {
 		own = s
 	}
 	return append(changes, p.refill(own, leaving)...)
+}
+
+// withoutMover leaves out a task that a rebalance is trying beside another one of
+// the tasks: package rebalance decides which of the two stays.
+func (p planner) withoutMover(tasks []*clusterpb.Task) []*clusterpb.Task {
+	if len(tasks) < 2 {
+		return tasks
+	}
+	return slices.DeleteFunc(tasks, func(t *clusterpb.Task) bool { return t.GetId() == p.svc.GetRebalance().GetTaskId() })
 }
 
 // leaves tells why the task has to leave a node that works, or "".
@@ -130,7 +138,7 @@ func (p planner) letGo(leaving, placed []*clusterpb.Task) (changes []*raftpb.Cha
 	serves := slices.ContainsFunc(placed, lifecycle.Serving)
 	noPlace := len(placed) > 0 && !slices.ContainsFunc(placed, func(t *clusterpb.Task) bool { return !slot.Unplaceable(t) })
 	for _, t := range leaving {
-		if serves || !lifecycle.Serving(t) || !p.overlap() || noPlace && slot.Stopping(t, p.nodes.Node) {
+		if serves || !lifecycle.Serving(t) || !slot.Overlaps(p.svc) || noPlace && slot.Stopping(t, p.nodes.Node) {
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, p.leaves(t)))
 		}
 	}
@@ -146,17 +154,8 @@ func (p planner) refill(s slot.Slot, leaving []*clusterpb.Task) []*raftpb.Change
 		return append(changes, restart.After(next, s, p.id, p.now)...)
 	}
 	t := next.Successor(p.id(), s, last, p.now)
-	if stays := lifecycle.Serving(last) && p.overlap(); !stays && !slot.Stopped(last, p.nodes.Node) {
+	if stays := lifecycle.Serving(last) && slot.Overlaps(p.svc); !stays && !slot.Stopped(last, p.nodes.Node) {
 		slot.HoldBack(t)
 	}
 	return append(changes, state.CreateTask(t))
-}
-
-// overlap reports whether a task may be started beside the one it is to
-// replace on another node. Draining moves start-first unless the service says
-// stop-first in so many words or binds ports of the nodes. What a job does is not
-// to be done twice at a time.
-func (p planner) overlap() bool {
-	order := p.svc.GetSpec().GetUpdate().GetOrder()
-	return !spec.IsJob(p.svc.GetSpec()) && order != clusterpb.UpdateConfig_ORDER_STOP_FIRST && !slot.HostPorts(p.svc.GetPorts())
 }

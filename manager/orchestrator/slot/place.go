@@ -7,6 +7,7 @@ import (
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
 )
 
 // Nodes looks a node up by its ID.
@@ -86,6 +87,15 @@ func Misplaced(t *clusterpb.Task, svc *clusterpb.Service, nodes Nodes) string {
 // expelling returns the taints of the node that send tasks away which are placed so.
 func expelling(n *clusterpb.Node, p *clusterpb.Placement) []constraint.Taint {
 	return constraint.Expelling(constraint.Taints(n), constraint.Tolerations(p))
+}
+
+// Overlaps reports whether a task may be started beside the one it is to
+// replace on another node. Draining moves start-first unless the service says
+// stop-first in so many words or binds ports of the nodes. What a job does is not
+// to be done twice at a time.
+func Overlaps(svc *clusterpb.Service) bool {
+	order := svc.GetSpec().GetUpdate().GetOrder()
+	return !spec.IsJob(svc.GetSpec()) && order != clusterpb.UpdateConfig_ORDER_STOP_FIRST && !HostPorts(svc.GetPorts())
 }
 
 // Stopping reports whether the task's node shuts down, so that the task ends

@@ -1,0 +1,131 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/cli/task"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/rollout"
+)
+
+// rebalancePoll is how often a rebalance is looked at; a move takes seconds.
+const rebalancePoll = 500 * time.Millisecond
+
+const rebalanceExitHelp = `Exit status:
+    0  balanced; with --detach, begun
+    1  refused, or a move failed
+    2  a flag, an argument or a value is wrong; nothing was done
+    5  not done in time; the rebalance goes on in the background
+  130  interrupted; the rebalance goes on in the background`
+
+type rebalanceOptions struct {
+	waitOptions
+	plan bool
+}
+
+func newRebalanceCommand(env *command.Env) *cobra.Command {
+	var opts rebalanceOptions
+	cmd := &cobra.Command{
+		Use:   "rebalance [OPTIONS] SERVICE",
+		Short: "Move tasks of a service to less loaded nodes",
+		Long: "Move tasks of a service to less loaded nodes, one at a time. A task stops once its replacement has served for the\n" +
+			"service's --update-monitor period. If a replacement fails, the old task stays and the rebalance ends.\n\n" + rebalanceExitHelp,
+		Args: command.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error { return runRebalance(cmd.Context(), env, args[0], opts) },
+	}
+	opts.addFlags(cmd.Flags())
+	flags.On(cmd.Flags(), &opts.plan, "plan", "", "show which tasks would move, and move none")
+	return cmd
+}
+
+func runRebalance(ctx context.Context, env *command.Env, service string, opts rebalanceOptions) error {
+	conn, err := env.Control()
+	if err != nil {
+		return err
+	}
+	services := controlpb.NewServiceServiceClient(conn)
+	response, err := services.RebalanceService(ctx, &controlpb.RebalanceServiceRequest{Service: service, Plan: opts.plan})
+	if err != nil {
+		return err
+	}
+	if opts.plan {
+		return showMoves(ctx, env, controlpb.NewNodeServiceClient(conn), response.GetPlan())
+	}
+	fmt.Fprintln(env.Out, service)
+	if opts.detach {
+		return nil
+	}
+	err = awaitRebalance(ctx, env, services, response.GetService(), opts.waitOptions)
+	if err != nil && ctx.Err() != nil {
+		return &command.StatusError{Status: command.ExitInterrupted, Err: errors.New("interrupted: the rebalance goes on in the background")}
+	}
+	return err
+}
+
+func showMoves(ctx context.Context, env *command.Env, nodes controlpb.NodeServiceClient, moves []*controlpb.PlannedMove) error {
+	if len(moves) == 0 {
+		fmt.Fprintln(env.Out, "No task would move.")
+		return nil
+	}
+	names, err := task.Resolve(ctx, nodes)
+	if err != nil {
+		return err
+	}
+	rows := make([]render.Row, len(moves))
+	for i, m := range moves {
+		rows[i] = render.Row{
+			"Slot": strconv.FormatUint(uint64(m.GetSlot()), 10), "Task": id.Short(m.GetTaskId()),
+			"From": names.Node(m.GetFromNodeId()), "To": names.Node(m.GetToNodeId()),
+		}
+	}
+	return render.Table{
+		{Field: "Slot", Header: "SLOT"},
+		{Field: "Task", Header: "TASK"},
+		{Field: "From", Header: "FROM"},
+		{Field: "To", Header: "TO"},
+	}.Write(env.Out, "", rows)
+}
+
+// awaitRebalance waits for the end, which comes without a timeout too: managers
+// give each move the service's progress deadline.
+func awaitRebalance(ctx context.Context, env *command.Env, services controlpb.ServiceServiceClient, svc *clusterpb.Service, opts waitOptions) (err error) {
+	name, began, told := svc.GetSpec().GetName(), time.Now(), ""
+	for {
+		r := svc.GetRebalance()
+		moved := fmt.Sprintf("%d of %d tasks moved", r.GetMoved(), r.GetPlanned())
+		if r.GetPlanned() == 0 {
+			moved = "no task has a better node"
+		}
+		if moved != told && !opts.quiet {
+			fmt.Fprintf(env.Err, "%s: %s\n", name, moved)
+			told = moved
+		}
+		switch {
+		case r.GetErr() != "":
+			return fmt.Errorf("service %s: the rebalance stopped with %s: %s", name, moved, r.GetErr())
+		case !rollout.IsRebalancing(svc):
+			return nil
+		case opts.timeout > 0 && time.Since(began) >= opts.timeout:
+			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("service %s: %s in %s; the rebalance goes on in the background", name, moved, opts.timeout)}
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(rebalancePoll):
+		}
+		if svc, err = getService(ctx, services, svc.GetId(), 0); err != nil {
+			return err
+		}
+	}
+}

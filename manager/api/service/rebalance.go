@@ -1,0 +1,44 @@
+package service
+
+import (
+	"context"
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// maxMoves bounds one rebalance, and with it the time that planning takes.
+const maxMoves = 1000
+
+// RebalanceService begins to move tasks to less loaded nodes, or tells which would move.
+func (s *Server) RebalanceService(ctx context.Context, r *controlpb.RebalanceServiceRequest) (*controlpb.RebalanceServiceResponse, error) {
+	if r.GetPlan() {
+		return s.planRebalance(s.Store.State(), r.GetService())
+	}
+	svc, err := s.write(ctx, false, func(st *state.State) (*raftpb.Change, error) {
+		planned, err := s.planRebalance(st, r.GetService())
+		if err != nil {
+			return nil, err
+		}
+		return state.SetRebalanceStatus(planned.GetService(), &clusterpb.RebalanceStatus{Planned: uint32(len(planned.GetPlan()))}), nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &controlpb.RebalanceServiceResponse{Service: svc}, nil
+}
+
+func (s *Server) planRebalance(st *state.State, ref string) (*controlpb.RebalanceServiceResponse, error) {
+	svc, err := shown(st, ref)
+	if err != nil {
+		return nil, err
+	}
+	if err := rollout.CheckRebalance(svc); err != nil {
+		return nil, err
+	}
+	return &controlpb.RebalanceServiceResponse{Service: svc, Plan: s.Moves(st, svc, maxMoves, time.Now())}, nil
+}

@@ -1,0 +1,110 @@
+package rebalance
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/manager/orchestrator/slot"
+	"github.com/muster/muster/manager/scheduler"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// overtaken is why a rebalance gives way to a rollout, which places tasks anew anyway.
+const overtaken = "the service was updated"
+
+// planner takes one step of a service's rebalance.
+type planner struct {
+	state  *state.State
+	svc    *clusterpb.Service
+	status *clusterpb.RebalanceStatus // a copy, to be changed
+	id     func() string
+	now    time.Time
+}
+
+// next begins a move, or ends the rebalance if none is left.
+func (p planner) next() []*raftpb.Change {
+	if p.status.GetMoved() >= p.status.GetPlanned() {
+		return p.end("")
+	}
+	if !rollout.IsOver(p.svc.GetUpdate().GetState()) {
+		return p.end(overtaken)
+	}
+	moves := scheduler.Moves(p.state, p.svc, 1, p.now)
+	if len(moves) == 0 {
+		return p.end("")
+	}
+	slots := slot.Group(p.state.TasksOf(p.svc.GetId()))
+	s := slots[slices.IndexFunc(slots, func(s slot.Slot) bool { return s.Number == moves[0].GetSlot() })]
+	t := slot.Current(p.svc).Successor(p.id(), s, s.Serving(), p.now)
+	t.MoveTo, p.status.TaskId = moves[0].GetToNodeId(), t.GetId()
+	// The status comes first: if only a part is committed, no task is left unwatched.
+	if slot.Overlaps(p.svc) {
+		return append(p.record(), state.CreateTask(t))
+	}
+	return append(p.record(), stop(s.Serving()), state.CreateTask(slot.HoldBack(t)))
+}
+
+// watch completes the move that t is the new task of, or gives it up.
+func (p planner) watch(t *clusterpb.Task) (changes []*raftpb.Change, again time.Duration) {
+	old, ok := p.state.Task(t.GetPredecessor())
+	beside := ok && lifecycle.Wanted(old) // otherwise the slot is t's already
+	wait, failure := p.trial(t)
+	switch {
+	case failure != "":
+		if beside {
+			// Not kept as history: the restart policy would take it for the slot's last attempt.
+			changes = append(changes, slot.Desire(t, lifecycle.Remove, "its move was given up"))
+		}
+		return append(changes, p.end(fmt.Sprintf("moving %s: %s", pod.ShortName(t), failure))...), 0
+	case wait > 0:
+		return nil, wait
+	case beside:
+		changes = append(changes, stop(old))
+	}
+	p.status.Moved++
+	p.status.TaskId = ""
+	return append(changes, p.record()...), 0
+}
+
+// trial tells how long the new task is still to be watched, or why it has failed.
+func (p planner) trial(t *clusterpb.Task) (wait time.Duration, failure string) {
+	cfg := p.svc.GetSpec().GetUpdate()
+	switch {
+	case t.GetSpecVersion() != p.svc.GetSpecVersion():
+		return 0, overtaken
+	case lifecycle.EndedByItself(t.GetStatus().GetState()), slot.Unplaceable(t):
+		return 0, slot.Cause(t)
+	case !lifecycle.Wanted(t):
+		return 0, cmp.Or(t.GetDesiredReason(), slot.Cause(t))
+	}
+	if n, _ := p.state.Node(t.GetNodeId()); lifecycle.TakesConnections(t, n) {
+		return spec.Monitor(cfg) - slot.Uptime(t, p.now), ""
+	}
+	if wait = spec.ProgressDeadline(cfg) - p.now.Sub(t.GetCreatedAt().AsTime()); wait <= 0 {
+		return 0, fmt.Sprintf("the new task does not serve after %s", spec.ProgressDeadline(cfg))
+	}
+	return wait, ""
+}
+
+func stop(old *clusterpb.Task) *raftpb.Change {
+	return slot.Desire(old, lifecycle.Shutdown, "moved to another node")
+}
+
+func (p planner) end(failure string) []*raftpb.Change {
+	p.status.TaskId, p.status.Err, p.status.EndedAt = "", failure, timestamppb.New(p.now)
+	return p.record()
+}
+
+func (p planner) record() []*raftpb.Change {
+	return []*raftpb.Change{state.SetRebalanceStatus(p.svc, p.status)}
+}

@@ -1,0 +1,69 @@
+package rebalance
+
+import (
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/manager/control"
+	"github.com/muster/muster/manager/scheduler"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const (
+	// recheck is how often room is looked for while a node has too many tasks.
+	recheck = 10 * time.Second
+	// backoff is how long the cluster begins no rebalance after one has failed.
+	backoff = 5 * time.Minute
+)
+
+// Controller returns the rebalancer. Its keys are services; id names new tasks.
+func Controller(id func() string) *control.Controller {
+	return &control.Controller{
+		Name:   "rebalance",
+		Keys:   control.ServiceKeys,
+		KeysOf: control.ServicesOf,
+		Plan: func(s *state.State, key string, now time.Time) ([]*raftpb.Change, time.Duration) {
+			svc, _ := s.Service(key)
+			if !rollout.IsRebalancing(svc) {
+				return relieve(s, svc, now)
+			}
+			p := planner{state: s, svc: svc, status: proto.CloneOf(svc.GetRebalance()), id: id, now: now}
+			if t, ok := s.Task(p.status.GetTaskId()); ok {
+				return p.watch(t)
+			}
+			return p.next(), 0
+		},
+	}
+}
+
+// relieve begins a rebalance of one task if a node has more than the service's
+// maximum and another one has room.
+func relieve(s *state.State, svc *clusterpb.Service, now time.Time) ([]*raftpb.Change, time.Duration) {
+	limit := svc.GetSpec().GetTask().GetPlacement().GetMaxPerNode()
+	if limit == 0 || rollout.CheckRebalance(svc) != nil {
+		return nil, 0
+	}
+	serving, most := make(map[string]uint32), uint32(0)
+	for t := range s.TasksOf(svc.GetId()) {
+		if lifecycle.Serving(t) {
+			serving[t.GetNodeId()]++
+			most = max(most, serving[t.GetNodeId()])
+		}
+	}
+	if most <= limit {
+		return nil, 0
+	}
+	last := svc.GetRebalance()
+	if wait := last.GetEndedAt().AsTime().Add(backoff).Sub(now); last.GetErr() != "" && wait > 0 {
+		return nil, wait
+	}
+	if moves := scheduler.Moves(s, svc, 1, now); len(moves) == 0 || serving[moves[0].GetFromNodeId()] <= limit {
+		return nil, recheck
+	}
+	return []*raftpb.Change{state.SetRebalanceStatus(svc, &clusterpb.RebalanceStatus{Planned: 1})}, 0
+}

@@ -1,0 +1,194 @@
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/muster/muster/manager/orchestrator/slot"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/constraint"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Moves returns, in order, up to limit moves that even out a replicated service.
+// Each takes a serving task to a node that placement would strictly prefer, so
+// they come to an end and none is undone by a later one.
+func Moves(s *state.State, svc *clusterpb.Service, limit int, now time.Time) (moves []*controlpb.PlannedMove) {
+	b := newBalance(s, svc, now)
+	for len(moves) < limit {
+		from, to := b.next()
+		if from == nil {
+			break
+		}
+		t := b.move(from, to)
+		moves = append(moves, &controlpb.PlannedMove{Slot: t.GetSlot(), TaskId: t.GetId(), FromNodeId: t.GetNodeId(), ToNodeId: to.host.node.GetId()})
+	}
+	return moves
+}
+
+// balance is how the tasks of one service are distributed.
+type balance struct {
+	group   *group
+	sites   []*site
+	domains []*domain // each before those within it, so the cluster first
+}
+
+// domain is the cluster, or the nodes that share values of spread labels: a zone,
+// a rack in a zone.
+type domain struct {
+	copies int
+	within map[string]*domain
+	// heaviest has a task to give, lightest room to take one.
+	heaviest, lightest *site
+}
+
+// site is a node as a rebalance sees it.
+type site struct {
+	seat
+	domains []*domain         // that it is in, the widest first
+	movable []*clusterpb.Task // by slot
+	open    bool              // it can take a task
+}
+
+func newBalance(s *state.State, svc *clusterpb.Service, now time.Time) *balance {
+	g := newGroup(slot.Current(svc).Task("", slot.Slot{}, now))
+	c := survey(s, []*group{g}, now)
+	b := &balance{group: g, domains: []*domain{{within: make(map[string]*domain)}}}
+	movable := c.movable(svc, slot.Group(s.TasksOf(svc.GetId())))
+	for _, h := range c.hosts {
+		at := &site{seat: *c.seat(g, h), domains: b.domainsOf(h), movable: movable[h]}
+		at.open = !at.failing && g.refuses(h) == ""
+		for _, d := range at.domains {
+			d.copies += at.copies
+		}
+		b.sites = append(b.sites, at)
+	}
+	return b
+}
+
+// movable returns the tasks that serve alone in their slots, by node. Those stay
+// that are bound to a volume or on a paused node, and the only one that serves if
+// it would have to stop first.
+func (c *cluster) movable(svc *clusterpb.Service, slots []slot.Slot) map[*host][]*clusterpb.Task {
+	slots = slices.DeleteFunc(slots, func(s slot.Slot) bool { return s.Serving() == nil })
+	if len(slots) == 1 && !slot.Overlaps(svc) {
+		return nil
+	}
+	tasks := make(map[*host][]*clusterpb.Task)
+	for _, s := range slots {
+		t := s.Serving()
+		home, waits := c.home(t)
+		if h := c.byID[t.GetNodeId()]; h != nil && lifecycle.TakesTasks(h.node) && len(s.Wanted()) == 1 && home == nil && waits == "" {
+			tasks[h] = append(tasks[h], t)
+		}
+	}
+	return tasks
+}
+
+// domainsOf returns the domains that a node is in, and makes those that are new.
+func (b *balance) domainsOf(h *host) []*domain {
+	path := []*domain{b.domains[0]}
+	for i, key := range b.group.spec.GetPlacement().GetSpread() {
+		value := constraint.Attribute(h.node, key)
+		if path[i].within[value] == nil {
+			path[i].within[value] = &domain{within: make(map[string]*domain)}
+			b.domains = append(b.domains, path[i].within[value])
+		}
+		path = append(path, path[i].within[value])
+	}
+	return path
+}
+
+// compare orders two nodes by load as placement does, after a number of tasks has
+// been taken from the first.
+func (s *site) compare(o *site, taken int) int {
+	for i, d := range s.domains {
+		if order := cmp.Compare(d.copies-taken, o.domains[i].copies); d != o.domains[i] && order != 0 {
+			return order
+		}
+	}
+	return cmp.Or(cmp.Compare(s.copies-s.pull-taken, o.copies-o.pull), cmp.Compare(s.host.tasks-taken, o.host.tasks))
+}
+
+// next returns the nodes of the next move, or nil. A node with more than the
+// service's maximum gives first, whatever the loads are.
+func (b *balance) next() (from, to *site) {
+	b.weigh()
+	if to = b.domains[0].lightest; to == nil {
+		return nil, nil
+	}
+	limit := b.group.maxPerNode
+	for _, s := range b.sites {
+		if limit > 0 && s.copies > limit && len(s.movable) > 0 {
+			return s, to
+		}
+	}
+	for _, d := range b.domains {
+		if d.heaviest != nil && d.lightest != nil && d.heaviest.compare(d.lightest, 1) > 0 {
+			return d.heaviest, d.lightest
+		}
+	}
+	return nil, nil
+}
+
+// weigh finds the heaviest and the lightest node of each domain.
+func (b *balance) weigh() {
+	for _, d := range b.domains {
+		d.heaviest, d.lightest = nil, nil
+	}
+	for _, s := range b.sites {
+		for _, d := range s.domains {
+			if len(s.movable) > 0 && (d.heaviest == nil || s.compare(d.heaviest, 0) > 0) {
+				d.heaviest = s
+			}
+			if s.open && (d.lightest == nil || s.compare(d.lightest, 0) < 0) {
+				d.lightest = s
+			}
+		}
+	}
+}
+
+// move counts a task of one node for another, and returns it. What it reserves
+// stays taken on both, for the next move does not wait until it has stopped.
+func (b *balance) move(from, to *site) *clusterpb.Task {
+	t := from.movable[0]
+	from.movable = from.movable[1:]
+	from.host.tasks--
+	to.host.take(t)
+	b.count(from, -1)
+	b.count(to, 1)
+	return t
+}
+
+// count adds to the copies on a node.
+func (b *balance) count(s *site, copies int) {
+	s.copies += copies
+	b.group.copies[s.host] += copies
+	for _, d := range s.domains {
+		d.copies += copies
+	}
+	s.open = !s.failing && b.group.refuses(s.host) == ""
+}
+
+// destination returns the node that a rebalance chose for the task, or why it has
+// to wait: a move preempts nothing. It returns neither if the task may go anywhere,
+// as it may when the slot has no other.
+func (g *group) destination(t *clusterpb.Task, c *cluster) (h *host, waits string) {
+	if t.GetMoveTo() == "" {
+		return nil, ""
+	}
+	why := notReady
+	if h = c.byID[t.GetMoveTo()]; h != nil {
+		why = g.refuses(h)
+	}
+	if why == "" {
+		return h, ""
+	}
+	if old, ok := c.task(t.GetPredecessor()); ok && lifecycle.Wanted(old) {
+		return nil, g.explain(map[reason]int{why: 1})
+	}
+	return nil, ""
+}

@@ -1,0 +1,53 @@
+package scheduler
+
+import (
+	"slices"
+	"time"
+
+	"github.com/muster/muster/manager/allocator"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// overflow gives the group's tasks that come from a drained node a second chance,
+// with a maximum per node that is higher by one. Otherwise a service with a replica
+// on every node would keep each of them from being drained. Package rebalance moves
+// them on when there is room again.
+func (c *cluster) overflow(s *state.State, g *group, free *allocator.Pass, now time.Time) []*raftpb.Change {
+	if len(g.unplaced) == 0 || g.refused[tooMany] == 0 || sharesNode(g.spec) {
+		return nil
+	}
+	drained := make(map[uint32]bool) // slots
+	for t := range s.TasksOf(g.service) {
+		if n, _ := s.Node(t.GetNodeId()); n.GetSpec().GetAvailability() == clusterpb.NodeSpec_AVAILABILITY_DRAIN {
+			drained[t.GetSlot()] = true
+		}
+	}
+	relaxed := *g
+	relaxed.maxPerNode++
+	relaxed.tasks, relaxed.unplaced, relaxed.tree, relaxed.refused = nil, nil, nil, make(map[reason]int)
+	var others []*unplaced
+	for _, u := range g.unplaced {
+		if drained[u.task.GetSlot()] {
+			relaxed.tasks = append(relaxed.tasks, u.task)
+		} else {
+			others = append(others, u)
+		}
+	}
+	changes := c.place(&relaxed, free, now)
+	g.unplaced, g.unsettled = slices.Concat(others, relaxed.unplaced), relaxed.unsettled
+	return changes
+}
+
+// sharesNode reports whether two tasks on one node would use the same files, devices
+// or namespaces. The maximum is then what keeps them out of each other's way.
+func sharesNode(t *clusterpb.TaskSpec) bool {
+	written := func(m *clusterpb.Mount) bool {
+		return !m.GetReadOnly() && (m.GetBind() != nil || m.GetVolume().GetVolume().GetName() != "")
+	}
+	return len(spec.HostNamespaces(t)) > 0 || slices.ContainsFunc(t.GetContainers(), func(c *clusterpb.ContainerSpec) bool {
+		return c.GetPrivileged() || len(c.GetDevices()) > 0 || slices.ContainsFunc(c.GetMounts(), written)
+	})
+}

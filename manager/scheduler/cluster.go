@@ -6,6 +6,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/proto/resource"
 	"github.com/muster/muster/proto/spec"
@@ -124,8 +125,8 @@ func (c *cluster) count(t *clusterpb.Task, h *host, groups []*group, now time.Ti
 
 // hold takes what the task reserves for as long as it may be running.
 func (h *host) hold(t *clusterpb.Task) {
-	h.cpus -= t.GetSpec().GetReservations().GetNanoCpus()
-	h.memory -= t.GetSpec().GetReservations().GetMemoryBytes()
+	h.cpus -= pod.Reservations(t.GetSpec()).GetNanoCpus()
+	h.memory -= pod.Reservations(t.GetSpec()).GetMemoryBytes()
 	h.stock.Take(t.GetGeneric())
 	for _, p := range t.GetPorts() {
 		if port.IsFixedOnHost(p) {
@@ -137,7 +138,7 @@ func (h *host) hold(t *clusterpb.Task) {
 // take is hold for a task that is placed here now. It returns the generic resources
 // that the task gets.
 func (h *host) take(t *clusterpb.Task) []*clusterpb.GenericResource {
-	got := h.stock.Pick(t.GetSpec().GetReservations().GetGeneric())
+	got := h.stock.Pick(pod.Reservations(t.GetSpec()).GetGeneric())
 	h.hold(t)
 	h.stock.Take(got)
 	h.tasks++
@@ -146,8 +147,8 @@ func (h *host) take(t *clusterpb.Task) []*clusterpb.GenericResource {
 
 // release is the opposite of hold.
 func (h *host) release(t *clusterpb.Task) {
-	h.cpus += t.GetSpec().GetReservations().GetNanoCpus()
-	h.memory += t.GetSpec().GetReservations().GetMemoryBytes()
+	h.cpus += pod.Reservations(t.GetSpec()).GetNanoCpus()
+	h.memory += pod.Reservations(t.GetSpec()).GetMemoryBytes()
 	h.stock.Return(t.GetGeneric())
 	for _, p := range t.GetPorts() {
 		if port.IsFixedOnHost(p) {

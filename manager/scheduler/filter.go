@@ -4,6 +4,7 @@ import (
 	"github.com/muster/muster/manager/orchestrator/slot"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
 )
 
 // reason is why a node cannot take a task, as a text with the nodes for %s.
@@ -57,7 +58,7 @@ func ready(_ *group, h *host) reason {
 
 // cpu: the cores that the task reserves are free.
 func cpu(g *group, h *host) reason {
-	if want := g.spec.GetReservations().GetNanoCpus(); want > 0 && want > h.cpus {
+	if want := pod.Reservations(g.spec).GetNanoCpus(); want > 0 && want > h.cpus {
 		return noCPU
 	}
 	return ""
@@ -65,7 +66,7 @@ func cpu(g *group, h *host) reason {
 
 // memory: what the task reserves is free.
 func memory(g *group, h *host) reason {
-	if want := g.spec.GetReservations().GetMemoryBytes(); want > 0 && want > h.memory {
+	if want := pod.Reservations(g.spec).GetMemoryBytes(); want > 0 && want > h.memory {
 		return noMemory
 	}
 	return ""
@@ -73,7 +74,7 @@ func memory(g *group, h *host) reason {
 
 // generic: the generic resources that the task reserves are free.
 func generic(g *group, h *host) reason {
-	if lacks := h.stock.Lacks(g.spec.GetReservations().GetGeneric()); len(lacks) > 0 {
+	if lacks := h.stock.Lacks(pod.Reservations(g.spec).GetGeneric()); len(lacks) > 0 {
 		return lacking(lacks[0].GetKind())
 	}
 	return ""

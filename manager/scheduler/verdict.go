@@ -101,7 +101,7 @@ func (p *preemption) prospects(g *group, h *host) []string {
 
 // words say of one node what a reason says of many, with the figures.
 func (g *group) words(why reason, h *host) string {
-	want := g.spec.GetReservations()
+	want := pod.Reservations(g.spec)
 	switch why {
 	case notReady:
 		return unready(h.node)

@@ -19,6 +19,7 @@ type ContainerSpec struct {
 	Confinement
 	DrainTimeout *time.Duration
 	Healthcheck  *Healthcheck      `json:",omitempty"`
+	Readiness    *Healthcheck      `json:",omitempty"`
 	Secrets      []SecretReference `json:",omitempty"`
 	Configs      []ConfigReference `json:",omitempty"`
 }
@@ -83,6 +84,7 @@ func containerSpec(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage, fil
 		Confinement:  confinement(t, c),
 		DrainTimeout: &drain,
 		Healthcheck:  healthcheck(c.GetHealth()),
+		Readiness:    healthcheck(spec.Readiness(c)),
 		Secrets:      secrets(c.GetFiles(), files),
 		Configs:      configs(c.GetFiles(), files),
 	}

@@ -28,6 +28,8 @@ func mounts(list []*clusterpb.Mount) (out []mount.Mount) {
 			shown.Type = mount.TypeTmpfs
 			shown.TmpfsOptions = filled(mount.TmpfsOptions{SizeBytes: from.Tmpfs.GetSizeBytes(), Mode: os.FileMode(from.Tmpfs.GetMode())},
 				from.Tmpfs.GetSizeBytes() != 0 || from.Tmpfs.GetMode() != 0)
+		case *clusterpb.Mount_Pod:
+			shown.Type, shown.Source = "pod", from.Pod.GetName()
 		case *clusterpb.Mount_Image:
 			shown.Type, shown.Source = mount.TypeImage, from.Image.GetImage()
 			shown.ImageOptions = filled(mount.ImageOptions{Subpath: from.Image.GetSubpath()}, from.Image.GetSubpath() != "")

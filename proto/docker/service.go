@@ -20,6 +20,8 @@ type Service struct {
 	UpdateStatus  *swarm.UpdateStatus  `json:",omitempty"`
 	ServiceStatus *swarm.ServiceStatus `json:",omitempty"`
 	JobStatus     *swarm.JobStatus     `json:",omitempty"`
+	// Pods is left to those who know the tasks: see [PodsOf].
+	Pods []Pod `json:",omitempty"`
 }
 
 // ServiceSpec is what the user asked for.

@@ -16,6 +16,7 @@ import (
 // that are of what muster lacks.
 type TaskSpec struct {
 	ContainerSpec         ContainerSpec
+	Containers            []Container                  `json:",omitempty"`
 	PluginSpec            *swarm.RuntimeSpec           `json:",omitempty"`
 	NetworkAttachmentSpec *swarm.NetworkAttachmentSpec `json:",omitempty"`
 	Resources             *ResourceRequirements
@@ -44,6 +45,7 @@ type RestartPolicy struct {
 func taskSpec(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage, files []*clusterpb.ResolvedFile, restarts uint64) TaskSpec {
 	return TaskSpec{
 		ContainerSpec: containerSpec(t, images, files),
+		Containers:    containers(t, images, files),
 		Resources:     requirements(t.GetLimits(), t.GetReservations()),
 		RestartPolicy: restartPolicy(t.GetRestart()),
 		Placement:     placement(t.GetPlacement(), pod.Resolved(images, pod.Main(t).GetImage()).GetPlatforms()),

@@ -12,10 +12,10 @@ func Wanted(t *clusterpb.Task) bool {
 	return t.GetDesired() <= Running && !Ended(t.GetStatus().GetState())
 }
 
-// Serving reports whether the task takes connections: it runs, is healthy,
+// Serving reports whether the task takes connections: it runs, is ready,
 // and is not asked to stop.
 func Serving(t *clusterpb.Task) bool {
-	return t.GetDesired() == Running && t.GetStatus().GetState() == Running
+	return t.GetDesired() == Running && t.GetStatus().GetState() == Running && !t.GetStatus().GetUnready()
 }
 
 // TakesConnections reports whether a task serves on its node n, which is nil when

@@ -1,9 +1,8 @@
-// Package pod knows what a task is called, which of its containers is the main
-// one, and what the images of all stand for.
+// Package pod knows what a task is called, which containers it has, in which
+// order they run, what they reserve together and what their images stand for.
 //
 // The main container is the first of the spec, and the first of the status.
-// The task is as healthy as it is, ends when it ends, and is stopped with its
-// signal, grace period and drain timeout.
+// The task ends when it ends. The others are init containers and sidecars.
 package pod
 
 import (
@@ -13,7 +12,7 @@ import (
 )
 
 // Name is what a task is called: SERVICE.SLOT.ID.
-func Name(t *clusterpb.Task) string { return ShortName(t) + "." + t.GetId() }
+func Name(t *clusterpb.Task) string { return ShortName(t) + "." + TaskID(t.GetId()) }
 
 // ShortName is what people call a task: SERVICE.SLOT.
 func ShortName(t *clusterpb.Task) string { return t.GetServiceName() + "." + Slot(t) }
@@ -28,7 +27,7 @@ func Slot(t *clusterpb.Task) string {
 }
 
 // Main returns the main container, or nil when the spec has none.
-func Main(t *clusterpb.TaskSpec) *clusterpb.ContainerSpec { return first(t.GetContainers()) }
+func Main(t *clusterpb.TaskSpec) *clusterpb.ContainerSpec { return At(t, 0) }
 
 // Image returns what nodes fetch for the main container: its image with the
 // digest it was resolved to, if it was.
@@ -38,11 +37,11 @@ func Image(t *clusterpb.TaskSpec, resolved []*clusterpb.ResolvedImage) string {
 
 // MainStatus returns what is known about the main container, or nil before it
 // was started.
-func MainStatus(s *clusterpb.TaskStatus) *clusterpb.ContainerStatus { return first(s.GetContainers()) }
+func MainStatus(s *clusterpb.TaskStatus) *clusterpb.ContainerStatus { return StatusAt(s, 0) }
 
-func first[T any](list []*T) *T {
-	if len(list) == 0 {
+func at[T any](list []*T, i int) *T {
+	if i >= len(list) {
 		return nil
 	}
-	return list[0]
+	return list[i]
 }

@@ -29,6 +29,14 @@ const (
 	DefaultGossipPort          = 7946
 )
 
+// What an unset field of a readiness check means.
+const (
+	DefaultReadinessInterval      = 5 * time.Second
+	DefaultReadinessTimeout       = 5 * time.Second
+	DefaultReadinessStartPeriod   = 30 * time.Second
+	DefaultReadinessStartInterval = time.Second
+)
+
 // HeartbeatLease is how many heartbeat periods a node may miss.
 const HeartbeatLease = 3
 

@@ -110,6 +110,16 @@ func within(path, other string) bool { return path == other || strings.HasPrefix
 // service for a task that might be, so that what cannot be filled in is refused
 // before there is one. read returns what is in one, and whether it has templates.
 func ValidateFileTemplates(s *clusterpb.ServiceSpec, read func(*clusterpb.FileReference) (content []byte, isTemplate bool)) error {
+	for i := range s.GetTask().GetContainers() {
+		if err := validateFileTemplates(narrow(s, i), read); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// validateFileTemplates is ValidateFileTemplates for a service of one container.
+func validateFileTemplates(s *clusterpb.ServiceSpec, read func(*clusterpb.FileReference) ([]byte, bool)) error {
 	t, node := example(s)
 	t, err := Expand(t, node)
 	if err != nil {

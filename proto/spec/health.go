@@ -1,11 +1,14 @@
 package spec
 
 import (
+	"cmp"
 	"net"
 	"net/url"
 	"strconv"
 	"strings"
 	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -16,7 +19,36 @@ import (
 // Docker. Images may say less, which counts as nothing said.
 const MinHealthTime = time.Millisecond
 
-func validateHealth(h *clusterpb.HealthCheck) error {
+// Readiness returns the readiness check of a container with its defaults filled in,
+// or nil when it has none. They are shorter than those of a health check: a failure
+// costs no restart, and requests fail until it is noticed.
+func Readiness(c *clusterpb.ContainerSpec) *clusterpb.HealthCheck {
+	h := c.GetReadiness()
+	if h == nil {
+		return nil
+	}
+	orDefault := func(d *durationpb.Duration, unset time.Duration) *durationpb.Duration {
+		return durationpb.New(cmp.Or(d.AsDuration(), unset))
+	}
+	return &clusterpb.HealthCheck{
+		Test: h.GetTest(), Http: h.GetHttp(), Tcp: h.GetTcp(),
+		Interval:      orDefault(h.GetInterval(), DefaultReadinessInterval),
+		Timeout:       orDefault(h.GetTimeout(), DefaultReadinessTimeout),
+		StartPeriod:   orDefault(h.GetStartPeriod(), DefaultReadinessStartPeriod),
+		StartInterval: orDefault(h.GetStartInterval(), DefaultReadinessStartInterval),
+		Retries:       cmp.Or(h.GetRetries(), DefaultHealthRetries),
+	}
+}
+
+func validateReadiness(h *clusterpb.HealthCheck) error {
+	if h != nil && !Checks(h) {
+		return invalid("the readiness check has nothing to check: give it a command, http or tcp")
+	}
+	return validateCheck("readiness", h)
+}
+
+// validateCheck checks a health or readiness check, as what says.
+func validateCheck(what string, h *clusterpb.HealthCheck) error {
 	if h == nil {
 		return nil
 	}
@@ -27,7 +59,7 @@ func validateHealth(h *clusterpb.HealthCheck) error {
 		{"start interval", h.GetStartInterval()},
 	} {
 		if d := t.AsDuration(); d != 0 && (d < MinHealthTime || d > longest) {
-			return invalid("health %s %s: use 0s, or 1ms to %gh", t.name, d, longest.Hours())
+			return invalid("%s %s %s: use 0s, or 1ms to %gh", what, t.name, d, longest.Hours())
 		}
 	}
 	kinds := 0
@@ -37,27 +69,27 @@ func validateHealth(h *clusterpb.HealthCheck) error {
 		}
 	}
 	if kinds > 1 {
-		return invalid("a service has one health check: a command, http or tcp")
+		return invalid("a service has one %s check: a command, http or tcp", what)
 	}
 	if h.GetTcp() > port.Max {
-		return invalid("health tcp port %d: use 1 to 65535", h.GetTcp())
+		return invalid("%s tcp port %d: use 1 to 65535", what, h.GetTcp())
 	}
 	if target := h.GetHttp(); target != "" {
 		if _, err := HTTPCheckURL(target, ""); err != nil {
 			return err
 		}
 	}
-	return validateTest(h.GetTest())
+	return validateTest(what, h.GetTest())
 }
 
-func validateTest(test []string) error {
+func validateTest(what string, test []string) error {
 	switch {
 	case len(test) == 0 || test[0] == "NONE":
 		return nil
 	case test[0] != "CMD" && test[0] != "CMD-SHELL":
-		return invalid("health test %s: use NONE, CMD or CMD-SHELL first", text.Quote(test[0]))
+		return invalid("%s test %s: use NONE, CMD or CMD-SHELL first", what, text.Quote(test[0]))
 	case len(test) == 1 || test[1] == "":
-		return invalid("health test %s: a command has to follow", test[0])
+		return invalid("%s test %s: a command has to follow", what, test[0])
 	}
 	return nil
 }

@@ -83,6 +83,8 @@ func validateSource(m *clusterpb.Mount) error {
 			return invalid("bind source %s: use an absolute path of the node", text.Quote(s))
 		}
 		return text.CheckLine("bind source", from.Bind.GetSource())
+	case *clusterpb.Mount_Pod:
+		return validatePodName("pod volume name", from.Pod.GetName())
 	case *clusterpb.Mount_Tmpfs:
 		return validateTmpfs(from.Tmpfs)
 	case *clusterpb.Mount_Image:
@@ -91,7 +93,7 @@ func validateSource(m *clusterpb.Mount) error {
 		}
 		return validateSubpath(from.Image.GetSubpath())
 	}
-	return invalid("it has no type: use volume, bind, tmpfs or image")
+	return invalid("it has no type: use volume, bind, tmpfs, image or pod")
 }
 
 func validateVolumeMount(m *clusterpb.VolumeMount) error {
@@ -224,7 +226,7 @@ func OwnVolumes(t *clusterpb.Task, replicas uint32) []string {
 }
 
 func volumesOf(t *clusterpb.Task, n *clusterpb.Node, is func(written string) bool) (names []string) {
-	for _, m := range pod.Main(t.GetSpec()).GetMounts() {
+	for _, m := range pod.Mounts(t.GetSpec()) {
 		name := m.GetVolume().GetVolume().GetName()
 		if name == "" || !is(name) || n == nil && strings.Contains(name, ".Node.") {
 			continue
@@ -236,7 +238,9 @@ func volumesOf(t *clusterpb.Task, n *clusterpb.Node, is func(written string) boo
 			}
 			name = filled
 		}
-		names = append(names, name)
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
 	}
 	return names
 }

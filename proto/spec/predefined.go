@@ -23,13 +23,15 @@ func validatePredefined(s *clusterpb.ServiceSpec) error {
 	if a := t.GetNetworks()[0]; len(a.GetAliases())+len(a.GetAddresses()) > 0 {
 		return invalid("network %s: a service has neither name nor address there", name)
 	}
-	health := pod.Main(t).GetHealth()
+	main := pod.Main(t)
 	switch {
 	case len(s.GetAllowFrom()) > 0:
 		return invalid("nobody can be allowed to call a service with network %s: it has no address there", name)
 	case name == network.None && len(s.GetPorts()) > 0:
 		return invalid("ports cannot be published with network none: nobody reaches its tasks")
-	case name == network.None && (health.GetHttp() != "" || health.GetTcp() != 0):
+	case name == network.None && dials(main.GetReadiness()):
+		return invalid("a readiness check by HTTP or TCP needs a network; with network none use a command")
+	case name == network.None && dials(main.GetHealth()):
 		return invalid("a health check by HTTP or TCP needs a network; with network none use a command")
 	case name == network.Host && len(s.GetPorts()) > 0:
 		return invalid("ports cannot be published with network host: those of its tasks are the node's already")
@@ -43,3 +45,6 @@ func validatePredefined(s *clusterpb.ServiceSpec) error {
 	}
 	return nil
 }
+
+// dials reports whether a check connects to the task from its node.
+func dials(h *clusterpb.HealthCheck) bool { return h.GetHttp() != "" || h.GetTcp() != 0 }

@@ -12,7 +12,6 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/image"
-	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/proto/resource"
 )
@@ -65,6 +64,7 @@ func ValidateService(s *clusterpb.ServiceSpec) error {
 		validateUpdate("rollback", s.GetRollback()),
 		ValidatePorts(s.GetPorts()),
 		validateCallers(s),
+		validateCompanions(s),
 	} {
 		if check != nil {
 			return check
@@ -78,17 +78,6 @@ func ValidateService(s *clusterpb.ServiceSpec) error {
 
 func validateName(what, name string) error {
 	return shape(what, objectName, maxName, "1 to 63 letters, digits, hyphens and underscores, a letter or digit at either end", name)
-}
-
-// validatePod checks the containers of a task and what they share.
-func validatePod(t *clusterpb.TaskSpec) error {
-	if n := len(t.GetContainers()); n != 1 {
-		return invalid("the task has %d containers: exactly 1 is allowed", n)
-	}
-	if err := validateNames(t); err != nil {
-		return err
-	}
-	return validateContainer(pod.Main(t))
 }
 
 func validateContainer(c *clusterpb.ContainerSpec) error {
@@ -113,7 +102,8 @@ func validateContainer(c *clusterpb.ContainerSpec) error {
 		return invalid("oom score adjustment %d: use -1000 to 1000", n)
 	}
 	for _, check := range []error{
-		validateLabels("container", c.GetLabels()), validateWords(c), validateHealth(c.GetHealth()), validateFiles(c.GetFiles()),
+		validateLabels("container", c.GetLabels()), validateWords(c), validateCheck("health", c.GetHealth()), validateReadiness(c.GetReadiness()),
+		validateFiles(c.GetFiles()),
 	} {
 		if check != nil {
 			return check

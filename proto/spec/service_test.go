@@ -81,11 +81,11 @@ func TestValidateService(t *testing.T) {
 		"a name too long":         {func(s *clusterpb.ServiceSpec) { s.Name = strings.Repeat("a", 64) }, "1 to 63"},
 		"no image":                {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = "" }, "no image"},
 		"a bad image":             {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = "NGINX:::" }, `image "NGINX:::"`},
-		"no container":            {func(s *clusterpb.ServiceSpec) { s.Task.Containers = nil }, "the task has 0 containers: exactly 1 is allowed"},
+		"no container":            {func(s *clusterpb.ServiceSpec) { s.Task.Containers = nil }, "the task has 0 containers: 1 to 16 are allowed"},
 		"two containers": {
 			func(s *clusterpb.ServiceSpec) {
 				s.Task.Containers = append(s.Task.Containers, &clusterpb.ContainerSpec{Image: "redis"})
-			}, "the task has 2 containers: exactly 1 is allowed",
+			}, `container name "": use 1 to 40`,
 		},
 		"a name server by name": {
 			func(s *clusterpb.ServiceSpec) { s.Task.Dns = &clusterpb.DNSConfig{Servers: []string{"dns.example"}} }, `dns server "dns.example": use an IP address`,
@@ -432,6 +432,8 @@ func hold(s *clusterpb.ServiceSpec, m protoreflect.Message) *clusterpb.ServiceSp
 		return hold(s, (&clusterpb.VolumeMount{Volume: m}).ProtoReflect())
 	case *clusterpb.BindMount:
 		return hold(s, (&clusterpb.Mount{Source: &clusterpb.Mount_Bind{Bind: m}}).ProtoReflect())
+	case *clusterpb.PodMount:
+		return hold(s, (&clusterpb.Mount{Source: &clusterpb.Mount_Pod{Pod: m}}).ProtoReflect())
 	case *clusterpb.ImageMount:
 		return hold(s, (&clusterpb.Mount{Source: &clusterpb.Mount_Image{Image: m}}).ProtoReflect())
 	case *clusterpb.Caller:

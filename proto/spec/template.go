@@ -16,6 +16,7 @@ import (
 
 // Expand returns the task with the templates of its hostname, environment and mounts
 // filled in, or the task itself when it has none. The node's id is the task's.
+// It looks at the first container only: see [pod.Narrow] for the others.
 // An invalid argument is a template that cannot be filled in, or a result that
 // is no hostname or mount; nothing of the environment is quoted but what is wrong in it.
 func Expand(t *clusterpb.Task, node template.Node) (*clusterpb.Task, error) {
@@ -69,8 +70,9 @@ func hasTemplates(t *clusterpb.TaskSpec) bool { return anyTemplate(t, template.H
 
 // anyTemplate reports whether is holds for any text that can be a template.
 func anyTemplate(t *clusterpb.TaskSpec, is func(string) bool) bool {
-	return is(t.GetHostname()) || slices.ContainsFunc(pod.Main(t).GetEnv(), is) ||
-		slices.ContainsFunc(pod.Main(t).GetMounts(), func(m *clusterpb.Mount) bool { return anyText(m, is) })
+	return is(t.GetHostname()) ||
+		slices.ContainsFunc(t.GetContainers(), func(c *clusterpb.ContainerSpec) bool { return slices.ContainsFunc(c.GetEnv(), is) }) ||
+		slices.ContainsFunc(pod.Mounts(t), func(m *clusterpb.Mount) bool { return anyText(m, is) })
 }
 
 func valuesOf(t *clusterpb.Task, node template.Node) template.Values {
@@ -78,7 +80,7 @@ func valuesOf(t *clusterpb.Task, node template.Node) template.Values {
 	return template.Values{
 		Service: template.Service{ID: t.GetServiceId(), Name: t.GetServiceName(), Labels: t.GetServiceLabels()},
 		Node:    node,
-		Task:    template.Task{ID: t.GetId(), Name: pod.Name(t), Slot: pod.Slot(t)},
+		Task:    template.Task{ID: pod.TaskID(t.GetId()), Name: pod.Name(t), Slot: pod.Slot(t)},
 	}
 }
 

@@ -172,6 +172,8 @@ func idleness(t *clusterpb.Task, n *clusterpb.Node) string {
 		return pod.ShortName(t) + " is on a node that is down"
 	case s.GetHealth().GetState() == clusterpb.HealthStatus_STATE_UNHEALTHY:
 		return pod.ShortName(t) + " is unhealthy"
+	case s.GetUnready():
+		return pod.ShortName(t) + " runs, but takes no connections: " + s.GetMessage()
 	case lifecycle.Serving(t):
 		return pod.ShortName(t) + " runs, but not for this"
 	}

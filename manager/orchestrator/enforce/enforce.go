@@ -8,6 +8,7 @@ import (
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/resource"
 	"github.com/muster/muster/raftstore/state"
@@ -84,11 +85,11 @@ func tooMuch(tasks []*clusterpb.Task, have *clusterpb.Resources) (gone []*cluste
 	}
 	var cpus, memory int64
 	for _, t := range tasks {
-		cpus += t.GetSpec().GetReservations().GetNanoCpus()
-		memory += t.GetSpec().GetReservations().GetMemoryBytes()
+		cpus += pod.Reservations(t.GetSpec()).GetNanoCpus()
+		memory += pod.Reservations(t.GetSpec()).GetMemoryBytes()
 	}
 	for _, t := range slices.SortedFunc(slices.Values(tasks), lifecycle.NewestFirst) {
-		r := t.GetSpec().GetReservations()
+		r := pod.Reservations(t.GetSpec())
 		relieves := cpus > have.GetNanoCpus() && r.GetNanoCpus() > 0 || memory > have.GetMemoryBytes() && r.GetMemoryBytes() > 0
 		if relieves {
 			cpus -= r.GetNanoCpus()

@@ -6,6 +6,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/resource"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
@@ -58,7 +59,7 @@ func (s Slot) suits(n *clusterpb.Node) bool {
 // Suits reports whether the node could run a task of the template, if it had
 // nothing else to do: it fits, and has all in all what the task reserves.
 func (t Template) Suits(n *clusterpb.Node) bool {
-	have, want := n.GetDescription().GetResources(), t.Spec.GetReservations()
+	have, want := n.GetDescription().GetResources(), pod.Reservations(t.Spec)
 	large := have == nil || want.GetNanoCpus() <= have.GetNanoCpus() && want.GetMemoryBytes() <= have.GetMemoryBytes()
 	return large && len(resource.NewStock(have.GetGeneric()).Lacks(want.GetGeneric())) == 0 &&
 		len(expelling(n, t.Spec.GetPlacement())) == 0 && Fits(t.Spec.GetPlacement(), t.Images, n)

@@ -10,7 +10,6 @@ import (
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
-	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -105,11 +104,11 @@ func (p *planner) checkDeadline(e *clusterpb.SlotUpdate, s slot.Slot) {
 	if t != nil {
 		since = latest(since, t.GetCreatedAt().AsTime(), t.GetDesiredAt().AsTime(), t.GetStartAfter().AsTime())
 		if t.GetDesired() == lifecycle.Ready && t.GetHold() {
-			old := pod.Main(p.svc.GetSpec().GetTask())
+			old := p.svc.GetSpec().GetTask()
 			if before := s.Find(t.GetPredecessor()); before != nil {
-				old = pod.Main(before.GetSpec())
+				old = before.GetSpec()
 			}
-			allowed += spec.StopGracePeriod(old) + spec.DrainTimeout(old)
+			allowed += spec.StopTime(old)
 		}
 	}
 	if end := latest(since.Add(allowed), p.since.Add(newsDelay)); end.After(p.now) {

@@ -156,6 +156,7 @@ type Mount struct {
 	//	*Mount_Bind
 	//	*Mount_Tmpfs
 	//	*Mount_Image
+	//	*Mount_Pod
 	Source        isMount_Source `protobuf_oneof:"source"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -248,6 +249,15 @@ func (x *Mount) GetImage() *ImageMount {
 	return nil
 }
 
+func (x *Mount) GetPod() *PodMount {
+	if x != nil {
+		if x, ok := x.Source.(*Mount_Pod); ok {
+			return x.Pod
+		}
+	}
+	return nil
+}
+
 type isMount_Source interface {
 	isMount_Source()
 }
@@ -268,6 +278,10 @@ type Mount_Image struct {
 	Image *ImageMount `protobuf:"bytes,6,opt,name=image,proto3,oneof"`
 }
 
+type Mount_Pod struct {
+	Pod *PodMount `protobuf:"bytes,10,opt,name=pod,proto3,oneof"`
+}
+
 func (*Mount_Volume) isMount_Source() {}
 
 func (*Mount_Bind) isMount_Source() {}
@@ -275,6 +289,8 @@ func (*Mount_Bind) isMount_Source() {}
 func (*Mount_Tmpfs) isMount_Source() {}
 
 func (*Mount_Image) isMount_Source() {}
+
+func (*Mount_Pod) isMount_Source() {}
 
 // VolumeMount is a volume of the node that the task runs on.
 type VolumeMount struct {
@@ -521,19 +537,68 @@ func (x *ImageMount) GetSubpath() string {
 	return ""
 }
 
+// PodMount is a directory that the containers of one task share. It is empty when
+// the task starts, writable by any user, and removed when the task ends.
+type PodMount struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// name tells the directories of a pod apart. It has no templates.
+	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PodMount) Reset() {
+	*x = PodMount{}
+	mi := &file_cluster_v1_mount_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PodMount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PodMount) ProtoMessage() {}
+
+func (x *PodMount) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_mount_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PodMount.ProtoReflect.Descriptor instead.
+func (*PodMount) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_mount_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *PodMount) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 var File_cluster_v1_mount_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_mount_proto_rawDesc = "" +
 	"\n" +
 	"\x16cluster/v1/mount.proto\x12\n" +
-	"cluster.v1\x1a\x17cluster/v1/volume.proto\"\x86\x02\n" +
+	"cluster.v1\x1a\x17cluster/v1/volume.proto\"\xb0\x02\n" +
 	"\x05Mount\x12\x16\n" +
 	"\x06target\x18\x01 \x01(\tR\x06target\x12\x1b\n" +
 	"\tread_only\x18\x02 \x01(\bR\breadOnly\x121\n" +
 	"\x06volume\x18\x03 \x01(\v2\x17.cluster.v1.VolumeMountH\x00R\x06volume\x12+\n" +
 	"\x04bind\x18\x04 \x01(\v2\x15.cluster.v1.BindMountH\x00R\x04bind\x12.\n" +
 	"\x05tmpfs\x18\x05 \x01(\v2\x16.cluster.v1.TmpfsMountH\x00R\x05tmpfs\x12.\n" +
-	"\x05image\x18\x06 \x01(\v2\x16.cluster.v1.ImageMountH\x00R\x05imageB\b\n" +
+	"\x05image\x18\x06 \x01(\v2\x16.cluster.v1.ImageMountH\x00R\x05image\x12(\n" +
+	"\x03pod\x18\n" +
+	" \x01(\v2\x14.cluster.v1.PodMountH\x00R\x03podB\b\n" +
 	"\x06source\"p\n" +
 	"\vVolumeMount\x12.\n" +
 	"\x06volume\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecR\x06volume\x12\x18\n" +
@@ -566,7 +631,9 @@ const file_cluster_v1_mount_proto_rawDesc = "" +
 	"\n" +
 	"ImageMount\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x18\n" +
-	"\asubpath\x18\x02 \x01(\tR\asubpathB\x9a\x01\n" +
+	"\asubpath\x18\x02 \x01(\tR\asubpath\"\x1e\n" +
+	"\bPodMount\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04nameB\x9a\x01\n" +
 	"\x0ecom.cluster.v1B\n" +
 	"MountProtoP\x01Z3github.com/muster/muster/proto/cluster/v1;clusterv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Cluster.V1\xca\x02\n" +
@@ -586,7 +653,7 @@ func file_cluster_v1_mount_proto_rawDescGZIP() []byte {
 
 var (
 	file_cluster_v1_mount_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-	file_cluster_v1_mount_proto_msgTypes  = make([]protoimpl.MessageInfo, 5)
+	file_cluster_v1_mount_proto_msgTypes  = make([]protoimpl.MessageInfo, 6)
 	file_cluster_v1_mount_proto_goTypes   = []any{
 		BindMount_Propagation(0), // 0: cluster.v1.BindMount.Propagation
 		BindMount_Recursion(0),   // 1: cluster.v1.BindMount.Recursion
@@ -595,7 +662,8 @@ var (
 		(*BindMount)(nil),        // 4: cluster.v1.BindMount
 		(*TmpfsMount)(nil),       // 5: cluster.v1.TmpfsMount
 		(*ImageMount)(nil),       // 6: cluster.v1.ImageMount
-		(*VolumeSpec)(nil),       // 7: cluster.v1.VolumeSpec
+		(*PodMount)(nil),         // 7: cluster.v1.PodMount
+		(*VolumeSpec)(nil),       // 8: cluster.v1.VolumeSpec
 	}
 )
 
@@ -604,14 +672,15 @@ var file_cluster_v1_mount_proto_depIdxs = []int32{
 	4, // 1: cluster.v1.Mount.bind:type_name -> cluster.v1.BindMount
 	5, // 2: cluster.v1.Mount.tmpfs:type_name -> cluster.v1.TmpfsMount
 	6, // 3: cluster.v1.Mount.image:type_name -> cluster.v1.ImageMount
-	7, // 4: cluster.v1.VolumeMount.volume:type_name -> cluster.v1.VolumeSpec
-	0, // 5: cluster.v1.BindMount.propagation:type_name -> cluster.v1.BindMount.Propagation
-	1, // 6: cluster.v1.BindMount.recursion:type_name -> cluster.v1.BindMount.Recursion
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	7, // 4: cluster.v1.Mount.pod:type_name -> cluster.v1.PodMount
+	8, // 5: cluster.v1.VolumeMount.volume:type_name -> cluster.v1.VolumeSpec
+	0, // 6: cluster.v1.BindMount.propagation:type_name -> cluster.v1.BindMount.Propagation
+	1, // 7: cluster.v1.BindMount.recursion:type_name -> cluster.v1.BindMount.Recursion
+	8, // [8:8] is the sub-list for method output_type
+	8, // [8:8] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_mount_proto_init() }
@@ -625,6 +694,7 @@ func file_cluster_v1_mount_proto_init() {
 		(*Mount_Bind)(nil),
 		(*Mount_Tmpfs)(nil),
 		(*Mount_Image)(nil),
+		(*Mount_Pod)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -632,7 +702,7 @@ func file_cluster_v1_mount_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_mount_proto_rawDesc), len(file_cluster_v1_mount_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -192,6 +192,57 @@ func (ServiceSpec_EndpointMode) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_service_proto_rawDescGZIP(), []int{3, 0}
 }
 
+type ContainerSpec_Role int32
+
+const (
+	ContainerSpec_ROLE_UNSPECIFIED ContainerSpec_Role = 0 // the main container
+	// INIT: it has to exit with status 0 before the next container starts.
+	ContainerSpec_ROLE_INIT ContainerSpec_Role = 1
+	// SIDECAR: it runs for as long as the main container does.
+	ContainerSpec_ROLE_SIDECAR ContainerSpec_Role = 2
+)
+
+// Enum value maps for ContainerSpec_Role.
+var (
+	ContainerSpec_Role_name = map[int32]string{
+		0: "ROLE_UNSPECIFIED",
+		1: "ROLE_INIT",
+		2: "ROLE_SIDECAR",
+	}
+	ContainerSpec_Role_value = map[string]int32{
+		"ROLE_UNSPECIFIED": 0,
+		"ROLE_INIT":        1,
+		"ROLE_SIDECAR":     2,
+	}
+)
+
+func (x ContainerSpec_Role) Enum() *ContainerSpec_Role {
+	p := new(ContainerSpec_Role)
+	*p = x
+	return p
+}
+
+func (x ContainerSpec_Role) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ContainerSpec_Role) Descriptor() protoreflect.EnumDescriptor {
+	return file_cluster_v1_service_proto_enumTypes[3].Descriptor()
+}
+
+func (ContainerSpec_Role) Type() protoreflect.EnumType {
+	return &file_cluster_v1_service_proto_enumTypes[3]
+}
+
+func (x ContainerSpec_Role) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ContainerSpec_Role.Descriptor instead.
+func (ContainerSpec_Role) EnumDescriptor() ([]byte, []int) {
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{11, 0}
+}
+
 type RestartPolicy_Condition int32
 
 const (
@@ -228,11 +279,11 @@ func (x RestartPolicy_Condition) String() string {
 }
 
 func (RestartPolicy_Condition) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[3].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[4].Descriptor()
 }
 
 func (RestartPolicy_Condition) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[3]
+	return &file_cluster_v1_service_proto_enumTypes[4]
 }
 
 func (x RestartPolicy_Condition) Number() protoreflect.EnumNumber {
@@ -280,11 +331,11 @@ func (x Port_Protocol) String() string {
 }
 
 func (Port_Protocol) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[4].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[5].Descriptor()
 }
 
 func (Port_Protocol) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[4]
+	return &file_cluster_v1_service_proto_enumTypes[5]
 }
 
 func (x Port_Protocol) Number() protoreflect.EnumNumber {
@@ -331,11 +382,11 @@ func (x Port_Mode) String() string {
 }
 
 func (Port_Mode) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[5].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[6].Descriptor()
 }
 
 func (Port_Mode) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[5]
+	return &file_cluster_v1_service_proto_enumTypes[6]
 }
 
 func (x Port_Mode) Number() protoreflect.EnumNumber {
@@ -383,11 +434,11 @@ func (x UpdateConfig_FailureAction) String() string {
 }
 
 func (UpdateConfig_FailureAction) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[6].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[7].Descriptor()
 }
 
 func (UpdateConfig_FailureAction) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[6]
+	return &file_cluster_v1_service_proto_enumTypes[7]
 }
 
 func (x UpdateConfig_FailureAction) Number() protoreflect.EnumNumber {
@@ -432,11 +483,11 @@ func (x UpdateConfig_Order) String() string {
 }
 
 func (UpdateConfig_Order) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[7].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[8].Descriptor()
 }
 
 func (UpdateConfig_Order) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[7]
+	return &file_cluster_v1_service_proto_enumTypes[8]
 }
 
 func (x UpdateConfig_Order) Number() protoreflect.EnumNumber {
@@ -481,11 +532,11 @@ func (x UpdateConfig_Promote) String() string {
 }
 
 func (UpdateConfig_Promote) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[8].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[9].Descriptor()
 }
 
 func (UpdateConfig_Promote) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[8]
+	return &file_cluster_v1_service_proto_enumTypes[9]
 }
 
 func (x UpdateConfig_Promote) Number() protoreflect.EnumNumber {
@@ -546,11 +597,11 @@ func (x UpdateStatus_State) String() string {
 }
 
 func (UpdateStatus_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[9].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[10].Descriptor()
 }
 
 func (UpdateStatus_State) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[9]
+	return &file_cluster_v1_service_proto_enumTypes[10]
 }
 
 func (x UpdateStatus_State) Number() protoreflect.EnumNumber {
@@ -1380,14 +1431,15 @@ func (*GlobalJobMode) Descriptor() ([]byte, []int) {
 // share one network namespace, one hostname and one /etc/hosts and resolv.conf.
 type TaskSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// containers of the pod. The first is the main one: its health is the task's
-	// health, its end is the task's end, and its stop signal, grace period and
-	// drain timeout are the task's. Exactly one is allowed so far.
-	Containers   []*ContainerSpec `protobuf:"bytes,1,rep,name=containers,proto3" json:"containers,omitempty"`
-	Limits       *Resources       `protobuf:"bytes,2,opt,name=limits,proto3" json:"limits,omitempty"`
-	Reservations *Resources       `protobuf:"bytes,3,opt,name=reservations,proto3" json:"reservations,omitempty"`
-	Restart      *RestartPolicy   `protobuf:"bytes,4,opt,name=restart,proto3" json:"restart,omitempty"`
-	Placement    *Placement       `protobuf:"bytes,5,opt,name=placement,proto3" json:"placement,omitempty"`
+	// containers of the pod. The first is the main one, with which the task ends.
+	// The others are init containers and sidecars: they start in this order, before
+	// the main one, and stop in the opposite order, after it. At most 16 in all.
+	Containers []*ContainerSpec `protobuf:"bytes,1,rep,name=containers,proto3" json:"containers,omitempty"`
+	// limits and reservations are those of the main container.
+	Limits       *Resources     `protobuf:"bytes,2,opt,name=limits,proto3" json:"limits,omitempty"`
+	Reservations *Resources     `protobuf:"bytes,3,opt,name=reservations,proto3" json:"reservations,omitempty"`
+	Restart      *RestartPolicy `protobuf:"bytes,4,opt,name=restart,proto3" json:"restart,omitempty"`
+	Placement    *Placement     `protobuf:"bytes,5,opt,name=placement,proto3" json:"placement,omitempty"`
 	// hostname of the pod; the short id of the task when empty.
 	Hostname string `protobuf:"bytes,6,opt,name=hostname,proto3" json:"hostname,omitempty"`
 	// hosts are "IP NAME" lines for /etc/hosts.
@@ -1624,6 +1676,13 @@ func (x *LogDriver) GetOptions() map[string]string {
 // ContainerSpec says what to run in one container of a pod.
 type ContainerSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
+	Role  ContainerSpec_Role     `protobuf:"varint,60,opt,name=role,proto3,enum=cluster.v1.ContainerSpec_Role" json:"role,omitempty"`
+	// name is unique in the pod. The main container has none, and is shown as "main".
+	Name string `protobuf:"bytes,61,opt,name=name,proto3" json:"name,omitempty"`
+	// limits and reservations of an init container or sidecar. Those of the main
+	// container are in TaskSpec.
+	Limits       *Resources `protobuf:"bytes,62,opt,name=limits,proto3" json:"limits,omitempty"`
+	Reservations *Resources `protobuf:"bytes,63,opt,name=reservations,proto3" json:"reservations,omitempty"`
 	// image is NAME[:TAG][@DIGEST].
 	Image string `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
 	// command replaces the image's entrypoint; args replace its command.
@@ -1645,11 +1704,16 @@ type ContainerSpec struct {
 	// drain_timeout bounds how long established connections may go on before the
 	// stop signal; 10 s when unset, 0 stops at once.
 	DrainTimeout *durationpb.Duration `protobuf:"bytes,13,opt,name=drain_timeout,json=drainTimeout,proto3" json:"drain_timeout,omitempty"`
-	Health       *HealthCheck         `protobuf:"bytes,14,opt,name=health,proto3" json:"health,omitempty"`
-	CapAdd       []string             `protobuf:"bytes,15,rep,name=cap_add,json=capAdd,proto3" json:"cap_add,omitempty"`
-	CapDrop      []string             `protobuf:"bytes,16,rep,name=cap_drop,json=capDrop,proto3" json:"cap_drop,omitempty"`
-	Ulimits      []*Ulimit            `protobuf:"bytes,17,rep,name=ulimits,proto3" json:"ulimits,omitempty"`
-	OomScoreAdj  int32                `protobuf:"varint,18,opt,name=oom_score_adj,json=oomScoreAdj,proto3" json:"oom_score_adj,omitempty"`
+	// health is the liveness check: a task that fails it is replaced.
+	Health *HealthCheck `protobuf:"bytes,14,opt,name=health,proto3" json:"health,omitempty"`
+	// readiness decides whether the task gets new connections, and never stops it.
+	// Nothing of it comes from the image. Unset values mean: interval 5 s, timeout
+	// 5 s, start period 30 s, start interval 1 s, retries 3.
+	Readiness   *HealthCheck `protobuf:"bytes,64,opt,name=readiness,proto3" json:"readiness,omitempty"`
+	CapAdd      []string     `protobuf:"bytes,15,rep,name=cap_add,json=capAdd,proto3" json:"cap_add,omitempty"`
+	CapDrop     []string     `protobuf:"bytes,16,rep,name=cap_drop,json=capDrop,proto3" json:"cap_drop,omitempty"`
+	Ulimits     []*Ulimit    `protobuf:"bytes,17,rep,name=ulimits,proto3" json:"ulimits,omitempty"`
+	OomScoreAdj int32        `protobuf:"varint,18,opt,name=oom_score_adj,json=oomScoreAdj,proto3" json:"oom_score_adj,omitempty"`
 	// registry_auth is a base64 JSON credential as in Docker's X-Registry-Auth,
 	// for pulling on the node; never shown by the API.
 	RegistryAuth string `protobuf:"bytes,19,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
@@ -1712,6 +1776,34 @@ func (x *ContainerSpec) ProtoReflect() protoreflect.Message {
 // Deprecated: Use ContainerSpec.ProtoReflect.Descriptor instead.
 func (*ContainerSpec) Descriptor() ([]byte, []int) {
 	return file_cluster_v1_service_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ContainerSpec) GetRole() ContainerSpec_Role {
+	if x != nil {
+		return x.Role
+	}
+	return ContainerSpec_ROLE_UNSPECIFIED
+}
+
+func (x *ContainerSpec) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ContainerSpec) GetLimits() *Resources {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+func (x *ContainerSpec) GetReservations() *Resources {
+	if x != nil {
+		return x.Reservations
+	}
+	return nil
 }
 
 func (x *ContainerSpec) GetImage() string {
@@ -1808,6 +1900,13 @@ func (x *ContainerSpec) GetDrainTimeout() *durationpb.Duration {
 func (x *ContainerSpec) GetHealth() *HealthCheck {
 	if x != nil {
 		return x.Health
+	}
+	return nil
+}
+
+func (x *ContainerSpec) GetReadiness() *HealthCheck {
+	if x != nil {
+		return x.Readiness
 	}
 	return nil
 }
@@ -3378,8 +3477,12 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\aoptions\x18\x02 \x03(\v2\".cluster.v1.LogDriver.OptionsEntryR\aoptions\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdb\b\n" +
-	"\rContainerSpec\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x83\v\n" +
+	"\rContainerSpec\x122\n" +
+	"\x04role\x18< \x01(\x0e2\x1e.cluster.v1.ContainerSpec.RoleR\x04role\x12\x12\n" +
+	"\x04name\x18= \x01(\tR\x04name\x12-\n" +
+	"\x06limits\x18> \x01(\v2\x15.cluster.v1.ResourcesR\x06limits\x129\n" +
+	"\freservations\x18? \x01(\v2\x15.cluster.v1.ResourcesR\freservations\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x18\n" +
 	"\acommand\x18\x02 \x03(\tR\acommand\x12\x12\n" +
 	"\x04args\x18\x03 \x03(\tR\x04args\x12\x10\n" +
@@ -3395,7 +3498,8 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"stopSignal\x12E\n" +
 	"\x11stop_grace_period\x18\f \x01(\v2\x19.google.protobuf.DurationR\x0fstopGracePeriod\x12>\n" +
 	"\rdrain_timeout\x18\r \x01(\v2\x19.google.protobuf.DurationR\fdrainTimeout\x12/\n" +
-	"\x06health\x18\x0e \x01(\v2\x17.cluster.v1.HealthCheckR\x06health\x12\x17\n" +
+	"\x06health\x18\x0e \x01(\v2\x17.cluster.v1.HealthCheckR\x06health\x125\n" +
+	"\treadiness\x18@ \x01(\v2\x17.cluster.v1.HealthCheckR\treadiness\x12\x17\n" +
 	"\acap_add\x18\x0f \x03(\tR\x06capAdd\x12\x19\n" +
 	"\bcap_drop\x18\x10 \x03(\tR\acapDrop\x12,\n" +
 	"\aulimits\x18\x11 \x03(\v2\x12.cluster.v1.UlimitR\aulimits\x12\"\n" +
@@ -3417,7 +3521,11 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\fdevice_rules\x18% \x03(\tR\vdeviceRules\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"=\n" +
+	"\x04Role\x12\x14\n" +
+	"\x10ROLE_UNSPECIFIED\x10\x00\x12\r\n" +
+	"\tROLE_INIT\x10\x01\x12\x10\n" +
+	"\fROLE_SIDECAR\x10\x02B\a\n" +
 	"\x05_init\"V\n" +
 	"\x06Device\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
@@ -3601,146 +3709,151 @@ func file_cluster_v1_service_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_service_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
+	file_cluster_v1_service_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
 	file_cluster_v1_service_proto_msgTypes  = make([]protoimpl.MessageInfo, 31)
 	file_cluster_v1_service_proto_goTypes   = []any{
 		NamespaceMode(0),              // 0: cluster.v1.NamespaceMode
 		SpecRecord_Outcome(0),         // 1: cluster.v1.SpecRecord.Outcome
 		ServiceSpec_EndpointMode(0),   // 2: cluster.v1.ServiceSpec.EndpointMode
-		RestartPolicy_Condition(0),    // 3: cluster.v1.RestartPolicy.Condition
-		Port_Protocol(0),              // 4: cluster.v1.Port.Protocol
-		Port_Mode(0),                  // 5: cluster.v1.Port.Mode
-		UpdateConfig_FailureAction(0), // 6: cluster.v1.UpdateConfig.FailureAction
-		UpdateConfig_Order(0),         // 7: cluster.v1.UpdateConfig.Order
-		UpdateConfig_Promote(0),       // 8: cluster.v1.UpdateConfig.Promote
-		UpdateStatus_State(0),         // 9: cluster.v1.UpdateStatus.State
-		(*Service)(nil),               // 10: cluster.v1.Service
-		(*ResolvedImage)(nil),         // 11: cluster.v1.ResolvedImage
-		(*SpecRecord)(nil),            // 12: cluster.v1.SpecRecord
-		(*ServiceSpec)(nil),           // 13: cluster.v1.ServiceSpec
-		(*Caller)(nil),                // 14: cluster.v1.Caller
-		(*ReplicatedMode)(nil),        // 15: cluster.v1.ReplicatedMode
-		(*GlobalMode)(nil),            // 16: cluster.v1.GlobalMode
-		(*ReplicatedJobMode)(nil),     // 17: cluster.v1.ReplicatedJobMode
-		(*GlobalJobMode)(nil),         // 18: cluster.v1.GlobalJobMode
-		(*TaskSpec)(nil),              // 19: cluster.v1.TaskSpec
-		(*LogDriver)(nil),             // 20: cluster.v1.LogDriver
-		(*ContainerSpec)(nil),         // 21: cluster.v1.ContainerSpec
-		(*Device)(nil),                // 22: cluster.v1.Device
-		(*DNSConfig)(nil),             // 23: cluster.v1.DNSConfig
-		(*Ulimit)(nil),                // 24: cluster.v1.Ulimit
-		(*HealthCheck)(nil),           // 25: cluster.v1.HealthCheck
-		(*Resources)(nil),             // 26: cluster.v1.Resources
-		(*BlockLimit)(nil),            // 27: cluster.v1.BlockLimit
-		(*GenericResource)(nil),       // 28: cluster.v1.GenericResource
-		(*RestartPolicy)(nil),         // 29: cluster.v1.RestartPolicy
-		(*Placement)(nil),             // 30: cluster.v1.Placement
-		(*Platform)(nil),              // 31: cluster.v1.Platform
-		(*Port)(nil),                  // 32: cluster.v1.Port
-		(*UpdateConfig)(nil),          // 33: cluster.v1.UpdateConfig
-		(*UpdateStatus)(nil),          // 34: cluster.v1.UpdateStatus
-		(*RebalanceStatus)(nil),       // 35: cluster.v1.RebalanceStatus
-		(*SlotUpdate)(nil),            // 36: cluster.v1.SlotUpdate
-		nil,                           // 37: cluster.v1.ServiceSpec.LabelsEntry
-		nil,                           // 38: cluster.v1.TaskSpec.SysctlsEntry
-		nil,                           // 39: cluster.v1.LogDriver.OptionsEntry
-		nil,                           // 40: cluster.v1.ContainerSpec.LabelsEntry
-		(*timestamppb.Timestamp)(nil), // 41: google.protobuf.Timestamp
-		(*Attachment)(nil),            // 42: cluster.v1.Attachment
-		(*ResolvedFile)(nil),          // 43: cluster.v1.ResolvedFile
-		(*AttachmentSpec)(nil),        // 44: cluster.v1.AttachmentSpec
-		(*durationpb.Duration)(nil),   // 45: google.protobuf.Duration
-		(*FileReference)(nil),         // 46: cluster.v1.FileReference
-		(*Mount)(nil),                 // 47: cluster.v1.Mount
+		ContainerSpec_Role(0),         // 3: cluster.v1.ContainerSpec.Role
+		RestartPolicy_Condition(0),    // 4: cluster.v1.RestartPolicy.Condition
+		Port_Protocol(0),              // 5: cluster.v1.Port.Protocol
+		Port_Mode(0),                  // 6: cluster.v1.Port.Mode
+		UpdateConfig_FailureAction(0), // 7: cluster.v1.UpdateConfig.FailureAction
+		UpdateConfig_Order(0),         // 8: cluster.v1.UpdateConfig.Order
+		UpdateConfig_Promote(0),       // 9: cluster.v1.UpdateConfig.Promote
+		UpdateStatus_State(0),         // 10: cluster.v1.UpdateStatus.State
+		(*Service)(nil),               // 11: cluster.v1.Service
+		(*ResolvedImage)(nil),         // 12: cluster.v1.ResolvedImage
+		(*SpecRecord)(nil),            // 13: cluster.v1.SpecRecord
+		(*ServiceSpec)(nil),           // 14: cluster.v1.ServiceSpec
+		(*Caller)(nil),                // 15: cluster.v1.Caller
+		(*ReplicatedMode)(nil),        // 16: cluster.v1.ReplicatedMode
+		(*GlobalMode)(nil),            // 17: cluster.v1.GlobalMode
+		(*ReplicatedJobMode)(nil),     // 18: cluster.v1.ReplicatedJobMode
+		(*GlobalJobMode)(nil),         // 19: cluster.v1.GlobalJobMode
+		(*TaskSpec)(nil),              // 20: cluster.v1.TaskSpec
+		(*LogDriver)(nil),             // 21: cluster.v1.LogDriver
+		(*ContainerSpec)(nil),         // 22: cluster.v1.ContainerSpec
+		(*Device)(nil),                // 23: cluster.v1.Device
+		(*DNSConfig)(nil),             // 24: cluster.v1.DNSConfig
+		(*Ulimit)(nil),                // 25: cluster.v1.Ulimit
+		(*HealthCheck)(nil),           // 26: cluster.v1.HealthCheck
+		(*Resources)(nil),             // 27: cluster.v1.Resources
+		(*BlockLimit)(nil),            // 28: cluster.v1.BlockLimit
+		(*GenericResource)(nil),       // 29: cluster.v1.GenericResource
+		(*RestartPolicy)(nil),         // 30: cluster.v1.RestartPolicy
+		(*Placement)(nil),             // 31: cluster.v1.Placement
+		(*Platform)(nil),              // 32: cluster.v1.Platform
+		(*Port)(nil),                  // 33: cluster.v1.Port
+		(*UpdateConfig)(nil),          // 34: cluster.v1.UpdateConfig
+		(*UpdateStatus)(nil),          // 35: cluster.v1.UpdateStatus
+		(*RebalanceStatus)(nil),       // 36: cluster.v1.RebalanceStatus
+		(*SlotUpdate)(nil),            // 37: cluster.v1.SlotUpdate
+		nil,                           // 38: cluster.v1.ServiceSpec.LabelsEntry
+		nil,                           // 39: cluster.v1.TaskSpec.SysctlsEntry
+		nil,                           // 40: cluster.v1.LogDriver.OptionsEntry
+		nil,                           // 41: cluster.v1.ContainerSpec.LabelsEntry
+		(*timestamppb.Timestamp)(nil), // 42: google.protobuf.Timestamp
+		(*Attachment)(nil),            // 43: cluster.v1.Attachment
+		(*ResolvedFile)(nil),          // 44: cluster.v1.ResolvedFile
+		(*AttachmentSpec)(nil),        // 45: cluster.v1.AttachmentSpec
+		(*durationpb.Duration)(nil),   // 46: google.protobuf.Duration
+		(*FileReference)(nil),         // 47: cluster.v1.FileReference
+		(*Mount)(nil),                 // 48: cluster.v1.Mount
 	}
 )
 
 var file_cluster_v1_service_proto_depIdxs = []int32{
-	41, // 0: cluster.v1.Service.created_at:type_name -> google.protobuf.Timestamp
-	41, // 1: cluster.v1.Service.updated_at:type_name -> google.protobuf.Timestamp
-	13, // 2: cluster.v1.Service.spec:type_name -> cluster.v1.ServiceSpec
-	32, // 3: cluster.v1.Service.ports:type_name -> cluster.v1.Port
-	34, // 4: cluster.v1.Service.update:type_name -> cluster.v1.UpdateStatus
-	35, // 5: cluster.v1.Service.rebalance:type_name -> cluster.v1.RebalanceStatus
-	12, // 6: cluster.v1.Service.history:type_name -> cluster.v1.SpecRecord
-	11, // 7: cluster.v1.Service.images:type_name -> cluster.v1.ResolvedImage
-	42, // 8: cluster.v1.Service.virtual:type_name -> cluster.v1.Attachment
-	43, // 9: cluster.v1.Service.files:type_name -> cluster.v1.ResolvedFile
-	41, // 10: cluster.v1.Service.run_at:type_name -> google.protobuf.Timestamp
-	31, // 11: cluster.v1.ResolvedImage.platforms:type_name -> cluster.v1.Platform
-	13, // 12: cluster.v1.SpecRecord.spec:type_name -> cluster.v1.ServiceSpec
-	41, // 13: cluster.v1.SpecRecord.created_at:type_name -> google.protobuf.Timestamp
+	42, // 0: cluster.v1.Service.created_at:type_name -> google.protobuf.Timestamp
+	42, // 1: cluster.v1.Service.updated_at:type_name -> google.protobuf.Timestamp
+	14, // 2: cluster.v1.Service.spec:type_name -> cluster.v1.ServiceSpec
+	33, // 3: cluster.v1.Service.ports:type_name -> cluster.v1.Port
+	35, // 4: cluster.v1.Service.update:type_name -> cluster.v1.UpdateStatus
+	36, // 5: cluster.v1.Service.rebalance:type_name -> cluster.v1.RebalanceStatus
+	13, // 6: cluster.v1.Service.history:type_name -> cluster.v1.SpecRecord
+	12, // 7: cluster.v1.Service.images:type_name -> cluster.v1.ResolvedImage
+	43, // 8: cluster.v1.Service.virtual:type_name -> cluster.v1.Attachment
+	44, // 9: cluster.v1.Service.files:type_name -> cluster.v1.ResolvedFile
+	42, // 10: cluster.v1.Service.run_at:type_name -> google.protobuf.Timestamp
+	32, // 11: cluster.v1.ResolvedImage.platforms:type_name -> cluster.v1.Platform
+	14, // 12: cluster.v1.SpecRecord.spec:type_name -> cluster.v1.ServiceSpec
+	42, // 13: cluster.v1.SpecRecord.created_at:type_name -> google.protobuf.Timestamp
 	1,  // 14: cluster.v1.SpecRecord.outcome:type_name -> cluster.v1.SpecRecord.Outcome
-	11, // 15: cluster.v1.SpecRecord.images:type_name -> cluster.v1.ResolvedImage
-	32, // 16: cluster.v1.SpecRecord.ports:type_name -> cluster.v1.Port
-	43, // 17: cluster.v1.SpecRecord.files:type_name -> cluster.v1.ResolvedFile
-	37, // 18: cluster.v1.ServiceSpec.labels:type_name -> cluster.v1.ServiceSpec.LabelsEntry
-	19, // 19: cluster.v1.ServiceSpec.task:type_name -> cluster.v1.TaskSpec
-	15, // 20: cluster.v1.ServiceSpec.replicated:type_name -> cluster.v1.ReplicatedMode
-	16, // 21: cluster.v1.ServiceSpec.global:type_name -> cluster.v1.GlobalMode
-	17, // 22: cluster.v1.ServiceSpec.replicated_job:type_name -> cluster.v1.ReplicatedJobMode
-	18, // 23: cluster.v1.ServiceSpec.global_job:type_name -> cluster.v1.GlobalJobMode
-	33, // 24: cluster.v1.ServiceSpec.update:type_name -> cluster.v1.UpdateConfig
-	33, // 25: cluster.v1.ServiceSpec.rollback:type_name -> cluster.v1.UpdateConfig
-	32, // 26: cluster.v1.ServiceSpec.ports:type_name -> cluster.v1.Port
+	12, // 15: cluster.v1.SpecRecord.images:type_name -> cluster.v1.ResolvedImage
+	33, // 16: cluster.v1.SpecRecord.ports:type_name -> cluster.v1.Port
+	44, // 17: cluster.v1.SpecRecord.files:type_name -> cluster.v1.ResolvedFile
+	38, // 18: cluster.v1.ServiceSpec.labels:type_name -> cluster.v1.ServiceSpec.LabelsEntry
+	20, // 19: cluster.v1.ServiceSpec.task:type_name -> cluster.v1.TaskSpec
+	16, // 20: cluster.v1.ServiceSpec.replicated:type_name -> cluster.v1.ReplicatedMode
+	17, // 21: cluster.v1.ServiceSpec.global:type_name -> cluster.v1.GlobalMode
+	18, // 22: cluster.v1.ServiceSpec.replicated_job:type_name -> cluster.v1.ReplicatedJobMode
+	19, // 23: cluster.v1.ServiceSpec.global_job:type_name -> cluster.v1.GlobalJobMode
+	34, // 24: cluster.v1.ServiceSpec.update:type_name -> cluster.v1.UpdateConfig
+	34, // 25: cluster.v1.ServiceSpec.rollback:type_name -> cluster.v1.UpdateConfig
+	33, // 26: cluster.v1.ServiceSpec.ports:type_name -> cluster.v1.Port
 	2,  // 27: cluster.v1.ServiceSpec.endpoint_mode:type_name -> cluster.v1.ServiceSpec.EndpointMode
-	14, // 28: cluster.v1.ServiceSpec.allow_from:type_name -> cluster.v1.Caller
-	4,  // 29: cluster.v1.Caller.protocol:type_name -> cluster.v1.Port.Protocol
-	21, // 30: cluster.v1.TaskSpec.containers:type_name -> cluster.v1.ContainerSpec
-	26, // 31: cluster.v1.TaskSpec.limits:type_name -> cluster.v1.Resources
-	26, // 32: cluster.v1.TaskSpec.reservations:type_name -> cluster.v1.Resources
-	29, // 33: cluster.v1.TaskSpec.restart:type_name -> cluster.v1.RestartPolicy
-	30, // 34: cluster.v1.TaskSpec.placement:type_name -> cluster.v1.Placement
-	23, // 35: cluster.v1.TaskSpec.dns:type_name -> cluster.v1.DNSConfig
-	38, // 36: cluster.v1.TaskSpec.sysctls:type_name -> cluster.v1.TaskSpec.SysctlsEntry
-	44, // 37: cluster.v1.TaskSpec.networks:type_name -> cluster.v1.AttachmentSpec
-	20, // 38: cluster.v1.TaskSpec.log:type_name -> cluster.v1.LogDriver
+	15, // 28: cluster.v1.ServiceSpec.allow_from:type_name -> cluster.v1.Caller
+	5,  // 29: cluster.v1.Caller.protocol:type_name -> cluster.v1.Port.Protocol
+	22, // 30: cluster.v1.TaskSpec.containers:type_name -> cluster.v1.ContainerSpec
+	27, // 31: cluster.v1.TaskSpec.limits:type_name -> cluster.v1.Resources
+	27, // 32: cluster.v1.TaskSpec.reservations:type_name -> cluster.v1.Resources
+	30, // 33: cluster.v1.TaskSpec.restart:type_name -> cluster.v1.RestartPolicy
+	31, // 34: cluster.v1.TaskSpec.placement:type_name -> cluster.v1.Placement
+	24, // 35: cluster.v1.TaskSpec.dns:type_name -> cluster.v1.DNSConfig
+	39, // 36: cluster.v1.TaskSpec.sysctls:type_name -> cluster.v1.TaskSpec.SysctlsEntry
+	45, // 37: cluster.v1.TaskSpec.networks:type_name -> cluster.v1.AttachmentSpec
+	21, // 38: cluster.v1.TaskSpec.log:type_name -> cluster.v1.LogDriver
 	0,  // 39: cluster.v1.TaskSpec.pid:type_name -> cluster.v1.NamespaceMode
 	0,  // 40: cluster.v1.TaskSpec.ipc:type_name -> cluster.v1.NamespaceMode
 	0,  // 41: cluster.v1.TaskSpec.uts:type_name -> cluster.v1.NamespaceMode
 	0,  // 42: cluster.v1.TaskSpec.cgroupns:type_name -> cluster.v1.NamespaceMode
-	39, // 43: cluster.v1.LogDriver.options:type_name -> cluster.v1.LogDriver.OptionsEntry
-	40, // 44: cluster.v1.ContainerSpec.labels:type_name -> cluster.v1.ContainerSpec.LabelsEntry
-	45, // 45: cluster.v1.ContainerSpec.stop_grace_period:type_name -> google.protobuf.Duration
-	45, // 46: cluster.v1.ContainerSpec.drain_timeout:type_name -> google.protobuf.Duration
-	25, // 47: cluster.v1.ContainerSpec.health:type_name -> cluster.v1.HealthCheck
-	24, // 48: cluster.v1.ContainerSpec.ulimits:type_name -> cluster.v1.Ulimit
-	46, // 49: cluster.v1.ContainerSpec.files:type_name -> cluster.v1.FileReference
-	47, // 50: cluster.v1.ContainerSpec.mounts:type_name -> cluster.v1.Mount
-	22, // 51: cluster.v1.ContainerSpec.devices:type_name -> cluster.v1.Device
-	45, // 52: cluster.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
-	45, // 53: cluster.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	45, // 54: cluster.v1.HealthCheck.start_period:type_name -> google.protobuf.Duration
-	45, // 55: cluster.v1.HealthCheck.start_interval:type_name -> google.protobuf.Duration
-	27, // 56: cluster.v1.Resources.blocks:type_name -> cluster.v1.BlockLimit
-	28, // 57: cluster.v1.Resources.generic:type_name -> cluster.v1.GenericResource
-	3,  // 58: cluster.v1.RestartPolicy.condition:type_name -> cluster.v1.RestartPolicy.Condition
-	45, // 59: cluster.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
-	45, // 60: cluster.v1.RestartPolicy.max_delay:type_name -> google.protobuf.Duration
-	45, // 61: cluster.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
-	4,  // 62: cluster.v1.Port.protocol:type_name -> cluster.v1.Port.Protocol
-	5,  // 63: cluster.v1.Port.mode:type_name -> cluster.v1.Port.Mode
-	45, // 64: cluster.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
-	6,  // 65: cluster.v1.UpdateConfig.failure_action:type_name -> cluster.v1.UpdateConfig.FailureAction
-	45, // 66: cluster.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
-	7,  // 67: cluster.v1.UpdateConfig.order:type_name -> cluster.v1.UpdateConfig.Order
-	45, // 68: cluster.v1.UpdateConfig.progress_deadline:type_name -> google.protobuf.Duration
-	8,  // 69: cluster.v1.UpdateConfig.promote:type_name -> cluster.v1.UpdateConfig.Promote
-	9,  // 70: cluster.v1.UpdateStatus.state:type_name -> cluster.v1.UpdateStatus.State
-	41, // 71: cluster.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
-	41, // 72: cluster.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
-	36, // 73: cluster.v1.UpdateStatus.progress:type_name -> cluster.v1.SlotUpdate
-	9,  // 74: cluster.v1.UpdateStatus.paused_from:type_name -> cluster.v1.UpdateStatus.State
-	41, // 75: cluster.v1.UpdateStatus.resumed_at:type_name -> google.protobuf.Timestamp
-	41, // 76: cluster.v1.RebalanceStatus.ended_at:type_name -> google.protobuf.Timestamp
-	41, // 77: cluster.v1.SlotUpdate.started_at:type_name -> google.protobuf.Timestamp
-	41, // 78: cluster.v1.SlotUpdate.running_at:type_name -> google.protobuf.Timestamp
-	41, // 79: cluster.v1.SlotUpdate.done_at:type_name -> google.protobuf.Timestamp
-	80, // [80:80] is the sub-list for method output_type
-	80, // [80:80] is the sub-list for method input_type
-	80, // [80:80] is the sub-list for extension type_name
-	80, // [80:80] is the sub-list for extension extendee
-	0,  // [0:80] is the sub-list for field type_name
+	40, // 43: cluster.v1.LogDriver.options:type_name -> cluster.v1.LogDriver.OptionsEntry
+	3,  // 44: cluster.v1.ContainerSpec.role:type_name -> cluster.v1.ContainerSpec.Role
+	27, // 45: cluster.v1.ContainerSpec.limits:type_name -> cluster.v1.Resources
+	27, // 46: cluster.v1.ContainerSpec.reservations:type_name -> cluster.v1.Resources
+	41, // 47: cluster.v1.ContainerSpec.labels:type_name -> cluster.v1.ContainerSpec.LabelsEntry
+	46, // 48: cluster.v1.ContainerSpec.stop_grace_period:type_name -> google.protobuf.Duration
+	46, // 49: cluster.v1.ContainerSpec.drain_timeout:type_name -> google.protobuf.Duration
+	26, // 50: cluster.v1.ContainerSpec.health:type_name -> cluster.v1.HealthCheck
+	26, // 51: cluster.v1.ContainerSpec.readiness:type_name -> cluster.v1.HealthCheck
+	25, // 52: cluster.v1.ContainerSpec.ulimits:type_name -> cluster.v1.Ulimit
+	47, // 53: cluster.v1.ContainerSpec.files:type_name -> cluster.v1.FileReference
+	48, // 54: cluster.v1.ContainerSpec.mounts:type_name -> cluster.v1.Mount
+	23, // 55: cluster.v1.ContainerSpec.devices:type_name -> cluster.v1.Device
+	46, // 56: cluster.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
+	46, // 57: cluster.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	46, // 58: cluster.v1.HealthCheck.start_period:type_name -> google.protobuf.Duration
+	46, // 59: cluster.v1.HealthCheck.start_interval:type_name -> google.protobuf.Duration
+	28, // 60: cluster.v1.Resources.blocks:type_name -> cluster.v1.BlockLimit
+	29, // 61: cluster.v1.Resources.generic:type_name -> cluster.v1.GenericResource
+	4,  // 62: cluster.v1.RestartPolicy.condition:type_name -> cluster.v1.RestartPolicy.Condition
+	46, // 63: cluster.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
+	46, // 64: cluster.v1.RestartPolicy.max_delay:type_name -> google.protobuf.Duration
+	46, // 65: cluster.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
+	5,  // 66: cluster.v1.Port.protocol:type_name -> cluster.v1.Port.Protocol
+	6,  // 67: cluster.v1.Port.mode:type_name -> cluster.v1.Port.Mode
+	46, // 68: cluster.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
+	7,  // 69: cluster.v1.UpdateConfig.failure_action:type_name -> cluster.v1.UpdateConfig.FailureAction
+	46, // 70: cluster.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
+	8,  // 71: cluster.v1.UpdateConfig.order:type_name -> cluster.v1.UpdateConfig.Order
+	46, // 72: cluster.v1.UpdateConfig.progress_deadline:type_name -> google.protobuf.Duration
+	9,  // 73: cluster.v1.UpdateConfig.promote:type_name -> cluster.v1.UpdateConfig.Promote
+	10, // 74: cluster.v1.UpdateStatus.state:type_name -> cluster.v1.UpdateStatus.State
+	42, // 75: cluster.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
+	42, // 76: cluster.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
+	37, // 77: cluster.v1.UpdateStatus.progress:type_name -> cluster.v1.SlotUpdate
+	10, // 78: cluster.v1.UpdateStatus.paused_from:type_name -> cluster.v1.UpdateStatus.State
+	42, // 79: cluster.v1.UpdateStatus.resumed_at:type_name -> google.protobuf.Timestamp
+	42, // 80: cluster.v1.RebalanceStatus.ended_at:type_name -> google.protobuf.Timestamp
+	42, // 81: cluster.v1.SlotUpdate.started_at:type_name -> google.protobuf.Timestamp
+	42, // 82: cluster.v1.SlotUpdate.running_at:type_name -> google.protobuf.Timestamp
+	42, // 83: cluster.v1.SlotUpdate.done_at:type_name -> google.protobuf.Timestamp
+	84, // [84:84] is the sub-list for method output_type
+	84, // [84:84] is the sub-list for method input_type
+	84, // [84:84] is the sub-list for extension type_name
+	84, // [84:84] is the sub-list for extension extendee
+	0,  // [0:84] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_service_proto_init() }
@@ -3765,7 +3878,7 @@ func file_cluster_v1_service_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_service_proto_rawDesc), len(file_cluster_v1_service_proto_rawDesc)),
-			NumEnums:      10,
+			NumEnums:      11,
 			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   0,

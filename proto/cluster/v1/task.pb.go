@@ -42,9 +42,9 @@ const (
 	TaskState_TASK_STATE_PREPARING TaskState = 50
 	// READY: prepared, waiting for desired RUNNING.
 	TaskState_TASK_STATE_READY TaskState = 60
-	// STARTING: the process was started and is not yet known to be healthy.
+	// STARTING: a container was started, and not all are known to be healthy and ready.
 	TaskState_TASK_STATE_STARTING TaskState = 70
-	// RUNNING: started and, where there is a health check, healthy.
+	// RUNNING: all containers were started and have passed their checks.
 	TaskState_TASK_STATE_RUNNING TaskState = 80
 	// COMPLETE: the process ended by itself with status 0.
 	TaskState_TASK_STATE_COMPLETE TaskState = 90
@@ -125,6 +125,64 @@ func (TaskState) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_task_proto_rawDescGZIP(), []int{0}
 }
 
+type ContainerStatus_State int32
+
+const (
+	ContainerStatus_STATE_UNSPECIFIED ContainerStatus_State = 0 // not started
+	// STARTING: its process runs and is not yet known to be healthy.
+	ContainerStatus_STATE_STARTING ContainerStatus_State = 1
+	ContainerStatus_STATE_RUNNING  ContainerStatus_State = 2
+	// EXITED: its process ended by itself.
+	ContainerStatus_STATE_EXITED ContainerStatus_State = 3
+	// STOPPED: the node ended its process.
+	ContainerStatus_STATE_STOPPED ContainerStatus_State = 4
+)
+
+// Enum value maps for ContainerStatus_State.
+var (
+	ContainerStatus_State_name = map[int32]string{
+		0: "STATE_UNSPECIFIED",
+		1: "STATE_STARTING",
+		2: "STATE_RUNNING",
+		3: "STATE_EXITED",
+		4: "STATE_STOPPED",
+	}
+	ContainerStatus_State_value = map[string]int32{
+		"STATE_UNSPECIFIED": 0,
+		"STATE_STARTING":    1,
+		"STATE_RUNNING":     2,
+		"STATE_EXITED":      3,
+		"STATE_STOPPED":     4,
+	}
+)
+
+func (x ContainerStatus_State) Enum() *ContainerStatus_State {
+	p := new(ContainerStatus_State)
+	*p = x
+	return p
+}
+
+func (x ContainerStatus_State) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ContainerStatus_State) Descriptor() protoreflect.EnumDescriptor {
+	return file_cluster_v1_task_proto_enumTypes[1].Descriptor()
+}
+
+func (ContainerStatus_State) Type() protoreflect.EnumType {
+	return &file_cluster_v1_task_proto_enumTypes[1]
+}
+
+func (x ContainerStatus_State) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ContainerStatus_State.Descriptor instead.
+func (ContainerStatus_State) EnumDescriptor() ([]byte, []int) {
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{2, 0}
+}
+
 type HealthStatus_State int32
 
 const (
@@ -161,11 +219,11 @@ func (x HealthStatus_State) String() string {
 }
 
 func (HealthStatus_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_task_proto_enumTypes[1].Descriptor()
+	return file_cluster_v1_task_proto_enumTypes[2].Descriptor()
 }
 
 func (HealthStatus_State) Type() protoreflect.EnumType {
-	return &file_cluster_v1_task_proto_enumTypes[1]
+	return &file_cluster_v1_task_proto_enumTypes[2]
 }
 
 func (x HealthStatus_State) Number() protoreflect.EnumNumber {
@@ -520,8 +578,12 @@ type TaskStatus struct {
 	// before they were started.
 	Containers []*ContainerStatus `protobuf:"bytes,6,rep,name=containers,proto3" json:"containers,omitempty"`
 	// host_ports are the ports bound on the node for mode=host.
-	HostPorts     []*Port       `protobuf:"bytes,7,rep,name=host_ports,json=hostPorts,proto3" json:"host_ports,omitempty"`
-	Health        *HealthStatus `protobuf:"bytes,8,opt,name=health,proto3" json:"health,omitempty"`
+	HostPorts []*Port `protobuf:"bytes,7,rep,name=host_ports,json=hostPorts,proto3" json:"host_ports,omitempty"`
+	// health is the outcome of the main container's liveness check.
+	Health *HealthStatus `protobuf:"bytes,8,opt,name=health,proto3" json:"health,omitempty"`
+	// unready: the task is RUNNING but must get no new connections, because a
+	// readiness check fails or its pod is shutting down. message says which.
+	Unready       bool `protobuf:"varint,20,opt,name=unready,proto3" json:"unready,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -612,15 +674,32 @@ func (x *TaskStatus) GetHealth() *HealthStatus {
 	return nil
 }
 
+func (x *TaskStatus) GetUnready() bool {
+	if x != nil {
+		return x.Unready
+	}
+	return false
+}
+
 // ContainerStatus tells about one container of a task and its process.
 type ContainerStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// id of the container on its node.
 	Id  string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Pid uint32 `protobuf:"varint,2,opt,name=pid,proto3" json:"pid,omitempty"`
-	// exit_code is valid once the process ended.
-	ExitCode      int32 `protobuf:"varint,3,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
-	OomKilled     bool  `protobuf:"varint,4,opt,name=oom_killed,json=oomKilled,proto3" json:"oom_killed,omitempty"`
+	// exit_code is valid once the process ended; -1 if it left none.
+	ExitCode  int32                 `protobuf:"varint,3,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	OomKilled bool                  `protobuf:"varint,4,opt,name=oom_killed,json=oomKilled,proto3" json:"oom_killed,omitempty"`
+	State     ContainerStatus_State `protobuf:"varint,5,opt,name=state,proto3,enum=cluster.v1.ContainerStatus_State" json:"state,omitempty"`
+	// started_at and finished_at are by the node's clock.
+	StartedAt  *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	FinishedAt *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
+	// err is set on the container that made the task fail, and says how.
+	Err string `protobuf:"bytes,8,opt,name=err,proto3" json:"err,omitempty"`
+	// health is the outcome of a sidecar's liveness check, readiness that of any
+	// container's readiness check. Both keep only the last result.
+	Health        *HealthStatus `protobuf:"bytes,9,opt,name=health,proto3" json:"health,omitempty"`
+	Readiness     *HealthStatus `protobuf:"bytes,10,opt,name=readiness,proto3" json:"readiness,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -681,6 +760,48 @@ func (x *ContainerStatus) GetOomKilled() bool {
 		return x.OomKilled
 	}
 	return false
+}
+
+func (x *ContainerStatus) GetState() ContainerStatus_State {
+	if x != nil {
+		return x.State
+	}
+	return ContainerStatus_STATE_UNSPECIFIED
+}
+
+func (x *ContainerStatus) GetStartedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartedAt
+	}
+	return nil
+}
+
+func (x *ContainerStatus) GetFinishedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.FinishedAt
+	}
+	return nil
+}
+
+func (x *ContainerStatus) GetErr() string {
+	if x != nil {
+		return x.Err
+	}
+	return ""
+}
+
+func (x *ContainerStatus) GetHealth() *HealthStatus {
+	if x != nil {
+		return x.Health
+	}
+	return nil
+}
+
+func (x *ContainerStatus) GetReadiness() *HealthStatus {
+	if x != nil {
+		return x.Readiness
+	}
+	return nil
 }
 
 // HealthStatus is the outcome of the last health checks.
@@ -865,7 +986,7 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\x0edesired_reason\x18\x16 \x01(\tR\rdesiredReason\x1a@\n" +
 	"\x12ServiceLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xec\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x86\x03\n" +
 	"\n" +
 	"TaskStatus\x12+\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x15.cluster.v1.TaskStateR\x05state\x12*\n" +
@@ -879,13 +1000,29 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"containers\x12/\n" +
 	"\n" +
 	"host_ports\x18\a \x03(\v2\x10.cluster.v1.PortR\thostPorts\x120\n" +
-	"\x06health\x18\b \x01(\v2\x18.cluster.v1.HealthStatusR\x06health\"o\n" +
+	"\x06health\x18\b \x01(\v2\x18.cluster.v1.HealthStatusR\x06health\x12\x18\n" +
+	"\aunready\x18\x14 \x01(\bR\aunready\"\x88\x04\n" +
 	"\x0fContainerStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03pid\x18\x02 \x01(\rR\x03pid\x12\x1b\n" +
 	"\texit_code\x18\x03 \x01(\x05R\bexitCode\x12\x1d\n" +
 	"\n" +
-	"oom_killed\x18\x04 \x01(\bR\toomKilled\"\xf3\x01\n" +
+	"oom_killed\x18\x04 \x01(\bR\toomKilled\x127\n" +
+	"\x05state\x18\x05 \x01(\x0e2!.cluster.v1.ContainerStatus.StateR\x05state\x129\n" +
+	"\n" +
+	"started_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12;\n" +
+	"\vfinished_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"finishedAt\x12\x10\n" +
+	"\x03err\x18\b \x01(\tR\x03err\x120\n" +
+	"\x06health\x18\t \x01(\v2\x18.cluster.v1.HealthStatusR\x06health\x126\n" +
+	"\treadiness\x18\n" +
+	" \x01(\v2\x18.cluster.v1.HealthStatusR\treadiness\"j\n" +
+	"\x05State\x12\x15\n" +
+	"\x11STATE_UNSPECIFIED\x10\x00\x12\x12\n" +
+	"\x0eSTATE_STARTING\x10\x01\x12\x11\n" +
+	"\rSTATE_RUNNING\x10\x02\x12\x10\n" +
+	"\fSTATE_EXITED\x10\x03\x12\x11\n" +
+	"\rSTATE_STOPPED\x10\x04\"\xf3\x01\n" +
 	"\fHealthStatus\x124\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1e.cluster.v1.HealthStatus.StateR\x05state\x12%\n" +
 	"\x0efailing_streak\x18\x02 \x01(\rR\rfailingStreak\x12*\n" +
@@ -934,56 +1071,62 @@ func file_cluster_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+	file_cluster_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
 	file_cluster_v1_task_proto_msgTypes  = make([]protoimpl.MessageInfo, 6)
 	file_cluster_v1_task_proto_goTypes   = []any{
 		TaskState(0),                  // 0: cluster.v1.TaskState
-		HealthStatus_State(0),         // 1: cluster.v1.HealthStatus.State
-		(*Task)(nil),                  // 2: cluster.v1.Task
-		(*TaskStatus)(nil),            // 3: cluster.v1.TaskStatus
-		(*ContainerStatus)(nil),       // 4: cluster.v1.ContainerStatus
-		(*HealthStatus)(nil),          // 5: cluster.v1.HealthStatus
-		(*HealthResult)(nil),          // 6: cluster.v1.HealthResult
-		nil,                           // 7: cluster.v1.Task.ServiceLabelsEntry
-		(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
-		(*TaskSpec)(nil),              // 9: cluster.v1.TaskSpec
-		(*ResolvedImage)(nil),         // 10: cluster.v1.ResolvedImage
-		(*ResolvedFile)(nil),          // 11: cluster.v1.ResolvedFile
-		(*Port)(nil),                  // 12: cluster.v1.Port
-		(*Attachment)(nil),            // 13: cluster.v1.Attachment
-		(*GenericResource)(nil),       // 14: cluster.v1.GenericResource
+		ContainerStatus_State(0),      // 1: cluster.v1.ContainerStatus.State
+		HealthStatus_State(0),         // 2: cluster.v1.HealthStatus.State
+		(*Task)(nil),                  // 3: cluster.v1.Task
+		(*TaskStatus)(nil),            // 4: cluster.v1.TaskStatus
+		(*ContainerStatus)(nil),       // 5: cluster.v1.ContainerStatus
+		(*HealthStatus)(nil),          // 6: cluster.v1.HealthStatus
+		(*HealthResult)(nil),          // 7: cluster.v1.HealthResult
+		nil,                           // 8: cluster.v1.Task.ServiceLabelsEntry
+		(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
+		(*TaskSpec)(nil),              // 10: cluster.v1.TaskSpec
+		(*ResolvedImage)(nil),         // 11: cluster.v1.ResolvedImage
+		(*ResolvedFile)(nil),          // 12: cluster.v1.ResolvedFile
+		(*Port)(nil),                  // 13: cluster.v1.Port
+		(*Attachment)(nil),            // 14: cluster.v1.Attachment
+		(*GenericResource)(nil),       // 15: cluster.v1.GenericResource
 	}
 )
 
 var file_cluster_v1_task_proto_depIdxs = []int32{
-	8,  // 0: cluster.v1.Task.created_at:type_name -> google.protobuf.Timestamp
-	7,  // 1: cluster.v1.Task.service_labels:type_name -> cluster.v1.Task.ServiceLabelsEntry
-	9,  // 2: cluster.v1.Task.spec:type_name -> cluster.v1.TaskSpec
-	10, // 3: cluster.v1.Task.images:type_name -> cluster.v1.ResolvedImage
-	11, // 4: cluster.v1.Task.files:type_name -> cluster.v1.ResolvedFile
-	12, // 5: cluster.v1.Task.ports:type_name -> cluster.v1.Port
-	13, // 6: cluster.v1.Task.attachments:type_name -> cluster.v1.Attachment
-	14, // 7: cluster.v1.Task.generic:type_name -> cluster.v1.GenericResource
+	9,  // 0: cluster.v1.Task.created_at:type_name -> google.protobuf.Timestamp
+	8,  // 1: cluster.v1.Task.service_labels:type_name -> cluster.v1.Task.ServiceLabelsEntry
+	10, // 2: cluster.v1.Task.spec:type_name -> cluster.v1.TaskSpec
+	11, // 3: cluster.v1.Task.images:type_name -> cluster.v1.ResolvedImage
+	12, // 4: cluster.v1.Task.files:type_name -> cluster.v1.ResolvedFile
+	13, // 5: cluster.v1.Task.ports:type_name -> cluster.v1.Port
+	14, // 6: cluster.v1.Task.attachments:type_name -> cluster.v1.Attachment
+	15, // 7: cluster.v1.Task.generic:type_name -> cluster.v1.GenericResource
 	0,  // 8: cluster.v1.Task.desired:type_name -> cluster.v1.TaskState
-	8,  // 9: cluster.v1.Task.desired_at:type_name -> google.protobuf.Timestamp
-	8,  // 10: cluster.v1.Task.start_after:type_name -> google.protobuf.Timestamp
-	3,  // 11: cluster.v1.Task.status:type_name -> cluster.v1.TaskStatus
-	8,  // 12: cluster.v1.Task.running_at:type_name -> google.protobuf.Timestamp
+	9,  // 9: cluster.v1.Task.desired_at:type_name -> google.protobuf.Timestamp
+	9,  // 10: cluster.v1.Task.start_after:type_name -> google.protobuf.Timestamp
+	4,  // 11: cluster.v1.Task.status:type_name -> cluster.v1.TaskStatus
+	9,  // 12: cluster.v1.Task.running_at:type_name -> google.protobuf.Timestamp
 	0,  // 13: cluster.v1.TaskStatus.state:type_name -> cluster.v1.TaskState
-	8,  // 14: cluster.v1.TaskStatus.at:type_name -> google.protobuf.Timestamp
-	8,  // 15: cluster.v1.TaskStatus.applied_at:type_name -> google.protobuf.Timestamp
-	4,  // 16: cluster.v1.TaskStatus.containers:type_name -> cluster.v1.ContainerStatus
-	12, // 17: cluster.v1.TaskStatus.host_ports:type_name -> cluster.v1.Port
-	5,  // 18: cluster.v1.TaskStatus.health:type_name -> cluster.v1.HealthStatus
-	1,  // 19: cluster.v1.HealthStatus.state:type_name -> cluster.v1.HealthStatus.State
-	6,  // 20: cluster.v1.HealthStatus.log:type_name -> cluster.v1.HealthResult
-	8,  // 21: cluster.v1.HealthResult.start:type_name -> google.protobuf.Timestamp
-	8,  // 22: cluster.v1.HealthResult.end:type_name -> google.protobuf.Timestamp
-	23, // [23:23] is the sub-list for method output_type
-	23, // [23:23] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	9,  // 14: cluster.v1.TaskStatus.at:type_name -> google.protobuf.Timestamp
+	9,  // 15: cluster.v1.TaskStatus.applied_at:type_name -> google.protobuf.Timestamp
+	5,  // 16: cluster.v1.TaskStatus.containers:type_name -> cluster.v1.ContainerStatus
+	13, // 17: cluster.v1.TaskStatus.host_ports:type_name -> cluster.v1.Port
+	6,  // 18: cluster.v1.TaskStatus.health:type_name -> cluster.v1.HealthStatus
+	1,  // 19: cluster.v1.ContainerStatus.state:type_name -> cluster.v1.ContainerStatus.State
+	9,  // 20: cluster.v1.ContainerStatus.started_at:type_name -> google.protobuf.Timestamp
+	9,  // 21: cluster.v1.ContainerStatus.finished_at:type_name -> google.protobuf.Timestamp
+	6,  // 22: cluster.v1.ContainerStatus.health:type_name -> cluster.v1.HealthStatus
+	6,  // 23: cluster.v1.ContainerStatus.readiness:type_name -> cluster.v1.HealthStatus
+	2,  // 24: cluster.v1.HealthStatus.state:type_name -> cluster.v1.HealthStatus.State
+	7,  // 25: cluster.v1.HealthStatus.log:type_name -> cluster.v1.HealthResult
+	9,  // 26: cluster.v1.HealthResult.start:type_name -> google.protobuf.Timestamp
+	9,  // 27: cluster.v1.HealthResult.end:type_name -> google.protobuf.Timestamp
+	28, // [28:28] is the sub-list for method output_type
+	28, // [28:28] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_task_proto_init() }
@@ -999,7 +1142,7 @@ func file_cluster_v1_task_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_task_proto_rawDesc), len(file_cluster_v1_task_proto_rawDesc)),
-			NumEnums:      2,
+			NumEnums:      3,
 			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,

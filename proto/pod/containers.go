@@ -1,0 +1,120 @@
+package pod
+
+import (
+	"cmp"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// Short names of the roles beside that of the main container.
+const (
+	Init    = clusterpb.ContainerSpec_ROLE_INIT
+	Sidecar = clusterpb.ContainerSpec_ROLE_SIDECAR
+)
+
+// MainName is what users call the main container, which has no name in a spec.
+const MainName = "main"
+
+// Several reports whether a task has containers beside the main one.
+func Several(t *clusterpb.TaskSpec) bool { return len(t.GetContainers()) > 1 }
+
+// At returns container i of the spec, or nil when there is none.
+func At(t *clusterpb.TaskSpec, i int) *clusterpb.ContainerSpec { return at(t.GetContainers(), i) }
+
+// ContainerName is the name by which users select a container.
+func ContainerName(c *clusterpb.ContainerSpec) string { return cmp.Or(c.GetName(), MainName) }
+
+// Describe names a container in a message: "sidecar proxy".
+func Describe(c *clusterpb.ContainerSpec) string {
+	switch c.GetRole() {
+	case Init:
+		return "init container " + c.GetName()
+	case Sidecar:
+		return "sidecar " + c.GetName()
+	default:
+		return "main container"
+	}
+}
+
+// StartOrder returns the indexes of a task's containers in the order in which they
+// start: as the spec lists them, but the main one last. They stop in reverse.
+func StartOrder(t *clusterpb.TaskSpec) (order []int) {
+	for i := 1; i < len(t.GetContainers()); i++ {
+		order = append(order, i)
+	}
+	return append(order, 0)
+}
+
+// ContainerID is what a node knows a container by: TASK.NAME, and for the main
+// container, whose name is empty, the id of the task.
+func ContainerID(taskID, name string) string {
+	if name == "" {
+		return taskID
+	}
+	return taskID + "." + name
+}
+
+// TaskID returns the id of the task that a container belongs to.
+func TaskID(containerID string) string {
+	id, _, _ := strings.Cut(containerID, ".")
+	return id
+}
+
+// Narrow returns the task as its container i sees it: with that container alone,
+// with its resources, and with its [ContainerID] as the id. Whatever handles a task
+// of one container can thus handle each container of a pod. A task of one container
+// is returned as it is.
+func Narrow(t *clusterpb.Task, i int) *clusterpb.Task {
+	if !Several(t.GetSpec()) {
+		return t
+	}
+	one := proto.CloneOf(t)
+	c := At(one.GetSpec(), i)
+	one.Id, one.Spec.Containers = ContainerID(t.GetId(), c.GetName()), []*clusterpb.ContainerSpec{c}
+	if i > 0 {
+		one.Spec.Limits, one.Spec.Reservations, one.Generic = c.GetLimits(), c.GetReservations(), nil
+	}
+	return one
+}
+
+// NarrowSpec is [Narrow] for a spec.
+func NarrowSpec(t *clusterpb.TaskSpec, i int) *clusterpb.TaskSpec {
+	return Narrow(&clusterpb.Task{Spec: t}, i).GetSpec()
+}
+
+// Mounts returns the mounts of all containers of a task.
+func Mounts(t *clusterpb.TaskSpec) (all []*clusterpb.Mount) {
+	for _, c := range t.GetContainers() {
+		all = append(all, c.GetMounts()...)
+	}
+	return all
+}
+
+// Reservations returns what a task reserves of its node: the most that its
+// containers reserve at any one time. An init container runs beside the sidecars
+// before it, the main container beside all of them. The result must not be changed.
+func Reservations(t *clusterpb.TaskSpec) *clusterpb.Resources {
+	if !Several(t) {
+		return t.GetReservations()
+	}
+	return &clusterpb.Resources{
+		NanoCpus:    peak(t, (*clusterpb.Resources).GetNanoCpus),
+		MemoryBytes: peak(t, (*clusterpb.Resources).GetMemoryBytes),
+		Generic:     t.GetReservations().GetGeneric(),
+	}
+}
+
+func peak(t *clusterpb.TaskSpec, amount func(*clusterpb.Resources) int64) int64 {
+	var sidecars, most int64
+	for _, c := range t.GetContainers()[1:] {
+		if c.GetRole() == Sidecar {
+			sidecars += amount(c.GetReservations())
+		} else {
+			most = max(most, sidecars+amount(c.GetReservations()))
+		}
+	}
+	return max(most, sidecars+amount(t.GetReservations()))
+}

@@ -1,0 +1,46 @@
+package pod
+
+import (
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// Short names of the states of a container, in the order in which it passes them.
+const (
+	Waiting  = clusterpb.ContainerStatus_STATE_UNSPECIFIED
+	Starting = clusterpb.ContainerStatus_STATE_STARTING
+	Running  = clusterpb.ContainerStatus_STATE_RUNNING
+	Exited   = clusterpb.ContainerStatus_STATE_EXITED
+	Stopped  = clusterpb.ContainerStatus_STATE_STOPPED
+)
+
+// StatusAt returns what is known about container i of the spec, or nil.
+func StatusAt(s *clusterpb.TaskStatus, i int) *clusterpb.ContainerStatus {
+	return at(s.GetContainers(), i)
+}
+
+// Health returns the outcome of the liveness check of container i, or nil.
+func Health(s *clusterpb.TaskStatus, i int) *clusterpb.HealthStatus {
+	if i == 0 {
+		return s.GetHealth()
+	}
+	return StatusAt(s, i).GetHealth()
+}
+
+// Ended reports whether the process of a container has run and is gone.
+func Ended(c *clusterpb.ContainerStatus) bool { return c.GetState() >= Exited }
+
+// Ready reports whether a container passes its readiness check, or has none.
+func Ready(c *clusterpb.ContainerSpec, s *clusterpb.ContainerStatus) bool {
+	return c.GetReadiness() == nil || s.GetReadiness().GetState() == clusterpb.HealthStatus_STATE_HEALTHY
+}
+
+// ExitCode is the exit status of a task that has ended: that of the container that
+// made it fail, otherwise that of the main one. It is 0 if that container has none.
+func ExitCode(s *clusterpb.TaskStatus) int32 {
+	for _, c := range s.GetContainers() {
+		if c.GetErr() != "" {
+			return max(0, c.GetExitCode())
+		}
+	}
+	return max(0, MainStatus(s).GetExitCode())
+}

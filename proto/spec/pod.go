@@ -1,0 +1,101 @@
+package spec
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/pod"
+)
+
+const (
+	maxContainers = 16
+	// maxContainerName keeps TASK.NAME within the 76 bytes that containerd allows an id.
+	maxContainerName = 40
+)
+
+var containerName = regexp.MustCompile(`^[a-z0-9]+(-[a-z0-9]+)*$`)
+
+// validatePod checks the main container of a task and what all containers share.
+func validatePod(t *clusterpb.TaskSpec) error {
+	if n := len(t.GetContainers()); n < 1 || n > maxContainers {
+		return invalid("the task has %d containers: 1 to %d are allowed", n, maxContainers)
+	}
+	main := pod.Main(t)
+	if main.GetRole() != clusterpb.ContainerSpec_ROLE_UNSPECIFIED || main.GetName() != "" || main.GetLimits() != nil || main.GetReservations() != nil {
+		return invalid("the first container is the main one: it has no role and no name, and its resources are set on the task")
+	}
+	return cmp.Or(validateNames(t), validateContainer(main))
+}
+
+// validateCompanions checks the init containers and sidecars of a service.
+func validateCompanions(s *clusterpb.ServiceSpec) error {
+	taken := map[string]bool{pod.MainName: true}
+	for i := 1; i < min(len(s.GetTask().GetContainers()), maxContainers); i++ {
+		c := pod.At(s.GetTask(), i)
+		if err := validatePodName("container name", c.GetName()); err != nil {
+			return err
+		}
+		if taken[c.GetName()] {
+			return invalid("two containers are called %s: each needs a name of its own", c.GetName())
+		}
+		taken[c.GetName()] = true
+		if c.GetRole() != pod.Init && c.GetRole() != pod.Sidecar {
+			return invalid("container %s has no role: use init or sidecar", c.GetName())
+		}
+		if err := validateCompanion(narrow(s, i)); err != nil {
+			return fmt.Errorf("%s: %w", pod.Describe(c), err)
+		}
+	}
+	return nil
+}
+
+// validatePodName checks the name of a container or of a pod volume.
+func validatePodName(what, name string) error {
+	return shape(what, containerName, maxContainerName, "1 to 40 lower-case letters and digits, with single hyphens between them", name)
+}
+
+// narrow returns the service with only container i in its task.
+func narrow(s *clusterpb.ServiceSpec, i int) *clusterpb.ServiceSpec {
+	one := proto.CloneOf(s)
+	one.Task = pod.NarrowSpec(s.GetTask(), i)
+	return one
+}
+
+// validateCompanion checks a service that was narrowed to an init container or sidecar.
+func validateCompanion(s *clusterpb.ServiceSpec) error {
+	t := s.GetTask()
+	c := pod.Main(t)
+	switch {
+	case c.GetImage() == "":
+		return invalid("it has no image")
+	case c.GetDrainTimeout() != nil:
+		return invalid("a drain timeout applies to the whole task: set it on the service")
+	case len(t.GetReservations().GetGeneric())+len(t.GetLimits().GetGeneric()) > 0:
+		return invalid("only the main container can have generic resources")
+	case c.GetRole() == pod.Init && (c.GetHealth() != nil || c.GetReadiness() != nil):
+		return invalid("it runs to its end and cannot have a health or readiness check")
+	case c.GetRole() == pod.Sidecar && network.Instead(t) == network.None:
+		return invalid("with network none there is no network to share: use an internal network")
+	}
+	return cmp.Or(
+		validateContainer(c), validateTemplates(s), validateConfinement(t),
+		validateResources("limit", t.GetLimits()), validateResources("reservation", t.GetReservations()),
+		validateShares(t.GetLimits(), t.GetReservations()),
+	)
+}
+
+// StopTime is the longest that a task may take to stop: its connections drain, and
+// then one container after another has its grace period.
+func StopTime(t *clusterpb.TaskSpec) time.Duration {
+	total := DrainTimeout(pod.Main(t))
+	for _, c := range t.GetContainers() {
+		total += StopGracePeriod(c)
+	}
+	return total
+}

@@ -7,8 +7,10 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/dispatcher/agent"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/lifecycle"
 )
 
 // handler is the worker as its session with a manager sees it.
@@ -108,10 +110,19 @@ func (h *handler) restate(assigned []*dispatchpb.TaskAssignment) {
 	for _, a := range assigned {
 		t := a.GetTask()
 		s, ok := now[t.GetId()]
-		if ok && s.Status.GetState() > t.GetStatus().GetState() {
-			h.reports.Put(t.GetId(), s.Status)
+		if ok && ahead(s.Status, t.GetStatus()) {
+			h.reports.Restate(t.GetId(), s.Status)
 		}
 	}
+}
+
+// ahead reports whether a node's own status of a task is newer than the one that managers
+// know. Readiness and the progress of a pod change without a change of state.
+func ahead(own, known *clusterpb.TaskStatus) bool {
+	if own.GetState() != known.GetState() {
+		return own.GetState() > known.GetState()
+	}
+	return own.GetUnready() != known.GetUnready() || own.GetState() == lifecycle.Starting && own.GetMessage() != known.GetMessage()
 }
 
 // Recorded implements agent.Handler.

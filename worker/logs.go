@@ -11,8 +11,11 @@ import (
 	"google.golang.org/grpc"
 
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/logmerge"
 	logspb "github.com/muster/muster/proto/logs/v1"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/worker/task"
 )
 
 const (
@@ -28,6 +31,7 @@ var errNoLogs = errors.New("this node keeps no logs")
 type logPublisher struct {
 	nodeID string
 	logs   Logs // nil when the node keeps none
+	tasks  *tasks
 	log    *slog.Logger
 
 	mu      sync.Mutex
@@ -44,8 +48,8 @@ type logSubscription struct {
 	cancel context.CancelFunc
 }
 
-func newLogPublisher(cfg Config) *logPublisher {
-	return &logPublisher{nodeID: cfg.NodeID, logs: cfg.Logs, log: cfg.Log}
+func newLogPublisher(cfg Config, tasks *tasks) *logPublisher {
+	return &logPublisher{nodeID: cfg.NodeID, logs: cfg.Logs, tasks: tasks, log: cfg.Log}
 }
 
 // run ends all publishing when ctx is done.
@@ -138,20 +142,46 @@ type taskLogs struct {
 	readers sync.WaitGroup
 }
 
+// containerLog names the log of one container; the main one has no name.
+type containerLog struct{ taskID, name string }
+
+// loggedContainers returns the names of the containers of a task whose logs are to be
+// read: all, unless only names one. Those that a pod ended without starting are left
+// out, since a reader that follows would wait for them in vain.
+func loggedContainers(t task.Snapshot, only string) (names []string) {
+	of := t.Task.GetSpec()
+	over := pod.Several(of) && lifecycle.Ended(t.Status.GetState())
+	for _, i := range pod.StartOrder(of) {
+		if over && pod.StatusAt(t.Status, i).GetState() == pod.Waiting {
+			continue
+		}
+		if c := pod.At(of, i); only == "" || only == pod.ContainerName(c) {
+			names = append(names, c.GetName())
+		}
+	}
+	return names
+}
+
 // readAll reads the logs of a subscription's tasks until all are read or ctx is
 // done.
 func (p *logPublisher) readAll(ctx context.Context, sub *dispatchpb.LogSubscription) *taskLogs {
-	r := &taskLogs{merge: logmerge.New(0), failed: make(chan string, len(sub.GetTaskIds()))}
+	var wanted []containerLog
+	for _, id := range sub.GetTaskIds() {
+		for _, name := range loggedContainers(p.tasks.snapshot(id), sub.GetOptions().GetContainer()) {
+			wanted = append(wanted, containerLog{id, name})
+		}
+	}
+	r := &taskLogs{merge: logmerge.New(0), failed: make(chan string, len(wanted))}
 	if sub.GetOptions().GetFollow() {
 		r.merge = logmerge.New(logWindow)
 	}
-	for _, id := range sub.GetTaskIds() {
+	for _, of := range wanted {
 		source := r.merge.Join()
 		r.readers.Go(func() {
 			// After the error: when all sources have ended, all errors are there.
 			defer source.Close()
-			if err := p.read(ctx, id, sub.GetOptions(), source); err != nil && ctx.Err() == nil {
-				r.failed <- fmt.Sprintf("task %s: %v", id, err)
+			if err := p.read(ctx, of, sub.GetOptions(), source); err != nil && ctx.Err() == nil {
+				r.failed <- fmt.Sprintf("task %s: %v", pod.ContainerID(of.taskID, of.name), err)
 			}
 		})
 	}
@@ -194,13 +224,13 @@ func ended(stream logspb.LogsService_PublishLogsClient, err error) error {
 	return err
 }
 
-// read passes one task's logs on; it waits when they are not sent as fast.
-func (p *logPublisher) read(ctx context.Context, taskID string, opts *logspb.LogOptions, source *logmerge.Source) error {
+// read passes one container's logs on; it waits when they are not sent as fast.
+func (p *logPublisher) read(ctx context.Context, of containerLog, opts *logspb.LogOptions, source *logmerge.Source) error {
 	if p.logs == nil {
 		return errNoLogs
 	}
-	return p.logs.Read(ctx, taskID, opts, func(m *logspb.LogMessage) error {
-		m.NodeId = p.nodeID
+	return p.logs.Read(ctx, pod.ContainerID(of.taskID, of.name), opts, func(m *logspb.LogMessage) error {
+		m.NodeId, m.TaskId, m.Container = p.nodeID, of.taskID, of.name
 		return source.Put(ctx, m)
 	})
 }

@@ -167,7 +167,7 @@ func TestSubscriptionIsAnsweredThoughNothingIsRead(t *testing.T) {
 // The lines of a node's tasks go out in order of time, in messages that are
 // bounded, and what failed is said before the end.
 func TestLinesOfTasksAreMerged(t *testing.T) {
-	p := &logPublisher{nodeID: "n1", logs: logsFunc(func(_ context.Context, taskID string, _ *logspb.LogOptions, emit func(*logspb.LogMessage) error) error {
+	p := &logPublisher{nodeID: "n1", tasks: &tasks{}, logs: logsFunc(func(_ context.Context, taskID string, _ *logspb.LogOptions, emit func(*logspb.LogMessage) error) error {
 		first, _ := strconv.Atoi(taskID)
 		for i := range 500 {
 			at := time.Unix(int64(first+3*i), 0)
@@ -203,7 +203,7 @@ func TestReaderIsToldThatItsLinesAreNotWanted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	var got error
-	p := &logPublisher{nodeID: "n1", logs: logsFunc(func(_ context.Context, _ string, _ *logspb.LogOptions, emit func(*logspb.LogMessage) error) error {
+	p := &logPublisher{nodeID: "n1", tasks: &tasks{}, logs: logsFunc(func(_ context.Context, _ string, _ *logspb.LogOptions, emit func(*logspb.LogMessage) error) error {
 		got = emit(&logspb.LogMessage{})
 		return got
 	})}
@@ -211,7 +211,7 @@ func TestReaderIsToldThatItsLinesAreNotWanted(t *testing.T) {
 	for source.Put(ctx, &logspb.LogMessage{Data: make([]byte, 16<<10)}) == nil {
 		continue // until there is no room
 	}
-	_ = p.read(ctx, "t1", nil, source)
+	_ = p.read(ctx, containerLog{taskID: "t1"}, nil, source)
 	if !errors.Is(got, context.Canceled) {
 		t.Errorf("the reader was told %v", got)
 	}

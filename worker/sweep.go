@@ -3,11 +3,13 @@ package worker
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/worker/executor"
 )
 
@@ -48,11 +50,12 @@ func (s *sweeper) sweep(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, f := range found {
+	for _, f := range slices.Backward(found) { // the main container of a pod goes last
 		// A task is known before anything of it exists, so one that is unknown
 		// once the list is made stays unknown. One that was known before the list
 		// was made is being removed by its controller.
-		if _, was := before[f.TaskID]; was || s.tasks.has(f.TaskID) {
+		id := pod.TaskID(f.TaskID)
+		if _, was := before[id]; was || s.tasks.has(id) {
 			continue
 		}
 		s.log.InfoContext(ctx, "removing a task that no manager knows", "task", f.TaskID, "running", f.Running)

@@ -122,6 +122,16 @@ func (t *tasks) snapshots() map[string]task.Snapshot {
 	return all
 }
 
+// snapshot returns one task as it is now; the zero value when it is unknown.
+func (t *tasks) snapshot(id string) (s task.Snapshot) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if c := t.byID[id]; c != nil {
+		s = c.Snapshot()
+	}
+	return s
+}
+
 func (t *tasks) has(id string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -51,7 +51,7 @@ func New(cfg Config) (*Worker, error) {
 		return nil, err
 	}
 	w := &Worker{
-		cfg: cfg, instance: newInstance(), logs: newLogPublisher(cfg),
+		cfg: cfg, instance: newInstance(),
 		due: make(chan struct{}, 1), routing: newLatch(), held: remembered(saved),
 	}
 	w.naming = newNaming(cfg.Names, cfg.Log, w.wake)
@@ -66,6 +66,7 @@ func New(cfg Config) (*Worker, error) {
 	w.volumes.order(w.held.settings)
 	w.describer = &describer{describe: cfg.Describe, troubles: cfg.Troubles, log: cfg.Log, changed: w.wake, stopping: newLatch()}
 	w.tasks = w.newTasks(saved)
+	w.logs = newLogPublisher(cfg, w.tasks)
 	w.sweeper = &sweeper{tasks: w.tasks, executor: cfg.Executor, log: cfg.Log, due: make(chan struct{}, 1)}
 	for id := range saved.Statuses {
 		if saved.Tasks[id] == nil {

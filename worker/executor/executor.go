@@ -2,6 +2,11 @@
 //
 // Every method is idempotent: a worker that restarts calls them again and
 // gets the same outcome. Containers outlive the worker and the runtime.
+//
+// An executor handles one container at a time. The tasks that it is given are
+// narrowed to one container (pod.Narrow), so their ids are those of containers. What
+// the containers of a pod share is made with the first that is prepared and freed
+// with the main one, which is therefore released last.
 package executor
 
 import (
@@ -18,11 +23,11 @@ type Executor interface {
 	// takes one short line at a time for people ("pulling image 42 %").
 	Prepare(ctx context.Context, r Request, progress func(message string)) error
 
-	// Start runs the processes of the prepared containers and tells about each,
-	// in the order of the spec; about those that run already it only tells.
-	Start(ctx context.Context, t *clusterpb.Task) ([]*clusterpb.ContainerStatus, error)
+	// Start runs the process of a prepared container, unless it was started before,
+	// and tells about it.
+	Start(ctx context.Context, t *clusterpb.Task) (*clusterpb.ContainerStatus, error)
 
-	// Wait blocks until the process of the main container has ended and says
+	// Wait blocks until the process of the container has ended and says
 	// how. It survives a restart of the runtime. NotFound when there is no process.
 	Wait(ctx context.Context, taskID string) (Exit, error)
 
@@ -39,8 +44,8 @@ type Executor interface {
 	// Remove releases the task and deletes its logs.
 	Remove(ctx context.Context, taskID string) error
 
-	// List returns every task that has left a trace on this node, running or
-	// not, whoever started it.
+	// List returns every container that has left a trace on this node, running or
+	// not, whoever started it, in order of ids: a main container before the rest of its pod.
 	List(ctx context.Context) ([]Found, error)
 }
 

@@ -52,6 +52,17 @@ func (q *Queue) Put(taskID string, status *clusterpb.TaskStatus) {
 	q.wake()
 }
 
+// Restate queues a status that was read a moment ago, unless the task has one in the
+// queue: that may be newer.
+func (q *Queue) Restate(taskID string, status *clusterpb.TaskStatus) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.entries[taskID] == nil {
+		q.entries[taskID] = &entry{status: status}
+		q.wake()
+	}
+}
+
 // Forget drops what is known of a task that managers no longer know.
 func (q *Queue) Forget(taskID string) {
 	q.mu.Lock()

@@ -14,6 +14,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/worker/executor"
 )
 
@@ -77,14 +78,15 @@ type Controller struct {
 	memory   *memory
 	prepared bool // since the daemon started
 	cause    error
-	process  *process
+	// processes are those of the containers, in the order of the spec: the main one first.
+	processes []*process
 }
 
 // New returns the controller of a task that was last observed in status.
 func New(cfg Config, a *dispatchpb.TaskAssignment, status *clusterpb.TaskStatus) *Controller {
 	t := a.GetTask()
 	c := &Controller{
-		cfg: cfg, id: t.GetId(), task: t, sources: a.GetSources(), status: status,
+		cfg: cfg, id: t.GetId(), task: t, sources: a.GetSources(), status: withContainerState(t.GetSpec(), status),
 		log:     cfg.Log.With("task", t.GetId(), "service", t.GetServiceName()),
 		ordered: make(chan struct{}, 1), unwanted: make(chan struct{}), gone: make(chan struct{}),
 	}
@@ -139,8 +141,18 @@ func (c *Controller) Snapshot() Snapshot {
 	return Snapshot{
 		Task: c.task, Status: c.status,
 		Serving: state == lifecycle.Running && c.task.GetDesired() <= lifecycle.Running && !c.leaving && !c.discarded() &&
-			c.status.GetHealth().GetState() != clusterpb.HealthStatus_STATE_UNHEALTHY,
+			!c.status.GetUnready() && c.status.GetHealth().GetState() != clusterpb.HealthStatus_STATE_UNHEALTHY,
 		Attached: state >= lifecycle.Ready && !c.released && len(c.task.GetAttachments()) > 0,
+	}
+}
+
+// stopping reports whether the task is not wanted any more.
+func (c *Controller) stopping() bool {
+	select {
+	case <-c.unwanted:
+		return true
+	default:
+		return false
 	}
 }
 
@@ -157,10 +169,14 @@ func (c *Controller) discarded() bool {
 // running, or until it was discarded and nothing of it is left.
 func (c *Controller) Run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	c.process = newProcess(c.cfg.Executor, c.id)
-	defer c.process.join()
-	defer cancel()
+	now := c.Snapshot()
+	c.processes, c.cause = newProcesses(c.cfg.Executor, now.Task), recordedCause(now.Status)
+	defer func() {
+		cancel()
+		for _, p := range c.processes {
+			p.join()
+		}
+	}()
 
 	for ctx.Err() == nil {
 		t, observed := c.order()
@@ -171,16 +187,16 @@ func (c *Controller) Run(ctx context.Context) {
 		case prepare:
 			c.advance(ctx, next, nil, c.prepare(ctx, t))
 		case start:
-			edit, err := c.start(ctx, t)
+			edit, err := c.start(ctx, t, pod.StartOrder(t.GetSpec())[0])
 			c.advance(ctx, next, edit, err)
 		case watch:
 			c.watch(ctx, t)
 		case stop, evict:
 			c.stop(ctx, t, act, next)
 		case clean:
-			c.finish(ctx, next)
+			c.finish(ctx, t, next)
 			if lifecycle.Ended(c.observed()) && c.await(ctx, c.gone) {
-				c.remove(ctx)
+				c.free(ctx, "remove", c.cfg.Executor.Remove)
 				return
 			}
 		case rest:
@@ -234,6 +250,16 @@ func (c *Controller) advance(ctx context.Context, next clusterpb.TaskState, edit
 		// error that cutting the work short gave.
 		c.cause = err
 	}
+}
+
+// amend changes details of the status that managers need not hear of at once. They
+// go with the next report.
+func (c *Controller) amend(edit func(*clusterpb.TaskStatus)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.status = proto.CloneOf(c.status)
+	edit(c.status)
+	text.CleanMessage(c.status)
 }
 
 // report moves the observed state on, with what edit changes beside it. It does

@@ -2,13 +2,13 @@ package task
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -63,7 +63,7 @@ func persist(ctx context.Context, timeout time.Duration, f func(ctx context.Cont
 	}
 }
 
-// prepare makes the container, as long as the task is wanted.
+// prepare makes all containers, as long as the task is wanted.
 func (c *Controller) prepare(ctx context.Context, t *clusterpb.Task) error {
 	ctx, cancel := while(ctx, c.unwanted)
 	defer cancel()
@@ -72,12 +72,17 @@ func (c *Controller) prepare(ctx context.Context, t *clusterpb.Task) error {
 			return err
 		}
 	}
-	err := persist(ctx, runtimeTimeout, func(ctx context.Context) error {
-		// Another try may know of other nodes with the image.
-		return c.cfg.Executor.Prepare(ctx, executor.Request{Task: t, Sources: c.imageSources()}, c.progress)
-	})
-	c.prepared = err == nil
-	return err
+	for i := range c.processes {
+		err := persist(ctx, runtimeTimeout, func(ctx context.Context) error {
+			// Another try may know of other nodes with the image.
+			return c.cfg.Executor.Prepare(ctx, executor.Request{Task: pod.Narrow(t, i), Sources: c.imageSources()}, c.progress)
+		})
+		if err != nil {
+			return blame(t.GetSpec(), i, err)
+		}
+	}
+	c.prepared = true
+	return nil
 }
 
 func (c *Controller) imageSources() []*dispatchpb.ImageSource {
@@ -99,9 +104,9 @@ func (c *Controller) progress(message string) {
 	}
 }
 
-// start runs the process, as long as the task is wanted, and returns what to
-// report beside the state.
-func (c *Controller) start(ctx context.Context, t *clusterpb.Task) (edit func(*clusterpb.TaskStatus), err error) {
+// start runs the process of container i, as long as the task is wanted, and returns
+// what to report beside the state.
+func (c *Controller) start(ctx context.Context, t *clusterpb.Task, i int) (edit func(*clusterpb.TaskStatus), err error) {
 	if !c.prepared {
 		// It was prepared before the daemon restarted; a restart of the machine may
 		// have undone that.
@@ -118,15 +123,23 @@ func (c *Controller) start(ctx context.Context, t *clusterpb.Task) (edit func(*c
 	if len(t.GetAttachments()) > 0 {
 		c.cfg.Mesh.Known(wanted, c.id) // many a program ends when its first look-up fails
 	}
-	var containers []*clusterpb.ContainerStatus
+	var started *clusterpb.ContainerStatus
 	err = persist(wanted, runtimeTimeout, func(ctx context.Context) (err error) {
-		containers, err = c.cfg.Executor.Start(ctx, t)
+		started, err = c.cfg.Executor.Start(ctx, pod.Narrow(t, i))
 		return err
 	})
 	if err != nil {
-		return nil, unstarted{fmt.Errorf("start: %w", err)}
+		return nil, unstarted{blame(t.GetSpec(), i, fmt.Errorf("start: %w", err))}
 	}
-	return func(s *clusterpb.TaskStatus) { s.Containers, s.HostPorts = containers, ports }, nil
+	return func(s *clusterpb.TaskStatus) {
+		own := statusOf(s, i)
+		own.Id, own.Pid, own.State, own.StartedAt = started.GetId(), started.GetPid(), pod.Starting, timestamppb.Now()
+		if pod.At(t.GetSpec(), i).GetRole() == pod.Init {
+			own.State = pod.Running // it has no check to pass
+		}
+		s.HostPorts = ports
+		summarize(t.GetSpec(), s)
+	}, nil
 }
 
 // hostPorts returns the ports of the node for the task, as chosen before.
@@ -143,43 +156,49 @@ func (c *Controller) hostPorts(t *clusterpb.Task) ([]*clusterpb.Port, error) {
 // finish reports the end of a task whose process is gone, and frees what it
 // holds. The end is on disk before anything is freed: afterwards nobody could
 // tell how it ended.
-func (c *Controller) finish(ctx context.Context, next clusterpb.TaskState) {
+func (c *Controller) finish(ctx context.Context, t *clusterpb.Task, next clusterpb.TaskState) {
 	if c.released {
 		return
 	}
 	if !lifecycle.Ended(c.observed()) {
-		c.end(next, c.cause)
+		c.end(ctx, t, next)
 	}
-	c.untilDone(ctx, "release", func(ctx context.Context) error { return c.cfg.Executor.Release(ctx, c.id) })
+	if ctx.Err() != nil {
+		return
+	}
+	c.free(ctx, "release", c.cfg.Executor.Release)
 	c.mu.Lock()
 	c.released = true
 	c.mu.Unlock()
 	c.cfg.Changed()
 }
 
-// end reports a final state: why it came to that, and how the process ended.
-func (c *Controller) end(next clusterpb.TaskState, ended error) {
-	reason := c.cause
-	c.report(next, func(s *clusterpb.TaskStatus) {
-		for _, container := range s.GetContainers() {
-			container.Pid = 0
-		}
-		if exit := (exited{}); errors.As(ended, &exit) {
-			if pod.MainStatus(s) == nil {
-				s.Containers = []*clusterpb.ContainerStatus{{}}
+// end stops the containers that still run, the last one started first, and reports a
+// final state with its reason.
+func (c *Controller) end(ctx context.Context, t *clusterpb.Task, next clusterpb.TaskState) {
+	if c.observed() >= lifecycle.Starting {
+		for _, i := range slices.Backward(pod.StartOrder(t.GetSpec())) {
+			if c.stopContainer(ctx, t, i); ctx.Err() != nil {
+				return
 			}
-			main := pod.MainStatus(s)
-			main.ExitCode, main.OomKilled = exit.Code, exit.OOMKilled
 		}
-		if reason != nil && next != lifecycle.Shutdown {
-			s.Err = reason.Error()
+	}
+	c.report(next, func(s *clusterpb.TaskStatus) {
+		s.Unready = false
+		if c.cause != nil && next != lifecycle.Shutdown {
+			s.Err = c.cause.Error()
 		}
 	})
 }
 
-// remove deletes all that is left of a discarded task.
-func (c *Controller) remove(ctx context.Context) {
-	c.untilDone(ctx, "remove", func(ctx context.Context) error { return c.cfg.Executor.Remove(ctx, c.id) })
+// free releases or removes every container. The main one goes last, and with it what
+// all of them share.
+func (c *Controller) free(ctx context.Context, what string, f func(ctx context.Context, id string) error) {
+	for _, p := range slices.Backward(c.processes) {
+		if c.untilDone(ctx, what, func(ctx context.Context) error { return f(ctx, p.id) }); ctx.Err() != nil {
+			return
+		}
+	}
 }
 
 // untilDone repeats what must not be left undone, until it is or ctx is done.

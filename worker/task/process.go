@@ -9,10 +9,12 @@ import (
 	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
 
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/worker/executor"
 )
 
-// process is how a controller learns of the end of its task's process.
+// process is how a controller learns of the end of a container's process.
 type process struct {
 	exec executor.Executor
 	id   string
@@ -23,8 +25,13 @@ type process struct {
 	cause error
 }
 
-func newProcess(exec executor.Executor, id string) *process {
-	return &process{exec: exec, id: id, ended: make(chan struct{})}
+// newProcesses returns a process for each container of a task, in the order of the spec.
+func newProcesses(exec executor.Executor, t *clusterpb.Task) []*process {
+	all := make([]*process, len(pod.StartOrder(t.GetSpec())))
+	for i := range all {
+		all[i] = &process{exec: exec, id: pod.ContainerID(t.GetId(), pod.At(t.GetSpec(), i).GetName()), ended: make(chan struct{})}
+	}
+	return all
 }
 
 // follow starts waiting for the end; once.

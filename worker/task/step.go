@@ -17,20 +17,20 @@ const (
 	rest action = iota
 	// note: nothing but to report the next state.
 	note
-	// prepare makes the container, start its process.
+	// prepare makes the containers, start runs the first of them.
 	prepare
 	start
-	// watch waits for the process to end, become healthy or unhealthy.
+	// watch starts the others in turn, and follows their processes and checks.
 	watch
 	// stop drains the task, lets its process end, and cleans up.
 	stop
 	// evict is stop for a task that managers did not ask to stop.
 	evict
-	// clean frees what a task without a process still holds.
+	// clean stops the sidecars of a task whose main process is gone, and frees what it holds.
 	clean
 )
 
-// exited is the cause that the process has ended by itself.
+// exited is the cause that the main process has ended by itself.
 type exited struct{ executor.Exit }
 
 func (e exited) Error() string {
@@ -55,6 +55,12 @@ func (e unhealthy) Error() string {
 	}
 	return "unhealthy: " + e.output
 }
+
+// failed is the cause that a container has failed while others may still run. It
+// wraps nothing: the exit of a sidecar must not be taken for that of the task.
+type failed struct{ reason string }
+
+func (e failed) Error() string { return e.reason }
 
 // unstarted is the cause that the process of a prepared task did not start.
 type unstarted struct{ error }
@@ -104,9 +110,10 @@ func broken(observed clusterpb.TaskState, cause error) (action, clusterpb.TaskSt
 		exit exited
 		sick unhealthy
 		late unstarted
+		part failed
 	)
 	switch {
-	case errors.As(cause, &sick):
+	case errors.As(cause, &sick), errors.As(cause, &part) && observed >= lifecycle.Starting:
 		return evict, lifecycle.Failed
 	case errors.As(cause, &exit) && exit.Code == 0 && !exit.OOMKilled:
 		return clean, lifecycle.Complete

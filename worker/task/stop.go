@@ -31,21 +31,15 @@ const (
 	toldPause = 500 * time.Millisecond
 )
 
-var errNoExec = errors.New("this runtime cannot run health checks inside containers")
-
 // stop takes the task out of the mesh, lets its connections end, and ends its
-// process. It leaves the cleaning up to finish.
+// processes. It leaves the cleaning up to finish.
 func (c *Controller) stop(ctx context.Context, t *clusterpb.Task, act action, next clusterpb.TaskState) {
-	c.process.follow(ctx)
+	c.processes[0].follow(ctx)
 	c.leave()
 	if reached(t) && c.observed() == lifecycle.Running && !c.discarded() {
 		c.drain(ctx, t, act)
 	}
-	c.untilDone(ctx, "stop", func(ctx context.Context) error { return c.terminate(ctx, t) })
-	if ctx.Err() != nil {
-		return
-	}
-	c.end(next, c.process.cause)
+	c.end(ctx, t, next)
 }
 
 // reached reports whether others may have connections to the task: by published
@@ -65,7 +59,7 @@ func (c *Controller) leave() {
 // drain waits until no node sends new connections to the task, and then until
 // those it has are done; both bounded, both cut short by the process's end.
 func (c *Controller) drain(ctx context.Context, t *clusterpb.Task, act action) {
-	ctx, cancel := while(ctx, c.process.ended)
+	ctx, cancel := while(ctx, c.processes[0].ended)
 	defer cancel()
 	ctx, stop := while(ctx, c.gone)
 	defer stop()
@@ -129,21 +123,37 @@ func (c *Controller) connections(ctx context.Context, t *clusterpb.Task) (int, e
 	return c.cfg.Mesh.Connections(ctx, addrs)
 }
 
-// terminate asks the process to end and kills it when it does not.
-func (c *Controller) terminate(ctx context.Context, t *clusterpb.Task) error {
-	if c.process.gone() {
+// stopContainer ends the process of container i and notes how it ended. One that is
+// not known to have started is asked too: the daemon may have died before it noted that.
+func (c *Controller) stopContainer(ctx context.Context, t *clusterpb.Task, i int) {
+	known := pod.StatusAt(c.Snapshot().Status, i)
+	if pod.Ended(known) || ctx.Err() != nil {
+		return
+	}
+	p := c.processes[i]
+	p.follow(ctx)
+	c.untilDone(ctx, "stop", func(ctx context.Context) error { return p.terminate(ctx, pod.Narrow(t, i)) })
+	if p.gone() && known.GetState() != pod.Waiting {
+		c.amend(func(s *clusterpb.TaskStatus) { noteEnd(statusOf(s, i), pod.Stopped, p.cause) })
+	}
+}
+
+// terminate asks the process to end and kills it when it does not. t is narrowed to
+// its container.
+func (p *process) terminate(ctx context.Context, t *clusterpb.Task) error {
+	if p.gone() {
 		return nil
 	}
-	if err := c.cfg.Executor.Signal(ctx, t); err != nil {
+	if err := p.exec.Signal(ctx, t); err != nil {
 		return err
 	}
-	if c.process.within(ctx, spec.StopGracePeriod(pod.Main(t.GetSpec()))) {
-		return nil
+	if p.within(ctx, spec.StopGracePeriod(pod.Main(t.GetSpec()))) || ctx.Err() != nil {
+		return nil //nolint:nilerr // the next daemon gives it its grace period
 	}
-	if err := c.cfg.Executor.Kill(ctx, c.id); err != nil {
+	if err := p.exec.Kill(ctx, p.id); err != nil {
 		return err
 	}
-	if !c.process.within(ctx, killTimeout) {
+	if !p.within(ctx, killTimeout) {
 		return errUnkillable
 	}
 	return nil

@@ -3,151 +3,133 @@ package task
 import (
 	"context"
 	"sync"
-
-	"google.golang.org/protobuf/proto"
+	"time"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
-	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
-	"github.com/muster/muster/worker/executor"
-	"github.com/muster/muster/worker/health"
 )
 
-// watch follows the process until it ends, turns unhealthy or is unwanted.
+// lastWord is how long the main container may take to complete once a sidecar has
+// exited: jobs tell their sidecars to quit just before they do, and a daemon that
+// restarts hears of both exits in any order.
+const lastWord = time.Second
+
+// watcher follows the containers of a task. Its goroutines only wait and check; what
+// they find is acted on by the controller's own goroutine.
+type watcher struct {
+	*Controller
+	of     *clusterpb.Task
+	events chan func()
+	wg     sync.WaitGroup
+}
+
+// watch starts each container when its turn comes, and follows all of them until the
+// task has a cause to end or is unwanted.
 func (c *Controller) watch(ctx context.Context, t *clusterpb.Task) {
-	c.process.follow(ctx)
-	ctx, cancel := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	defer wg.Wait()
+	w := &watcher{Controller: c, of: t, events: make(chan func())}
+	defer w.wg.Wait()
+	watching, cancel := while(ctx, c.unwanted)
 	defer cancel()
-
-	news, listens := make(chan *clusterpb.HealthStatus), make(chan string, 1)
-	switch check, err := c.healthCheck(ctx, t); {
-	case err != nil:
-		if ctx.Err() == nil && !c.stopping() {
-			c.cause = err
+	follow := func(i int) {
+		if s := pod.StatusAt(c.Snapshot().Status, i); s.GetState() != pod.Waiting && !pod.Ended(s) && c.cause == nil {
+			c.processes[i].follow(ctx) // beyond the watch: a stop waits for it too
+			w.observe(watching, i)
 		}
-		return
-	case check != nil:
-		wg.Go(func() { c.check(ctx, t, check, news) })
-	case c.observed() == lifecycle.Starting && !c.process.gone():
-		wg.Go(func() { listens <- awaitListeners(ctx, c.cfg.Mesh, c.cfg.Executor, t) })
 	}
-	for {
+	for i := range c.processes {
+		follow(i)
+	}
+	for c.cause == nil && watching.Err() == nil && !c.stopping() {
+		status := c.Snapshot().Status
+		if i, ok := pending(t.GetSpec(), status); ok && pod.StatusAt(status, i).GetState() == pod.Waiting {
+			w.launch(watching, i)
+			follow(i)
+			continue
+		}
 		select {
-		case <-ctx.Done():
-			return
-		case <-c.process.ended:
-			c.cause = c.process.cause
-			return
-		case <-c.unwanted:
-			return
-		case silent := <-listens:
-			if !c.process.gone() {
-				c.report(lifecycle.Running, func(s *clusterpb.TaskStatus) { s.Message = silent })
-			}
-		case h := <-news:
-			if c.health(h) {
-				return
-			}
+		case <-watching.Done():
+		case handle := <-w.events:
+			handle()
 		}
 	}
 }
 
-// stopping reports whether the task is not wanted any more.
-func (c *Controller) stopping() bool {
+// post has the controller's goroutine call handle.
+func (w *watcher) post(ctx context.Context, handle func()) {
+	if ctx.Err() != nil {
+		return // what was cut short has found nothing
+	}
 	select {
-	case <-c.unwanted:
-		return true
-	default:
-		return false
+	case w.events <- handle:
+	case <-ctx.Done():
 	}
 }
 
-// health takes the outcome of a check and says whether it ends the watch.
-func (c *Controller) health(h *clusterpb.HealthStatus) (end bool) {
-	state := c.observed()
-	switch h.GetState() {
-	case clusterpb.HealthStatus_STATE_HEALTHY:
-		state = lifecycle.Running
-	case clusterpb.HealthStatus_STATE_UNHEALTHY:
-		c.cause, end = unhealthy{output: lastOutput(h)}, true
-	case clusterpb.HealthStatus_STATE_UNSPECIFIED, clusterpb.HealthStatus_STATE_STARTING:
+// launch starts container i.
+func (w *watcher) launch(ctx context.Context, i int) {
+	switch edit, err := w.start(ctx, w.of, i); {
+	case err == nil:
+		w.report(lifecycle.Starting, edit)
+	case ctx.Err() == nil && !w.stopping():
+		w.conclude(i, err, nil)
 	}
-	c.mu.Lock()
-	same := state == c.status.GetState() && h.GetState() == c.status.GetHealth().GetState() &&
-		h.GetFailingStreak() == c.status.GetHealth().GetFailingStreak()
-	if same {
-		// One more success is no news for managers: it stays on the node.
-		c.status = proto.CloneOf(c.status)
-		c.status.Health = h
-	}
-	c.mu.Unlock()
-	if !same {
-		c.report(state, func(s *clusterpb.TaskStatus) { s.Health = h })
-	}
-	return end
 }
 
-func lastOutput(h *clusterpb.HealthStatus) string {
-	if n := len(h.GetLog()); n > 0 {
-		return h.GetLog()[n-1].GetOutput()
-	}
-	return ""
-}
-
-// healthCheck returns the task's check, or nil when it has none.
-func (c *Controller) healthCheck(ctx context.Context, t *clusterpb.Task) (check *clusterpb.HealthCheck, err error) {
-	prober, ok := c.cfg.Executor.(executor.Prober)
-	if !ok {
-		return executor.MergeHealth(pod.Main(t.GetSpec()).GetHealth(), nil), nil
-	}
-	ctx, cancel := while(ctx, c.unwanted)
-	defer cancel()
-	err = persist(ctx, forever, func(ctx context.Context) (err error) {
-		check, err = prober.HealthCheck(ctx, t)
-		return err
-	})
-	return check, err
-}
-
-// check runs the health checks and passes their outcome on.
-func (c *Controller) check(ctx context.Context, t *clusterpb.Task, check *clusterpb.HealthCheck, news chan<- *clusterpb.HealthStatus) {
-	c.mu.Lock()
-	since, running := c.status.GetAt().AsTime(), c.status.GetState() == lifecycle.Running
-	c.mu.Unlock()
-	tracker := health.NewTracker(check, since)
-	if running {
-		tracker.Resume()
-	}
-	checker := &health.Checker{TaskID: c.id, Check: check, Addresses: answersAt(t), Exec: c.exec}
-	checker.Run(ctx, tracker, func(tr *health.Tracker) {
+// observe waits for the end of container i and runs its checks.
+func (w *watcher) observe(ctx context.Context, i int) {
+	w.wg.Go(func() {
 		select {
-		case news <- tr.Status():
+		case <-w.processes[i].ended:
+			w.post(ctx, func() { w.exited(ctx, i) })
 		case <-ctx.Done():
 		}
 	})
+	if pod.At(w.of.GetSpec(), i).GetRole() != pod.Init {
+		w.startChecks(ctx, i)
+	}
 }
 
-// exec runs a check's command. A runtime that is away is waited for within the
-// check's timeout; it says nothing about the task.
-func (c *Controller) exec(ctx context.Context, id string, argv []string) (status int32, output string, err error) {
-	prober, ok := c.cfg.Executor.(executor.Prober)
-	if !ok {
-		return 0, "", errNoExec
+// exited acts on the end of the process of container i.
+func (w *watcher) exited(ctx context.Context, i int) {
+	if main := w.processes[0]; i > 0 && pod.MainStatus(w.Snapshot().Status).GetState() != pod.Waiting {
+		w.leave()
+		if main.within(ctx, lastWord) && succeeded(main.cause) {
+			i = 0
+		} else if ctx.Err() != nil {
+			return
+		}
 	}
-	err = persist(ctx, forever, func(ctx context.Context) (err error) {
-		status, output, err = prober.Exec(ctx, id, argv)
-		return err
+	how := w.processes[i].cause
+	edit := func(s *clusterpb.TaskStatus) { noteEnd(statusOf(s, i), pod.Exited, how) }
+	if cause := exitCause(w.of.GetSpec(), i, how); cause != nil {
+		w.conclude(i, cause, edit)
+	} else {
+		w.update(edit)
+	}
+}
+
+// conclude ends the watch because of container i; edit may be nil. A pod takes time to
+// stop, so the cause is saved and reported first. A single container goes without
+// that write.
+func (w *watcher) conclude(i int, cause error, edit func(*clusterpb.TaskStatus)) {
+	w.cause = cause
+	write := w.amend
+	if pod.Several(w.of.GetSpec()) {
+		write = w.update
+	}
+	write(func(s *clusterpb.TaskStatus) {
+		if edit != nil {
+			edit(s)
+		}
+		statusOf(s, i).Err = cause.Error()
 	})
-	return status, output, err
 }
 
-// answersAt returns the addresses at which the node reaches the task.
-func answersAt(t *clusterpb.Task) []string {
-	if network.Instead(t.GetSpec()) == network.Host {
-		return []string{"127.0.0.1"}
-	}
-	return network.Addresses(t.GetAttachments())
+// update reports a change of containers together with what it means for the task.
+func (w *watcher) update(edit func(*clusterpb.TaskStatus)) {
+	w.report(w.observed(), func(s *clusterpb.TaskStatus) {
+		edit(s)
+		summarize(w.of.GetSpec(), s)
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -146,7 +147,7 @@ func empty(ctx context.Context, on *Machine) error {
 		return err
 	}
 	var errs []error
-	for _, t := range traces {
+	for _, t := range slices.Backward(traces) { // the main container of a pod goes last
 		if t.Running {
 			errs = append(errs, on.Executor.Kill(ctx, t.TaskID))
 		}

@@ -11,6 +11,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/pod"
 )
 
 // What a container has of its task, over the image's.
@@ -21,9 +22,9 @@ const (
 )
 
 // writeFiles writes hostname, hosts and resolv.conf of a task and returns how
-// they are bound into its container.
+// they are bound into its containers, which share them.
 func (x *Executor) writeFiles(t *clusterpb.Task) ([]specs.Mount, error) {
-	dir := x.taskDir(t.GetId())
+	dir := x.taskDir(pod.TaskID(t.GetId()))
 	if err := os.MkdirAll(dir, 0o711); err != nil {
 		return nil, fmt.Errorf("make directory of the task: %w", err)
 	}

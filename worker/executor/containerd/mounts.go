@@ -52,6 +52,8 @@ func (x *Executor) hold(ctx context.Context, r executor.Request, progress func(s
 			})
 		case *clusterpb.Mount_Bind:
 			at, err = bindSource(from.Bind)
+		case *clusterpb.Mount_Pod:
+			at, err = podVolume(x.taskDir(pod.TaskID(r.Task.GetId())), from.Pod.GetName())
 		}
 		if err != nil {
 			return nil, fmt.Errorf("mount at %s: %w", m.GetTarget(), err)
@@ -61,8 +63,32 @@ func (x *Executor) hold(ctx context.Context, r executor.Request, progress func(s
 	return list, nil
 }
 
-// viewKey is the snapshot of the image that mount number n of a task is of.
-func viewKey(taskID string, n int) string { return taskID + "-mount-" + strconv.Itoa(n) }
+// podVolume makes a directory that the containers of a task share, and returns its
+// path. They may run as any user; its parent keeps the users of the node out.
+func podVolume(taskDir, name string) (string, error) {
+	if err := os.MkdirAll(taskDir, 0o711); err != nil {
+		return "", err
+	}
+	dir := filepath.Join(taskDir, "volumes", name)
+	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
+		return "", err
+	}
+	if exists(dir) {
+		return dir, nil // with the mode that an init container may have given it
+	}
+	half, err := os.MkdirTemp(filepath.Dir(dir), ".half")
+	if err != nil {
+		return "", err
+	}
+	if err := os.Chmod(half, 0o777); err != nil {
+		return "", err
+	}
+	return dir, os.Rename(half, dir)
+}
+
+// viewKey is the snapshot of the image that mount number n of a task is of. No
+// container has an underscore in its name, so none has such a key.
+func viewKey(taskID string, n int) string { return taskID + "_mount_" + strconv.Itoa(n) }
 
 // layers returns how the image of a mount is mounted, and fetches it if need be.
 func layers(ctx context.Context, x *Executor, r executor.Request, n int, m *clusterpb.ImageMount, progress func(string)) ([]mount.Mount, error) {

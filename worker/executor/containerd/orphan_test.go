@@ -79,7 +79,7 @@ func TestTasksThatContainerdLost(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		pids[one] = int(status[0].GetPid())
+		pids[one] = int(status.GetPid())
 		n.awaitLine(t, one.GetId(), "up\n")
 	}
 	ended := make(chan string, 1)
@@ -122,8 +122,8 @@ func TestTasksThatContainerdLost(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if alive(pids[again]) || !alive(int(status[0].GetPid())) {
-		t.Errorf("process %d runs beside %d of the same task", pids[again], status[0].GetPid())
+	if alive(pids[again]) || !alive(int(status.GetPid())) {
+		t.Errorf("process %d runs beside %d of the same task", pids[again], status.GetPid())
 	}
 	if err := n.Release(t.Context(), released.GetId()); err != nil {
 		t.Fatal(err)

@@ -114,7 +114,7 @@ func (x *Executor) create(ctx context.Context, t *clusterpb.Task, img *images.Im
 	netns := ""
 	if network.Instead(t.GetSpec()) == "" {
 		var err error
-		if netns, err = x.cfg.Network.Attach(ctx, t.GetId(), t.GetAttachments()); err != nil {
+		if netns, err = x.cfg.Network.Attach(ctx, pod.TaskID(t.GetId()), t.GetAttachments()); err != nil {
 			return fmt.Errorf("attach network: %w", err)
 		}
 	}
@@ -224,7 +224,7 @@ func (x *Executor) labels(t *clusterpb.Task, img *images.Image) map[string]strin
 		stop = img.Config.StopSignal
 	}
 	maps.Copy(all, map[string]string{
-		taskLabel:       t.GetId(),
+		taskLabel:       pod.TaskID(t.GetId()),
 		serviceLabel:    t.GetServiceName(),
 		nodeLabel:       x.cfg.NodeName,
 		stopSignalLabel: stop,

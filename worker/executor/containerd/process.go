@@ -11,9 +11,9 @@ import (
 	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"github.com/muster/muster/proto/id"
-
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/pod"
 )
 
 const (
@@ -92,7 +92,7 @@ func hostname(t *clusterpb.Task) string {
 	if h := t.GetSpec().GetHostname(); h != "" {
 		return h
 	}
-	return id.Short(t.GetId())
+	return id.Short(pod.TaskID(t.GetId()))
 }
 
 // rlimits are the spec's limits over the default number of open files.

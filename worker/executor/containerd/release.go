@@ -13,6 +13,7 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/worker/tasklog"
 )
 
@@ -44,8 +45,10 @@ func (x *Executor) Release(ctx context.Context, taskID string) error {
 	if err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("remove root file system: %w", err)
 	}
-	if err := x.cfg.Network.Detach(ctx, taskID); err != nil {
-		return fmt.Errorf("detach network: %w", err)
+	if pod.TaskID(taskID) == taskID { // the main container
+		if err := x.cfg.Network.Detach(ctx, taskID); err != nil {
+			return fmt.Errorf("detach network: %w", err)
+		}
 	}
 	if err := tasklog.RemovePipes(x.cfg.RunDir, taskID); err != nil {
 		return fmt.Errorf("remove pipes: %w", err)

@@ -418,7 +418,7 @@ func TestContainerdKilled(t *testing.T) {
 		t.Errorf("found %+v, want both and one running", found)
 	}
 	status, err := n.Start(t.Context(), long)
-	if err != nil || len(status) != 1 || status[0].GetPid() == 0 {
+	if err != nil || status.GetPid() == 0 {
 		t.Errorf("Start of a running task = %v, %v", status, err)
 	}
 	if err := n.Signal(t.Context(), long); err != nil {

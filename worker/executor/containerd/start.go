@@ -31,7 +31,7 @@ const loggerTimeout = time.Second
 
 // Start implements executor.Executor. A process that has ended is not started
 // again: Wait tells how it ended.
-func (x *Executor) Start(ctx context.Context, t *clusterpb.Task) ([]*clusterpb.ContainerStatus, error) {
+func (x *Executor) Start(ctx context.Context, t *clusterpb.Task) (*clusterpb.ContainerStatus, error) {
 	release, err := x.acquire(ctx)
 	if err != nil {
 		return nil, err
@@ -42,11 +42,7 @@ func (x *Executor) Start(ctx context.Context, t *clusterpb.Task) ([]*clusterpb.C
 	if err != nil && !errdefs.IsAlreadyExists(err) {
 		return nil, fmt.Errorf("create process: %w", reason(err))
 	}
-	main, err := x.run(ctx, t.GetId())
-	if err != nil {
-		return nil, err
-	}
-	return []*clusterpb.ContainerStatus{main}, nil
+	return x.run(ctx, t.GetId())
 }
 
 // createTask makes shim and container, with the process held before its first
@@ -107,7 +103,7 @@ func openInput(x *Executor, t *clusterpb.Task) (path string, err error) {
 	if !pod.Main(t.GetSpec()).GetStdin() {
 		return "", nil
 	}
-	path = filepath.Join(x.taskDir(t.GetId()), "stdin")
+	path = filepath.Join(x.taskDir(pod.TaskID(t.GetId())), t.GetId()+".stdin")
 	if err := unix.Mkfifo(path, 0o600); err != nil && !errors.Is(err, fs.ErrExist) {
 		return "", fmt.Errorf("make the pipe %s: %w", path, err)
 	}

@@ -39,6 +39,8 @@ type Behaviour struct {
 	// UnhealthyAfter when it answers 1 again; 0 is never.
 	HealthyAfter   time.Duration
 	UnhealthyAfter time.Duration
+	// Failing is a command line for which Exec answers 1 whatever the time.
+	Failing string
 	// Output is what each Exec prints; whether it is healthy if empty.
 	Output string
 	// ExecDelay is how long each Exec takes.

@@ -173,7 +173,7 @@ func (f *Fake) Prepare(ctx context.Context, r executor.Request, progress func(st
 
 // Start implements executor.Executor. A process that has ended is not started
 // again: Wait tells how it ended.
-func (f *Fake) Start(ctx context.Context, t *clusterpb.Task) ([]*clusterpb.ContainerStatus, error) {
+func (f *Fake) Start(ctx context.Context, t *clusterpb.Task) (*clusterpb.ContainerStatus, error) {
 	f.record("Start", t.GetId())
 	p, err := f.process(t.GetId())
 	if err != nil {
@@ -193,9 +193,9 @@ func (f *Fake) Start(ctx context.Context, t *clusterpb.Task) ([]*clusterpb.Conta
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return []*clusterpb.ContainerStatus{{
+	return &clusterpb.ContainerStatus{
 		Id: t.GetId(), Pid: p.pid, ExitCode: p.exit.Code, OomKilled: p.exit.OOMKilled,
-	}}, nil
+	}, nil
 }
 
 // run starts the process.

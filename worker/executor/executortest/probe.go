@@ -4,14 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/worker/executor"
-
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/worker/executor"
 )
 
 // HealthCheck implements executor.Prober by the same rules as the real
@@ -42,7 +42,7 @@ func (f *Fake) Exposed(_ context.Context, taskID string) ([]uint16, error) {
 
 // Exec implements executor.Prober: it answers 0 while the task is healthy
 // and 1 otherwise.
-func (f *Fake) Exec(ctx context.Context, taskID string, _ []string) (int32, string, error) {
+func (f *Fake) Exec(ctx context.Context, taskID string, argv []string) (int32, string, error) {
 	f.record("Exec", taskID)
 	p, err := f.process(taskID)
 	if err != nil {
@@ -60,7 +60,7 @@ func (f *Fake) Exec(ctx context.Context, taskID string, _ []string) (int32, stri
 		return -1, "", fmt.Errorf("task %s is not running: %w", taskID, errdefs.ErrFailedPrecondition)
 	}
 	up, b := time.Since(p.startedAt), p.behaviour
-	if up < b.HealthyAfter || (b.UnhealthyAfter > 0 && up >= b.UnhealthyAfter) {
+	if up < b.HealthyAfter || (b.UnhealthyAfter > 0 && up >= b.UnhealthyAfter) || slices.Contains(argv, b.Failing) {
 		return 1, cmp.Or(b.Output, "unhealthy"), nil
 	}
 	return 0, cmp.Or(b.Output, "healthy"), nil

@@ -1,0 +1,138 @@
+package task
+
+import (
+	"cmp"
+	"errors"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+)
+
+// How far a pod has come is all in its status, which is on disk: a daemon that
+// restarts goes on from there. The rules in this file read and write nothing else.
+
+// pending returns the first container, in start order, that those after it wait for:
+// an init container that has not exited, or another that does not run yet.
+func pending(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (i int, ok bool) {
+	for _, i := range pod.StartOrder(t) {
+		goal := pod.Running
+		if pod.At(t, i).GetRole() == pod.Init {
+			goal = pod.Exited
+		}
+		if pod.StatusAt(s, i).GetState() < goal {
+			return i, true
+		}
+	}
+	return 0, false
+}
+
+// obstacle reports whether anything keeps a task from taking connections, and what to
+// say about it.
+func obstacle(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (message string, found bool) {
+	if cause := recordedCause(s); cause != nil {
+		return "stopping: " + cmp.Or(cause.Error(), "the main container has completed"), true
+	}
+	if i, ok := pending(t, s); ok {
+		if i == 0 {
+			return "", true // the state of the task says it
+		}
+		return "waiting for " + pod.Describe(pod.At(t, i)), true
+	}
+	for i, c := range t.GetContainers() {
+		if own := pod.StatusAt(s, i); !pod.Ready(c, own) {
+			message = "not ready"
+			if output := strings.TrimSpace(lastOutput(own.GetReadiness())); output != "" {
+				message += ": " + output
+			}
+			return blame(t, i, errors.New(message)).Error(), true
+		}
+	}
+	return "", false
+}
+
+// summarize derives the state of a started task from those of its containers. It is
+// running from the first time that nothing is in the way, and unready whenever
+// something is after that.
+func summarize(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) {
+	message, found := obstacle(t, s)
+	switch {
+	case found:
+		s.Message, s.Unready = message, s.GetState() == lifecycle.Running
+	case s.GetState() != lifecycle.Running || s.GetUnready():
+		s.State, s.Message, s.Unready = lifecycle.Running, "", false
+	}
+}
+
+// exitCause returns what it means for a task that the process of container i has ended
+// as it has: nil when the task goes on.
+func exitCause(t *clusterpb.TaskSpec, i int, how error) error {
+	switch {
+	case i == 0 || !succeeded(how):
+		return blame(t, i, how)
+	case pod.At(t, i).GetRole() == pod.Init:
+		return nil
+	default:
+		return blame(t, i, errors.New("exit status 0: it has to run for as long as the main container"))
+	}
+}
+
+// succeeded reports whether a process has exited with status 0.
+func succeeded(how error) bool { return errors.Is(how, exited{}) }
+
+// blame names the init container or sidecar that an error is about.
+func blame(t *clusterpb.TaskSpec, i int, err error) error {
+	if i == 0 {
+		return err
+	}
+	return failed{pod.Describe(pod.At(t, i)) + ": " + err.Error()}
+}
+
+// recordedCause returns why a pod has begun to shut down by itself, or nil. Without it
+// a daemon that restarts would take the exits that it brought about for the reason.
+func recordedCause(s *clusterpb.TaskStatus) error {
+	for _, c := range s.GetContainers() {
+		if reason := c.GetErr(); reason != "" {
+			return failed{reason}
+		}
+	}
+	if pod.MainStatus(s).GetState() == pod.Exited {
+		return exited{}
+	}
+	return nil
+}
+
+// statusOf returns the status of container i, making room for it if need be.
+func statusOf(s *clusterpb.TaskStatus, i int) *clusterpb.ContainerStatus {
+	for len(s.GetContainers()) <= i {
+		s.Containers = append(s.Containers, &clusterpb.ContainerStatus{})
+	}
+	return s.GetContainers()[i]
+}
+
+// noteEnd writes down how the process of a container has ended.
+func noteEnd(c *clusterpb.ContainerStatus, state clusterpb.ContainerStatus_State, how error) {
+	c.State, c.Pid, c.FinishedAt, c.ExitCode = state, 0, timestamppb.Now(), -1
+	if exit, ok := errors.AsType[exited](how); ok {
+		c.ExitCode, c.OomKilled = exit.Code, exit.OOMKilled
+	}
+}
+
+// withContainerState completes a status from a build whose containers had no state:
+// the only container of a task is as far as the task.
+func withContainerState(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) *clusterpb.TaskStatus {
+	if pod.Several(t) || pod.MainStatus(s).GetState() != pod.Waiting || s.GetState() < lifecycle.Starting || lifecycle.Ended(s.GetState()) {
+		return s
+	}
+	s = proto.CloneOf(s)
+	main := statusOf(s, 0)
+	main.State, main.StartedAt = pod.Starting, s.GetAt()
+	if s.GetState() == lifecycle.Running {
+		main.State = pod.Running
+	}
+	return s
+}

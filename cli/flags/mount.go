@@ -23,7 +23,7 @@ var MountTarget = Kind[string]{"path", func(s string) (string, error) {
 	return path.Clean(s), nil
 }}
 
-const mountForm = "must be type=volume|bind|tmpfs|image,source=VOLUME|PATH|IMAGE,target=PATH[,readonly][,...]"
+const mountForm = "must be type=volume|bind|tmpfs|image|pod,source=VOLUME|PATH|IMAGE,target=PATH[,readonly][,...]"
 
 func parseMount(s string) (*clusterpb.Mount, error) {
 	fields, err := csv.NewReader(strings.NewReader(s)).Read()
@@ -72,10 +72,12 @@ func mountOf(kind string) (*clusterpb.Mount, error) {
 		return &clusterpb.Mount{Source: &clusterpb.Mount_Bind{Bind: &clusterpb.BindMount{}}}, nil
 	case "tmpfs":
 		return &clusterpb.Mount{Source: &clusterpb.Mount_Tmpfs{Tmpfs: &clusterpb.TmpfsMount{}}}, nil
+	case "pod":
+		return &clusterpb.Mount{Source: &clusterpb.Mount_Pod{Pod: &clusterpb.PodMount{}}}, nil
 	case "image":
 		return &clusterpb.Mount{Source: &clusterpb.Mount_Image{Image: &clusterpb.ImageMount{}}}, nil
 	}
-	return nil, errorf("type %q is not supported: must be volume, bind, tmpfs or image", kind)
+	return nil, errorf("type %q is not supported: must be volume, bind, tmpfs, image or pod", kind)
 }
 
 // mountSwitches are the keys that are on without a value.
@@ -139,6 +141,8 @@ func setMountSource(m *clusterpb.Mount, v string) (err error) {
 	switch from := m.GetSource().(type) {
 	case *clusterpb.Mount_Volume:
 		from.Volume.Volume.Name = v
+	case *clusterpb.Mount_Pod:
+		from.Pod.Name = v
 	case *clusterpb.Mount_Image:
 		from.Image.Image = v
 	case *clusterpb.Mount_Bind:

@@ -55,7 +55,7 @@ func TestMount(t *testing.T) {
 		`"`:                                 "must be type=",
 		"target=":                           "target has no value",
 		"source,target=/a":                  "source has no value",
-		"type=npipe,target=/a":              `type "npipe" is not supported: must be volume, bind, tmpfs or image`,
+		"type=npipe,target=/a":              `type "npipe" is not supported: must be volume, bind, tmpfs, image or pod`,
 		"target=/a,bind-propagation=shared": "bind-propagation is for type=bind, and this is a mount of type volume",
 		"type=bind,target=/a,volume-nocopy": "volume-nocopy is for type=volume",
 		"type=tmpfs,target=/a,source=x":     `source "x": a mount of type tmpfs has no source`,

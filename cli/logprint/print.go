@@ -49,8 +49,8 @@ type Printer struct {
 }
 
 type stream struct {
-	task string
-	kind logspb.LogMessage_Stream
+	task, container string
+	kind            logspb.LogMessage_Stream
 }
 
 // Copy prints everything until the stream ends. Warnings, of nodes that
@@ -111,7 +111,7 @@ func (p *Printer) Print(ctx context.Context, m *logspb.LogMessage) error {
 	if at := m.GetAt().AsTime(); at.After(p.Last) {
 		p.Last = at
 	}
-	from := stream{m.GetTaskId(), m.GetStream()}
+	from := stream{m.GetTaskId(), m.GetContainer(), m.GetStream()}
 	if p.open != nil && *p.open != from {
 		p.endLine()
 	}
@@ -156,7 +156,11 @@ func (p *Printer) prefix(ctx context.Context, m *logspb.LogMessage) string {
 		b.WriteString(m.GetAt().AsTime().Format(timeFormat) + " ")
 	}
 	if p.Details {
-		fmt.Fprintf(&b, "node=%s,service=%s,task=%s ", m.GetNodeId(), m.GetServiceId(), m.GetTaskId())
+		fmt.Fprintf(&b, "node=%s,service=%s,task=%s", m.GetNodeId(), m.GetServiceId(), m.GetTaskId())
+		if m.GetContainer() != "" {
+			b.WriteString(",container=" + command.Printable(m.GetContainer()))
+		}
+		b.WriteString(" ")
 	}
 	if p.Raw {
 		return b.String()
@@ -167,7 +171,7 @@ func (p *Printer) prefix(ctx context.Context, m *logspb.LogMessage) string {
 	return b.String()
 }
 
-// from is SERVICE.SLOT.TASK@NODE.
+// from is SERVICE.SLOT.TASK[/CONTAINER]@NODE.
 func (p *Printer) from(ctx context.Context, m *logspb.LogMessage) string {
 	t, ok := p.Tasks[m.GetTaskId()]
 	if !ok {
@@ -186,6 +190,9 @@ func (p *Printer) from(ctx context.Context, m *logspb.LogMessage) string {
 	}
 	if id := render.ID(m.GetTaskId(), p.NoTrunc); !p.NoTaskIDs || name == "" {
 		name = strings.TrimPrefix(name+"."+id, ".")
+	}
+	if m.GetContainer() != "" {
+		name += "/" + m.GetContainer()
 	}
 	return command.Printable(name + "@" + p.Names.Node(m.GetNodeId()))
 }

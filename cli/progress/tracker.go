@@ -220,5 +220,5 @@ func failure(svc *clusterpb.Service, tasks []*clusterpb.Task) (f Failure) {
 	if last == nil {
 		return Failure{}
 	}
-	return Failure{TaskID: last.GetId(), NodeID: last.GetNodeId(), Slot: id.Short(pod.Slot(last)), Err: last.GetStatus().GetErr(), Status: int(pod.MainStatus(last.GetStatus()).GetExitCode())}
+	return Failure{TaskID: last.GetId(), NodeID: last.GetNodeId(), Slot: id.Short(pod.Slot(last)), Err: last.GetStatus().GetErr(), Status: int(pod.ExitCode(last.GetStatus()))}
 }

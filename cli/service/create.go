@@ -15,7 +15,6 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/file"
-	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -106,11 +105,21 @@ func newSpec(ctx context.Context, env *command.Env, opts createOptions) (*cluste
 		return nil, err
 	}
 	if opts.registryAuth {
-		if pod.Main(s.Task).RegistryAuth, err = login.For(ctx, env.Getenv, image, env.Warn); err != nil {
+		if err := addLogins(ctx, env, s); err != nil {
 			return nil, err
 		}
 	}
 	return s, nil
+}
+
+// addLogins gives each container the client's login for the registry of its image.
+func addLogins(ctx context.Context, env *command.Env, s *clusterpb.ServiceSpec) (err error) {
+	for _, c := range s.GetTask().GetContainers() {
+		if c.RegistryAuth, err = login.For(ctx, env.Getenv, c.GetImage(), env.Warn); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // resolveImages says which images to ask about: all when the user names one, as

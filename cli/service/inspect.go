@@ -2,8 +2,12 @@ package service
 
 import (
 	"context"
+	"fmt"
+	"io"
+	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
@@ -11,19 +15,43 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/docker"
+	"github.com/muster/muster/proto/pod"
 )
 
 func newInspectCommand(env *command.Env) *cobra.Command {
-	return noun.Inspect[controlpb.ServiceServiceClient, *clusterpb.Service]{
-		Connect: command.Client(env, controlpb.NewServiceServiceClient),
-		Get: func(ctx context.Context, services controlpb.ServiceServiceClient, name string) (*clusterpb.Service, error) {
-			return getService(ctx, services, name, 0)
+	return noun.Inspect[grpc.ClientConnInterface, inspected]{
+		Connect: env.Control,
+		Get:     inspect,
+		Shape: func(s inspected) any {
+			shape := docker.ServiceOf(s.Service)
+			shape.Pods = s.pods
+			return shape
 		},
-		Shape:  func(s *clusterpb.Service) any { return docker.ServiceOf(s) },
-		Pretty: text.Pretty,
+		Pretty: func(w io.Writer, s inspected, now time.Time) {
+			text.Pretty(w, s.Service, now)
+			text.Pods(w, s.pods)
+		},
 	}.Command(env, &cobra.Command{
 		Use:   "inspect [OPTIONS] SERVICE [SERVICE...]",
 		Short: "Show details of services",
 		Args:  command.MinArgs(1),
 	})
+}
+
+// inspected is a service and, if its tasks have several containers, their states.
+type inspected struct {
+	*clusterpb.Service
+	pods []docker.Pod
+}
+
+func inspect(ctx context.Context, conn grpc.ClientConnInterface, name string) (inspected, error) {
+	svc, err := getService(ctx, controlpb.NewServiceServiceClient(conn), name, 0)
+	if err != nil || !pod.Several(svc.GetSpec().GetTask()) {
+		return inspected{Service: svc}, err
+	}
+	tasks, err := command.Tasks(ctx, controlpb.NewTaskServiceClient(conn), &controlpb.ListTasksRequest{ServiceIds: []string{svc.GetId()}})
+	if err != nil {
+		return inspected{}, fmt.Errorf("list tasks: %w", err)
+	}
+	return inspected{svc, docker.PodsOf(tasks)}, nil
 }

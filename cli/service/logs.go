@@ -3,7 +3,10 @@ package service
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
@@ -16,6 +19,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	logspb "github.com/muster/muster/proto/logs/v1"
+	"github.com/muster/muster/proto/pod"
 )
 
 type logsOptions struct {
@@ -45,6 +49,7 @@ func newLogsCommand(env *command.Env) *cobra.Command {
 	flags.On(fs, &opts.Raw, "raw", "", "show lines as they are, without a prefix")
 	flags.On(fs, &opts.Details, "details", "", "show the IDs of each line's node, service and task")
 	flags.Default(flags.Var(fs, "tail", "n", `number of lines to show from the end of each task's log, or "all"`, tailKind(), flags.Into(&opts.part.Tail)), "all")
+	flags.Var(fs, "container", "c", `show only one container of each task: an init container, a sidecar or "main"`, flags.Name, flags.Into(&opts.part.Container))
 	moment := flags.Kind[*timestamppb.Timestamp]{Name: "time", Parse: func(s string) (*timestamppb.Timestamp, error) {
 		t, err := logprint.ParseTime(s, env.Now())
 		return timestamppb.New(t), err
@@ -116,7 +121,7 @@ func selectTasks(
 			return nil, taskErr
 		}
 		request.TaskIds = []string{r.GetTask().GetId()}
-		return map[string]*clusterpb.Task{r.GetTask().GetId(): r.GetTask()}, nil
+		return map[string]*clusterpb.Task{r.GetTask().GetId(): r.GetTask()}, checkContainer(request, r.GetTask().GetSpec())
 	}
 	if err != nil {
 		return nil, err
@@ -127,8 +132,24 @@ func selectTasks(
 		return nil, fmt.Errorf("list tasks: %w", err)
 	}
 	known := make(map[string]*clusterpb.Task)
+	specs := []*clusterpb.TaskSpec{svc.GetSpec().GetTask()}
 	for _, t := range all {
+		specs = append(specs, t.GetSpec())
 		known[t.GetId()] = t
 	}
-	return known, nil
+	return known, checkContainer(request, specs...)
+}
+
+// checkContainer refuses a request for a container that none of the specs has.
+func checkContainer(request *controlpb.SubscribeLogsRequest, specs ...*clusterpb.TaskSpec) error {
+	names := make(map[string]bool)
+	for _, t := range specs {
+		for _, c := range t.GetContainers() {
+			names[pod.ContainerName(c)] = true
+		}
+	}
+	if name := request.GetOptions().GetContainer(); name != "" && !names[name] {
+		return command.Misusef("--container %q: must be one of %s", name, strings.Join(slices.Sorted(maps.Keys(names)), ", "))
+	}
+	return nil
 }

@@ -11,14 +11,12 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/flags"
-	"github.com/muster/muster/cli/login"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/progress"
 	"github.com/muster/muster/cli/service/edit"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/file"
-	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -152,11 +150,9 @@ func updateRequest(ctx context.Context, env *command.Env, before *clusterpb.Serv
 		return nil, err
 	}
 	if opts.registryAuth {
-		auth, err := login.For(ctx, env.Getenv, pod.Main(s.GetTask()).GetImage(), env.Warn)
-		if err != nil {
+		if err := addLogins(ctx, env, s); err != nil {
 			return nil, err
 		}
-		pod.Main(s.GetTask()).RegistryAuth = auth
 	}
 	return &controlpb.UpdateServiceRequest{
 		Service: before.GetId(),

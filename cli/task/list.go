@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
@@ -28,12 +29,13 @@ func Command(env *command.Env, cmd *cobra.Command, which Select) *cobra.Command 
 	var (
 		opts      options
 		noResolve bool
+		pods      bool // some task has several containers
 	)
 	flags.On(cmd.Flags(), &noResolve, "no-resolve", "", "show IDs instead of names")
 	flags.On(cmd.Flags(), &opts.noTrunc, "no-trunc", "", "do not shorten output")
 	return noun.List[grpc.ClientConnInterface, *clusterpb.Task]{
 		Connect: env.Control,
-		Table:   table,
+		Table:   func() render.Table { return table(pods) },
 		Filters: filters(),
 		Find: func(ctx context.Context, conn grpc.ClientConnInterface, args []string, f render.Filters) ([]*clusterpb.Task, error) {
 			request, errSelect := which(ctx, conn, args)
@@ -47,6 +49,7 @@ func Command(env *command.Env, cmd *cobra.Command, which Select) *cobra.Command 
 			if err != nil {
 				return nil, errors.Join(errSelect, err)
 			}
+			pods = slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool { return pod.Several(t.GetSpec()) })
 			return tasks, errSelect
 		},
 		Compare: compare,

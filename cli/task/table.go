@@ -10,13 +10,15 @@ import (
 
 	"github.com/muster/muster/cli/render"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/docker"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/port"
 )
 
-// table is what a list of tasks shows.
-func table() render.Table {
+// table is what a list of tasks shows. Containers have a column only if there are
+// pods of several among them.
+func table(pods bool) render.Table {
 	return render.Table{
 		{Field: "ID", Header: "ID"},
 		{Field: "Name", Header: "NAME"},
@@ -26,6 +28,7 @@ func table() render.Table {
 		{Field: "CurrentState", Header: "CURRENT STATE"},
 		{Field: "Error", Header: "ERROR"},
 		{Field: "Ports", Header: "PORTS"},
+		{Field: "Containers", Header: "CONTAINERS", Hidden: !pods},
 	}
 }
 
@@ -63,6 +66,7 @@ func rows(tasks []*clusterpb.Task, opts options, now time.Time) []render.Row {
 			"CurrentState": CurrentState(t, now),
 			"Error":        taskError(t, opts.noTrunc),
 			"Ports":        hostPorts(t),
+			"Containers":   docker.PodOf(t).Summary(),
 		})
 	}
 	return list
@@ -78,6 +82,8 @@ func CurrentState(t *clusterpb.Task, now time.Time) string {
 	s := title(lifecycle.Name(status.GetState()))
 	if status.GetHealth().GetState() == clusterpb.HealthStatus_STATE_UNHEALTHY {
 		s += " (unhealthy)"
+	} else if status.GetUnready() && status.GetState() == lifecycle.Running {
+		s += " (not ready)"
 	}
 	if ago := render.Ago(at, now); ago != "" {
 		s += " " + ago
@@ -92,7 +98,11 @@ func CurrentState(t *clusterpb.Task, now time.Time) string {
 // became of its slot, such as that no attempt is left, and a preempted one for whom
 // it made room.
 func taskError(t *clusterpb.Task, noTrunc bool) render.Cell {
-	text := strings.Join(strings.Fields(t.GetStatus().GetErr()), " ")
+	text := t.GetStatus().GetErr()
+	if t.GetStatus().GetUnready() {
+		text = cmp.Or(t.GetStatus().GetMessage(), text)
+	}
+	text = strings.Join(strings.Fields(text), " ")
 	// Of one that is still asked for, it is what it waited for: the end of another.
 	said := t.GetDesired() <= lifecycle.Running || t.GetStatus().GetState() < lifecycle.Failed && t.GetPreemptedBy() == ""
 	if reason := t.GetDesiredReason(); !said && reason != "" {

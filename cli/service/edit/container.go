@@ -1,6 +1,7 @@
 package edit
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -184,7 +185,7 @@ func (e *Edits) resources() {
 			from := reservations(s)
 			rest, was := resource.Remove(from.GetGeneric(), kind)
 			if !was {
-				e.missing = append(e.missing, kind)
+				e.missing = append(e.missing, fmt.Errorf("could not find generic resource %q to remove it: tasks of the service do not reserve it", kind))
 			}
 			from.Generic = rest
 		})

@@ -1,7 +1,7 @@
 package edit
 
 import (
-	"fmt"
+	"cmp"
 	"slices"
 	"strings"
 
@@ -27,8 +27,8 @@ type Edits struct {
 
 	remove, first, set []func(*Spec)
 	leaving            []*clusterpb.AttachmentSpec
-	// missing are the generic resources that the last Apply was to remove in vain.
-	missing []string
+	// missing tell what the last Apply was to remove in vain.
+	missing []error
 }
 
 // ForCreate defines the flags of "service create" on fs.
@@ -58,6 +58,8 @@ func newEdits(fs *pflag.FlagSet, lookup flags.Lookup, update bool) *Edits {
 		{"resource", e.resources},
 		{"log", e.logs},
 		{"health check", e.health},
+		{"readiness check", func() { readiness(e) }},
+		{"pod", func() { companions(e) }},
 		{"placement", e.placement},
 		{"restart", e.restart},
 		{"update", e.updates},
@@ -87,21 +89,11 @@ func (e *Edits) Apply(s *Spec) {
 // Missing tells what the last Apply was to remove and did not find, where Docker
 // refuses that. Of most lists it does not.
 func (e *Edits) Missing() error {
-	if len(e.missing) == 0 {
-		return nil
-	}
-	return fmt.Errorf("could not find generic resource %q to remove it: tasks of the service do not reserve it", e.missing[0])
+	return cmp.Or(e.missing...)
 }
 
 // Check finds flags that cannot be used together.
 func (e *Edits) Check() error {
-	if f := e.fs.Lookup("no-healthcheck"); f.Changed && f.Value.String() != "false" {
-		for _, name := range healthFlags {
-			if e.fs.Changed(name) {
-				return command.Misusef("--no-healthcheck and --%s cannot be used together", name)
-			}
-		}
-	}
 	if f := e.fs.Lookup("mode"); f != nil {
 		switch is := f.Value.String(); {
 		case strings.HasPrefix(is, "global") && e.fs.Changed("replicas"):
@@ -110,16 +102,7 @@ func (e *Edits) Check() error {
 			return command.Misusef("--max-concurrent is for --mode replicated-job alone")
 		}
 	}
-	n := 0
-	for _, name := range []string{"health-cmd", "health-http", "health-tcp"} {
-		if e.fs.Changed(name) {
-			n++
-		}
-	}
-	if n > 1 {
-		return command.Misusef("--health-cmd, --health-http and --health-tcp cannot be used together: a task has one health check")
-	}
-	return nil
+	return cmp.Or(checkFlags(e.fs, "health", "no-healthcheck"), checkFlags(e.fs, "readiness", "no-readiness-check"))
 }
 
 // one defines a flag with a single value.

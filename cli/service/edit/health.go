@@ -2,18 +2,32 @@ package edit
 
 import (
 	"errors"
+	"slices"
 	"time"
 
+	"github.com/spf13/pflag"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/spec"
 )
 
-// healthFlags are those that make no sense without a check.
-var healthFlags = []string{
-	"health-cmd", "health-http", "health-tcp", "health-interval", "health-timeout",
-	"health-retries", "health-start-period", "health-start-interval",
+// checkFlags finds flags of a health or readiness check that cannot be used together.
+// off is the flag that turns the check off.
+func checkFlags(fs *pflag.FlagSet, check, off string) error {
+	given := func(endings ...string) []string {
+		return slices.DeleteFunc(endings, func(ending string) bool { return !fs.Changed(check + "-" + ending) })
+	}
+	all := given("cmd", "http", "tcp", "interval", "timeout", "retries", "start-period", "start-interval")
+	if len(all) > 0 && fs.Changed(off) && fs.Lookup(off).Value.String() != "false" {
+		return command.Misusef("--%s and --%s-%s cannot be used together", off, check, all[0])
+	}
+	if len(given("cmd", "http", "tcp")) > 1 {
+		return command.Misusef("--%[1]s-cmd, --%[1]s-http and --%[1]s-tcp cannot be used together: a task has one %[1]s check", check)
+	}
+	return nil
 }
 
 // healthDuration is a duration of a health check, which runs no faster than
@@ -32,13 +46,13 @@ var healthDuration = flags.Kind[*durationpb.Duration]{Name: "duration", Parse: f
 // health defines the health check.
 func (e *Edits) health() {
 	one(e, "health-cmd", "", "command line to run in the container as the health check", flags.ShellLine, func(s *Spec, line string) {
-		setCheck(s, []string{"CMD-SHELL", line}, "", 0)
+		setCheck(healthOf(s), []string{"CMD-SHELL", line}, "", 0)
 	})
 	one(e, "health-http", "", "check health by an HTTP request to PORT[/PATH]; a status below 400 is healthy", flags.HTTPCheck, func(s *Spec, v string) {
-		setCheck(s, nil, v, 0)
+		setCheck(healthOf(s), nil, v, 0)
 	})
 	one(e, "health-tcp", "", "check health by connecting to a TCP port", flags.Port, func(s *Spec, port uint32) {
-		setCheck(s, nil, "", port)
+		setCheck(healthOf(s), nil, "", port)
 	})
 	e.toggle("no-healthcheck", "", "disable health checks, including the image's", func(s *Spec, on bool) {
 		if on {
@@ -58,9 +72,39 @@ func (e *Edits) health() {
 		func(s *Spec, n uint32) { healthOf(s).Retries = n }), "3")
 }
 
+// readiness defines the readiness check.
+func readiness(e *Edits) {
+	of := func(s *Spec) *clusterpb.HealthCheck { return part(&container(s).Readiness) }
+	one(e, "readiness-cmd", "", "command line to run in the container; while it fails, the task gets no new connections but is not replaced", flags.ShellLine,
+		func(s *Spec, line string) { setCheck(of(s), []string{"CMD-SHELL", line}, "", 0) })
+	one(e, "readiness-http", "", "check readiness by an HTTP request to PORT[/PATH]; a status below 400 is ready", flags.HTTPCheck,
+		func(s *Spec, v string) { setCheck(of(s), nil, v, 0) })
+	one(e, "readiness-tcp", "", "check readiness by connecting to a TCP port", flags.Port,
+		func(s *Spec, port uint32) { setCheck(of(s), nil, "", port) })
+	if e.update {
+		e.toggle("no-readiness-check", "", "remove the readiness check", func(s *Spec, on bool) {
+			if on {
+				container(s).Readiness = nil
+			}
+		})
+	}
+	duration := func(name, usage string, byDefault time.Duration, set func(*Spec, *durationpb.Duration)) {
+		e.byDefault(one(e, name, "", usage, healthDuration, set), byDefault.String())
+	}
+	duration("readiness-interval", "time between readiness checks", spec.DefaultReadinessInterval,
+		func(s *Spec, d *durationpb.Duration) { of(s).Interval = d })
+	duration("readiness-timeout", "time that a readiness check may take", spec.DefaultReadinessTimeout,
+		func(s *Spec, d *durationpb.Duration) { of(s).Timeout = d })
+	duration("readiness-start-period", "time after the start in which a task that is not ready yet is checked more often", spec.DefaultReadinessStartPeriod,
+		func(s *Spec, d *durationpb.Duration) { of(s).StartPeriod = d })
+	duration("readiness-start-interval", "time between readiness checks in the start period", spec.DefaultReadinessStartInterval,
+		func(s *Spec, d *durationpb.Duration) { of(s).StartInterval = d })
+	e.byDefault(one(e, "readiness-retries", "", "consecutive failures after which a task is not ready", flags.Count,
+		func(s *Spec, n uint32) { of(s).Retries = n }), "3")
+}
+
 // setCheck makes one check the check and keeps its times.
-func setCheck(s *Spec, test []string, http string, tcp uint32) {
-	h := healthOf(s)
+func setCheck(h *clusterpb.HealthCheck, test []string, http string, tcp uint32) {
 	h.Test, h.Http, h.Tcp = test, http, tcp
 }
 

@@ -10,7 +10,7 @@ import (
 
 // mounts defines what the container has beside what is in its image.
 func (e *Edits) mounts() {
-	const forms = ": KEY=VALUE[,...] with the keys type (volume, bind, tmpfs or image), source (a volume's name, a path of the node or an image), target, readonly, " +
+	const forms = ": KEY=VALUE[,...] with the keys type (volume, bind, tmpfs, image or pod), source (a volume's name, a path of the node or an image), target, readonly, " +
 		"volume-subpath, volume-nocopy, volume-label, volume-opt, bind-propagation, bind-recursive, bind-create-src, tmpfs-size, tmpfs-mode and image-subpath"
 	manyKinds(e, list{"mount", "", "mount a volume or something else into the container" + forms, "add or replace a mount" + forms, "remove a mount by its target"},
 		once(flags.Mount, "mounts at", spec.MountPath),

@@ -45,7 +45,7 @@ func Diff(from, to docker.ServiceSpec) []Change {
 }
 
 // flatten maps the path of every field that is set to its text. Lists are
-// taken whole: their elements have no names.
+// taken whole: their elements have no names, except for containers.
 func flatten(s docker.ServiceSpec) map[string]string {
 	leaves := make(map[string]string)
 	var visit func(path string, v reflect.Value)
@@ -87,6 +87,9 @@ func flatten(s docker.ServiceSpec) map[string]string {
 		}
 	}
 	visit("", reflect.ValueOf(s))
+	for _, c := range s.TaskTemplate.Containers {
+		visit("TaskTemplate.Containers."+c.Name, reflect.ValueOf(c))
+	}
 	return leaves
 }
 
@@ -102,6 +105,8 @@ func list(v reflect.Value) string {
 		switch e := v.Index(i).Interface().(type) {
 		case string, netip.Addr:
 			texts[i] = fmt.Sprintf("%q", e)
+		case docker.Container:
+			texts[i] = e.Name
 		case docker.PortConfig:
 			texts[i] = portText(e)
 		case docker.NetworkAttachment:

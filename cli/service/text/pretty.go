@@ -51,9 +51,12 @@ func Pretty(w io.Writer, s *clusterpb.Service, now time.Time) {
 	p.updateConfig("UpdateConfig", v.Spec.UpdateConfig)
 	p.updateConfig("RollbackConfig", v.Spec.RollbackConfig)
 	p.restart(v.Spec.TaskTemplate.RestartPolicy)
+	p.section("ContainerSpec")
 	p.container(v.Spec.TaskTemplate.ContainerSpec)
-	p.health(v.Spec.TaskTemplate.ContainerSpec.Healthcheck)
+	p.health("Healthcheck", v.Spec.TaskTemplate.ContainerSpec.Healthcheck)
+	p.health("Readiness check", v.Spec.TaskTemplate.ContainerSpec.Readiness)
 	p.resources(v.Spec.TaskTemplate.Resources)
+	companions(w, v.Spec.TaskTemplate.Containers)
 	p.log(v.Spec.TaskTemplate.LogDriver)
 	p.networks(v.Spec.TaskTemplate.Networks)
 	p.line(0, "Allowed From", strings.Join(v.Spec.AllowFrom, " "))
@@ -210,7 +213,6 @@ func (p layout) restart(r *docker.RestartPolicy) {
 }
 
 func (p layout) container(c docker.ContainerSpec) {
-	p.section("ContainerSpec")
 	p.line(1, "Image", c.Image)
 	p.words("Command", c.Command)
 	p.words("Args", c.Args)
@@ -253,11 +255,11 @@ func (p layout) container(c docker.ContainerSpec) {
 	p.pairs(1, "Labels", c.Labels)
 }
 
-func (p layout) health(h *docker.Healthcheck) {
+func (p layout) health(name string, h *docker.Healthcheck) {
 	if h == nil {
 		return
 	}
-	p.section("Healthcheck")
+	p.section(name)
 	p.words("Test", h.Test)
 	p.line(1, "HTTP", h.HTTP)
 	number(p, "TCP", h.TCP)

@@ -1,0 +1,40 @@
+package text
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/muster/muster/proto/docker"
+)
+
+// companions writes the init containers and sidecars. The sections of each are indented,
+// which tells them from those of the main container.
+func companions(w io.Writer, list []docker.Container) {
+	for _, c := range list {
+		p := layout{w}
+		p.section("Container " + c.Name)
+		p.line(1, "Role", c.Role)
+		p.container(c.ContainerSpec)
+		var sections strings.Builder
+		p = layout{&sections}
+		p.health("Healthcheck", c.Healthcheck)
+		p.health("Readiness check", c.Readiness)
+		p.resources(c.Resources)
+		for line := range strings.Lines(sections.String()) {
+			fmt.Fprint(w, " ", line)
+		}
+	}
+}
+
+// Pods writes the state of the containers of each pod for people.
+func Pods(w io.Writer, pods []docker.Pod) {
+	if len(pods) == 0 {
+		return
+	}
+	p := layout{w}
+	p.section("Pods")
+	for _, one := range pods {
+		fmt.Fprintf(w, " %-18s %s\n", one.Name+":", one.Summary())
+	}
+}

@@ -76,6 +76,7 @@ type want struct {
 	networks string // names, in order
 	global   bool   // one on each node, of which all are well in the end
 	job      bool   // replicas are completions
+	pod      bool   // with an init container and a sidecar
 }
 
 // step does one thing.
@@ -86,6 +87,7 @@ func (m *model) step() {
 		func() string { return crowd(m) }, func() string { return rebalance(m) },
 		m.drain, m.activate, m.activate, m.crash, m.powerOff, m.isolate, m.repair, m.repair, m.repair,
 		m.leaderAway, m.leaderAway, m.endTask, m.addNetwork, m.removeNetwork, m.connect,
+		m.togglePod, m.togglePod, m.unready,
 	}
 	what := things[m.r.IntN(len(things))]()
 	if what != "" {
@@ -325,6 +327,7 @@ func (m *model) converge() {
 		m.t.Errorf("services after rest (-want +got):\n%s", diff)
 	}
 	m.compareNodes()
+	checkPodOrder(m.t, m.Cluster)
 }
 
 // seen returns the services of which all tasks serve.
@@ -332,6 +335,7 @@ func (m *model) seen() map[string]want {
 	s, seen := m.State(), make(map[string]want)
 	for svc := range s.Services() {
 		w := want{image: pod.Main(svc.GetSpec().GetTask()).GetImage(), networks: namedBy(svc), global: svc.GetSpec().GetGlobal() != nil, job: spec.IsJob(svc.GetSpec())}
+		w.pod = pod.Several(svc.GetSpec().GetTask())
 		for _, p := range svc.GetPorts() {
 			w.port = p.GetPublished()
 		}
@@ -362,7 +366,7 @@ func (m *model) compareNodes() {
 		var serving []string
 		for t := range s.TasksOn(n.ID) {
 			if lifecycle.Serving(t) {
-				serving = append(serving, t.GetId())
+				serving = append(serving, lasting(t)...)
 			}
 		}
 		slices.Sort(serving)

@@ -1,0 +1,87 @@
+package integration_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/cluster"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/worker/executor/executortest"
+)
+
+// togglePod turns the tasks of a service into pods of several containers, or back.
+func (m *model) togglePod() string {
+	name := m.name()
+	if _, exists := m.services[name]; !exists {
+		return ""
+	}
+	get, err := services(m.Control()).GetService(m.ctx, &controlpb.GetServiceRequest{Service: name})
+	if err == nil {
+		next := get.GetService().GetSpec()
+		if pod.Several(next.Task) {
+			next.Task.Containers = next.Task.Containers[:1]
+		} else {
+			aPod(m.Cluster)(next)
+		}
+		_, err = services(m.Control()).UpdateService(m.ctx, &controlpb.UpdateServiceRequest{Service: name, Spec: next, Version: get.GetService().GetVersion()})
+	}
+	what := "add or remove the other containers of " + name
+	m.changed(what, name, err, func(w *want) { w.pod = !w.pod })
+	return what
+}
+
+// unready lets the readiness checks on a worker fail for a while, during other steps.
+func (m *model) unready() string {
+	n := m.node("w")
+	for t := range m.State().TasksOn(n.ID) {
+		if lifecycle.Serving(t) && pod.Main(t.GetSpec()).GetReadiness() != nil {
+			n.Runtime.Change(t.GetId(), executortest.Behaviour{Failing: "ready"})
+			time.AfterFunc(8*time.Second, func() { n.Runtime.Change(t.GetId(), executortest.Behaviour{}) })
+		}
+	}
+	return "fail the readiness checks on " + n.Name
+}
+
+// lasting returns the ids of the containers that run in a task that serves.
+func lasting(t *clusterpb.Task) (ids []string) {
+	for _, c := range t.GetSpec().GetContainers() {
+		if c.GetRole() != pod.Init {
+			ids = append(ids, pod.ContainerID(t.GetId(), c.GetName()))
+		}
+	}
+	return ids
+}
+
+// checkPodOrder holds every state that the cluster was in against the order in the pods of
+// aPod.
+func checkPodOrder(t *testing.T, c *cluster.Cluster) {
+	t.Helper()
+	for s := range c.History() {
+		for task := range s.Tasks() {
+			if broken := brokenOrder(task); broken != "" {
+				t.Fatalf("%s: %s: %v", cluster.Line(task), broken, task.GetStatus())
+			}
+		}
+	}
+}
+
+func brokenOrder(t *clusterpb.Task) string {
+	main, setup, proxy := pod.StatusAt(t.GetStatus(), 0), pod.StatusAt(t.GetStatus(), 1), pod.StatusAt(t.GetStatus(), 2)
+	switch {
+	case !pod.Several(t.GetSpec()):
+	case proxy.GetState() != pod.Waiting && (setup.GetState() != pod.Exited || setup.GetExitCode() != 0):
+		return "the sidecar started before the init container had completed"
+	case main.GetState() != pod.Waiting && proxy.GetState() < pod.Running:
+		return "the main container started before the sidecar"
+	case proxy.GetState() == pod.Stopped && proxy.GetFinishedAt().AsTime().Before(main.GetFinishedAt().AsTime()):
+		return "the sidecar was stopped before the main container"
+	case lifecycle.Serving(t) && (main.GetState() != pod.Running || proxy.GetState() != pod.Running):
+		return "it serves although a container does not run"
+	case t.GetStatus().GetState() == lifecycle.Complete && !pod.Ended(proxy):
+		return "it is complete although the sidecar runs"
+	}
+	return ""
+}

@@ -1,0 +1,151 @@
+package integration_test
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/cluster"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/worker/executor/executortest"
+)
+
+// aPod gives the tasks of a service an init container, a sidecar and a readiness check.
+func aPod(c *cluster.Cluster) func(*clusterpb.ServiceSpec) {
+	c.Script("setup", executortest.Behaviour{ExitAfter: 2 * time.Second})
+	c.Script("proxy", executortest.Behaviour{StopDelay: time.Second})
+	return func(s *clusterpb.ServiceSpec) {
+		pod.Main(s.Task).Readiness = &clusterpb.HealthCheck{Test: []string{"CMD-SHELL", "ready"}, Retries: 1}
+		s.Task.Containers = append(s.Task.Containers[:1],
+			&clusterpb.ContainerSpec{Name: "setup", Role: pod.Init, Image: "setup"},
+			&clusterpb.ContainerSpec{Name: "proxy", Role: pod.Sidecar, Image: "proxy"})
+	}
+}
+
+// replaceLeader crashes the leader and brings it back once another one leads.
+func replaceLeader(c *cluster.Cluster) {
+	leader := c.Leader()
+	c.Crash(leader)
+	c.Leader()
+	c.Restart(leader)
+}
+
+// TestPodJobSurvivesLosingLeaders: each container of each pod runs once, and sidecars end
+// with the job, though leaders and the worker's daemon die all the time.
+func TestPodJobSurvivesLosingLeaders(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
+		worker := c.Nodes["w1"]
+		c.Script("import", executortest.Behaviour{ExitAfter: 3 * time.Second})
+		c.Registry.MoveTag("proxy", "proxy@pinned")
+		svc := c.CreateService("import", 0, aJob(4, 2), aPod(c), func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = "import" })
+		for range 4 {
+			time.Sleep(1300 * time.Millisecond)
+			c.Crash(worker)
+			c.Restart(worker)
+			replaceLeader(c)
+		}
+		c.Eventually("all to complete", func() bool { return len(completedSlots(c.State(), svc)) == 4 })
+		if n, left := len(c.Tasks("import")), worker.Runtime.Running(); n != 4 || len(left) > 0 {
+			t.Errorf("%d tasks for 4 completions, and %v still run", n, left)
+		}
+		if got := pod.Pinned(c.Tasks("import")[0].GetImages(), "proxy"); got != "proxy@pinned" {
+			t.Errorf("the sidecar runs %s, which was not resolved", got)
+		}
+		checkPodOrder(t, c)
+	})
+}
+
+// TestReadinessAndLiveness: a task that is not ready leaves the published port, the virtual
+// address and the names on every node and comes back, whoever leads. One that is not alive
+// is replaced.
+func TestReadinessAndLiveness(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		if out := c.Leader().Muster(ctx, "network", "create", "back"); out.Status != 0 {
+			t.Fatal(out.Err)
+		}
+		c.CreateService("web", 2, aPod(c), published(8080), inNetworks("back"), func(s *clusterpb.ServiceSpec) {
+			pod.Main(s.Task).Health = &clusterpb.HealthCheck{Test: []string{"CMD-SHELL", "alive"}, Interval: seconds(1)}
+		})
+		c.Eventually("both to serve", func() bool { return len(c.Serving("web")) == 2 })
+		worker, task, other := c.Nodes["w1"], c.Serving("web")[0], c.Serving("web")[1]
+		virtual := c.Service("web").GetVirtual()
+		back := virtual[0].GetNetworkId()
+		inBack, inMesh := addressesIn(task.GetAttachments(), back)[0], netip.MustParseAddr(network.Answering(task.GetAttachments())[0])
+		reached := func(want bool) func() bool {
+			return func() bool {
+				for _, n := range c.Nodes {
+					if n.Kernel.LeadsTo(inMesh) != want {
+						return false
+					}
+				}
+				return slices.Contains(worker.Kernel.Behind(addressesIn(virtual, back)[0]), inBack) == want &&
+					slices.Contains(worker.Names.Ask(other.GetId(), "tasks.web"), inBack) == want
+			}
+		}
+		fail := func(check string) {
+			worker.Runtime.Change(task.GetId(), executortest.Behaviour{Failing: check, Output: "busy"})
+			replaceLeader(c)
+		}
+		c.Eventually("it to be reached", reached(true))
+		fail("ready")
+		c.Eventually("nothing to lead to it", reached(false))
+		if out := c.Leader().Muster(ctx, "service", "ps", "web").Out; !strings.Contains(out, "Running (not ready)") || !strings.Contains(out, "not ready: busy") {
+			t.Errorf("service ps does not tell:\n%s", out)
+		}
+		fail("none")
+		c.Eventually("it to be reached again", reached(true))
+		if n := len(c.Tasks("web")); n != 2 {
+			t.Errorf("%d tasks: readiness must replace none", n)
+		}
+		fail("alive")
+		c.Eventually("it to be replaced", func() bool {
+			now := ids(c.Serving("web"))
+			return len(now) == 2 && !contains(now, task.GetId())
+		})
+	})
+}
+
+// TestRolloutWaitsForReadiness: tasks that never become ready replace nothing.
+func TestRolloutWaitsForReadiness(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
+		c.Script("cold", executortest.Behaviour{Failing: "ready", Output: "no database"})
+		c.CreateService("web", 2, aPod(c), func(s *clusterpb.ServiceSpec) {
+			s.Update = &clusterpb.UpdateConfig{Order: clusterpb.UpdateConfig_ORDER_START_FIRST, ProgressDeadline: seconds(10)}
+		})
+		c.Eventually("both to serve", func() bool { return len(c.Serving("web")) == 2 })
+		before := ids(c.Serving("web"))
+		c.UpdateService("web", func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = "cold" })
+		c.Eventually("the rollout to say why it stops", func() bool {
+			return strings.Contains(c.Service("web").GetUpdate().GetMessage(), "not ready: no database")
+		})
+		if now := ids(c.Serving("web")); !slices.Equal(now, before) {
+			t.Errorf("%v serve, want %v", now, before)
+		}
+	})
+}
+
+// TestReadinessIsRestated: managers learn of a change of readiness that a daemon saved but
+// could not report before it died.
+func TestReadinessIsRestated(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
+		c.CreateService("web", 1, aPod(c), func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Readiness.Interval = seconds(0.2) })
+		c.Eventually("it to serve", func() bool { return len(c.Serving("web")) == 1 })
+		worker, id := c.Nodes["w1"], c.Serving("web")[0].GetId()
+		worker.Runtime.Change(id, executortest.Behaviour{Failing: "ready"})
+		c.Eventually("it not to serve", func() bool { return len(c.Serving("web")) == 0 })
+		manager := c.Leader()
+		c.Crash(manager)
+		worker.Runtime.Change(id, executortest.Behaviour{})
+		time.Sleep(time.Second)
+		c.Crash(worker)
+		c.Restart(manager)
+		c.Leader()
+		c.Restart(worker)
+		c.Eventually("it to serve again", func() bool { return contains(ids(c.Serving("web")), id) })
+	})
+}

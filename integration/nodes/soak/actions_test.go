@@ -128,6 +128,7 @@ func faults() []action {
 			s.pause(0, 15*time.Second)
 			n.Start()
 		}},
+		{name: "interrupt a pod on", do: interruptPod},
 		{name: "wipe", do: wipe},
 		{name: "clone", do: clone},
 		{name: "freeze the disk of the leader,", on: (*soak).leader, do: freezeDisk},

@@ -7,13 +7,17 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // FetchFile returns what is in a revision of a secret or config to a node with a
-// task that has it. PermissionDenied for all others, also where there is none.
+// task that has it, or whose volume does. PermissionDenied for all others, also where there is none.
 func (i *Inventory) FetchFile(ctx context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
 	nodeID, err := call.Node(ctx)
 	if err != nil {
@@ -21,12 +25,27 @@ func (i *Inventory) FetchFile(ctx context.Context, r *dispatchpb.FetchFileReques
 	}
 	st := i.Store.State()
 	for t := range st.TasksOn(nodeID) {
-		if lifecycle.Ended(t.GetStatus().GetState()) || !file.Has(t.GetFiles(), r.GetFileId(), r.GetRevision()) {
+		if lifecycle.Ended(t.GetStatus().GetState()) {
 			continue
 		}
-		if content, ok := st.FileContent(r.GetFileId(), r.GetRevision()); ok {
+		if content, ok := st.FileContent(r.GetFileId(), revisionFor(st, t, r)); ok {
 			return &dispatchpb.FetchFileResponse{Content: content}, nil
 		}
 	}
 	return nil, fmt.Errorf("revision %d of file %.64q: no task of node %s has it: %w", r.GetRevision(), r.GetFileId(), nodeID, errdefs.ErrPermissionDenied)
+}
+
+// revisionFor returns the revision that a task entitles its node to; 0 is none.
+func revisionFor(st *state.State, t *clusterpb.Task, r *dispatchpb.FetchFileRequest) uint64 {
+	if file.Has(t.GetFiles(), r.GetFileId(), r.GetRevision()) {
+		return r.GetRevision()
+	}
+	n, _ := st.Node(t.GetNodeId())
+	for _, name := range spec.VolumesOf(t, n) {
+		if v, _ := st.Volume(name); r.GetRevision() == 0 && volume.HasSecret(v, r.GetFileId()) {
+			f, _ := st.File(r.GetFileId())
+			return file.Present(f).GetNumber()
+		}
+	}
+	return 0
 }

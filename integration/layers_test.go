@@ -75,6 +75,7 @@ const layers = `
 	PROTO < worker/* < worker/task, worker/executor/containerd < worker;
 	dispatcher/agent, ingress, ingress/dns/names < worker;
 	NOTHING < worker/init;
+	internal/text < worker/volumes/archive < worker/*;
 	NOTHING < worker/executor/program < worker/executor/containerd;
 	PROTO < worker/executor/confinement < worker/executor/containerd;
 

@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/manager/orchestrator/restart"
 	"github.com/muster/muster/manager/orchestrator/update"
 	"github.com/muster/muster/manager/scheduler"
+	"github.com/muster/muster/manager/volumes"
 	"github.com/muster/muster/manager/whereabouts"
 	"github.com/muster/muster/proto/id"
 )
@@ -34,6 +35,7 @@ func controllers() []*control.Controller {
 		restart.Controller(),                  // starts replacements when their time has come
 		enforce.Controller(id.New),            // moves tasks off nodes that have lost resources
 		rebalance.Controller(id.New),          // moves tasks to less loaded nodes
+		volumes.Controller(),                  // moves volumes, and stops the tasks of those that move or drain
 		scheduler.Controller(),                // places tasks and gives them addresses
 		reaper.Controller(),                   // forgets tasks that are history
 		membership.Controller(time.Now()),     // forgets nodes that joined and never connected

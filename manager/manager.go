@@ -93,7 +93,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	users := api.New(api.Config{
 		Store: m.cfg.Store, Members: m.cfg.Store, Images: m.cfg.Images, Gossip: m.cfg.Gossip,
 		Preview: preview, Explain: scheduler.Explain, Moves: scheduler.Moves, Tally: tally,
-		LowWaterMark: m.dispatcher.LowWaterMark, Node: m.cfg.Node,
+		LowWaterMark: m.dispatcher.LowWaterMark, Node: m.cfg.Node, Objections: scheduler.Objections,
 	})
 	users.Register(s)
 	controlpb.RegisterLogServiceServer(s, m.broker)

@@ -24,7 +24,11 @@ func (h *handler) Register(ctx context.Context) (*dispatchpb.Register, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &dispatchpb.Register{Description: desc, Images: h.images.atRegistration(ctx), Volumes: h.volumes.held(), Instance: h.instance}, nil
+	volumes, err := h.volumes.held()
+	if err != nil {
+		return nil, fmt.Errorf("list volumes: %w", err)
+	}
+	return &dispatchpb.Register{Description: desc, Images: h.images.atRegistration(ctx), Volumes: volumes, Instance: h.instance}, nil
 }
 
 // newInstance names a run of the daemon.

@@ -4,12 +4,15 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// Volumes are the node's; volumes.Store implements it.
+// Volumes are the node's; volumes.Agent implements it.
 type Volumes interface {
 	// Held returns the volumes with a name that the node has, ordered by it.
 	Held() ([]*clusterpb.NodeVolume, error)
@@ -17,6 +20,8 @@ type Volumes interface {
 	Changed() <-chan struct{}
 	// Order tells what users said of volumes: how they are made, or that they go.
 	Order(list []*clusterpb.Volume) error
+	// Run does the node's part of moves until ctx is done.
+	Run(ctx context.Context) error
 }
 
 // volumeReporter tells managers which volumes the node has.
@@ -29,15 +34,13 @@ type volumeReporter struct {
 	news *dispatchpb.ReportVolumes // not told yet
 }
 
-func (r *volumeReporter) held() []*clusterpb.NodeVolume {
+// held lists the volumes. An error must not be reported as an empty list: managers would
+// start their tasks on other nodes, without the data.
+func (r *volumeReporter) held() ([]*clusterpb.NodeVolume, error) {
 	if r.volumes == nil {
-		return nil
+		return nil, nil
 	}
-	list, err := r.volumes.Held()
-	if err != nil {
-		r.log.Warn("the node's volumes cannot be listed", "err", err)
-	}
-	return list
+	return r.volumes.Held()
 }
 
 func (r *volumeReporter) run(ctx context.Context) error {
@@ -45,13 +48,30 @@ func (r *volumeReporter) run(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return r.volumes.Run(ctx) })
+	g.Go(func() error { return r.watch(ctx) })
+	return g.Wait()
+}
+
+// relistDelay is the pause after the volumes could not be listed.
+const relistDelay = 30 * time.Second
+
+func (r *volumeReporter) watch(ctx context.Context) error {
+	var again <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-r.volumes.Changed():
+		case <-again:
 		}
-		list := r.held()
+		list, err := r.held()
+		if err != nil {
+			r.log.WarnContext(ctx, "the node's volumes cannot be listed", "err", err)
+			again = time.After(relistDelay)
+			continue
+		}
 		r.mu.Lock()
 		r.news = &dispatchpb.ReportVolumes{Volumes: list}
 		r.mu.Unlock()

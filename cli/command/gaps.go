@@ -64,7 +64,6 @@ var gaps = map[string]string{
 	"top":              "",
 	"trust":            "",
 	"unpause":          "",
-	"volume update":    "how a volume is made does not change: create another one",
 	"wait":             "",
 }
 
@@ -92,14 +91,10 @@ var flagGaps = map[string][]string{
 	"secret create":   {"driver"},
 	"swarm init":      {"autolock", "external-ca", "max-snapshots", "snapshot-interval"},
 	"swarm update":    {"autolock", "external-ca", "max-snapshots", "snapshot-interval"},
-	"volume create": {
-		"availability", "group", "limit-bytes", "required-bytes", "scope", "secret", "sharing", "topology-preferred", "topology-required", "type",
-	},
-	"volume ls":  {"cluster"},
-	"image load": {"platform"},
-	"image ls":   {"all", "tree"},
-	"image pull": {"all-tags", "disable-content-trust", "platform"},
-	"image rm":   {"no-prune", "platform"},
+	"image load":      {"platform"},
+	"image ls":        {"all", "tree"},
+	"image pull":      {"all-tags", "disable-content-trust", "platform"},
+	"image rm":        {"no-prune", "platform"},
 }
 
 // shortGaps are the letters of such flags.

@@ -31,6 +31,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		return nil, err
 	}
 	kept := volumes.New(filepath.Join(r.cfg.StateDir, "volumes"))
+	kept.Fetch = r.fetch
 	cfg := containerd.Config{
 		Client:       r.client,
 		StateDir:     r.cfg.StateDir,

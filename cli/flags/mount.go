@@ -36,6 +36,9 @@ func parseMount(s string) (*clusterpb.Mount, error) {
 			kind = strings.ToLower(value)
 		}
 	}
+	if kind == "cluster" { // every volume with a name is known to the cluster
+		kind = "volume"
+	}
 	m, err := mountOf(kind)
 	if err != nil {
 		return nil, err

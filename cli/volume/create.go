@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -16,44 +17,37 @@ import (
 )
 
 func newCreateCommand(env *command.Env) *cobra.Command {
-	v := &clusterpb.VolumeSpec{}
+	v, policy := &clusterpb.VolumeSpec{}, &clusterpb.VolumePolicy{}
 	cmd := &cobra.Command{
 		Use:   "create [OPTIONS] [VOLUME]",
-		Short: "Say how a volume is made",
-		Long:  "Say how a volume is made. A node makes it when a task first needs it. Services that mount a volume of another name need no such command.",
+		Short: "Create a volume",
+		Long:  "Create a volume with options, labels or rules for its use. A node makes it when a task first needs it. A plain volume needs no such command: a service can just mount it.",
 		Args:  command.MaxArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v.Name = id.New()
 			if len(args) > 0 {
 				v.Name = args[0]
 			}
-			return runCreate(cmd.Context(), env, v)
+			return runCreate(cmd.Context(), env, v, policy)
 		},
-	}
-	put := func(entries *map[string]string) func([2]string) {
-		return func(kv [2]string) {
-			if *entries == nil {
-				*entries = make(map[string]string)
-			}
-			(*entries)[kv[0]] = kv[1]
-		}
 	}
 	fs := cmd.Flags()
 	flags.Default(flags.Var(fs, "driver", "d", "driver: "+docker.VolumeDriver, flags.OneOf([]string{docker.VolumeDriver}, map[string]bool{docker.VolumeDriver: true}), func(bool) {}), docker.VolumeDriver)
 	flags.Repeatable(flags.Var(fs, "label", "", "volume label", flags.Label, put(&v.Labels)))
-	flags.Repeatable(flags.Var(fs, "opt", "o", "what is mounted, as mount(8) has it: type=TYPE, device=DEVICE and o=OPTIONS", flags.Pair, put(&v.Options)))
+	flags.Repeatable(flags.Var(fs, "opt", "o", "what is mounted, as mount(8) has it: type=TYPE, device=DEVICE and o=OPTIONS; or size=BYTES to limit it", flags.Pair, put(&v.Options)))
+	policyFlags(cmd, v, policy)
 	return cmd
 }
 
-func runCreate(ctx context.Context, env *command.Env, v *clusterpb.VolumeSpec) error {
-	if err := spec.ValidateVolume(v); err != nil {
+func runCreate(ctx context.Context, env *command.Env, v *clusterpb.VolumeSpec, policy *clusterpb.VolumePolicy) error {
+	if err := cmp.Or(spec.ValidateVolume(v), spec.ValidateVolumePolicy(v, policy)); err != nil {
 		return err
 	}
 	volumes, err := command.Client(env, controlpb.NewVolumeServiceClient)()
 	if err != nil {
 		return err
 	}
-	if _, err := volumes.CreateVolume(ctx, &controlpb.CreateVolumeRequest{Spec: v}); err != nil {
+	if _, err := volumes.CreateVolume(ctx, &controlpb.CreateVolumeRequest{Spec: v, Policy: policy}); err != nil {
 		return err
 	}
 	fmt.Fprintln(env.Out, v.GetName())

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
@@ -14,6 +15,7 @@ import (
 	"github.com/muster/muster/cli/render"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/docker"
+	"github.com/muster/muster/proto/volume"
 )
 
 func newInspectCommand(env *command.Env) *cobra.Command {
@@ -43,6 +45,21 @@ func pretty(w io.Writer, v *controlpb.VolumeView, now time.Time) {
 	line("Name", s.GetName())
 	line("Labels", strings.Join(render.Pairs(s.GetLabels()), " "))
 	line("Options", strings.Join(render.Pairs(s.GetOptions()), " "))
+	p := v.GetVolume().GetPolicy()
+	line("Secrets", strings.Join(render.Pairs(p.GetSecrets()), " "))
+	line("Group", p.GetGroup())
+	line("Availability", volume.Word(volume.Availability(v.GetVolume())))
+	line("Scope", volume.Word(p.GetScope()))
+	line("Sharing", volume.Word(p.GetSharing()))
+	for _, t := range p.GetRequired() {
+		line("Topology required", strings.Join(render.Pairs(t.GetLabels()), ","))
+	}
+	for _, t := range p.GetPreferred() {
+		line("Topology preferred", strings.Join(render.Pairs(t.GetLabels()), ","))
+	}
+	if n := p.GetRequiredBytes(); n > 0 {
+		line("Required space", units.BytesSize(float64(n)))
+	}
 	line("Created", render.Ago(v.GetVolume().GetCreatedAt(), now))
 	for _, h := range v.GetHolders() {
 		state := ""
@@ -51,5 +68,6 @@ func pretty(w io.Writer, v *controlpb.VolumeView, now time.Time) {
 		}
 		line("On node", fmt.Sprintf("%s%s, used %s", h.GetHostname(), state, render.Ago(h.GetVolume().GetUsedAt(), now)))
 	}
+	line("Move", moveStatus(v))
 	line("Services", strings.Join(v.GetServices(), " "))
 }

@@ -4,25 +4,30 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/docker"
+	"github.com/muster/muster/proto/volume"
 )
 
 func newListCommand(env *command.Env) *cobra.Command {
-	return noun.List[controlpb.VolumeServiceClient, *controlpb.VolumeView]{
+	var asCluster bool
+	cmd := noun.List[controlpb.VolumeServiceClient, *controlpb.VolumeView]{
 		Connect: command.Client(env, controlpb.NewVolumeServiceClient),
-		Table:   table,
+		Table:   func() render.Table { return table(asCluster) },
 		Filters: []noun.Filter[*controlpb.VolumeView]{
 			noun.Word("dangling", func(v *controlpb.VolumeView) string { return strconv.FormatBool(len(v.GetServices()) == 0) }, "true", "false"),
 			noun.Word("driver", func(*controlpb.VolumeView) string { return docker.VolumeDriver }, docker.VolumeDriver),
+			noun.Pattern("group", func(v *controlpb.VolumeView) string { return v.GetVolume().GetPolicy().GetGroup() }),
 			noun.Labels("label", labels),
 			noun.Pattern("name", name),
 		},
@@ -37,6 +42,8 @@ func newListCommand(env *command.Env) *cobra.Command {
 		Short:   "List volumes, their nodes and services",
 		Args:    command.NoArgs,
 	})
+	flags.On(cmd.Flags(), &asCluster, "cluster", "", "show group, availability and status, as Docker does for cluster volumes")
+	return cmd
 }
 
 func list(ctx context.Context, volumes controlpb.VolumeServiceClient) ([]*controlpb.VolumeView, error) {
@@ -49,17 +56,25 @@ func list(ctx context.Context, volumes controlpb.VolumeServiceClient) ([]*contro
 
 func labels(v *controlpb.VolumeView) map[string]string { return v.GetVolume().GetSpec().GetLabels() }
 
-func table() render.Table {
-	return render.Table{
-		{Field: "ID", Header: "ID", Hidden: true}, // its name: what --quiet shows
+func table(asCluster bool) render.Table {
+	columns := render.Table{
 		{Field: "Driver", Header: "DRIVER"},
 		{Field: "Name", Header: "VOLUME NAME"},
-		{Field: "Nodes", Header: "NODES"},
-		{Field: "Services", Header: "SERVICES"},
+		{Field: "Group", Header: "GROUP", Hidden: !asCluster},
+	}
+	if asCluster { // in Docker's order
+		columns = append(columns[1:], columns[0])
+	}
+	return slices.Concat(columns, render.Table{
+		{Field: "Availability", Header: "AVAILABILITY", Hidden: !asCluster},
+		{Field: "Status", Header: "STATUS", Hidden: !asCluster},
+		{Field: "Nodes", Header: "NODES", Hidden: asCluster},
+		{Field: "Services", Header: "SERVICES", Hidden: asCluster},
+		{Field: "ID", Header: "ID", Hidden: true}, // its name: what --quiet shows
 		{Field: "Labels", Header: "LABELS", Hidden: true},
 		{Field: "Scope", Header: "SCOPE", Hidden: true},
 		{Field: "Mountpoint", Header: "MOUNTPOINT", Hidden: true}, // Docker's: nodes have it where they are told to
-	}
+	})
 }
 
 func row(v *controlpb.VolumeView) render.Row {
@@ -72,18 +87,38 @@ func row(v *controlpb.VolumeView) render.Row {
 			nodes = append(nodes, h.GetHostname())
 		}
 	}
+	if volume.Transferring(v.GetVolume().GetMove()) {
+		nodes = append(nodes, "moving to "+v.GetMoveTarget())
+	}
 	services := strings.Join(shown.Services, ", ")
 	if v.GetVolume().GetRemoved() {
 		services = "(being removed)"
 	}
 	return render.Row{
-		"ID":         shown.Name,
-		"Driver":     shown.Driver,
-		"Name":       shown.Name,
-		"Nodes":      strings.Join(nodes, ", "),
-		"Services":   services,
-		"Labels":     strings.Join(render.Pairs(shown.Labels), ","),
-		"Scope":      shown.Scope,
-		"Mountpoint": shown.Mountpoint,
+		"ID":           shown.Name,
+		"Driver":       shown.Driver,
+		"Name":         shown.Name,
+		"Nodes":        strings.Join(nodes, ", "),
+		"Services":     services,
+		"Group":        shown.ClusterVolume.Spec.Group,
+		"Availability": string(shown.ClusterVolume.Spec.Availability),
+		"Status":       status(v),
+		"Labels":       strings.Join(render.Pairs(shown.Labels), ","),
+		"Scope":        shown.Scope,
+		"Mountpoint":   shown.Mountpoint,
 	}
+}
+
+func status(v *controlpb.VolumeView) string {
+	switch {
+	case v.GetVolume().GetRemoved():
+		return "being removed"
+	case volume.Moving(v.GetVolume().GetMove()):
+		return "moving from " + moveStatus(v)
+	case v.GetTasks() > 0:
+		return "in use"
+	case len(v.GetHolders()) > 0:
+		return "created"
+	}
+	return "pending creation"
 }

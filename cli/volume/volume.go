@@ -11,11 +11,15 @@ import (
 // New returns the volume command.
 func New(env *command.Env) *cobra.Command {
 	return command.Group("volume", "Manage volumes",
+		newBackupCommand(env),
 		newCreateCommand(env),
 		newInspectCommand(env),
 		newListCommand(env),
+		newMoveCommand(env),
 		newPruneCommand(env),
 		newRemoveCommand(env),
+		newRestoreCommand(env),
+		newUpdateCommand(env),
 	)
 }
 

@@ -121,7 +121,7 @@ func logger(t *testing.T) *slog.Logger {
 // machine adds a machine whose daemon does not run.
 func (c *Cluster) machine(name, dir string) {
 	n := &Node{
-		Name: name, Runtime: executortest.New(), Kernel: newKernel(), Names: newNames(), volumes: &volumes{changed: make(chan struct{}, 1)}, cluster: c,
+		Name: name, Runtime: executortest.New(), Kernel: newKernel(), Names: newNames(), cluster: c,
 		addr: netip.AddrFrom4([4]byte{192, 0, 2, byte(len(c.Nodes) + 1)}), dir: filepath.Join(dir, name), disk: raftstore.NewMemory(),
 	}
 	c.must(os.MkdirAll(n.dir, 0o700))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 
 	"github.com/containerd/errdefs"
 
@@ -16,6 +17,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/worker/describe"
 	"github.com/muster/muster/worker/trouble"
+	"github.com/muster/muster/worker/volumes"
 )
 
 // machine is what a life of the daemon makes of its machine.
@@ -23,17 +25,20 @@ func (l *life) machine(applied, named func(index uint64)) (*node.Machine, error)
 	n := l.of
 	n.Kernel.serve(applied)
 	n.Names.serve(named)
+	kept := volumes.New(filepath.Join(n.dir, "volumes"))
+	kept.Kernel = volumeKernel{n, l.host.dead}
+	kept.Fetch = func(ctx context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
+		return node.FetchFile(ctx, l.node, r)
+	}
 	return &node.Machine{
 		Plane: &plane{Kernel: n.Kernel, dead: l.host.dead},
 		Trace: n.Kernel,
 		Names: &resolver{Names: n.Names, dead: l.host.dead},
 		Executor: &runtime{
-			fake: n.Runtime, volumes: n.volumes, dead: l.host.dead, signal: func(t *clusterpb.Task) { n.cluster.signalled(n, t) },
-			fetch: func(ctx context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
-				return node.FetchFile(ctx, l.node, r)
-			},
+			fake: n.Runtime, volumes: kept, dead: l.host.dead, signal: func(t *clusterpb.Task) { n.cluster.signalled(n, t) },
+			fetch: kept.Fetch, hostname: n.Name,
 		},
-		Volumes:  n.volumes,
+		Volumes:  kept,
 		Logs:     journal{n},
 		Describe: describeMachine,
 		Troubles: trouble.New(slog.New(slog.DiscardHandler)),

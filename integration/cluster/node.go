@@ -32,7 +32,7 @@ type Node struct {
 	// GossipPortTaken: another process has the gossip port.
 	GossipPortTaken atomic.Bool
 
-	volumes    *volumes
+	diskDelay  atomic.Int64 // a time.Duration
 	cluster    *Cluster
 	addr       netip.Addr
 	role       clusterpb.NodeRole // unspecified while in no cluster

@@ -8,6 +8,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // Isolate cuts a node off from all others. Nobody is told.
@@ -50,6 +51,17 @@ func (c *Cluster) CrashAtEntry(n *Node, further uint64, limit time.Duration) {
 		if last, _ := n.disk.Log.LastIndex(); last >= first+further {
 			break
 		}
+	}
+	c.Crash(n)
+}
+
+// CrashWhen kills the daemon of a node as soon as a manager holds a state of which is
+// holds, before another node can have acted on it; or after a minute.
+func CrashWhen(n *Node, is func(*state.State) bool) {
+	c := n.cluster
+	c.t.Helper()
+	for start := time.Now(); time.Since(start) < time.Minute && !is(c.State()); {
+		time.Sleep(latency / 2)
 	}
 	c.Crash(n)
 }

@@ -10,15 +10,17 @@ import (
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/executor/executortest"
 	"github.com/muster/muster/worker/files"
+	"github.com/muster/muster/worker/volumes"
 )
 
 // runtime is the connection of one life of a daemon to the node's container
 // runtime, which outlives it: once the daemon was killed, nothing that it
 // still tries happens.
 type runtime struct {
-	fake    *executortest.Fake
-	volumes *volumes
-	dead    <-chan struct{}
+	fake     *executortest.Fake
+	volumes  *volumes.Store
+	hostname string
+	dead     <-chan struct{}
 	// signal is called before each stop signal.
 	signal func(*clusterpb.Task)
 	// fetch asks the managers for a secret or config.
@@ -51,7 +53,9 @@ func (r *runtime) Prepare(ctx context.Context, req executor.Request, progress fu
 			return err
 		}
 	}
-	r.volumes.use(req.Task)
+	if err := mountVolumes(ctx, r.volumes, req.Task, r.hostname); err != nil {
+		return err
+	}
 	return r.fake.Prepare(ctx, req, progress)
 }
 
@@ -94,7 +98,10 @@ func (r *runtime) Release(ctx context.Context, taskID string) error {
 	if err := r.alive(ctx); err != nil {
 		return err
 	}
-	return r.fake.Release(ctx, taskID)
+	if err := r.fake.Release(ctx, taskID); err != nil {
+		return err
+	}
+	return r.volumes.Release(taskID, nil)
 }
 
 // Remove implements executor.Executor.
@@ -102,7 +109,10 @@ func (r *runtime) Remove(ctx context.Context, taskID string) error {
 	if err := r.alive(ctx); err != nil {
 		return err
 	}
-	return r.fake.Remove(ctx, taskID)
+	if err := r.fake.Remove(ctx, taskID); err != nil {
+		return err
+	}
+	return r.volumes.Release(taskID, nil)
 }
 
 // List implements executor.Executor.

@@ -1,78 +1,56 @@
 package cluster
 
 import (
-	"cmp"
-	"slices"
-	"sync"
+	"context"
+	"path/filepath"
+	"time"
 
-	"google.golang.org/protobuf/types/known/timestamppb"
+	"github.com/containerd/errdefs"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/template"
+	"github.com/muster/muster/worker/volumes"
 )
 
-// volumes are what a node keeps, of which there is nothing but the names.
-type volumes struct {
-	changed chan struct{}
+// VolumeDir is where the content of a volume is on the node: volumes are real directories.
+func VolumeDir(n *Node, name string) string { return filepath.Join(n.dir, "volumes", name, "_data") }
 
-	mu   sync.Mutex
-	list []*clusterpb.NodeVolume
-}
+// SetDiskDelay makes the node take that long to write a copy of a volume to disk.
+func SetDiskDelay(n *Node, d time.Duration) { n.diskDelay.Store(int64(d)) }
 
-// use makes the volumes of a task.
-func (v *volumes) use(t *clusterpb.Task) {
-	names := spec.VolumesOf(t, nil)
-	if len(names) == 0 {
-		return
+// mountVolumes gives a task its volumes with a name.
+func mountVolumes(ctx context.Context, s *volumes.Store, t *clusterpb.Task, hostname string) error {
+	t, err := spec.Expand(t, template.Node{Hostname: hostname})
+	if err != nil {
+		return err
 	}
-	v.mu.Lock()
-	now := timestamppb.Now()
-	for _, name := range names {
-		one := &clusterpb.NodeVolume{Spec: &clusterpb.VolumeSpec{Name: name}, CreatedAt: now, UsedAt: now}
-		v.list = slices.DeleteFunc(slices.Clone(v.list), func(old *clusterpb.NodeVolume) bool {
-			if old.GetSpec().GetName() == name {
-				one.CreatedAt = old.GetCreatedAt()
-				return true
+	for i, m := range pod.Mounts(t.GetSpec()) {
+		if v := m.GetVolume().GetVolume(); v.GetName() != "" {
+			if _, err := s.Volume(ctx, t.GetId(), i, &clusterpb.VolumeMount{Volume: v}); err != nil {
+				return err
 			}
-			return false
-		})
-		v.list = append(v.list, one)
-	}
-	slices.SortFunc(v.list, func(a, b *clusterpb.NodeVolume) int { return cmp.Compare(a.GetSpec().GetName(), b.GetSpec().GetName()) })
-	v.mu.Unlock()
-	v.tell()
-}
-
-func (v *volumes) tell() {
-	select {
-	case v.changed <- struct{}{}:
-	default:
-	}
-}
-
-// Held implements the Volumes of a worker.
-func (v *volumes) Held() ([]*clusterpb.NodeVolume, error) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.list, nil
-}
-
-// Changed implements the Volumes of a worker.
-func (v *volumes) Changed() <-chan struct{} { return v.changed }
-
-// Order implements the Volumes of a worker.
-func (v *volumes) Order(list []*clusterpb.Volume) error {
-	v.mu.Lock()
-	before := len(v.list)
-	v.list = slices.DeleteFunc(slices.Clone(v.list), func(have *clusterpb.NodeVolume) bool {
-		return slices.ContainsFunc(list, func(o *clusterpb.Volume) bool {
-			return o.GetRemoved() && o.GetSpec().GetName() == have.GetSpec().GetName()
-		})
-	})
-	gone := len(v.list) < before
-	v.mu.Unlock()
-	if gone {
-		v.tell()
+		}
 	}
 	return nil
+}
+
+// volumeKernel is a volumes.Kernel that mounts and limits nothing.
+type volumeKernel struct {
+	of   *Node
+	dead <-chan struct{}
+}
+
+func (volumeKernel) Mount(context.Context, map[string]string, string) error { return nil }
+
+func (volumeKernel) Limit(string, int64) error { return nil }
+
+func (k volumeKernel) Sync(string) error {
+	select {
+	case <-k.dead:
+		return errdefs.ErrUnavailable
+	case <-time.After(time.Duration(k.of.diskDelay.Load())):
+		return nil
+	}
 }

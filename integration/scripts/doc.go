@@ -26,7 +26,8 @@
 //	                    commands and flags, and make these targets, is checked
 //
 // A command stands behind "$ " or "# ", and reads what a "printf TEXT |" before it
-// writes. Two spaces and "#" begin a comment; "exit status N" in it says that the
+// writes; "> FILE" keeps its output for a later "< FILE".
+// Two spaces and "#" begin a comment; "exit status N" in it says that the
 // command fails. Output that is shown must be what the command prints, where "…"
 // stands for any text and alone on a line for any lines. A token that is written
 // MSTR-1-… is the one last printed, tasks of app:broken fail at once, and those of

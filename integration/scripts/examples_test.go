@@ -71,7 +71,7 @@ func TestExamples(t *testing.T) {
 					n.Runtime.Script("app:broken", executortest.Behaviour{ExitAfter: time.Second, Exit: executor.Exit{Code: 1}})
 					n.Runtime.Script("import:1.0", executortest.Behaviour{ExitAfter: time.Second})
 				}
-				r := &reader{ctx: ctx, cluster: c}
+				r := &reader{ctx: ctx, cluster: c, files: make(map[string]string)}
 				for _, b := range blocks {
 					r.try(c.T(), b)
 				}
@@ -183,8 +183,12 @@ func parses(args []string) error {
 type reader struct {
 	ctx     context.Context
 	cluster *cluster.Cluster
-	join    []string // what the last output said that machines join by
+	join    []string          // what the last output said that machines join by
+	files   map[string]string // what was redirected
 }
+
+// redirection splits any line into a command, "<", ">" or nothing, and a file.
+var redirection = regexp.MustCompile(`^(.*?)(?: ([<>]) ([\w.]+))?$`)
 
 // joins finds the command that lets a machine join.
 var joins = regexp.MustCompile(`(?m)^ *muster (swarm join --token \S+ \S+)$`)
@@ -197,7 +201,11 @@ func (r *reader) try(t *testing.T, b block) {
 	}
 	for _, e := range b.commands {
 		line, input := e.piped()
-		words, err := shellwords.Parse(line)
+		redirect := redirection.FindStringSubmatch(line)
+		if redirect[2] == "<" {
+			input = r.files[redirect[3]]
+		}
+		words, err := shellwords.Parse(redirect[1])
 		if err != nil || len(words) == 0 || words[0] != "muster" {
 			t.Fatalf("%s: only muster is run; a block with other commands says %q", e.at, onRealMachines)
 		}
@@ -206,6 +214,9 @@ func (r *reader) try(t *testing.T, b block) {
 			args = r.join
 		}
 		got := on.MusterWith(r.ctx, input, args...)
+		if redirect[2] == ">" {
+			r.files[redirect[3]], got.Out = got.Out, ""
+		}
 		text := got.Out + got.Err
 		if got.Status != e.status {
 			t.Fatalf("%s: exit status %d, want %d:\n%s", e.at, got.Status, e.status, text)

@@ -45,6 +45,8 @@ type Config struct {
 	// LowWaterMark returns the lowest index of the state that the kernels of all
 	// live nodes hold, and what is closed when it rises.
 	LowWaterMark func() (mark uint64, risen <-chan struct{})
+	// Objections returns why a node could not take one more task of svc, wherever its volumes are.
+	Objections func(st *state.State, svc *clusterpb.Service, n *clusterpb.Node, now time.Time) []string
 	// Node opens a connection to the control port of a node.
 	Node func(id, addr string) (*grpc.ClientConn, error)
 }
@@ -71,7 +73,7 @@ func New(c Config) *API {
 			Store: c.Store, Images: c.Images, Preview: c.Preview, Explain: c.Explain, Moves: c.Moves, Tally: c.Tally, LowWaterMark: c.LowWaterMark,
 		},
 		task:   &task.Server{Store: c.Store},
-		volume: &volume.Server{Store: c.Store},
+		volume: &volume.Server{Store: c.Store, Objections: c.Objections, Node: c.Node},
 	}
 }
 

@@ -31,6 +31,7 @@ type cluster struct {
 	task         func(id string) (*clusterpb.Task, bool)
 	service      func(id string) (*clusterpb.Service, bool)
 	volume       func(name string) (*clusterpb.Volume, bool)
+	uses         volumeUses
 }
 
 // host is a node and what its tasks hold.
@@ -51,6 +52,7 @@ func survey(s *state.State, groups []*group, now time.Time) *cluster {
 	c := &cluster{
 		byID: make(map[string]*host), copies: make(map[string]map[*host]int), task: s.Task, service: s.Service, volume: s.Volume, failureLimit: failureLimit,
 	}
+	c.uses = volumeUses{state: s, hosts: c.byID}
 	if kept := int(spec.HistoryLimit(s.Cluster().GetSpec())); kept > 0 {
 		c.failureLimit = max(1, min(c.failureLimit, kept-1))
 	}

@@ -17,6 +17,7 @@ const (
 	tainted      reason = "taints that are not tolerated on %s"
 	notMatching  reason = "scheduling constraints not satisfied on %s"
 	badPlatform  reason = "unsupported platform on %s"
+	badTopology  reason = "topology of a volume not satisfied on %s"
 	portInUse    reason = "host-mode port already in use on %s"
 	tooMany      reason = "max replicas per node reached on %s"
 	badCondition reason = "constraints that cannot be read on %s"
@@ -27,7 +28,7 @@ type filter func(g *group, h *host) reason
 
 // filters returns all of them, in Swarm's order.
 func filters() []filter {
-	return []filter{ready, cpu, memory, generic, constraints, taints, platform, hostPorts, maxPerNode}
+	return []filter{ready, cpu, memory, generic, constraints, taints, platform, topology, hostPorts, maxPerNode}
 }
 
 // refuses runs all filters; the first that refuses counts.
@@ -37,7 +38,9 @@ func (g *group) refuses(h *host) reason { return g.first(h, filters()...) }
 func (g *group) lacks(h *host) reason { return g.first(h, cpu, memory, generic, hostPorts, maxPerNode) }
 
 // mismatches runs the others.
-func (g *group) mismatches(h *host) reason { return g.first(h, ready, constraints, taints, platform) }
+func (g *group) mismatches(h *host) reason {
+	return g.first(h, ready, constraints, taints, platform, topology)
+}
 
 func (g *group) first(h *host, filters ...filter) reason {
 	for _, f := range filters {

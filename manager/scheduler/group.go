@@ -8,6 +8,7 @@ import (
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/port"
+	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -25,7 +26,8 @@ type group struct {
 	broken      error // why the constraints cannot be read
 	tolerated   []constraint.Toleration
 	affinities  []affinity
-	maxPerNode  int // 0 is no limit
+	maxPerNode  int                 // 0 is no limit
+	volumes     []*clusterpb.Volume // those with a topology
 
 	copies   map[*host]int // wanted tasks of the service, shared by its groups; of survey
 	failures map[*host]int // recent failures of this spec
@@ -65,6 +67,7 @@ func (a affinity) metBy(h *host) bool {
 type groupKey struct {
 	service string
 	version uint64
+	volumes string
 }
 
 // waiting returns the tasks without a node in groups, ordered by priority and then
@@ -73,12 +76,13 @@ func waiting(s *state.State) []*group {
 	byKey := make(map[groupKey]*group)
 	var groups []*group
 	for t := range s.UnassignedTasks() {
-		k := groupKey{t.GetServiceId(), t.GetSpecVersion()}
+		volumes, names := withTopology(s, t)
+		k := groupKey{t.GetServiceId(), t.GetSpecVersion(), names}
 		g := byKey[k]
 		if g == nil {
 			g = newGroup(t)
 			g.priority = priorityOf(s, t)
-			byKey[k] = g
+			byKey[k], g.volumes = g, volumes
 			groups = append(groups, g)
 		}
 		g.tasks = append(g.tasks, t)
@@ -138,6 +142,9 @@ func (g *group) pull(h *host) (sum int) {
 		if a.metBy(h) {
 			sum += a.Weight
 		}
+	}
+	for _, v := range g.volumes {
+		sum += preferenceWeight * volume.Preference(v, h.node)
 	}
 	return sum
 }

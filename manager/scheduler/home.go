@@ -7,28 +7,37 @@ import (
 	"strings"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
 
 // home returns the node that has the volumes of a task, nil when none has, or why it
 // has to wait. Volumes that several tasks of a service share are on each node's disk
-// anew, and those of a file server are everywhere: they bind no task to a node.
+// anew, and those of a file server are everywhere: they bind no task to a node, unless
+// their scope says so.
 func (c *cluster) home(t *clusterpb.Task) (at *host, why string) {
-	for _, name := range spec.VolumesOf(t, nil) {
-		if v, ok := c.volume(name); ok && v.GetRemoved() {
-			return nil, fmt.Sprintf("volume %s is being removed: %s", name, c.holders(name))
-		}
-	}
-	if t.GetSlotNodeId() != "" {
-		return nil, "" // it has volumes of its own on each node
+	node, global := c.uses.state.Node(t.GetSlotNodeId())
+	names := spec.VolumesOf(t, node)
+	if len(names) == 0 {
+		return nil, ""
 	}
 	svc, _ := c.service(t.GetServiceId())
-	first := ""
-	for _, name := range spec.OwnVolumes(t, svc.GetSpec().GetReplicated().GetReplicas()) {
-		h := c.lastWith(name)
+	own, first := spec.OwnVolumes(t, svc.GetSpec().GetReplicated().GetReplicas()), ""
+	for _, name := range names {
+		v, _ := c.volume(name)
+		if why := c.denial(t, node, v); why != "" {
+			return nil, why
+		}
+		if (global || !slices.Contains(own, name)) && !volume.SingleNode(v) && !volume.Moving(v.GetMove()) {
+			continue
+		}
+		h := c.locate(name, v)
 		switch {
 		case h == nil || h == at:
+		case global && h.node != node:
+			return nil, fmt.Sprintf("its volume %s is on node %s", name, hostname(h))
 		case at == nil:
 			at, first = h, name
 		default:
@@ -38,25 +47,29 @@ func (c *cluster) home(t *clusterpb.Task) (at *host, why string) {
 	return at, ""
 }
 
-// lastWith returns the node on whose disk a volume was used last, or nil.
-func (c *cluster) lastWith(name string) (last *host) {
-	var used *clusterpb.NodeVolume
-	for _, h := range c.hosts {
-		v := state.VolumeOn(h.node, name)
-		if v == nil || len(v.GetSpec().GetOptions()) > 0 {
-			continue
-		}
-		if last == nil || v.GetUsedAt().AsTime().After(used.GetUsedAt().AsTime()) {
-			last, used = h, v
+// locate returns the node that a volume ties a task to, or nil: the one on whose disk it
+// was used last, the one that is about to make it, or for a file server's volume of scope
+// single the one where it is in use.
+func (c *cluster) locate(name string, v *clusterpb.Volume) *host {
+	holders := state.VolumeHolders(c.uses.state, name)
+	for _, n := range holders {
+		if !volume.IsExternal(volume.On(n, name).GetSpec()) {
+			return c.byID[n.GetId()]
 		}
 	}
-	return last
+	unmade := len(holders) == 0 && !volume.IsExternal(v.GetSpec())
+	for _, u := range c.uses.of(name) {
+		if volume.SingleNode(v) || unmade && lifecycle.Wanted(u.task) {
+			return u.host
+		}
+	}
+	return nil
 }
 
 func (c *cluster) holders(name string) string {
 	var names []string
 	for _, h := range c.hosts {
-		if state.VolumeOn(h.node, name) != nil {
+		if volume.On(h.node, name) != nil {
 			names = append(names, hostname(h))
 		}
 	}
@@ -92,6 +105,11 @@ func (g *group) whereabouts(t *clusterpb.Task, h *host) string {
 	return fmt.Sprintf("its volume %s is on node %s", strings.Join(g.volumesOn(t, h), ", "), hostname(h))
 }
 
+// volumesOn returns those volumes of a task that a node has; all if it has yet to make them.
 func (g *group) volumesOn(t *clusterpb.Task, h *host) []string {
-	return slices.DeleteFunc(spec.VolumesOf(t, nil), func(name string) bool { return state.VolumeOn(h.node, name) == nil })
+	all := spec.VolumesOf(t, nil)
+	if held := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return volume.On(h.node, name) == nil }); len(held) > 0 {
+		return held
+	}
+	return all
 }

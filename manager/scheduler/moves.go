@@ -70,8 +70,8 @@ func newBalance(s *state.State, svc *clusterpb.Service, now time.Time) *balance 
 }
 
 // movable returns the tasks that serve alone in their slots, by node. Those stay
-// that are bound to a volume or on a paused node, and the only one that serves if
-// it would have to stop first.
+// that are bound to a volume or its topology or on a paused node, and the only one
+// that serves if it would have to stop first.
 func (c *cluster) movable(svc *clusterpb.Service, slots []slot.Slot) map[*host][]*clusterpb.Task {
 	slots = slices.DeleteFunc(slots, func(s slot.Slot) bool { return s.Serving() == nil })
 	if len(slots) == 1 && !slot.Overlaps(svc) {
@@ -80,6 +80,9 @@ func (c *cluster) movable(svc *clusterpb.Service, slots []slot.Slot) map[*host][
 	tasks := make(map[*host][]*clusterpb.Task)
 	for _, s := range slots {
 		t := s.Serving()
+		if _, tied := withTopology(c.uses.state, t); tied != "" {
+			continue
+		}
 		home, waits := c.home(t)
 		if h := c.byID[t.GetNodeId()]; h != nil && lifecycle.TakesTasks(h.node) && len(s.Wanted()) == 1 && home == nil && waits == "" {
 			tasks[h] = append(tasks[h], t)

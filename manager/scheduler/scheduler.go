@@ -101,6 +101,7 @@ func (c *cluster) place(g *group, free *allocator.Pass, now time.Time) (changes 
 		}
 		assigned := state.AssignTask(t.GetId(), h.node.GetId(), attachments)
 		assigned.GetAssignTask().Generic = h.take(t)
+		c.uses.add(t, h)
 		g.placed(h)
 		changes = append(changes, assigned)
 	}

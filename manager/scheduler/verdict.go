@@ -26,6 +26,7 @@ func Explain(s *state.State, svc *clusterpb.Service, now time.Time) []*controlpb
 	next := slot.Current(svc).Task("", slot.Slot{}, now)
 	g := newGroup(next)
 	g.priority = svc.GetSpec().GetPriority()
+	g.volumes, _ = withTopology(s, next)
 	c := survey(s, []*group{g}, now)
 	p := newPreemption(s, c)
 	verdicts := make(map[*host]*controlpb.NodeVerdict, len(c.hosts))
@@ -38,7 +39,7 @@ func Explain(s *state.State, svc *clusterpb.Service, now time.Time) []*controlpb
 		}
 	}
 	g.judge(c)
-	home, _ := c.home(next)
+	home, waits := c.home(next)
 	first := g.tree.best()
 	for place := uint32(1); ; g.tree.drop() {
 		s := g.tree.best()
@@ -46,11 +47,13 @@ func Explain(s *state.State, svc *clusterpb.Service, now time.Time) []*controlpb
 			break
 		}
 		v := verdicts[s.host]
-		switch home {
-		case nil:
+		switch {
+		case waits != "":
+			v.Why = []string{waits}
+		case home == nil:
 			v.Place, v.Why = place, []string{g.compare(s, first)}
 			place++
-		case s.host:
+		case home == s.host:
 			v.Place, v.Why = 1, []string{"takes the next task: " + g.whereabouts(next, home)}
 		default:
 			v.Why = []string{g.whereabouts(next, home)}
@@ -120,6 +123,8 @@ func (g *group) words(why reason, h *host) string {
 	case badPlatform:
 		p := h.node.GetDescription().GetPlatform()
 		return fmt.Sprintf("the image does not exist for %s/%s", p.GetOs(), p.GetArchitecture())
+	case badTopology:
+		return "is not in the topology that a volume requires"
 	case portInUse:
 		taken := slices.DeleteFunc(slices.Clone(g.ports), func(p port.Key) bool { return h.ports[p] == 0 })
 		return each(taken, func(p port.Key) string { return fmt.Sprintf("port %s is in use", p) })

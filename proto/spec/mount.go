@@ -101,6 +101,9 @@ func validateVolumeMount(m *clusterpb.VolumeMount) error {
 	if path.IsAbs(v.GetName()) {
 		return invalid("volume name %s: for a path of the node use a mount of type bind", text.Quote(v.GetName()))
 	}
+	if strings.HasPrefix(v.GetName(), "group:") {
+		return invalid("volume name %s: tasks do not pick from a group; give each replica its own volume with a name such as data-{{.Task.Slot}}", text.Quote(v.GetName()))
+	}
 	if v.GetName() == "" && m.GetSubpath() != "" {
 		return invalid("a volume without a name is empty: it has no subpath")
 	}
@@ -108,45 +111,6 @@ func validateVolumeMount(m *clusterpb.VolumeMount) error {
 		return err
 	}
 	return validateSubpath(m.GetSubpath())
-}
-
-// ValidateVolume refuses a volume that no node could make.
-func ValidateVolume(v *clusterpb.VolumeSpec) error {
-	if v.GetName() == "" {
-		return invalid("the volume has no name")
-	}
-	if err := validateTexts(v); err != nil {
-		return err
-	}
-	return validateVolume(v)
-}
-
-func validateVolume(v *clusterpb.VolumeSpec) error {
-	if v.GetName() != "" {
-		if err := shape("volume name", volumeName, maxVolumeName, "1 to 255 letters, digits, hyphens, underscores and dots, a letter or digit first", v.GetName()); err != nil {
-			return err
-		}
-	}
-	if err := validateLabels("volume", v.GetLabels()); err != nil {
-		return err
-	}
-	return validateVolumeOptions(v.GetOptions())
-}
-
-// validateVolumeOptions checks what a volume is made of, as Docker's driver "local" does.
-func validateVolumeOptions(options map[string]string) error {
-	for _, key := range slices.Sorted(maps.Keys(options)) {
-		if !slices.Contains([]string{"type", "device", "o"}, key) {
-			return invalid("volume option %s: use type, device and o, as mount(8) has them", text.Quote(key))
-		}
-		if err := text.CheckLine("volume option "+key, options[key]); err != nil {
-			return err
-		}
-	}
-	if len(options) > 0 && (options["type"] == "" || options["device"] == "") {
-		return invalid("volume options: type and device are needed to mount something, such as type=nfs and device=server:/path")
-	}
-	return nil
 }
 
 func validateTmpfs(t *clusterpb.TmpfsMount) error {
@@ -216,23 +180,32 @@ func expandMount(m *clusterpb.Mount, e *template.Expander) (err error) {
 // VolumesOf returns the names of the volumes that a task mounts on a node, but for
 // those without one. Without a node it leaves out those that are named after it.
 func VolumesOf(t *clusterpb.Task, n *clusterpb.Node) []string {
-	return volumesOf(t, n, func(string) bool { return true })
+	return volumesOf(t, n, func(*clusterpb.Mount) bool { return true })
 }
 
 // OwnVolumes are those of VolumesOf that no other task of its service has, which has so
 // many replicas.
 func OwnVolumes(t *clusterpb.Task, replicas uint32) []string {
-	return volumesOf(t, nil, func(written string) bool { return replicas <= 1 || strings.Contains(written, ".Task.") })
+	return volumesOf(t, nil, func(m *clusterpb.Mount) bool {
+		return replicas <= 1 || strings.Contains(m.GetVolume().GetVolume().GetName(), ".Task.")
+	})
 }
 
-func volumesOf(t *clusterpb.Task, n *clusterpb.Node, is func(written string) bool) (names []string) {
+// WritableVolumes are those of VolumesOf that the task can write to.
+func WritableVolumes(t *clusterpb.Task, n *clusterpb.Node) []string {
+	return volumesOf(t, n, func(m *clusterpb.Mount) bool { return !m.GetReadOnly() })
+}
+
+func volumesOf(t *clusterpb.Task, n *clusterpb.Node, is func(*clusterpb.Mount) bool) (names []string) {
 	for _, m := range pod.Mounts(t.GetSpec()) {
 		name := m.GetVolume().GetVolume().GetName()
-		if name == "" || !is(name) || n == nil && strings.Contains(name, ".Node.") {
+		if name == "" || !is(m) || n == nil && strings.Contains(name, ".Node.") {
 			continue
 		}
 		if template.Has(name) {
-			filled, err := template.New(valuesOf(t, template.Node{Hostname: n.GetDescription().GetHostname()})).Expand(name)
+			values := valuesOf(t, template.Node{Hostname: n.GetDescription().GetHostname()})
+			values.Node.ID = n.GetId() // the task may not be assigned yet
+			filled, err := template.New(values).Expand(name)
 			if err != nil {
 				continue // its node says so
 			}

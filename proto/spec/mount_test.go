@@ -72,7 +72,7 @@ func TestMounts(t *testing.T) {
 		"a part of an empty one":  {[]*clusterpb.Mount{volumeAt("/a", "", subpath("x"))}, "a volume without a name is empty"},
 		"a part that leads out":   {[]*clusterpb.Mount{volumeAt("/a", "data", subpath("x/../../y"))}, `subpath "x/../../y": use a relative path that does not lead out`},
 		"a part from the root":    {[]*clusterpb.Mount{imageAt("/a", "model", "/x")}, `subpath "/x"`},
-		"an unknown option":       {[]*clusterpb.Mount{volumeAt("/a", "data", options("size", "1g"))}, `volume option "size": use type, device and o`},
+		"an unknown option":       {[]*clusterpb.Mount{volumeAt("/a", "data", options("speed", "1"))}, `volume option "speed": use type, device and o`},
 		"half of the options":     {[]*clusterpb.Mount{volumeAt("/a", "data", options("o", "bind"))}, "type and device are needed"},
 		"a relative source":       {[]*clusterpb.Mount{bindAt("/a", "srv")}, `mount at /a: bind source "srv": use an absolute path of the node`},
 		"no source":               {[]*clusterpb.Mount{bindAt("/a", "")}, `bind source ""`},

@@ -80,6 +80,12 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // as long as ther
 		return tx.deleteFile(k.DeleteFile)
 	case *raftpb.Change_CreateVolume:
 		return createVolume(tx, k.CreateVolume)
+	case *raftpb.Change_UpdateVolume:
+		return updateVolume(tx, k.UpdateVolume)
+	case *raftpb.Change_StartVolumeMove:
+		return startVolumeMove(tx, k.StartVolumeMove)
+	case *raftpb.Change_AdvanceVolumeMove:
+		return advanceVolumeMove(tx, k.AdvanceVolumeMove)
 	case *raftpb.Change_RemoveVolume:
 		return removeVolume(tx, k.RemoveVolume)
 	case *raftpb.Change_PutNode:

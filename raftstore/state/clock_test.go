@@ -21,6 +21,7 @@ var shown = []string{
 	"file.created_at", "file.updated_at", "file.revisions.created_at",
 	"node.created_at", "node.updated_at",
 	"volume.created_at", "volume.updated_at", "node.volumes.created_at", "node.volumes.used_at", // the latter by the node's clock
+	"volume.move.started_at", // both passes must go by the same time
 	"service.created_at", "service.updated_at", "service.run_at", "service.history.created_at",
 	"service.update.started_at", "service.update.completed_at",
 	"task.status.at", "task.status.health.log.start", "task.status.health.log.end", // by the node's clock

@@ -14,6 +14,7 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/volume"
 )
 
 const fileByName = 0
@@ -272,6 +273,11 @@ func (tx *tx) deleteFile(d *raftpb.DeleteFile) error {
 	f, ok := tx.files.get(d.GetId())
 	if !ok {
 		return refuse(notFound, "file %s is gone", d.GetId())
+	}
+	for v := range tx.Volumes() {
+		if volume.HasSecret(v, f.GetId()) {
+			return refuse(precondition, "%s is in use by volume %s", file.Name(f.GetSpec()), v.GetId())
+		}
 	}
 	var users []string
 	for svc := range tx.ServicesWith(f.GetId()) {

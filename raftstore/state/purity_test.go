@@ -22,6 +22,7 @@ func TestImportsArePure(t *testing.T) {
 		"github.com/muster/muster/proto/port",
 		"github.com/muster/muster/proto/raft/v1",
 		"github.com/muster/muster/proto/rollout",
+		"github.com/muster/muster/proto/volume",
 		"google.golang.org/protobuf/encoding/protodelim",
 		"google.golang.org/protobuf/proto",
 		"google.golang.org/protobuf/reflect/protoreflect",

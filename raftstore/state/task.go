@@ -200,7 +200,7 @@ func (tx *tx) assignTask(a *raftpb.AssignTask) error {
 		return nil
 	}
 	n, ok := tx.nodes.get(a.GetNodeId())
-	if !ok || isBeingRemoved(tx, old, n) {
+	if !ok || !volumesAdmit(tx, old, n) {
 		return nil
 	}
 	t := shallow(old)

@@ -1,15 +1,21 @@
 package state
 
 import (
+	"cmp"
 	"iter"
+	"maps"
 	"slices"
+	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/volume"
 )
 
 // KindVolume is of volumes of which users said something.
@@ -24,6 +30,13 @@ func volumeKind() *kind[*clusterpb.Volume] {
 		},
 		object:  (*raftpb.SnapshotItem).GetVolume,
 		answers: true,
+		setBack: func(old *clusterpb.Volume, by time.Duration) *clusterpb.Volume {
+			v := proto.CloneOf(old)
+			if m := v.GetMove(); m != nil {
+				earlier(by, &m.StoppedAt)
+			}
+			return v
+		},
 	}
 }
 
@@ -33,40 +46,84 @@ func (o *objects) Volume(name string) (*clusterpb.Volume, bool) { return o.volum
 // Volumes yields the volumes of which users said something, ordered by name.
 func (o *objects) Volumes() iter.Seq[*clusterpb.Volume] { return o.volumes.all() }
 
-// VolumeUsers returns the names of the services that have the volume: by their specs,
-// or by a task that has not ended.
-func (o *objects) VolumeUsers(name string) (users []string) {
-	for svc := range o.services.all() {
-		one := &clusterpb.Task{ServiceName: svc.GetSpec().GetName(), ServiceLabels: svc.GetSpec().GetLabels(), Spec: svc.GetSpec().GetTask()}
-		if slices.Contains(spec.VolumesOf(one, nil), name) {
-			users = append(users, svc.GetSpec().GetName())
+// VolumeHolders returns the nodes that have a volume, the one that used it last first.
+// Of the two copies during a move, one counts.
+func VolumeHolders(s *State, name string) []*clusterpb.Node { return volumeHolders(&s.objects, name) }
+
+func volumeHolders(o *objects, name string) (holders []*clusterpb.Node) {
+	v, _ := o.Volume(name)
+	for n := range o.nodes.all() {
+		if volume.On(n, name) != nil && volume.Allows(v.GetMove(), n.GetId()) {
+			holders = append(holders, n)
+		}
+	}
+	slices.SortStableFunc(holders, func(a, b *clusterpb.Node) int {
+		return volume.On(b, name).GetUsedAt().AsTime().Compare(volume.On(a, name).GetUsedAt().AsTime())
+	})
+	return holders
+}
+
+// VolumeTasks returns the tasks that have a node and have not ended, by the names of their
+// volumes. It looks at every task.
+func VolumeTasks(s *State) map[string][]*clusterpb.Task { return volumeTasks(&s.objects) }
+
+func volumeTasks(o *objects) map[string][]*clusterpb.Task {
+	tasks := make(map[string][]*clusterpb.Task)
+	for t := range o.tasks.all() {
+		if n, ok := o.nodes.get(t.GetNodeId()); ok && !lifecycle.Ended(t.GetStatus().GetState()) {
+			for _, name := range spec.VolumesOf(t, n) {
+				tasks[name] = append(tasks[name], t)
+			}
+		}
+	}
+	return tasks
+}
+
+// VolumeUsers returns the names of the services that use each volume, in order: by a task
+// that has not ended, or because the next task of a slot would mount it.
+func (o *objects) VolumeUsers() map[string][]string {
+	users := make(map[string][]string)
+	note := func(t *clusterpb.Task) {
+		n, _ := o.nodes.get(cmp.Or(t.GetNodeId(), t.GetSlotNodeId()))
+		for _, name := range spec.VolumesOf(t, n) {
+			if at, found := slices.BinarySearch(users[name], t.GetServiceName()); !found {
+				users[name] = slices.Insert(users[name], at, t.GetServiceName())
+			}
 		}
 	}
 	for t := range o.tasks.all() {
-		if lifecycle.Ended(t.GetStatus().GetState()) {
-			continue
-		}
-		n, _ := o.nodes.get(t.GetNodeId())
-		if slices.Contains(spec.VolumesOf(t, n), name) {
-			users = append(users, t.GetServiceName())
+		if !lifecycle.Ended(t.GetStatus().GetState()) {
+			note(t)
 		}
 	}
-	slices.Sort(users)
-	return slices.Compact(users)
-}
-
-// VolumeOn returns the volume with that name as a node has it, or nil.
-func VolumeOn(n *clusterpb.Node, name string) *clusterpb.NodeVolume {
-	at := slices.IndexFunc(n.GetVolumes(), func(v *clusterpb.NodeVolume) bool { return v.GetSpec().GetName() == name })
-	if at < 0 {
-		return nil
+	for svc := range o.services.all() {
+		for t := range spec.NextTasks(svc, o.tasks.with(taskByService, svc.GetId())) {
+			note(t)
+		}
 	}
-	return n.GetVolumes()[at]
+	return users
 }
 
-// CreateVolume says how nodes make a volume.
-func CreateVolume(s *clusterpb.VolumeSpec) *raftpb.Change {
-	return &raftpb.Change{Kind: &raftpb.Change_CreateVolume{CreateVolume: &raftpb.CreateVolume{Spec: s}}}
+// CreateVolume says how nodes make a volume, and who may use it. The policy may be nil.
+func CreateVolume(s *clusterpb.VolumeSpec, p *clusterpb.VolumePolicy) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_CreateVolume{CreateVolume: &raftpb.CreateVolume{Spec: s, Policy: p}}}
+}
+
+// UpdateVolume replaces the labels and the availability of a volume.
+func UpdateVolume(u *raftpb.UpdateVolume) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_UpdateVolume{UpdateVolume: u}}
+}
+
+// StartVolumeMove begins to move volumes that only the move's source has and uses.
+func StartVolumeMove(names []string, m *clusterpb.VolumeMove) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_StartVolumeMove{StartVolumeMove: &raftpb.StartVolumeMove{Names: names, Move: m}}}
+}
+
+// AdvanceVolumeMove takes a move to a later phase, unless it has left the one that it has
+// in m. why is the reason of a failure.
+func AdvanceVolumeMove(m *clusterpb.VolumeMove, to clusterpb.VolumeMove_Phase, why string) *raftpb.Change {
+	a := &raftpb.AdvanceVolumeMove{Id: m.GetId(), From: m.GetPhase(), To: to, Err: why}
+	return &raftpb.Change{Kind: &raftpb.Change_AdvanceVolumeMove{AdvanceVolumeMove: a}}
 }
 
 // RemoveVolume has nodes remove a volume that nobody uses.
@@ -85,8 +142,98 @@ func createVolume(tx *tx, c *raftpb.CreateVolume) error {
 	if isKnown(tx, name) {
 		return refuse(alreadyExists, "a volume named %q exists already", name)
 	}
-	now := timestamppb.New(tx.now)
-	set(tx, &tx.volumes, &clusterpb.Volume{Id: name, Version: tx.index, CreatedAt: now, UpdatedAt: now, Spec: c.GetSpec()})
+	ids := make(map[string]string)
+	for _, key := range slices.Sorted(maps.Keys(c.GetPolicy().GetSecrets())) {
+		secret := c.GetPolicy().GetSecrets()[key]
+		f, ok := tx.FileByName(file.Secret, secret)
+		if !ok {
+			return refuse(notFound, "volume %s: there is no secret %q", name, secret)
+		}
+		ids[key] = f.GetId()
+	}
+	putVolume(tx, &clusterpb.Volume{Id: name, CreatedAt: timestamppb.New(tx.now), Spec: c.GetSpec(), Policy: c.GetPolicy(), SecretIds: ids})
+	return nil
+}
+
+func putVolume(tx *tx, v *clusterpb.Volume) {
+	v.Version, v.UpdatedAt = tx.index, timestamppb.New(tx.now)
+	set(tx, &tx.volumes, v)
+}
+
+// editVolume returns a copy of a volume to change. One that only nodes know of gets its
+// first record. That goes to all nodes, so it leaves out what a node says it has mounted.
+func editVolume(tx *tx, name string) (*clusterpb.Volume, error) {
+	if v, ok := tx.Volume(name); ok {
+		if v.GetRemoved() {
+			return nil, refuse(precondition, "volume %s is being removed", name)
+		}
+		return proto.CloneOf(v), nil
+	}
+	holders := volumeHolders(&tx.objects, name)
+	if len(holders) == 0 {
+		return nil, refuse(notFound, "no volume %q", name)
+	}
+	held := proto.CloneOf(volume.On(holders[0], name))
+	if volume.IsExternal(held.GetSpec()) {
+		held.Spec.Options = nil
+	}
+	return &clusterpb.Volume{Id: name, CreatedAt: held.GetCreatedAt(), Spec: held.GetSpec()}, nil
+}
+
+func updateVolume(tx *tx, u *raftpb.UpdateVolume) error {
+	v, err := editVolume(tx, u.GetName())
+	if err != nil {
+		return err
+	}
+	if v.GetVersion() != u.GetVersion() {
+		return refuse(conflict, "volume %s was changed meanwhile", u.GetName())
+	}
+	v.Policy = cmp.Or(v.GetPolicy(), new(clusterpb.VolumePolicy))
+	v.Spec.Labels, v.Policy.Availability = u.GetLabels(), u.GetAvailability()
+	putVolume(tx, v)
+	return nil
+}
+
+func startVolumeMove(tx *tx, s *raftpb.StartVolumeMove) error {
+	if s.GetMove().GetId() == "" || s.GetMove().GetSource() == s.GetMove().GetTarget() {
+		return refuse(invalid, "a move needs an id and two nodes")
+	}
+	m, tasks := shallow(s.GetMove()), volumeTasks(&tx.objects)
+	m.Phase, m.StartedAt = volume.Copying, timestamppb.New(tx.now)
+	for _, name := range s.GetNames() {
+		v, err := editVolume(tx, name)
+		if err != nil {
+			return err
+		}
+		if holders := volumeHolders(&tx.objects, name); volume.Moving(v.GetMove()) || len(holders) != 1 || holders[0].GetId() != m.GetSource() {
+			return refuse(conflict, "volume %s was changed meanwhile", name)
+		}
+		for _, t := range tasks[name] {
+			if t.GetNodeId() != m.GetSource() {
+				return refuse(precondition, "service %s is making a volume %s on another node", t.GetServiceName(), name)
+			}
+		}
+		v.Move = m
+		putVolume(tx, v)
+	}
+	return nil
+}
+
+func advanceVolumeMove(tx *tx, a *raftpb.AdvanceVolumeMove) error {
+	for _, old := range slices.Collect(tx.Volumes()) {
+		if old.GetMove() == nil || old.GetMove().GetId() != a.GetId() {
+			continue
+		}
+		if old.GetMove().GetPhase() != a.GetFrom() {
+			return refuse(conflict, "the move of volume %s has gone on meanwhile", old.GetId())
+		}
+		v := proto.CloneOf(old)
+		v.Move.Phase, v.Move.Err = a.GetTo(), a.GetErr()
+		if a.GetTo() == volume.Stopping {
+			v.Move.StoppedAt = timestamppb.New(tx.now)
+		}
+		putVolume(tx, v)
+	}
 	return nil
 }
 
@@ -98,7 +245,7 @@ func isKnown(tx *tx, name string) bool {
 
 func isHeld(tx *tx, name string) bool {
 	for n := range tx.nodes.all() {
-		if VolumeOn(n, name) != nil {
+		if volume.On(n, name) != nil {
 			return true
 		}
 	}
@@ -111,7 +258,7 @@ func removeVolume(tx *tx, r *raftpb.RemoveVolume) error {
 	if !isKnown(tx, name) {
 		return refuse(notFound, "no volume %q", name)
 	}
-	if users := tx.VolumeUsers(name); len(users) > 0 {
+	if users := tx.VolumeUsers()[name]; len(users) > 0 {
 		return refuse(precondition, "volume %s is in use by %s", name, servicesNamed(users))
 	}
 	now := timestamppb.New(tx.now)
@@ -119,9 +266,12 @@ func removeVolume(tx *tx, r *raftpb.RemoveVolume) error {
 	if !ok {
 		old = &clusterpb.Volume{Id: name, CreatedAt: now, Spec: &clusterpb.VolumeSpec{Name: name}}
 	}
+	if volume.Transferring(old.GetMove()) {
+		return refuse(precondition, "volume %s is being moved", name)
+	}
 	v := shallow(old)
-	v.Version, v.UpdatedAt, v.Removed = tx.index, now, true
-	set(tx, &tx.volumes, v)
+	v.Removed, v.Move, v.SecretIds = true, nil, nil
+	putVolume(tx, v)
 	forgetVolumes(tx)
 	return nil
 }
@@ -135,12 +285,11 @@ func forgetVolumes(tx *tx) {
 	}
 }
 
-// isBeingRemoved reports whether a task would get a volume that nodes remove.
-func isBeingRemoved(tx *tx, t *clusterpb.Task, n *clusterpb.Node) bool {
-	for v := range tx.Volumes() {
-		if v.GetRemoved() && slices.Contains(spec.VolumesOf(t, n), v.GetSpec().GetName()) {
-			return true
-		}
-	}
-	return false
+// volumesAdmit reports whether a task may have its volumes on a node. The scheduler may have
+// decided before a move, a drain or a removal began.
+func volumesAdmit(tx *tx, t *clusterpb.Task, n *clusterpb.Node) bool {
+	return !slices.ContainsFunc(spec.VolumesOf(t, n), func(name string) bool {
+		v, _ := tx.Volume(name)
+		return volume.Unavailable(v) != "" || !volume.Allows(v.GetMove(), n.GetId())
+	})
 }

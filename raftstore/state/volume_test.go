@@ -10,6 +10,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 	"github.com/muster/muster/raftstore/storetest"
 )
@@ -54,7 +55,7 @@ func TestVolumes(t *testing.T) {
 	db.GetPutService().GetSpec().Task = withVolume("data")
 	slot := &clusterpb.Task{Id: "t1", ServiceId: "s2", ServiceName: "web", Slot: 2, Desired: lifecycle.Running, Spec: withVolume("{{.Service.Name}}-{{.Task.Slot}}")}
 	s := storetest.State(t, node("n1"), node("n2"), keeps("n1", "data", "old"), keeps("n2", "old", "web-2"), db, state.CreateTask(slot),
-		state.CreateVolume(&clusterpb.VolumeSpec{Name: "nfs"}))
+		state.CreateVolume(&clusterpb.VolumeSpec{Name: "nfs"}, nil))
 	for name, want := range map[string]string{
 		"data": "volume data is in use by service db", "web-2": "volume web-2 is in use by service web", "nope": `no volume "nope"`,
 	} {
@@ -62,14 +63,14 @@ func TestVolumes(t *testing.T) {
 			t.Errorf("remove %s: %v, want %s", name, err, want)
 		}
 	}
-	if err := refusal(s, state.CreateVolume(&clusterpb.VolumeSpec{Name: "old"})); !errdefs.IsAlreadyExists(err) {
+	if err := refusal(s, state.CreateVolume(&clusterpb.VolumeSpec{Name: "old"}, nil)); !errdefs.IsAlreadyExists(err) {
 		t.Errorf("a second volume old: %v", err)
 	}
 	s = storetest.Apply(t, s, state.RemoveVolume("old"), state.RemoveVolume("nfs"))
 	if got := remembered(s); !slices.Equal(got, []string{"old goes"}) {
 		t.Errorf("after the removal: %q", got)
 	}
-	if err := refusal(s, state.CreateVolume(&clusterpb.VolumeSpec{Name: "old"})); !errdefs.IsFailedPrecondition(err) {
+	if err := refusal(s, state.CreateVolume(&clusterpb.VolumeSpec{Name: "old"}, nil)); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("a volume that is being removed: %v", err)
 	}
 	next := &clusterpb.Task{Id: "t2", ServiceId: "s3", Slot: 1, Desired: lifecycle.Running, Spec: withVolume("old")}
@@ -90,10 +91,45 @@ func TestVolumes(t *testing.T) {
 func TestVolumeGolden(t *testing.T) {
 	s := restoreGolden(t, "volume", commands([][]*raftpb.Change{
 		{node("n1"), keeps("n1", "data")},
-		{state.CreateVolume(&clusterpb.VolumeSpec{Name: "nfs", Options: map[string]string{"type": "nfs", "device": "nas:/x"}})},
+		{state.CreateVolume(&clusterpb.VolumeSpec{Name: "nfs", Options: map[string]string{"type": "nfs", "device": "nas:/x"}}, nil)},
 		{state.RemoveVolume("data")},
 	}))
 	if got := remembered(s); !slices.Equal(got, []string{"data goes", "nfs"}) {
 		t.Errorf("restored %q", got)
+	}
+}
+
+// TestMoveGuardsAssignments against a scheduler that decided on an older state.
+func TestMoveGuardsAssignments(t *testing.T) {
+	s := storetest.State(t, node("n1"), node("n2"), keeps("n1", "data"),
+		state.CreateTask(&clusterpb.Task{Id: "t", ServiceId: "s", Slot: 1, Desired: lifecycle.Running, Spec: withVolume("data")}),
+		state.StartVolumeMove([]string{"data"}, &clusterpb.VolumeMove{Id: "m", Source: "n1", Target: "n2"}))
+	for _, want := range []string{"n1", "", "", "", "n2"} {
+		v, _ := s.Volume("data")
+		got := ""
+		for _, n := range []string{"n1", "n2"} {
+			assigned, _ := storetest.Apply(t, s, state.AssignTask("t", n, nil)).Task("t")
+			got += assigned.GetNodeId()
+		}
+		if got != want {
+			t.Errorf("%v: the task can go to %q, want %q", v.GetMove().GetPhase(), got, want)
+		}
+		next := state.AdvanceVolumeMove(v.GetMove(), v.GetMove().GetPhase()+1, "")
+		if s = storetest.Apply(t, s, next); !errdefs.IsConflict(refusal(s, next)) {
+			t.Errorf("%v can be left twice", v.GetMove().GetPhase())
+		}
+	}
+}
+
+func TestVolumeMoveGolden(t *testing.T) {
+	m := &clusterpb.VolumeMove{Id: "m", Source: "n1", Target: "n2", Phase: volume.Copying}
+	s := restoreGolden(t, "volume-move", commands([][]*raftpb.Change{
+		{node("n1"), node("n2"), keeps("n1", "data")},
+		{state.UpdateVolume(&raftpb.UpdateVolume{Name: "data", Availability: volume.Pause})},
+		{state.StartVolumeMove([]string{"data"}, m)},
+		{state.AdvanceVolumeMove(m, volume.Stopping, "")},
+	}))
+	if v, _ := s.Volume("data"); volume.Availability(v) != volume.Pause || v.GetMove().GetStoppedAt() == nil {
+		t.Errorf("restored %v", v)
 	}
 }

@@ -22,18 +22,25 @@ const (
 	wholeCopy = ".muster-filled"
 )
 
-// IsEmpty reports whether nothing is in a volume yet.
+// IsEmpty reports whether a volume is still to be filled: nothing is in it yet, or only a
+// part of a copy has been put in its place. A subpath that is no directory is not.
 func IsEmpty(dir string) (bool, error) {
-	f, err := os.Open(dir)
+	if exists(filepath.Join(dir, wholeCopy)) {
+		return true, nil
+	}
+	f, err := os.OpenFile(dir, unix.O_DIRECTORY, 0)
+	if errors.Is(err, unix.ENOTDIR) {
+		return false, nil
+	}
 	if err != nil {
 		return false, err
 	}
 	defer f.Close()
-	names, err := f.Readdirnames(3) // one more than a copy has
+	names, err := f.Readdirnames(2) // one more than a copy has
 	if err != nil && !errors.Is(err, io.EOF) {
 		return false, err
 	}
-	return !slices.ContainsFunc(names, func(name string) bool { return name != halfCopy && name != wholeCopy }), nil
+	return !slices.ContainsFunc(names, func(name string) bool { return name != halfCopy }), nil
 }
 
 // Fill gives the volume in a directory the owner, mode and content of another one,

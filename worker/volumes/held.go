@@ -1,13 +1,17 @@
 package volumes
 
 import (
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 
+	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/volume"
 )
 
 // Held returns the volumes with a name that the node has, ordered by it.
@@ -20,10 +24,14 @@ func (s *Store) Held() (list []*clusterpb.NodeVolume, err error) {
 		if strings.HasPrefix(d.Name(), ".") {
 			continue
 		}
-		v := volume(filepath.Join(s.dir, d.Name()))
+		v := s.named(d.Name())
 		made, err := v.spec()
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) {
+			continue // it is being removed, or none of ours
+		}
 		if err != nil {
-			continue // it is being made or removed, or none of ours
+			// Still the node's: its tasks must fail here, not start empty somewhere else.
+			made = new(clusterpb.VolumeSpec)
 		}
 		used, errUsed := os.Stat(string(v))
 		created, errCreated := os.Stat(v.notes())
@@ -39,47 +47,45 @@ func (s *Store) Held() (list []*clusterpb.NodeVolume, err error) {
 // Changed tells its one reader that Held may return something else.
 func (s *Store) Changed() <-chan struct{} { return s.changed }
 
-func (s *Store) tell() {
+// signal wakes the reader of a channel with room for one.
+func signal(c chan<- struct{}) {
 	select {
-	case s.changed <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
 
 // Order tells how volumes are made that a service only names, and removes those that
-// are to go. What a task has stays until the next order.
-func (s *Store) Order(list []*clusterpb.Volume) error {
+// are to go. What a task has stays until it is released.
+func (s *Store) Order(list []*clusterpb.Volume) (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.asked == nil { // the first order of this run
+	if s.orders == nil { // the first order of this run
 		go s.sweep()
 	}
-	s.asked = make(map[string]*clusterpb.VolumeSpec)
+	s.orders = make(map[string]*clusterpb.Volume, len(list))
 	for _, v := range list {
 		name := v.GetSpec().GetName()
-		if !v.GetRemoved() {
-			s.asked[name] = v.GetSpec()
-			continue
-		}
-		if s.isClaimed(name) {
-			continue
-		}
-		if err := s.discard(volume(filepath.Join(s.dir, name))); err != nil {
-			return err
+		s.orders[name] = v
+		if v.GetRemoved() && !s.isClaimed(name) {
+			err = errors.Join(err, s.discard(s.named(name)))
 		}
 	}
-	return nil
+	return err
 }
 
 // discard takes a volume out of sight and removes it. Another one may have its name by
 // the time that all of it is gone.
-func (s *Store) discard(v volume) error {
-	if _, err := v.spec(); err != nil {
-		return nil // there is none
+func (s *Store) discard(v directory) error {
+	made, err := v.spec()
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
 	}
-	defer s.tell()
-	if err := unmount(v.data()); err != nil {
-		return err
+	defer signal(s.changed)
+	if err != nil || volume.IsExternal(made) {
+		if err := unmount(v.data()); err != nil {
+			return err
+		}
 	}
 	gone, err := os.MkdirTemp(s.dir, goneDir)
 	if err != nil {
@@ -89,29 +95,27 @@ func (s *Store) discard(v volume) error {
 		return err
 	}
 	go s.sweep()
-	return nil
+	return synced(s.dir) // or a power failure brings back what managers were told is gone
 }
 
 // goneDir begins the names of directories with a volume that was taken out of sight.
 const goneDir = ".gone-"
 
-// sweep removes those, also what a daemon before was about to.
+// sweep removes those, also what a daemon before was about to, and the drafts that it left.
 func (s *Store) sweep() {
 	dirs, _ := readDir(s.dir) // it is looked at again with the next volume that goes
 	for _, d := range dirs {
 		gone := filepath.Join(s.dir, d.Name())
-		if strings.HasPrefix(d.Name(), goneDir) && volume(filepath.Join(gone, ownDir)).remove() == nil {
+		stale := strings.HasPrefix(d.Name(), draftDir) && !strings.HasPrefix(d.Name(), s.drafts)
+		if stale || strings.HasPrefix(d.Name(), goneDir) && directory(filepath.Join(gone, ownDir)).remove() == nil {
 			_ = os.RemoveAll(gone)
 		}
 	}
 }
 
-// wanted is how a volume is made: as the service says, or else as users did.
-func (s *Store) wanted(v *clusterpb.VolumeSpec) *clusterpb.VolumeSpec {
+// ordered returns what managers last said of a volume, or nil.
+func (s *Store) ordered(name string) *clusterpb.Volume {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if asked := s.asked[v.GetName()]; asked != nil && len(v.GetOptions()) == 0 {
-		return asked
-	}
-	return v
+	return s.orders[name]
 }

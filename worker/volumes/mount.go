@@ -91,11 +91,7 @@ func part(root, subpath, at string) (string, error) {
 	return at, nil
 }
 
-// mountDevice mounts what the options of a volume say, unless that was done.
-func mountDevice(ctx context.Context, options map[string]string, at string) error {
-	if there, err := isMounted(at); there || err != nil {
-		return err
-	}
+func (linux) Mount(ctx context.Context, options map[string]string, at string) error {
 	m, err := device(options, func(host string) (string, error) {
 		addrs, err := net.DefaultResolver.LookupHost(ctx, host)
 		if err != nil {

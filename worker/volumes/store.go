@@ -9,28 +9,37 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
-	"time"
 
 	"github.com/containerd/containerd/v2/core/mount"
 	"golang.org/x/sync/singleflight"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/volume"
 )
 
 // Store has the volumes of a node. Its methods may be called at the same time, for
 // one task one after another.
 type Store struct {
-	dir string
+	// Kernel is this machine's unless it is replaced before the first call.
+	Kernel Kernel
+	// Fetch must be set before the first call if volumes may have secrets.
+	Fetch Fetch
+
+	dir    string
+	drafts string // begins the names of this store's drafts; others are left from a crash
 
 	devices, fills singleflight.Group // by volume: a server may take minutes to answer
 	changed        chan struct{}      // other volumes, or other tasks with them
 
-	mu    sync.Mutex // of who has which volume, and of unmounting and removing those that nobody has
-	asked map[string]*clusterpb.VolumeSpec
+	mu     sync.Mutex // of who has which volume, and of unmounting and removing those that nobody has
+	orders map[string]*clusterpb.Volume
 }
 
 // New returns a store in the directory dir, which is made when it is needed.
-func New(dir string) *Store { return &Store{dir: dir, changed: make(chan struct{}, 1)} }
+func New(dir string) *Store {
+	return &Store{Kernel: linux{}, dir: dir, drafts: draftDir + id.New(), changed: make(chan struct{}, 1)}
+}
 
 // In the directory there is one for each volume, by its name, and one for the tasks,
 // which no volume can be called. There, in a directory for each mount, is
@@ -42,7 +51,9 @@ const (
 	partPath = "part"   // where a part of a volume or an image is mounted
 )
 
-func (s *Store) task(id string) string { return filepath.Join(s.dir, tasksDir, id) }
+func (s *Store) named(name string) directory { return directory(filepath.Join(s.dir, name)) }
+
+func (s *Store) task(taskID string) string { return filepath.Join(s.dir, tasksDir, taskID) }
 
 func (s *Store) mountDir(taskID string, n int) string {
 	return filepath.Join(s.task(taskID), strconv.Itoa(n))
@@ -56,15 +67,17 @@ func (s *Store) Volume(ctx context.Context, taskID string, n int, m *clusterpb.V
 	if err := os.MkdirAll(at, 0o700); err != nil {
 		return "", fmt.Errorf("make directory of the task's mounts: %w", err)
 	}
-	v := volume(filepath.Join(at, ownDir))
+	v := directory(filepath.Join(at, ownDir))
 	if name != "" {
-		v = volume(filepath.Join(s.dir, name))
+		v = s.named(name)
 		if err := s.claim(at, name); err != nil {
 			return "", err
 		}
 	}
-	path, err := s.open(ctx, v, s.wanted(m.GetVolume()))
-	s.tell()
+	path, err := s.open(ctx, v, m.GetVolume())
+	if name != "" {
+		signal(s.changed)
+	}
 	if err == nil && m.GetSubpath() != "" {
 		path, err = part(path, m.GetSubpath(), filepath.Join(at, partPath))
 	}
@@ -81,21 +94,28 @@ func (s *Store) claim(at, name string) error {
 	if err := os.WriteFile(filepath.Join(at, nameFile), []byte(name), 0o600); err != nil {
 		return fmt.Errorf("note that the task has volume %s: %w", name, err)
 	}
-	now := time.Now()
-	_ = os.Chtimes(filepath.Join(s.dir, name), now, now) // one that is made now has the time already
+	s.named(name).touch()
 	return nil
 }
 
 // open makes a volume ready and returns where its content is.
-func (s *Store) open(ctx context.Context, v volume, want *clusterpb.VolumeSpec) (string, error) {
-	made, err := v.make(want)
-	if err != nil || len(made.GetOptions()) == 0 {
+func (s *Store) open(ctx context.Context, v directory, want *clusterpb.VolumeSpec) (string, error) {
+	made, err := s.ensure(v, want)
+	if err != nil || !volume.IsExternal(made) {
 		return v.data(), err
 	}
 	// Who comes first may go before a server has answered: the others want it still. What
 	// is mounted then for nobody goes with the next task that has the volume.
 	mounted := s.devices.DoChan(string(v), func() (any, error) {
-		return nil, mountDevice(context.WithoutCancel(ctx), made.GetOptions(), v.data())
+		if there, err := isMounted(v.data()); there || err != nil {
+			return nil, err
+		}
+		ctx := context.WithoutCancel(ctx)
+		options, err := withSecrets(ctx, s.Fetch, made.GetOptions(), s.ordered(want.GetName()))
+		if err != nil {
+			return nil, err
+		}
+		return nil, s.Kernel.Mount(ctx, options, v.data())
 	})
 	select {
 	case <-ctx.Done():
@@ -169,7 +189,7 @@ func (s *Store) release(at string, free func() error) error {
 			return err
 		}
 	}
-	if err := volume(filepath.Join(at, ownDir)).remove(); err != nil {
+	if err := directory(filepath.Join(at, ownDir)).remove(); err != nil {
 		return err
 	}
 	name, err := os.ReadFile(filepath.Join(at, nameFile))
@@ -180,27 +200,31 @@ func (s *Store) release(at string, free func() error) error {
 		err = os.Remove(filepath.Join(at, nameFile))
 	}
 	if err == nil {
-		s.unmountIdle(volume(filepath.Join(s.dir, string(name))))
+		s.letGo(string(name))
 	}
 	return err
 }
 
-// unmountIdle unmounts a volume that no task has any more. Plain ones are not mounted.
-func (s *Store) unmountIdle(v volume) {
+// letGo unmounts a volume that no task has any more, and removes it if it is to go.
+func (s *Store) letGo(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.isClaimed(filepath.Base(string(v))) {
-		_ = unmount(v.data()) // else the next task finds it mounted
+	if s.isClaimed(name) {
+		return
+	}
+	_ = unmount(s.named(name).data()) // else the next task finds it mounted
+	if s.orders[name].GetRemoved() {
+		_ = s.discard(s.named(name)) // else the next order does it, and tells why not
 	}
 }
 
 // isClaimed reports whether a task has the volume.
 func (s *Store) isClaimed(name string) bool {
 	tasks, _ := s.Tasks() // what cannot be read is nobody's
-	for _, id := range tasks {
-		mounts, _ := readDir(s.task(id))
+	for _, taskID := range tasks {
+		mounts, _ := readDir(s.task(taskID))
 		for _, m := range mounts {
-			if claimed, err := os.ReadFile(filepath.Join(s.task(id), m.Name(), nameFile)); err == nil && string(claimed) == name {
+			if claimed, err := os.ReadFile(filepath.Join(s.task(taskID), m.Name(), nameFile)); err == nil && string(claimed) == name {
 				return true
 			}
 		}
@@ -221,7 +245,7 @@ func (s *Store) Tasks() (ids []string, err error) {
 func readDir(dir string) ([]os.DirEntry, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("list mounts of tasks: %w", err)
+		return nil, err
 	}
 	return entries, nil
 }

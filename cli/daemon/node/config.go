@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/worker/describe"
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/trouble"
+	"github.com/muster/muster/worker/volumes"
 )
 
 // Config is what a node stands on. Fields are required unless they say
@@ -134,8 +135,8 @@ type Machine struct {
 	Names Names
 	// Images is the image store; nil when the node offers none to others.
 	Images worker.Images
-	// Volumes are what outlives tasks; nil when the node keeps none.
-	Volumes worker.Volumes
+	// Volumes are what outlives tasks.
+	Volumes *volumes.Store
 	// Logs are the logs of the node's tasks; nil when it keeps none.
 	Logs worker.Logs
 	// Troubles finds out what keeps the machine from its work.

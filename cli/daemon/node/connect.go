@@ -30,6 +30,11 @@ func (c connector) to(addr string, want mtls.Peer) (*grpc.ClientConn, error) {
 	return c.client(addr, want, rpcerror.DialOptions()...)
 }
 
+// node is a connection to the node of that id.
+func (c connector) node(nodeID, addr string) (*grpc.ClientConn, error) {
+	return c.to(addr, mtls.Peer{NodeID: nodeID})
+}
+
 // forwarding is a connection to a manager that hands calls on as they are.
 func (c connector) forwarding(addr string) (*grpc.ClientConn, error) {
 	return c.client(addr, mtls.AnyManager())

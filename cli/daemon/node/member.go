@@ -113,7 +113,7 @@ func (m *member) assembleManager(ctx context.Context) error {
 	m.manager, err = manager.New(manager.Config{
 		Store:   m.store,
 		Dial:    m.connect.forwarding,
-		Node:    func(id, addr string) (*grpc.ClientConn, error) { return m.connect.to(addr, mtls.Peer{NodeID: id}) },
+		Node:    m.connect.node,
 		Connect: m.node.cfg.Network.Dial,
 		Images:  m.node.cfg.Images,
 		Gossip:  m.gossip.view,

@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/manager/forward"
 	"github.com/muster/muster/proto/call"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/worker/volumes"
 )
 
 // standing tells what a node is by now. Workers know by what managers told them
@@ -89,6 +90,7 @@ func (m *member) server(limits []grpc.ServerOption) *grpc.Server {
 	}
 	s := grpc.NewServer(opts...)
 	nodepb.RegisterPeerServiceServer(s, m.node.cfg.Content)
+	nodepb.RegisterVolumeDataServiceServer(s, volumes.Server{Store: m.machine.Volumes})
 	nodepb.RegisterTraceServiceServer(s, tracing{machine: m.machine})
 	if m.manager != nil {
 		m.manager.Register(s)

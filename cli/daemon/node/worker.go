@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/worker"
 	"github.com/muster/muster/worker/describe"
 	"github.com/muster/muster/worker/state"
+	"github.com/muster/muster/worker/volumes"
 )
 
 // newWorker makes the agent that runs tasks.
@@ -24,7 +25,7 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 		Plane:    m.machine.Plane,
 		Names:    m.machine.Names,
 		Images:   m.machine.Images,
-		Volumes:  m.machine.Volumes,
+		Volumes:  volumes.NewAgent(m.machine.Volumes, m.identity().NodeID, m.connect.node, m.log.With("part", "volumes")),
 		Logs:     m.machine.Logs,
 		Managers: m.settings.Managers,
 		Dial: func(_ context.Context, addr string) (*grpc.ClientConn, error) {

@@ -5,19 +5,20 @@ package volume
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
+	"time"
 
-	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
 
+	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/page"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -26,6 +27,10 @@ type Server struct {
 	controlpb.UnimplementedVolumeServiceServer
 
 	Store once.Store
+	// Objections returns why a node could not take one more task of svc, wherever its volumes are.
+	Objections func(st *state.State, svc *clusterpb.Service, n *clusterpb.Node, now time.Time) []string
+	// Node opens a connection to the control port of a node.
+	Node func(id, addr string) (*grpc.ClientConn, error)
 }
 
 var _ controlpb.VolumeServiceServer = (*Server)(nil)
@@ -43,50 +48,20 @@ func (s *Server) ListVolumes(_ context.Context, r *controlpb.ListVolumesRequest)
 	}
 	for n := range st.Nodes() {
 		for _, v := range n.GetVolumes() {
-			names[v.GetSpec().GetName()] = true
+			if v.GetTransfer() == nil {
+				names[v.GetSpec().GetName()] = true
+			}
 		}
 	}
-	resp := &controlpb.ListVolumesResponse{}
+	resp, withUsers := &controlpb.ListVolumesResponse{}, usersOf(st)
 	resp.Volumes, resp.NextPageToken = page.Cut(p, slices.Values(slices.Sorted(maps.Keys(names))),
-		func(name string) string { return name }, func(name string) *controlpb.VolumeView { return view(st, name) })
+		func(name string) string { return name }, func(name string) *controlpb.VolumeView { return withUsers(view(st, name)) })
 	return resp, nil
-}
-
-// view returns a volume as it is shown; nil when there is none.
-func view(st *state.State, name string) *controlpb.VolumeView {
-	v := &controlpb.VolumeView{}
-	for n := range st.Nodes() {
-		if held := state.VolumeOn(n, name); held != nil {
-			v.Holders = append(v.Holders, &controlpb.VolumeHolder{
-				NodeId: n.GetId(), Hostname: cmp.Or(n.GetDescription().GetHostname(), n.GetId()), Down: lifecycle.Down(n), Volume: held,
-			})
-		}
-	}
-	slices.SortStableFunc(v.GetHolders(), func(a, b *controlpb.VolumeHolder) int {
-		return b.GetVolume().GetUsedAt().AsTime().Compare(a.GetVolume().GetUsedAt().AsTime())
-	})
-	v.Volume, _ = st.Volume(name)
-	if v.GetVolume() == nil {
-		if len(v.GetHolders()) == 0 {
-			return nil
-		}
-		last := v.GetHolders()[0].GetVolume()
-		v.Volume = &clusterpb.Volume{Spec: last.GetSpec(), CreatedAt: last.GetCreatedAt()}
-	}
-	v.Services = st.VolumeUsers(name)
-	return v
-}
-
-func find(st *state.State, name string) (*controlpb.VolumeView, error) {
-	if v := view(st, name); v != nil {
-		return v, nil
-	}
-	return nil, fmt.Errorf("no volume %q: %w", name, errdefs.ErrNotFound)
 }
 
 // GetVolume returns a volume, who has it and who uses it.
 func (s *Server) GetVolume(_ context.Context, r *controlpb.GetVolumeRequest) (*controlpb.GetVolumeResponse, error) {
-	v, err := find(s.Store.State(), r.GetName())
+	v, err := show(s.Store.State(), r.GetName())
 	if err != nil {
 		return nil, err
 	}
@@ -97,14 +72,41 @@ func (s *Server) GetVolume(_ context.Context, r *controlpb.GetVolumeRequest) (*c
 func (s *Server) CreateVolume(ctx context.Context, r *controlpb.CreateVolumeRequest) (*controlpb.CreateVolumeResponse, error) {
 	v, err := once.Write[*controlpb.VolumeView]{
 		Decide: func(*state.State) (*raftpb.Change, error) {
-			return state.CreateVolume(r.GetSpec()), spec.ValidateVolume(r.GetSpec())
+			return state.CreateVolume(r.GetSpec(), r.GetPolicy()), cmp.Or(spec.ValidateVolume(r.GetSpec()), spec.ValidateVolumePolicy(r.GetSpec(), r.GetPolicy()))
 		},
-		Answer: func(st *state.State, _ string) (*controlpb.VolumeView, error) { return find(st, r.GetSpec().GetName()) },
+		Answer: func(st *state.State, _ string) (*controlpb.VolumeView, error) { return show(st, r.GetSpec().GetName()) },
 	}.Do(ctx, s.Store)
 	if err != nil {
 		return nil, err
 	}
 	return &controlpb.CreateVolumeResponse{Volume: v}, nil
+}
+
+// UpdateVolume changes labels and availability.
+func (s *Server) UpdateVolume(ctx context.Context, r *controlpb.UpdateVolumeRequest) (*controlpb.UpdateVolumeResponse, error) {
+	v, err := once.Write[*controlpb.VolumeView]{
+		Decide: func(st *state.State) (*raftpb.Change, error) {
+			v, err := find(st, r.GetName())
+			if err != nil {
+				return nil, err
+			}
+			next := &clusterpb.VolumeSpec{Name: r.GetName(), Labels: make(map[string]string)}
+			maps.Copy(next.GetLabels(), v.GetVolume().GetSpec().GetLabels())
+			for _, key := range r.GetRemoveLabels() {
+				delete(next.GetLabels(), key)
+			}
+			maps.Copy(next.GetLabels(), r.GetAddLabels())
+			return state.UpdateVolume(&raftpb.UpdateVolume{
+				Name: r.GetName(), Version: v.GetVolume().GetVersion(), Labels: next.GetLabels(),
+				Availability: cmp.Or(r.GetAvailability(), volume.Availability(v.GetVolume())),
+			}), cmp.Or(text.Check(r), spec.ValidateVolume(next))
+		},
+		Answer: show,
+	}.Do(ctx, s.Store)
+	if err != nil {
+		return nil, err
+	}
+	return &controlpb.UpdateVolumeResponse{Volume: v}, nil
 }
 
 // RemoveVolume has nodes remove a volume that nobody uses.

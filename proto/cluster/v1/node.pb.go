@@ -704,7 +704,9 @@ type NodeImage struct {
 	// tagged_at is when a user bound name to digest on the node, by a load or a
 	// pull, in Unix nanoseconds; 0 for a copy fetched for a task. Where nodes
 	// disagree about a name, the latest counts.
-	TaggedAt      int64 `protobuf:"varint,5,opt,name=tagged_at,json=taggedAt,proto3" json:"tagged_at,omitempty"`
+	TaggedAt int64 `protobuf:"varint,5,opt,name=tagged_at,json=taggedAt,proto3" json:"tagged_at,omitempty"`
+	// volumes are the paths that the image declares as volumes, in order.
+	Volumes       []string `protobuf:"bytes,6,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -772,6 +774,13 @@ func (x *NodeImage) GetTaggedAt() int64 {
 		return x.TaggedAt
 	}
 	return 0
+}
+
+func (x *NodeImage) GetVolumes() []string {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
 }
 
 var File_cluster_v1_node_proto protoreflect.FileDescriptor
@@ -848,14 +857,15 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"STATE_DOWN\x10\x02\x12\x0f\n" +
 	"\vSTATE_READY\x10\x03\x12\x16\n" +
 	"\x12STATE_DISCONNECTED\x10\x04\x12\x10\n" +
-	"\fSTATE_UNWELL\x10\x05\"\x8b\x01\n" +
+	"\fSTATE_UNWELL\x10\x05\"\xa5\x01\n" +
 	"\tNodeImage\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x1d\n" +
 	"\n" +
 	"size_bytes\x18\x03 \x01(\x03R\tsizeBytes\x12\x16\n" +
 	"\x06loaded\x18\x04 \x01(\bR\x06loaded\x12\x1b\n" +
-	"\ttagged_at\x18\x05 \x01(\x03R\btaggedAt*R\n" +
+	"\ttagged_at\x18\x05 \x01(\x03R\btaggedAt\x12\x18\n" +
+	"\avolumes\x18\x06 \x03(\tR\avolumes*R\n" +
 	"\bNodeRole\x12\x19\n" +
 	"\x15NODE_ROLE_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10NODE_ROLE_WORKER\x10\x01\x12\x15\n" +

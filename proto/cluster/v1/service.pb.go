@@ -802,7 +802,9 @@ type ResolvedImage struct {
 	// pinned is image with the digest of its content.
 	Pinned string `protobuf:"bytes,2,opt,name=pinned,proto3" json:"pinned,omitempty"`
 	// platforms the image exists for; empty means any.
-	Platforms     []*Platform `protobuf:"bytes,3,rep,name=platforms,proto3" json:"platforms,omitempty"`
+	Platforms []*Platform `protobuf:"bytes,3,rep,name=platforms,proto3" json:"platforms,omitempty"`
+	// volumes are the paths that the image declares as volumes, in order.
+	Volumes       []string `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -854,6 +856,13 @@ func (x *ResolvedImage) GetPinned() string {
 func (x *ResolvedImage) GetPlatforms() []*Platform {
 	if x != nil {
 		return x.Platforms
+	}
+	return nil
+}
+
+func (x *ResolvedImage) GetVolumes() []string {
+	if x != nil {
+		return x.Volumes
 	}
 	return nil
 }
@@ -3381,11 +3390,12 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\brestarts\x18\v \x01(\x04R\brestarts\x120\n" +
 	"\avirtual\x18\f \x03(\v2\x16.cluster.v1.AttachmentR\avirtual\x12.\n" +
 	"\x05files\x18\r \x03(\v2\x18.cluster.v1.ResolvedFileR\x05files\x121\n" +
-	"\x06run_at\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\x05runAt\"q\n" +
+	"\x06run_at\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\x05runAt\"\x8b\x01\n" +
 	"\rResolvedImage\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06pinned\x18\x02 \x01(\tR\x06pinned\x122\n" +
-	"\tplatforms\x18\x03 \x03(\v2\x14.cluster.v1.PlatformR\tplatforms\"\xca\x04\n" +
+	"\tplatforms\x18\x03 \x03(\v2\x14.cluster.v1.PlatformR\tplatforms\x12\x18\n" +
+	"\avolumes\x18\x04 \x03(\tR\avolumes\"\xca\x04\n" +
 	"\n" +
 	"SpecRecord\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12+\n" +

@@ -13,6 +13,7 @@ import (
 
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
@@ -22,6 +23,241 @@ const (
 	// Verify that runtime/protoimpl is sufficiently up-to-date.
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
+
+type VolumePolicy_Availability int32
+
+const (
+	VolumePolicy_AVAILABILITY_UNSPECIFIED VolumePolicy_Availability = 0 // active
+	VolumePolicy_AVAILABILITY_ACTIVE      VolumePolicy_Availability = 1
+	// PAUSE: no new task gets the volume.
+	VolumePolicy_AVAILABILITY_PAUSE VolumePolicy_Availability = 2
+	// DRAIN: as PAUSE, and the tasks that have it are stopped.
+	VolumePolicy_AVAILABILITY_DRAIN VolumePolicy_Availability = 3
+)
+
+// Enum value maps for VolumePolicy_Availability.
+var (
+	VolumePolicy_Availability_name = map[int32]string{
+		0: "AVAILABILITY_UNSPECIFIED",
+		1: "AVAILABILITY_ACTIVE",
+		2: "AVAILABILITY_PAUSE",
+		3: "AVAILABILITY_DRAIN",
+	}
+	VolumePolicy_Availability_value = map[string]int32{
+		"AVAILABILITY_UNSPECIFIED": 0,
+		"AVAILABILITY_ACTIVE":      1,
+		"AVAILABILITY_PAUSE":       2,
+		"AVAILABILITY_DRAIN":       3,
+	}
+)
+
+func (x VolumePolicy_Availability) Enum() *VolumePolicy_Availability {
+	p := new(VolumePolicy_Availability)
+	*p = x
+	return p
+}
+
+func (x VolumePolicy_Availability) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (VolumePolicy_Availability) Descriptor() protoreflect.EnumDescriptor {
+	return file_cluster_v1_volume_proto_enumTypes[0].Descriptor()
+}
+
+func (VolumePolicy_Availability) Type() protoreflect.EnumType {
+	return &file_cluster_v1_volume_proto_enumTypes[0]
+}
+
+func (x VolumePolicy_Availability) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use VolumePolicy_Availability.Descriptor instead.
+func (VolumePolicy_Availability) EnumDescriptor() ([]byte, []int) {
+	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{1, 0}
+}
+
+type VolumePolicy_Scope int32
+
+const (
+	// UNSPECIFIED: replicas that share the name get a volume on each of their nodes.
+	VolumePolicy_SCOPE_UNSPECIFIED VolumePolicy_Scope = 0
+	// SINGLE: all tasks that use it run on one node.
+	VolumePolicy_SCOPE_SINGLE VolumePolicy_Scope = 1
+	// MULTI: tasks on any node see the same files, which takes a file server.
+	VolumePolicy_SCOPE_MULTI VolumePolicy_Scope = 2
+)
+
+// Enum value maps for VolumePolicy_Scope.
+var (
+	VolumePolicy_Scope_name = map[int32]string{
+		0: "SCOPE_UNSPECIFIED",
+		1: "SCOPE_SINGLE",
+		2: "SCOPE_MULTI",
+	}
+	VolumePolicy_Scope_value = map[string]int32{
+		"SCOPE_UNSPECIFIED": 0,
+		"SCOPE_SINGLE":      1,
+		"SCOPE_MULTI":       2,
+	}
+)
+
+func (x VolumePolicy_Scope) Enum() *VolumePolicy_Scope {
+	p := new(VolumePolicy_Scope)
+	*p = x
+	return p
+}
+
+func (x VolumePolicy_Scope) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (VolumePolicy_Scope) Descriptor() protoreflect.EnumDescriptor {
+	return file_cluster_v1_volume_proto_enumTypes[1].Descriptor()
+}
+
+func (VolumePolicy_Scope) Type() protoreflect.EnumType {
+	return &file_cluster_v1_volume_proto_enumTypes[1]
+}
+
+func (x VolumePolicy_Scope) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use VolumePolicy_Scope.Descriptor instead.
+func (VolumePolicy_Scope) EnumDescriptor() ([]byte, []int) {
+	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{1, 1}
+}
+
+type VolumePolicy_Sharing int32
+
+const (
+	VolumePolicy_SHARING_UNSPECIFIED VolumePolicy_Sharing = 0 // all
+	// NONE: one task at a time.
+	VolumePolicy_SHARING_NONE VolumePolicy_Sharing = 1
+	// READONLY: any number of tasks, none of which writes.
+	VolumePolicy_SHARING_READONLY VolumePolicy_Sharing = 2
+	// ONEWRITER: any number of tasks, at most one of which writes.
+	VolumePolicy_SHARING_ONEWRITER VolumePolicy_Sharing = 3
+	VolumePolicy_SHARING_ALL       VolumePolicy_Sharing = 4
+)
+
+// Enum value maps for VolumePolicy_Sharing.
+var (
+	VolumePolicy_Sharing_name = map[int32]string{
+		0: "SHARING_UNSPECIFIED",
+		1: "SHARING_NONE",
+		2: "SHARING_READONLY",
+		3: "SHARING_ONEWRITER",
+		4: "SHARING_ALL",
+	}
+	VolumePolicy_Sharing_value = map[string]int32{
+		"SHARING_UNSPECIFIED": 0,
+		"SHARING_NONE":        1,
+		"SHARING_READONLY":    2,
+		"SHARING_ONEWRITER":   3,
+		"SHARING_ALL":         4,
+	}
+)
+
+func (x VolumePolicy_Sharing) Enum() *VolumePolicy_Sharing {
+	p := new(VolumePolicy_Sharing)
+	*p = x
+	return p
+}
+
+func (x VolumePolicy_Sharing) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (VolumePolicy_Sharing) Descriptor() protoreflect.EnumDescriptor {
+	return file_cluster_v1_volume_proto_enumTypes[2].Descriptor()
+}
+
+func (VolumePolicy_Sharing) Type() protoreflect.EnumType {
+	return &file_cluster_v1_volume_proto_enumTypes[2]
+}
+
+func (x VolumePolicy_Sharing) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use VolumePolicy_Sharing.Descriptor instead.
+func (VolumePolicy_Sharing) EnumDescriptor() ([]byte, []int) {
+	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{1, 2}
+}
+
+// Phase only grows.
+type VolumeMove_Phase int32
+
+const (
+	VolumeMove_PHASE_UNSPECIFIED VolumeMove_Phase = 0
+	// COPYING: the target fetches files while tasks go on.
+	VolumeMove_PHASE_COPYING VolumeMove_Phase = 1
+	// STOPPING: the tasks that have the volume are stopped.
+	VolumeMove_PHASE_STOPPING VolumeMove_Phase = 2
+	// SYNCING: the target fetches what has changed.
+	VolumeMove_PHASE_SYNCING VolumeMove_Phase = 3
+	// SWITCHING: the target makes its complete copy the volume.
+	VolumeMove_PHASE_SWITCHING VolumeMove_Phase = 4
+	// CLEANING: tasks start on the target, and the source removes its copy.
+	VolumeMove_PHASE_CLEANING VolumeMove_Phase = 5
+	VolumeMove_PHASE_DONE     VolumeMove_Phase = 6
+	// FAILED: the volume stays on the source.
+	VolumeMove_PHASE_FAILED VolumeMove_Phase = 7
+)
+
+// Enum value maps for VolumeMove_Phase.
+var (
+	VolumeMove_Phase_name = map[int32]string{
+		0: "PHASE_UNSPECIFIED",
+		1: "PHASE_COPYING",
+		2: "PHASE_STOPPING",
+		3: "PHASE_SYNCING",
+		4: "PHASE_SWITCHING",
+		5: "PHASE_CLEANING",
+		6: "PHASE_DONE",
+		7: "PHASE_FAILED",
+	}
+	VolumeMove_Phase_value = map[string]int32{
+		"PHASE_UNSPECIFIED": 0,
+		"PHASE_COPYING":     1,
+		"PHASE_STOPPING":    2,
+		"PHASE_SYNCING":     3,
+		"PHASE_SWITCHING":   4,
+		"PHASE_CLEANING":    5,
+		"PHASE_DONE":        6,
+		"PHASE_FAILED":      7,
+	}
+)
+
+func (x VolumeMove_Phase) Enum() *VolumeMove_Phase {
+	p := new(VolumeMove_Phase)
+	*p = x
+	return p
+}
+
+func (x VolumeMove_Phase) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (VolumeMove_Phase) Descriptor() protoreflect.EnumDescriptor {
+	return file_cluster_v1_volume_proto_enumTypes[3].Descriptor()
+}
+
+func (VolumeMove_Phase) Type() protoreflect.EnumType {
+	return &file_cluster_v1_volume_proto_enumTypes[3]
+}
+
+func (x VolumeMove_Phase) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use VolumeMove_Phase.Descriptor instead.
+func (VolumeMove_Phase) EnumDescriptor() ([]byte, []int) {
+	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{3, 0}
+}
 
 // Volume is what users said of a volume, which is known by its name. Which nodes have
 // one, they say themselves (Node.volumes): most volumes are made by a service alone.
@@ -35,7 +271,12 @@ type Volume struct {
 	UpdatedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
 	Spec      *VolumeSpec            `protobuf:"bytes,5,opt,name=spec,proto3" json:"spec,omitempty"`
 	// removed: nodes are to remove what they have of it. It is gone with the last.
-	Removed       bool `protobuf:"varint,6,opt,name=removed,proto3" json:"removed,omitempty"`
+	Removed bool          `protobuf:"varint,6,opt,name=removed,proto3" json:"removed,omitempty"`
+	Policy  *VolumePolicy `protobuf:"bytes,7,opt,name=policy,proto3" json:"policy,omitempty"`
+	// secret_ids are the ids of the secrets that the policy names, by the same keys.
+	SecretIds map[string]string `protobuf:"bytes,8,rep,name=secret_ids,json=secretIds,proto3" json:"secret_ids,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// move is the move that is under way, or else the last one.
+	Move          *VolumeMove `protobuf:"bytes,9,opt,name=move,proto3" json:"move,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -112,20 +353,381 @@ func (x *Volume) GetRemoved() bool {
 	return false
 }
 
+func (x *Volume) GetPolicy() *VolumePolicy {
+	if x != nil {
+		return x.Policy
+	}
+	return nil
+}
+
+func (x *Volume) GetSecretIds() map[string]string {
+	if x != nil {
+		return x.SecretIds
+	}
+	return nil
+}
+
+func (x *Volume) GetMove() *VolumeMove {
+	if x != nil {
+		return x.Move
+	}
+	return nil
+}
+
+// VolumePolicy says which tasks may use a volume, and where: the settings of Docker's
+// cluster volumes. An empty one restricts nothing.
+type VolumePolicy struct {
+	state        protoimpl.MessageState    `protogen:"open.v1"`
+	Availability VolumePolicy_Availability `protobuf:"varint,1,opt,name=availability,proto3,enum=cluster.v1.VolumePolicy_Availability" json:"availability,omitempty"`
+	Scope        VolumePolicy_Scope        `protobuf:"varint,2,opt,name=scope,proto3,enum=cluster.v1.VolumePolicy_Scope" json:"scope,omitempty"`
+	Sharing      VolumePolicy_Sharing      `protobuf:"varint,3,opt,name=sharing,proto3,enum=cluster.v1.VolumePolicy_Sharing" json:"sharing,omitempty"`
+	// group is a name by which volumes are listed together.
+	Group string `protobuf:"bytes,4,opt,name=group,proto3" json:"group,omitempty"`
+	// required: the volume is used only on nodes in one of these. Empty is anywhere.
+	Required []*Topology `protobuf:"bytes,5,rep,name=required,proto3" json:"required,omitempty"`
+	// preferred: nodes in one of these are chosen first, those in earlier ones before others.
+	Preferred []*Topology `protobuf:"bytes,6,rep,name=preferred,proto3" json:"preferred,omitempty"`
+	// required_bytes must be free on a node's disk for the volume to be made there.
+	RequiredBytes int64 `protobuf:"varint,7,opt,name=required_bytes,json=requiredBytes,proto3" json:"required_bytes,omitempty"`
+	// secrets maps mount options to the names of the secrets that hold their values.
+	Secrets       map[string]string `protobuf:"bytes,8,rep,name=secrets,proto3" json:"secrets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumePolicy) Reset() {
+	*x = VolumePolicy{}
+	mi := &file_cluster_v1_volume_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumePolicy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumePolicy) ProtoMessage() {}
+
+func (x *VolumePolicy) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_volume_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumePolicy.ProtoReflect.Descriptor instead.
+func (*VolumePolicy) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *VolumePolicy) GetAvailability() VolumePolicy_Availability {
+	if x != nil {
+		return x.Availability
+	}
+	return VolumePolicy_AVAILABILITY_UNSPECIFIED
+}
+
+func (x *VolumePolicy) GetScope() VolumePolicy_Scope {
+	if x != nil {
+		return x.Scope
+	}
+	return VolumePolicy_SCOPE_UNSPECIFIED
+}
+
+func (x *VolumePolicy) GetSharing() VolumePolicy_Sharing {
+	if x != nil {
+		return x.Sharing
+	}
+	return VolumePolicy_SHARING_UNSPECIFIED
+}
+
+func (x *VolumePolicy) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *VolumePolicy) GetRequired() []*Topology {
+	if x != nil {
+		return x.Required
+	}
+	return nil
+}
+
+func (x *VolumePolicy) GetPreferred() []*Topology {
+	if x != nil {
+		return x.Preferred
+	}
+	return nil
+}
+
+func (x *VolumePolicy) GetRequiredBytes() int64 {
+	if x != nil {
+		return x.RequiredBytes
+	}
+	return 0
+}
+
+func (x *VolumePolicy) GetSecrets() map[string]string {
+	if x != nil {
+		return x.Secrets
+	}
+	return nil
+}
+
+// Topology is the set of nodes that have all of these labels.
+type Topology struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Labels        map[string]string      `protobuf:"bytes,1,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Topology) Reset() {
+	*x = Topology{}
+	mi := &file_cluster_v1_volume_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Topology) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Topology) ProtoMessage() {}
+
+func (x *Topology) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_volume_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Topology.ProtoReflect.Descriptor instead.
+func (*Topology) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Topology) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+// VolumeMove is the move of volumes from one node's disk to another's. Volumes that
+// move together have equal ones. See manager/volumes/DESIGN.md.
+type VolumeMove struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// source and target are node ids.
+	Source string `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
+	Target string `protobuf:"bytes,3,opt,name=target,proto3" json:"target,omitempty"`
+	// source_addr is HOST:PORT of the source's control port.
+	SourceAddr string                 `protobuf:"bytes,4,opt,name=source_addr,json=sourceAddr,proto3" json:"source_addr,omitempty"`
+	Phase      VolumeMove_Phase       `protobuf:"varint,5,opt,name=phase,proto3,enum=cluster.v1.VolumeMove_Phase" json:"phase,omitempty"`
+	StartedAt  *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	// stopped_at is when STOPPING began.
+	StoppedAt *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=stopped_at,json=stoppedAt,proto3" json:"stopped_at,omitempty"`
+	// max_downtime bounds STOPPING and SYNCING together.
+	MaxDowntime *durationpb.Duration `protobuf:"bytes,8,opt,name=max_downtime,json=maxDowntime,proto3" json:"max_downtime,omitempty"`
+	// err says why it FAILED.
+	Err           string `protobuf:"bytes,9,opt,name=err,proto3" json:"err,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeMove) Reset() {
+	*x = VolumeMove{}
+	mi := &file_cluster_v1_volume_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeMove) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeMove) ProtoMessage() {}
+
+func (x *VolumeMove) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_volume_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeMove.ProtoReflect.Descriptor instead.
+func (*VolumeMove) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *VolumeMove) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *VolumeMove) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *VolumeMove) GetTarget() string {
+	if x != nil {
+		return x.Target
+	}
+	return ""
+}
+
+func (x *VolumeMove) GetSourceAddr() string {
+	if x != nil {
+		return x.SourceAddr
+	}
+	return ""
+}
+
+func (x *VolumeMove) GetPhase() VolumeMove_Phase {
+	if x != nil {
+		return x.Phase
+	}
+	return VolumeMove_PHASE_UNSPECIFIED
+}
+
+func (x *VolumeMove) GetStartedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartedAt
+	}
+	return nil
+}
+
+func (x *VolumeMove) GetStoppedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StoppedAt
+	}
+	return nil
+}
+
+func (x *VolumeMove) GetMaxDowntime() *durationpb.Duration {
+	if x != nil {
+		return x.MaxDowntime
+	}
+	return nil
+}
+
+func (x *VolumeMove) GetErr() string {
+	if x != nil {
+		return x.Err
+	}
+	return ""
+}
+
+// VolumeTransfer is how far the target of a move has come with one volume.
+type VolumeTransfer struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	MoveId string                 `protobuf:"bytes,1,opt,name=move_id,json=moveId,proto3" json:"move_id,omitempty"`
+	// finished is the last phase whose work the node has done.
+	Finished      VolumeMove_Phase `protobuf:"varint,2,opt,name=finished,proto3,enum=cluster.v1.VolumeMove_Phase" json:"finished,omitempty"`
+	ReceivedBytes int64            `protobuf:"varint,3,opt,name=received_bytes,json=receivedBytes,proto3" json:"received_bytes,omitempty"`
+	// err says why the node cannot do the work of the present phase.
+	Err           string `protobuf:"bytes,4,opt,name=err,proto3" json:"err,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeTransfer) Reset() {
+	*x = VolumeTransfer{}
+	mi := &file_cluster_v1_volume_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeTransfer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeTransfer) ProtoMessage() {}
+
+func (x *VolumeTransfer) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_volume_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeTransfer.ProtoReflect.Descriptor instead.
+func (*VolumeTransfer) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *VolumeTransfer) GetMoveId() string {
+	if x != nil {
+		return x.MoveId
+	}
+	return ""
+}
+
+func (x *VolumeTransfer) GetFinished() VolumeMove_Phase {
+	if x != nil {
+		return x.Finished
+	}
+	return VolumeMove_PHASE_UNSPECIFIED
+}
+
+func (x *VolumeTransfer) GetReceivedBytes() int64 {
+	if x != nil {
+		return x.ReceivedBytes
+	}
+	return 0
+}
+
+func (x *VolumeTransfer) GetErr() string {
+	if x != nil {
+		return x.Err
+	}
+	return ""
+}
+
 // NodeVolume is a volume that a node has.
 type NodeVolume struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Spec      *VolumeSpec            `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	// used_at is when a task last got it.
-	UsedAt        *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=used_at,json=usedAt,proto3" json:"used_at,omitempty"`
+	UsedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=used_at,json=usedAt,proto3" json:"used_at,omitempty"`
+	// transfer is set on an entry that is no volume yet, but a copy being received.
+	Transfer      *VolumeTransfer `protobuf:"bytes,4,opt,name=transfer,proto3" json:"transfer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NodeVolume) Reset() {
 	*x = NodeVolume{}
-	mi := &file_cluster_v1_volume_proto_msgTypes[1]
+	mi := &file_cluster_v1_volume_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -137,7 +739,7 @@ func (x *NodeVolume) String() string {
 func (*NodeVolume) ProtoMessage() {}
 
 func (x *NodeVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_volume_proto_msgTypes[1]
+	mi := &file_cluster_v1_volume_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -150,7 +752,7 @@ func (x *NodeVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVolume.ProtoReflect.Descriptor instead.
 func (*NodeVolume) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{1}
+	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *NodeVolume) GetSpec() *VolumeSpec {
@@ -174,14 +776,21 @@ func (x *NodeVolume) GetUsedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *NodeVolume) GetTransfer() *VolumeTransfer {
+	if x != nil {
+		return x.Transfer
+	}
+	return nil
+}
+
 // VolumeSpec is how a volume is made.
 type VolumeSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// name of the volume. Without one it is its task's own and goes with it.
 	Name   string            `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Labels map[string]string `protobuf:"bytes,2,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// options are type, device and o, as mount(8) has them. Without any the volume is
-	// a directory on the node's disk.
+	// options are type, device and o, as mount(8) has them. Without them the volume is
+	// a directory on the node's disk, which the option size limits.
 	Options       map[string]string `protobuf:"bytes,3,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -189,7 +798,7 @@ type VolumeSpec struct {
 
 func (x *VolumeSpec) Reset() {
 	*x = VolumeSpec{}
-	mi := &file_cluster_v1_volume_proto_msgTypes[2]
+	mi := &file_cluster_v1_volume_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -201,7 +810,7 @@ func (x *VolumeSpec) String() string {
 func (*VolumeSpec) ProtoMessage() {}
 
 func (x *VolumeSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_volume_proto_msgTypes[2]
+	mi := &file_cluster_v1_volume_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -214,7 +823,7 @@ func (x *VolumeSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeSpec.ProtoReflect.Descriptor instead.
 func (*VolumeSpec) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{2}
+	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *VolumeSpec) GetName() string {
@@ -243,7 +852,7 @@ var File_cluster_v1_volume_proto protoreflect.FileDescriptor
 const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\n" +
 	"\x17cluster/v1/volume.proto\x12\n" +
-	"cluster.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xee\x01\n" +
+	"cluster.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xcc\x03\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -252,13 +861,82 @@ const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\n" +
 	"updated_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\x12*\n" +
 	"\x04spec\x18\x05 \x01(\v2\x16.cluster.v1.VolumeSpecR\x04spec\x12\x18\n" +
-	"\aremoved\x18\x06 \x01(\bR\aremoved\"\xa8\x01\n" +
+	"\aremoved\x18\x06 \x01(\bR\aremoved\x120\n" +
+	"\x06policy\x18\a \x01(\v2\x18.cluster.v1.VolumePolicyR\x06policy\x12@\n" +
+	"\n" +
+	"secret_ids\x18\b \x03(\v2!.cluster.v1.Volume.SecretIdsEntryR\tsecretIds\x12*\n" +
+	"\x04move\x18\t \x01(\v2\x16.cluster.v1.VolumeMoveR\x04move\x1a<\n" +
+	"\x0eSecretIdsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x99\x06\n" +
+	"\fVolumePolicy\x12I\n" +
+	"\favailability\x18\x01 \x01(\x0e2%.cluster.v1.VolumePolicy.AvailabilityR\favailability\x124\n" +
+	"\x05scope\x18\x02 \x01(\x0e2\x1e.cluster.v1.VolumePolicy.ScopeR\x05scope\x12:\n" +
+	"\asharing\x18\x03 \x01(\x0e2 .cluster.v1.VolumePolicy.SharingR\asharing\x12\x14\n" +
+	"\x05group\x18\x04 \x01(\tR\x05group\x120\n" +
+	"\brequired\x18\x05 \x03(\v2\x14.cluster.v1.TopologyR\brequired\x122\n" +
+	"\tpreferred\x18\x06 \x03(\v2\x14.cluster.v1.TopologyR\tpreferred\x12%\n" +
+	"\x0erequired_bytes\x18\a \x01(\x03R\rrequiredBytes\x12?\n" +
+	"\asecrets\x18\b \x03(\v2%.cluster.v1.VolumePolicy.SecretsEntryR\asecrets\x1a:\n" +
+	"\fSecretsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"u\n" +
+	"\fAvailability\x12\x1c\n" +
+	"\x18AVAILABILITY_UNSPECIFIED\x10\x00\x12\x17\n" +
+	"\x13AVAILABILITY_ACTIVE\x10\x01\x12\x16\n" +
+	"\x12AVAILABILITY_PAUSE\x10\x02\x12\x16\n" +
+	"\x12AVAILABILITY_DRAIN\x10\x03\"A\n" +
+	"\x05Scope\x12\x15\n" +
+	"\x11SCOPE_UNSPECIFIED\x10\x00\x12\x10\n" +
+	"\fSCOPE_SINGLE\x10\x01\x12\x0f\n" +
+	"\vSCOPE_MULTI\x10\x02\"r\n" +
+	"\aSharing\x12\x17\n" +
+	"\x13SHARING_UNSPECIFIED\x10\x00\x12\x10\n" +
+	"\fSHARING_NONE\x10\x01\x12\x14\n" +
+	"\x10SHARING_READONLY\x10\x02\x12\x15\n" +
+	"\x11SHARING_ONEWRITER\x10\x03\x12\x0f\n" +
+	"\vSHARING_ALL\x10\x04\"\x7f\n" +
+	"\bTopology\x128\n" +
+	"\x06labels\x18\x01 \x03(\v2 .cluster.v1.Topology.LabelsEntryR\x06labels\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8d\x04\n" +
+	"\n" +
+	"VolumeMove\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x06source\x18\x02 \x01(\tR\x06source\x12\x16\n" +
+	"\x06target\x18\x03 \x01(\tR\x06target\x12\x1f\n" +
+	"\vsource_addr\x18\x04 \x01(\tR\n" +
+	"sourceAddr\x122\n" +
+	"\x05phase\x18\x05 \x01(\x0e2\x1c.cluster.v1.VolumeMove.PhaseR\x05phase\x129\n" +
+	"\n" +
+	"started_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x129\n" +
+	"\n" +
+	"stopped_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tstoppedAt\x12<\n" +
+	"\fmax_downtime\x18\b \x01(\v2\x19.google.protobuf.DurationR\vmaxDowntime\x12\x10\n" +
+	"\x03err\x18\t \x01(\tR\x03err\"\xa3\x01\n" +
+	"\x05Phase\x12\x15\n" +
+	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x11\n" +
+	"\rPHASE_COPYING\x10\x01\x12\x12\n" +
+	"\x0ePHASE_STOPPING\x10\x02\x12\x11\n" +
+	"\rPHASE_SYNCING\x10\x03\x12\x13\n" +
+	"\x0fPHASE_SWITCHING\x10\x04\x12\x12\n" +
+	"\x0ePHASE_CLEANING\x10\x05\x12\x0e\n" +
+	"\n" +
+	"PHASE_DONE\x10\x06\x12\x10\n" +
+	"\fPHASE_FAILED\x10\a\"\x9c\x01\n" +
+	"\x0eVolumeTransfer\x12\x17\n" +
+	"\amove_id\x18\x01 \x01(\tR\x06moveId\x128\n" +
+	"\bfinished\x18\x02 \x01(\x0e2\x1c.cluster.v1.VolumeMove.PhaseR\bfinished\x12%\n" +
+	"\x0ereceived_bytes\x18\x03 \x01(\x03R\rreceivedBytes\x12\x10\n" +
+	"\x03err\x18\x04 \x01(\tR\x03err\"\xe0\x01\n" +
 	"\n" +
 	"NodeVolume\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecR\x04spec\x129\n" +
 	"\n" +
 	"created_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x123\n" +
-	"\aused_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x06usedAt\"\x92\x02\n" +
+	"\aused_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x06usedAt\x126\n" +
+	"\btransfer\x18\x04 \x01(\v2\x1a.cluster.v1.VolumeTransferR\btransfer\"\x92\x02\n" +
 	"\n" +
 	"VolumeSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12:\n" +
@@ -287,31 +965,60 @@ func file_cluster_v1_volume_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_volume_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
-	file_cluster_v1_volume_proto_goTypes  = []any{
-		(*Volume)(nil),                // 0: cluster.v1.Volume
-		(*NodeVolume)(nil),            // 1: cluster.v1.NodeVolume
-		(*VolumeSpec)(nil),            // 2: cluster.v1.VolumeSpec
-		nil,                           // 3: cluster.v1.VolumeSpec.LabelsEntry
-		nil,                           // 4: cluster.v1.VolumeSpec.OptionsEntry
-		(*timestamppb.Timestamp)(nil), // 5: google.protobuf.Timestamp
+	file_cluster_v1_volume_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+	file_cluster_v1_volume_proto_msgTypes  = make([]protoimpl.MessageInfo, 12)
+	file_cluster_v1_volume_proto_goTypes   = []any{
+		VolumePolicy_Availability(0),  // 0: cluster.v1.VolumePolicy.Availability
+		VolumePolicy_Scope(0),         // 1: cluster.v1.VolumePolicy.Scope
+		VolumePolicy_Sharing(0),       // 2: cluster.v1.VolumePolicy.Sharing
+		VolumeMove_Phase(0),           // 3: cluster.v1.VolumeMove.Phase
+		(*Volume)(nil),                // 4: cluster.v1.Volume
+		(*VolumePolicy)(nil),          // 5: cluster.v1.VolumePolicy
+		(*Topology)(nil),              // 6: cluster.v1.Topology
+		(*VolumeMove)(nil),            // 7: cluster.v1.VolumeMove
+		(*VolumeTransfer)(nil),        // 8: cluster.v1.VolumeTransfer
+		(*NodeVolume)(nil),            // 9: cluster.v1.NodeVolume
+		(*VolumeSpec)(nil),            // 10: cluster.v1.VolumeSpec
+		nil,                           // 11: cluster.v1.Volume.SecretIdsEntry
+		nil,                           // 12: cluster.v1.VolumePolicy.SecretsEntry
+		nil,                           // 13: cluster.v1.Topology.LabelsEntry
+		nil,                           // 14: cluster.v1.VolumeSpec.LabelsEntry
+		nil,                           // 15: cluster.v1.VolumeSpec.OptionsEntry
+		(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
+		(*durationpb.Duration)(nil),   // 17: google.protobuf.Duration
 	}
 )
 
 var file_cluster_v1_volume_proto_depIdxs = []int32{
-	5, // 0: cluster.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	5, // 1: cluster.v1.Volume.updated_at:type_name -> google.protobuf.Timestamp
-	2, // 2: cluster.v1.Volume.spec:type_name -> cluster.v1.VolumeSpec
-	2, // 3: cluster.v1.NodeVolume.spec:type_name -> cluster.v1.VolumeSpec
-	5, // 4: cluster.v1.NodeVolume.created_at:type_name -> google.protobuf.Timestamp
-	5, // 5: cluster.v1.NodeVolume.used_at:type_name -> google.protobuf.Timestamp
-	3, // 6: cluster.v1.VolumeSpec.labels:type_name -> cluster.v1.VolumeSpec.LabelsEntry
-	4, // 7: cluster.v1.VolumeSpec.options:type_name -> cluster.v1.VolumeSpec.OptionsEntry
-	8, // [8:8] is the sub-list for method output_type
-	8, // [8:8] is the sub-list for method input_type
-	8, // [8:8] is the sub-list for extension type_name
-	8, // [8:8] is the sub-list for extension extendee
-	0, // [0:8] is the sub-list for field type_name
+	16, // 0: cluster.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	16, // 1: cluster.v1.Volume.updated_at:type_name -> google.protobuf.Timestamp
+	10, // 2: cluster.v1.Volume.spec:type_name -> cluster.v1.VolumeSpec
+	5,  // 3: cluster.v1.Volume.policy:type_name -> cluster.v1.VolumePolicy
+	11, // 4: cluster.v1.Volume.secret_ids:type_name -> cluster.v1.Volume.SecretIdsEntry
+	7,  // 5: cluster.v1.Volume.move:type_name -> cluster.v1.VolumeMove
+	0,  // 6: cluster.v1.VolumePolicy.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	1,  // 7: cluster.v1.VolumePolicy.scope:type_name -> cluster.v1.VolumePolicy.Scope
+	2,  // 8: cluster.v1.VolumePolicy.sharing:type_name -> cluster.v1.VolumePolicy.Sharing
+	6,  // 9: cluster.v1.VolumePolicy.required:type_name -> cluster.v1.Topology
+	6,  // 10: cluster.v1.VolumePolicy.preferred:type_name -> cluster.v1.Topology
+	12, // 11: cluster.v1.VolumePolicy.secrets:type_name -> cluster.v1.VolumePolicy.SecretsEntry
+	13, // 12: cluster.v1.Topology.labels:type_name -> cluster.v1.Topology.LabelsEntry
+	3,  // 13: cluster.v1.VolumeMove.phase:type_name -> cluster.v1.VolumeMove.Phase
+	16, // 14: cluster.v1.VolumeMove.started_at:type_name -> google.protobuf.Timestamp
+	16, // 15: cluster.v1.VolumeMove.stopped_at:type_name -> google.protobuf.Timestamp
+	17, // 16: cluster.v1.VolumeMove.max_downtime:type_name -> google.protobuf.Duration
+	3,  // 17: cluster.v1.VolumeTransfer.finished:type_name -> cluster.v1.VolumeMove.Phase
+	10, // 18: cluster.v1.NodeVolume.spec:type_name -> cluster.v1.VolumeSpec
+	16, // 19: cluster.v1.NodeVolume.created_at:type_name -> google.protobuf.Timestamp
+	16, // 20: cluster.v1.NodeVolume.used_at:type_name -> google.protobuf.Timestamp
+	8,  // 21: cluster.v1.NodeVolume.transfer:type_name -> cluster.v1.VolumeTransfer
+	14, // 22: cluster.v1.VolumeSpec.labels:type_name -> cluster.v1.VolumeSpec.LabelsEntry
+	15, // 23: cluster.v1.VolumeSpec.options:type_name -> cluster.v1.VolumeSpec.OptionsEntry
+	24, // [24:24] is the sub-list for method output_type
+	24, // [24:24] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_volume_proto_init() }
@@ -324,13 +1031,14 @@ func file_cluster_v1_volume_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_volume_proto_rawDesc), len(file_cluster_v1_volume_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   5,
+			NumEnums:      4,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_cluster_v1_volume_proto_goTypes,
 		DependencyIndexes: file_cluster_v1_volume_proto_depIdxs,
+		EnumInfos:         file_cluster_v1_volume_proto_enumTypes,
 		MessageInfos:      file_cluster_v1_volume_proto_msgTypes,
 	}.Build()
 	File_cluster_v1_volume_proto = out.File

@@ -857,11 +857,14 @@ func (x *PlannedMove) GetToNodeId() string {
 }
 
 type CreateServiceRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Spec          *v1.ServiceSpec        `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
-	Resolve       ResolveImages          `protobuf:"varint,2,opt,name=resolve,proto3,enum=control.v1.ResolveImages" json:"resolve,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Spec    *v1.ServiceSpec        `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	Resolve ResolveImages          `protobuf:"varint,2,opt,name=resolve,proto3,enum=control.v1.ResolveImages" json:"resolve,omitempty"`
+	// keep_image_volumes adds to the spec a mount of a named volume for each volume
+	// that an image declares and no mount covers.
+	KeepImageVolumes bool `protobuf:"varint,3,opt,name=keep_image_volumes,json=keepImageVolumes,proto3" json:"keep_image_volumes,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *CreateServiceRequest) Reset() {
@@ -906,6 +909,13 @@ func (x *CreateServiceRequest) GetResolve() ResolveImages {
 		return x.Resolve
 	}
 	return ResolveImages_RESOLVE_IMAGES_UNSPECIFIED
+}
+
+func (x *CreateServiceRequest) GetKeepImageVolumes() bool {
+	if x != nil {
+		return x.KeepImageVolumes
+	}
+	return false
 }
 
 type CreateServiceResponse struct {
@@ -970,9 +980,12 @@ type UpdateServiceRequest struct {
 	// plan answers with what would change and changes nothing.
 	Plan bool `protobuf:"varint,5,opt,name=plan,proto3" json:"plan,omitempty"`
 	// force replaces all tasks even if nothing changes.
-	Force         bool `protobuf:"varint,6,opt,name=force,proto3" json:"force,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Force bool `protobuf:"varint,6,opt,name=force,proto3" json:"force,omitempty"`
+	// keep_image_volumes adds to the spec a mount of a named volume for each volume
+	// that an image declares and no mount covers.
+	KeepImageVolumes bool `protobuf:"varint,7,opt,name=keep_image_volumes,json=keepImageVolumes,proto3" json:"keep_image_volumes,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *UpdateServiceRequest) Reset() {
@@ -1043,6 +1056,13 @@ func (x *UpdateServiceRequest) GetPlan() bool {
 func (x *UpdateServiceRequest) GetForce() bool {
 	if x != nil {
 		return x.Force
+	}
+	return false
+}
+
+func (x *UpdateServiceRequest) GetKeepImageVolumes() bool {
+	if x != nil {
+		return x.KeepImageVolumes
 	}
 	return false
 }
@@ -1784,20 +1804,22 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\ffrom_node_id\x18\x03 \x01(\tR\n" +
 	"fromNodeId\x12\x1c\n" +
 	"\n" +
-	"to_node_id\x18\x04 \x01(\tR\btoNodeId\"~\n" +
+	"to_node_id\x18\x04 \x01(\tR\btoNodeId\"\xac\x01\n" +
 	"\x14CreateServiceRequest\x121\n" +
 	"\x04spec\x18\x01 \x01(\v2\x17.cluster.v1.ServiceSpecB\x04\xe0\xf3\x18\x01R\x04spec\x123\n" +
-	"\aresolve\x18\x02 \x01(\x0e2\x19.control.v1.ResolveImagesR\aresolve\"b\n" +
+	"\aresolve\x18\x02 \x01(\x0e2\x19.control.v1.ResolveImagesR\aresolve\x12,\n" +
+	"\x12keep_image_volumes\x18\x03 \x01(\bR\x10keepImageVolumes\"b\n" +
 	"\x15CreateServiceResponse\x12-\n" +
 	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\xe2\x01\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\x90\x02\n" +
 	"\x14UpdateServiceRequest\x12\x1e\n" +
 	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x121\n" +
 	"\x04spec\x18\x03 \x01(\v2\x17.cluster.v1.ServiceSpecB\x04\xe0\xf3\x18\x01R\x04spec\x123\n" +
 	"\aresolve\x18\x04 \x01(\x0e2\x19.control.v1.ResolveImagesR\aresolve\x12\x12\n" +
 	"\x04plan\x18\x05 \x01(\bR\x04plan\x12\x14\n" +
-	"\x05force\x18\x06 \x01(\bR\x05force\"\x8f\x01\n" +
+	"\x05force\x18\x06 \x01(\bR\x05force\x12,\n" +
+	"\x12keep_image_volumes\x18\a \x01(\bR\x10keepImageVolumes\"\x8f\x01\n" +
 	"\x15UpdateServiceResponse\x12-\n" +
 	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12+\n" +

@@ -15,6 +15,7 @@ import (
 	v1 "github.com/muster/muster/proto/cluster/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 )
 
 const (
@@ -141,7 +142,17 @@ type VolumeView struct {
 	// holders are the nodes that have it, the one that has used it last first.
 	Holders []*VolumeHolder `protobuf:"bytes,2,rep,name=holders,proto3" json:"holders,omitempty"`
 	// services are the names of those that mount it, in order.
-	Services      []string `protobuf:"bytes,3,rep,name=services,proto3" json:"services,omitempty"`
+	Services []string `protobuf:"bytes,3,rep,name=services,proto3" json:"services,omitempty"`
+	// move_source and move_target are the hostnames of the nodes of volume.move.
+	MoveSource string `protobuf:"bytes,4,opt,name=move_source,json=moveSource,proto3" json:"move_source,omitempty"`
+	MoveTarget string `protobuf:"bytes,5,opt,name=move_target,json=moveTarget,proto3" json:"move_target,omitempty"`
+	// transfer is what the target of that move last reported.
+	Transfer *v1.VolumeTransfer `protobuf:"bytes,6,opt,name=transfer,proto3" json:"transfer,omitempty"`
+	// move_stalled: that move cannot be given up any more, and the node that it waits for
+	// is down or reports an error.
+	MoveStalled bool `protobuf:"varint,7,opt,name=move_stalled,json=moveStalled,proto3" json:"move_stalled,omitempty"`
+	// tasks is how many have it on nodes that are not down.
+	Tasks         uint32 `protobuf:"varint,8,opt,name=tasks,proto3" json:"tasks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -195,6 +206,41 @@ func (x *VolumeView) GetServices() []string {
 		return x.Services
 	}
 	return nil
+}
+
+func (x *VolumeView) GetMoveSource() string {
+	if x != nil {
+		return x.MoveSource
+	}
+	return ""
+}
+
+func (x *VolumeView) GetMoveTarget() string {
+	if x != nil {
+		return x.MoveTarget
+	}
+	return ""
+}
+
+func (x *VolumeView) GetTransfer() *v1.VolumeTransfer {
+	if x != nil {
+		return x.Transfer
+	}
+	return nil
+}
+
+func (x *VolumeView) GetMoveStalled() bool {
+	if x != nil {
+		return x.MoveStalled
+	}
+	return false
+}
+
+func (x *VolumeView) GetTasks() uint32 {
+	if x != nil {
+		return x.Tasks
+	}
+	return 0
 }
 
 // VolumeHolder is a node that has a volume.
@@ -358,6 +404,7 @@ func (x *GetVolumeResponse) GetVolume() *VolumeView {
 type CreateVolumeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Spec          *v1.VolumeSpec         `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	Policy        *v1.VolumePolicy       `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -395,6 +442,13 @@ func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
 func (x *CreateVolumeRequest) GetSpec() *v1.VolumeSpec {
 	if x != nil {
 		return x.Spec
+	}
+	return nil
+}
+
+func (x *CreateVolumeRequest) GetPolicy() *v1.VolumePolicy {
+	if x != nil {
+		return x.Policy
 	}
 	return nil
 }
@@ -532,24 +586,547 @@ func (x *RemoveVolumeResponse) GetDown() []string {
 	return nil
 }
 
+type UpdateVolumeRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// availability stays as it is when unspecified.
+	Availability v1.VolumePolicy_Availability `protobuf:"varint,2,opt,name=availability,proto3,enum=cluster.v1.VolumePolicy_Availability" json:"availability,omitempty"`
+	// add_labels are set after remove_labels were removed.
+	AddLabels     map[string]string `protobuf:"bytes,3,rep,name=add_labels,json=addLabels,proto3" json:"add_labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	RemoveLabels  []string          `protobuf:"bytes,4,rep,name=remove_labels,json=removeLabels,proto3" json:"remove_labels,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateVolumeRequest) Reset() {
+	*x = UpdateVolumeRequest{}
+	mi := &file_control_v1_volume_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateVolumeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateVolumeRequest) ProtoMessage() {}
+
+func (x *UpdateVolumeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_volume_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateVolumeRequest.ProtoReflect.Descriptor instead.
+func (*UpdateVolumeRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *UpdateVolumeRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *UpdateVolumeRequest) GetAvailability() v1.VolumePolicy_Availability {
+	if x != nil {
+		return x.Availability
+	}
+	return v1.VolumePolicy_Availability(0)
+}
+
+func (x *UpdateVolumeRequest) GetAddLabels() map[string]string {
+	if x != nil {
+		return x.AddLabels
+	}
+	return nil
+}
+
+func (x *UpdateVolumeRequest) GetRemoveLabels() []string {
+	if x != nil {
+		return x.RemoveLabels
+	}
+	return nil
+}
+
+type UpdateVolumeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Volume        *VolumeView            `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateVolumeResponse) Reset() {
+	*x = UpdateVolumeResponse{}
+	mi := &file_control_v1_volume_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateVolumeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateVolumeResponse) ProtoMessage() {}
+
+func (x *UpdateVolumeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_volume_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateVolumeResponse.ProtoReflect.Descriptor instead.
+func (*UpdateVolumeResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *UpdateVolumeResponse) GetVolume() *VolumeView {
+	if x != nil {
+		return x.Volume
+	}
+	return nil
+}
+
+type MoveVolumesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// names are 1 to 128 volumes of one node. All of them move, or none.
+	Names []string `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	// node is the target, by hostname or id.
+	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	// max_downtime is how long tasks may be stopped before the move is given up: at
+	// least a second, 10 minutes when not set.
+	MaxDowntime   *durationpb.Duration `protobuf:"bytes,3,opt,name=max_downtime,json=maxDowntime,proto3" json:"max_downtime,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MoveVolumesRequest) Reset() {
+	*x = MoveVolumesRequest{}
+	mi := &file_control_v1_volume_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MoveVolumesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MoveVolumesRequest) ProtoMessage() {}
+
+func (x *MoveVolumesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_volume_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MoveVolumesRequest.ProtoReflect.Descriptor instead.
+func (*MoveVolumesRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *MoveVolumesRequest) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *MoveVolumesRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *MoveVolumesRequest) GetMaxDowntime() *durationpb.Duration {
+	if x != nil {
+		return x.MaxDowntime
+	}
+	return nil
+}
+
+type MoveVolumesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	MoveId        string                 `protobuf:"bytes,1,opt,name=move_id,json=moveId,proto3" json:"move_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MoveVolumesResponse) Reset() {
+	*x = MoveVolumesResponse{}
+	mi := &file_control_v1_volume_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MoveVolumesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MoveVolumesResponse) ProtoMessage() {}
+
+func (x *MoveVolumesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_volume_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MoveVolumesResponse.ProtoReflect.Descriptor instead.
+func (*MoveVolumesResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *MoveVolumesResponse) GetMoveId() string {
+	if x != nil {
+		return x.MoveId
+	}
+	return ""
+}
+
+type CancelVolumeMoveRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// name is any volume of the move.
+	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelVolumeMoveRequest) Reset() {
+	*x = CancelVolumeMoveRequest{}
+	mi := &file_control_v1_volume_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelVolumeMoveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelVolumeMoveRequest) ProtoMessage() {}
+
+func (x *CancelVolumeMoveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_volume_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelVolumeMoveRequest.ProtoReflect.Descriptor instead.
+func (*CancelVolumeMoveRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *CancelVolumeMoveRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type CancelVolumeMoveResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelVolumeMoveResponse) Reset() {
+	*x = CancelVolumeMoveResponse{}
+	mi := &file_control_v1_volume_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelVolumeMoveResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelVolumeMoveResponse) ProtoMessage() {}
+
+func (x *CancelVolumeMoveResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_volume_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelVolumeMoveResponse.ProtoReflect.Descriptor instead.
+func (*CancelVolumeMoveResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{15}
+}
+
+type BackupVolumeRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// node is needed where several nodes have a volume of that name.
+	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	// live allows tasks to use the volume meanwhile.
+	Live          bool `protobuf:"varint,3,opt,name=live,proto3" json:"live,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupVolumeRequest) Reset() {
+	*x = BackupVolumeRequest{}
+	mi := &file_control_v1_volume_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupVolumeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupVolumeRequest) ProtoMessage() {}
+
+func (x *BackupVolumeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_volume_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupVolumeRequest.ProtoReflect.Descriptor instead.
+func (*BackupVolumeRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *BackupVolumeRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *BackupVolumeRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *BackupVolumeRequest) GetLive() bool {
+	if x != nil {
+		return x.Live
+	}
+	return false
+}
+
+type BackupVolumeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupVolumeResponse) Reset() {
+	*x = BackupVolumeResponse{}
+	mi := &file_control_v1_volume_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupVolumeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupVolumeResponse) ProtoMessage() {}
+
+func (x *BackupVolumeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_volume_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupVolumeResponse.ProtoReflect.Descriptor instead.
+func (*BackupVolumeResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *BackupVolumeResponse) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+// RestoreVolumeRequest: the first message has all fields but data, the others only data.
+type RestoreVolumeRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// node is needed unless exactly one node has the volume.
+	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	// replace allows a volume that exists to lose its content.
+	Replace       bool   `protobuf:"varint,3,opt,name=replace,proto3" json:"replace,omitempty"`
+	Data          []byte `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreVolumeRequest) Reset() {
+	*x = RestoreVolumeRequest{}
+	mi := &file_control_v1_volume_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreVolumeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreVolumeRequest) ProtoMessage() {}
+
+func (x *RestoreVolumeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_volume_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreVolumeRequest.ProtoReflect.Descriptor instead.
+func (*RestoreVolumeRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *RestoreVolumeRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RestoreVolumeRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *RestoreVolumeRequest) GetReplace() bool {
+	if x != nil {
+		return x.Replace
+	}
+	return false
+}
+
+func (x *RestoreVolumeRequest) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+type RestoreVolumeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreVolumeResponse) Reset() {
+	*x = RestoreVolumeResponse{}
+	mi := &file_control_v1_volume_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreVolumeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreVolumeResponse) ProtoMessage() {}
+
+func (x *RestoreVolumeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_volume_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreVolumeResponse.ProtoReflect.Descriptor instead.
+func (*RestoreVolumeResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{19}
+}
+
 var File_control_v1_volume_proto protoreflect.FileDescriptor
 
 const file_control_v1_volume_proto_rawDesc = "" +
 	"\n" +
 	"\x17control/v1/volume.proto\x12\n" +
-	"control.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/volume.proto\"P\n" +
+	"control.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\"P\n" +
 	"\x12ListVolumesRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\"o\n" +
 	"\x13ListVolumesResponse\x120\n" +
 	"\avolumes\x18\x01 \x03(\v2\x16.control.v1.VolumeViewR\avolumes\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x88\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xbb\x02\n" +
 	"\n" +
 	"VolumeView\x12*\n" +
 	"\x06volume\x18\x01 \x01(\v2\x12.cluster.v1.VolumeR\x06volume\x122\n" +
 	"\aholders\x18\x02 \x03(\v2\x18.control.v1.VolumeHolderR\aholders\x12\x1a\n" +
-	"\bservices\x18\x03 \x03(\tR\bservices\"\x87\x01\n" +
+	"\bservices\x18\x03 \x03(\tR\bservices\x12\x1f\n" +
+	"\vmove_source\x18\x04 \x01(\tR\n" +
+	"moveSource\x12\x1f\n" +
+	"\vmove_target\x18\x05 \x01(\tR\n" +
+	"moveTarget\x126\n" +
+	"\btransfer\x18\x06 \x01(\v2\x1a.cluster.v1.VolumeTransferR\btransfer\x12!\n" +
+	"\fmove_stalled\x18\a \x01(\bR\vmoveStalled\x12\x14\n" +
+	"\x05tasks\x18\b \x01(\rR\x05tasks\"\x87\x01\n" +
 	"\fVolumeHolder\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x1a\n" +
 	"\bhostname\x18\x02 \x01(\tR\bhostname\x12\x12\n" +
@@ -558,20 +1135,58 @@ const file_control_v1_volume_proto_rawDesc = "" +
 	"\x10GetVolumeRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"C\n" +
 	"\x11GetVolumeResponse\x12.\n" +
-	"\x06volume\x18\x01 \x01(\v2\x16.control.v1.VolumeViewR\x06volume\"G\n" +
+	"\x06volume\x18\x01 \x01(\v2\x16.control.v1.VolumeViewR\x06volume\"y\n" +
 	"\x13CreateVolumeRequest\x120\n" +
-	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecB\x04\xe0\xf3\x18\x01R\x04spec\"F\n" +
+	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecB\x04\xe0\xf3\x18\x01R\x04spec\x120\n" +
+	"\x06policy\x18\x02 \x01(\v2\x18.cluster.v1.VolumePolicyR\x06policy\"F\n" +
 	"\x14CreateVolumeResponse\x12.\n" +
 	"\x06volume\x18\x01 \x01(\v2\x16.control.v1.VolumeViewR\x06volume\"/\n" +
 	"\x13RemoveVolumeRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"*\n" +
 	"\x14RemoveVolumeResponse\x12\x12\n" +
-	"\x04down\x18\x01 \x03(\tR\x04down2\x8f\x03\n" +
+	"\x04down\x18\x01 \x03(\tR\x04down\"\xac\x02\n" +
+	"\x13UpdateVolumeRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x12I\n" +
+	"\favailability\x18\x02 \x01(\x0e2%.cluster.v1.VolumePolicy.AvailabilityR\favailability\x12M\n" +
+	"\n" +
+	"add_labels\x18\x03 \x03(\v2..control.v1.UpdateVolumeRequest.AddLabelsEntryR\taddLabels\x12#\n" +
+	"\rremove_labels\x18\x04 \x03(\tR\fremoveLabels\x1a<\n" +
+	"\x0eAddLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"F\n" +
+	"\x14UpdateVolumeResponse\x12.\n" +
+	"\x06volume\x18\x01 \x01(\v2\x16.control.v1.VolumeViewR\x06volume\"\x88\x01\n" +
+	"\x12MoveVolumesRequest\x12\x1a\n" +
+	"\x05names\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\x05names\x12\x18\n" +
+	"\x04node\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x04node\x12<\n" +
+	"\fmax_downtime\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\vmaxDowntime\".\n" +
+	"\x13MoveVolumesResponse\x12\x17\n" +
+	"\amove_id\x18\x01 \x01(\tR\x06moveId\"3\n" +
+	"\x17CancelVolumeMoveRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"\x1a\n" +
+	"\x18CancelVolumeMoveResponse\"W\n" +
+	"\x13BackupVolumeRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
+	"\x04live\x18\x03 \x01(\bR\x04live\"/\n" +
+	"\x14BackupVolumeResponse\x12\x17\n" +
+	"\x04data\x18\x01 \x01(\fB\x03\x80\x01\x01R\x04data\"q\n" +
+	"\x14RestoreVolumeRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
+	"\areplace\x18\x03 \x01(\bR\areplace\x12\x17\n" +
+	"\x04data\x18\x04 \x01(\fB\x03\x80\x01\x01R\x04data\"\x17\n" +
+	"\x15RestoreVolumeResponse2\x8e\a\n" +
 	"\rVolumeService\x12^\n" +
 	"\vListVolumes\x12\x1e.control.v1.ListVolumesRequest\x1a\x1f.control.v1.ListVolumesResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12X\n" +
 	"\tGetVolume\x12\x1c.control.v1.GetVolumeRequest\x1a\x1d.control.v1.GetVolumeResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12a\n" +
 	"\fCreateVolume\x12\x1f.control.v1.CreateVolumeRequest\x1a .control.v1.CreateVolumeResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12a\n" +
-	"\fRemoveVolume\x12\x1f.control.v1.RemoveVolumeRequest\x1a .control.v1.RemoveVolumeResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04B\x9b\x01\n" +
+	"\fRemoveVolume\x12\x1f.control.v1.RemoveVolumeRequest\x1a .control.v1.RemoveVolumeResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12a\n" +
+	"\fUpdateVolume\x12\x1f.control.v1.UpdateVolumeRequest\x1a .control.v1.UpdateVolumeResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12^\n" +
+	"\vMoveVolumes\x12\x1e.control.v1.MoveVolumesRequest\x1a\x1f.control.v1.MoveVolumesResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12m\n" +
+	"\x10CancelVolumeMove\x12#.control.v1.CancelVolumeMoveRequest\x1a$.control.v1.CancelVolumeMoveResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12c\n" +
+	"\fBackupVolume\x12\x1f.control.v1.BackupVolumeRequest\x1a .control.v1.BackupVolumeResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x040\x01\x12f\n" +
+	"\rRestoreVolume\x12 .control.v1.RestoreVolumeRequest\x1a!.control.v1.RestoreVolumeResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04(\x01B\x9b\x01\n" +
 	"\x0ecom.control.v1B\vVolumeProtoP\x01Z3github.com/muster/muster/proto/control/v1;controlv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Control.V1\xca\x02\n" +
 	"Control\\V1\xe2\x02\x16Control\\V1\\GPBMetadata\xea\x02\vControl::V1b\x06proto3"
@@ -589,45 +1204,76 @@ func file_control_v1_volume_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_control_v1_volume_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+	file_control_v1_volume_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 	file_control_v1_volume_proto_goTypes  = []any{
-		(*ListVolumesRequest)(nil),   // 0: control.v1.ListVolumesRequest
-		(*ListVolumesResponse)(nil),  // 1: control.v1.ListVolumesResponse
-		(*VolumeView)(nil),           // 2: control.v1.VolumeView
-		(*VolumeHolder)(nil),         // 3: control.v1.VolumeHolder
-		(*GetVolumeRequest)(nil),     // 4: control.v1.GetVolumeRequest
-		(*GetVolumeResponse)(nil),    // 5: control.v1.GetVolumeResponse
-		(*CreateVolumeRequest)(nil),  // 6: control.v1.CreateVolumeRequest
-		(*CreateVolumeResponse)(nil), // 7: control.v1.CreateVolumeResponse
-		(*RemoveVolumeRequest)(nil),  // 8: control.v1.RemoveVolumeRequest
-		(*RemoveVolumeResponse)(nil), // 9: control.v1.RemoveVolumeResponse
-		(*v1.Volume)(nil),            // 10: cluster.v1.Volume
-		(*v1.NodeVolume)(nil),        // 11: cluster.v1.NodeVolume
-		(*v1.VolumeSpec)(nil),        // 12: cluster.v1.VolumeSpec
+		(*ListVolumesRequest)(nil),       // 0: control.v1.ListVolumesRequest
+		(*ListVolumesResponse)(nil),      // 1: control.v1.ListVolumesResponse
+		(*VolumeView)(nil),               // 2: control.v1.VolumeView
+		(*VolumeHolder)(nil),             // 3: control.v1.VolumeHolder
+		(*GetVolumeRequest)(nil),         // 4: control.v1.GetVolumeRequest
+		(*GetVolumeResponse)(nil),        // 5: control.v1.GetVolumeResponse
+		(*CreateVolumeRequest)(nil),      // 6: control.v1.CreateVolumeRequest
+		(*CreateVolumeResponse)(nil),     // 7: control.v1.CreateVolumeResponse
+		(*RemoveVolumeRequest)(nil),      // 8: control.v1.RemoveVolumeRequest
+		(*RemoveVolumeResponse)(nil),     // 9: control.v1.RemoveVolumeResponse
+		(*UpdateVolumeRequest)(nil),      // 10: control.v1.UpdateVolumeRequest
+		(*UpdateVolumeResponse)(nil),     // 11: control.v1.UpdateVolumeResponse
+		(*MoveVolumesRequest)(nil),       // 12: control.v1.MoveVolumesRequest
+		(*MoveVolumesResponse)(nil),      // 13: control.v1.MoveVolumesResponse
+		(*CancelVolumeMoveRequest)(nil),  // 14: control.v1.CancelVolumeMoveRequest
+		(*CancelVolumeMoveResponse)(nil), // 15: control.v1.CancelVolumeMoveResponse
+		(*BackupVolumeRequest)(nil),      // 16: control.v1.BackupVolumeRequest
+		(*BackupVolumeResponse)(nil),     // 17: control.v1.BackupVolumeResponse
+		(*RestoreVolumeRequest)(nil),     // 18: control.v1.RestoreVolumeRequest
+		(*RestoreVolumeResponse)(nil),    // 19: control.v1.RestoreVolumeResponse
+		nil,                              // 20: control.v1.UpdateVolumeRequest.AddLabelsEntry
+		(*v1.Volume)(nil),                // 21: cluster.v1.Volume
+		(*v1.VolumeTransfer)(nil),        // 22: cluster.v1.VolumeTransfer
+		(*v1.NodeVolume)(nil),            // 23: cluster.v1.NodeVolume
+		(*v1.VolumeSpec)(nil),            // 24: cluster.v1.VolumeSpec
+		(*v1.VolumePolicy)(nil),          // 25: cluster.v1.VolumePolicy
+		v1.VolumePolicy_Availability(0),  // 26: cluster.v1.VolumePolicy.Availability
+		(*durationpb.Duration)(nil),      // 27: google.protobuf.Duration
 	}
 )
 
 var file_control_v1_volume_proto_depIdxs = []int32{
 	2,  // 0: control.v1.ListVolumesResponse.volumes:type_name -> control.v1.VolumeView
-	10, // 1: control.v1.VolumeView.volume:type_name -> cluster.v1.Volume
+	21, // 1: control.v1.VolumeView.volume:type_name -> cluster.v1.Volume
 	3,  // 2: control.v1.VolumeView.holders:type_name -> control.v1.VolumeHolder
-	11, // 3: control.v1.VolumeHolder.volume:type_name -> cluster.v1.NodeVolume
-	2,  // 4: control.v1.GetVolumeResponse.volume:type_name -> control.v1.VolumeView
-	12, // 5: control.v1.CreateVolumeRequest.spec:type_name -> cluster.v1.VolumeSpec
-	2,  // 6: control.v1.CreateVolumeResponse.volume:type_name -> control.v1.VolumeView
-	0,  // 7: control.v1.VolumeService.ListVolumes:input_type -> control.v1.ListVolumesRequest
-	4,  // 8: control.v1.VolumeService.GetVolume:input_type -> control.v1.GetVolumeRequest
-	6,  // 9: control.v1.VolumeService.CreateVolume:input_type -> control.v1.CreateVolumeRequest
-	8,  // 10: control.v1.VolumeService.RemoveVolume:input_type -> control.v1.RemoveVolumeRequest
-	1,  // 11: control.v1.VolumeService.ListVolumes:output_type -> control.v1.ListVolumesResponse
-	5,  // 12: control.v1.VolumeService.GetVolume:output_type -> control.v1.GetVolumeResponse
-	7,  // 13: control.v1.VolumeService.CreateVolume:output_type -> control.v1.CreateVolumeResponse
-	9,  // 14: control.v1.VolumeService.RemoveVolume:output_type -> control.v1.RemoveVolumeResponse
-	11, // [11:15] is the sub-list for method output_type
-	7,  // [7:11] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	22, // 3: control.v1.VolumeView.transfer:type_name -> cluster.v1.VolumeTransfer
+	23, // 4: control.v1.VolumeHolder.volume:type_name -> cluster.v1.NodeVolume
+	2,  // 5: control.v1.GetVolumeResponse.volume:type_name -> control.v1.VolumeView
+	24, // 6: control.v1.CreateVolumeRequest.spec:type_name -> cluster.v1.VolumeSpec
+	25, // 7: control.v1.CreateVolumeRequest.policy:type_name -> cluster.v1.VolumePolicy
+	2,  // 8: control.v1.CreateVolumeResponse.volume:type_name -> control.v1.VolumeView
+	26, // 9: control.v1.UpdateVolumeRequest.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	20, // 10: control.v1.UpdateVolumeRequest.add_labels:type_name -> control.v1.UpdateVolumeRequest.AddLabelsEntry
+	2,  // 11: control.v1.UpdateVolumeResponse.volume:type_name -> control.v1.VolumeView
+	27, // 12: control.v1.MoveVolumesRequest.max_downtime:type_name -> google.protobuf.Duration
+	0,  // 13: control.v1.VolumeService.ListVolumes:input_type -> control.v1.ListVolumesRequest
+	4,  // 14: control.v1.VolumeService.GetVolume:input_type -> control.v1.GetVolumeRequest
+	6,  // 15: control.v1.VolumeService.CreateVolume:input_type -> control.v1.CreateVolumeRequest
+	8,  // 16: control.v1.VolumeService.RemoveVolume:input_type -> control.v1.RemoveVolumeRequest
+	10, // 17: control.v1.VolumeService.UpdateVolume:input_type -> control.v1.UpdateVolumeRequest
+	12, // 18: control.v1.VolumeService.MoveVolumes:input_type -> control.v1.MoveVolumesRequest
+	14, // 19: control.v1.VolumeService.CancelVolumeMove:input_type -> control.v1.CancelVolumeMoveRequest
+	16, // 20: control.v1.VolumeService.BackupVolume:input_type -> control.v1.BackupVolumeRequest
+	18, // 21: control.v1.VolumeService.RestoreVolume:input_type -> control.v1.RestoreVolumeRequest
+	1,  // 22: control.v1.VolumeService.ListVolumes:output_type -> control.v1.ListVolumesResponse
+	5,  // 23: control.v1.VolumeService.GetVolume:output_type -> control.v1.GetVolumeResponse
+	7,  // 24: control.v1.VolumeService.CreateVolume:output_type -> control.v1.CreateVolumeResponse
+	9,  // 25: control.v1.VolumeService.RemoveVolume:output_type -> control.v1.RemoveVolumeResponse
+	11, // 26: control.v1.VolumeService.UpdateVolume:output_type -> control.v1.UpdateVolumeResponse
+	13, // 27: control.v1.VolumeService.MoveVolumes:output_type -> control.v1.MoveVolumesResponse
+	15, // 28: control.v1.VolumeService.CancelVolumeMove:output_type -> control.v1.CancelVolumeMoveResponse
+	17, // 29: control.v1.VolumeService.BackupVolume:output_type -> control.v1.BackupVolumeResponse
+	19, // 30: control.v1.VolumeService.RestoreVolume:output_type -> control.v1.RestoreVolumeResponse
+	22, // [22:31] is the sub-list for method output_type
+	13, // [13:22] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_volume_proto_init() }
@@ -641,7 +1287,7 @@ func file_control_v1_volume_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_control_v1_volume_proto_rawDesc), len(file_control_v1_volume_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -20,10 +20,15 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	VolumeService_ListVolumes_FullMethodName  = "/control.v1.VolumeService/ListVolumes"
-	VolumeService_GetVolume_FullMethodName    = "/control.v1.VolumeService/GetVolume"
-	VolumeService_CreateVolume_FullMethodName = "/control.v1.VolumeService/CreateVolume"
-	VolumeService_RemoveVolume_FullMethodName = "/control.v1.VolumeService/RemoveVolume"
+	VolumeService_ListVolumes_FullMethodName      = "/control.v1.VolumeService/ListVolumes"
+	VolumeService_GetVolume_FullMethodName        = "/control.v1.VolumeService/GetVolume"
+	VolumeService_CreateVolume_FullMethodName     = "/control.v1.VolumeService/CreateVolume"
+	VolumeService_RemoveVolume_FullMethodName     = "/control.v1.VolumeService/RemoveVolume"
+	VolumeService_UpdateVolume_FullMethodName     = "/control.v1.VolumeService/UpdateVolume"
+	VolumeService_MoveVolumes_FullMethodName      = "/control.v1.VolumeService/MoveVolumes"
+	VolumeService_CancelVolumeMove_FullMethodName = "/control.v1.VolumeService/CancelVolumeMove"
+	VolumeService_BackupVolume_FullMethodName     = "/control.v1.VolumeService/BackupVolume"
+	VolumeService_RestoreVolume_FullMethodName    = "/control.v1.VolumeService/RestoreVolume"
 )
 
 // VolumeServiceClient is the client API for VolumeService service.
@@ -38,6 +43,16 @@ type VolumeServiceClient interface {
 	CreateVolume(ctx context.Context, in *CreateVolumeRequest, opts ...grpc.CallOption) (*CreateVolumeResponse, error)
 	// RemoveVolume refuses one that is in use, and names who uses it.
 	RemoveVolume(ctx context.Context, in *RemoveVolumeRequest, opts ...grpc.CallOption) (*RemoveVolumeResponse, error)
+	// UpdateVolume changes labels and availability.
+	UpdateVolume(ctx context.Context, in *UpdateVolumeRequest, opts ...grpc.CallOption) (*UpdateVolumeResponse, error)
+	// MoveVolumes begins a move, which goes on without the caller. GetVolume shows it.
+	MoveVolumes(ctx context.Context, in *MoveVolumesRequest, opts ...grpc.CallOption) (*MoveVolumesResponse, error)
+	// CancelVolumeMove ends a move that has not switched to its target yet.
+	CancelVolumeMove(ctx context.Context, in *CancelVolumeMoveRequest, opts ...grpc.CallOption) (*CancelVolumeMoveResponse, error)
+	// BackupVolume streams the content of a volume as a tar archive.
+	BackupVolume(ctx context.Context, in *BackupVolumeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupVolumeResponse], error)
+	// RestoreVolume makes a tar archive the content of a volume, wholly or not at all.
+	RestoreVolume(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[RestoreVolumeRequest, RestoreVolumeResponse], error)
 }
 
 type volumeServiceClient struct {
@@ -88,6 +103,68 @@ func (c *volumeServiceClient) RemoveVolume(ctx context.Context, in *RemoveVolume
 	return out, nil
 }
 
+func (c *volumeServiceClient) UpdateVolume(ctx context.Context, in *UpdateVolumeRequest, opts ...grpc.CallOption) (*UpdateVolumeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(UpdateVolumeResponse)
+	err := c.cc.Invoke(ctx, VolumeService_UpdateVolume_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *volumeServiceClient) MoveVolumes(ctx context.Context, in *MoveVolumesRequest, opts ...grpc.CallOption) (*MoveVolumesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MoveVolumesResponse)
+	err := c.cc.Invoke(ctx, VolumeService_MoveVolumes_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *volumeServiceClient) CancelVolumeMove(ctx context.Context, in *CancelVolumeMoveRequest, opts ...grpc.CallOption) (*CancelVolumeMoveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CancelVolumeMoveResponse)
+	err := c.cc.Invoke(ctx, VolumeService_CancelVolumeMove_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *volumeServiceClient) BackupVolume(ctx context.Context, in *BackupVolumeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupVolumeResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &VolumeService_ServiceDesc.Streams[0], VolumeService_BackupVolume_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[BackupVolumeRequest, BackupVolumeResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type VolumeService_BackupVolumeClient = grpc.ServerStreamingClient[BackupVolumeResponse]
+
+func (c *volumeServiceClient) RestoreVolume(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[RestoreVolumeRequest, RestoreVolumeResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &VolumeService_ServiceDesc.Streams[1], VolumeService_RestoreVolume_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[RestoreVolumeRequest, RestoreVolumeResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type VolumeService_RestoreVolumeClient = grpc.ClientStreamingClient[RestoreVolumeRequest, RestoreVolumeResponse]
+
 // VolumeServiceServer is the server API for VolumeService service.
 // All implementations must embed UnimplementedVolumeServiceServer
 // for forward compatibility.
@@ -100,6 +177,16 @@ type VolumeServiceServer interface {
 	CreateVolume(context.Context, *CreateVolumeRequest) (*CreateVolumeResponse, error)
 	// RemoveVolume refuses one that is in use, and names who uses it.
 	RemoveVolume(context.Context, *RemoveVolumeRequest) (*RemoveVolumeResponse, error)
+	// UpdateVolume changes labels and availability.
+	UpdateVolume(context.Context, *UpdateVolumeRequest) (*UpdateVolumeResponse, error)
+	// MoveVolumes begins a move, which goes on without the caller. GetVolume shows it.
+	MoveVolumes(context.Context, *MoveVolumesRequest) (*MoveVolumesResponse, error)
+	// CancelVolumeMove ends a move that has not switched to its target yet.
+	CancelVolumeMove(context.Context, *CancelVolumeMoveRequest) (*CancelVolumeMoveResponse, error)
+	// BackupVolume streams the content of a volume as a tar archive.
+	BackupVolume(*BackupVolumeRequest, grpc.ServerStreamingServer[BackupVolumeResponse]) error
+	// RestoreVolume makes a tar archive the content of a volume, wholly or not at all.
+	RestoreVolume(grpc.ClientStreamingServer[RestoreVolumeRequest, RestoreVolumeResponse]) error
 	mustEmbedUnimplementedVolumeServiceServer()
 }
 
@@ -124,6 +211,26 @@ func (UnimplementedVolumeServiceServer) CreateVolume(context.Context, *CreateVol
 
 func (UnimplementedVolumeServiceServer) RemoveVolume(context.Context, *RemoveVolumeRequest) (*RemoveVolumeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveVolume not implemented")
+}
+
+func (UnimplementedVolumeServiceServer) UpdateVolume(context.Context, *UpdateVolumeRequest) (*UpdateVolumeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method UpdateVolume not implemented")
+}
+
+func (UnimplementedVolumeServiceServer) MoveVolumes(context.Context, *MoveVolumesRequest) (*MoveVolumesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method MoveVolumes not implemented")
+}
+
+func (UnimplementedVolumeServiceServer) CancelVolumeMove(context.Context, *CancelVolumeMoveRequest) (*CancelVolumeMoveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CancelVolumeMove not implemented")
+}
+
+func (UnimplementedVolumeServiceServer) BackupVolume(*BackupVolumeRequest, grpc.ServerStreamingServer[BackupVolumeResponse]) error {
+	return status.Error(codes.Unimplemented, "method BackupVolume not implemented")
+}
+
+func (UnimplementedVolumeServiceServer) RestoreVolume(grpc.ClientStreamingServer[RestoreVolumeRequest, RestoreVolumeResponse]) error {
+	return status.Error(codes.Unimplemented, "method RestoreVolume not implemented")
 }
 func (UnimplementedVolumeServiceServer) mustEmbedUnimplementedVolumeServiceServer() {}
 func (UnimplementedVolumeServiceServer) testEmbeddedByValue()                       {}
@@ -218,6 +325,78 @@ func _VolumeService_RemoveVolume_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _VolumeService_UpdateVolume_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(UpdateVolumeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolumeServiceServer).UpdateVolume(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: VolumeService_UpdateVolume_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolumeServiceServer).UpdateVolume(ctx, req.(*UpdateVolumeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _VolumeService_MoveVolumes_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(MoveVolumesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolumeServiceServer).MoveVolumes(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: VolumeService_MoveVolumes_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolumeServiceServer).MoveVolumes(ctx, req.(*MoveVolumesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _VolumeService_CancelVolumeMove_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CancelVolumeMoveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolumeServiceServer).CancelVolumeMove(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: VolumeService_CancelVolumeMove_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolumeServiceServer).CancelVolumeMove(ctx, req.(*CancelVolumeMoveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _VolumeService_BackupVolume_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(BackupVolumeRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(VolumeServiceServer).BackupVolume(m, &grpc.GenericServerStream[BackupVolumeRequest, BackupVolumeResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type VolumeService_BackupVolumeServer = grpc.ServerStreamingServer[BackupVolumeResponse]
+
+func _VolumeService_RestoreVolume_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(VolumeServiceServer).RestoreVolume(&grpc.GenericServerStream[RestoreVolumeRequest, RestoreVolumeResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type VolumeService_RestoreVolumeServer = grpc.ClientStreamingServer[RestoreVolumeRequest, RestoreVolumeResponse]
+
 // VolumeService_ServiceDesc is the grpc.ServiceDesc for VolumeService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -241,7 +420,30 @@ var VolumeService_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "RemoveVolume",
 			Handler:    _VolumeService_RemoveVolume_Handler,
 		},
+		{
+			MethodName: "UpdateVolume",
+			Handler:    _VolumeService_UpdateVolume_Handler,
+		},
+		{
+			MethodName: "MoveVolumes",
+			Handler:    _VolumeService_MoveVolumes_Handler,
+		},
+		{
+			MethodName: "CancelVolumeMove",
+			Handler:    _VolumeService_CancelVolumeMove_Handler,
+		},
 	},
-	Streams:  []grpc.StreamDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "BackupVolume",
+			Handler:       _VolumeService_BackupVolume_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "RestoreVolume",
+			Handler:       _VolumeService_RestoreVolume_Handler,
+			ClientStreams: true,
+		},
+	},
 	Metadata: "control/v1/volume.proto",
 }

@@ -132,6 +132,9 @@ type Change struct {
 	//	*Change_DisconnectTask
 	//	*Change_CreateVolume
 	//	*Change_RemoveVolume
+	//	*Change_UpdateVolume
+	//	*Change_StartVolumeMove
+	//	*Change_AdvanceVolumeMove
 	Kind          isChange_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -399,6 +402,33 @@ func (x *Change) GetRemoveVolume() *RemoveVolume {
 	return nil
 }
 
+func (x *Change) GetUpdateVolume() *UpdateVolume {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_UpdateVolume); ok {
+			return x.UpdateVolume
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetStartVolumeMove() *StartVolumeMove {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_StartVolumeMove); ok {
+			return x.StartVolumeMove
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetAdvanceVolumeMove() *AdvanceVolumeMove {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_AdvanceVolumeMove); ok {
+			return x.AdvanceVolumeMove
+		}
+	}
+	return nil
+}
+
 type isChange_Kind interface {
 	isChange_Kind()
 }
@@ -503,6 +533,18 @@ type Change_RemoveVolume struct {
 	RemoveVolume *RemoveVolume `protobuf:"bytes,24,opt,name=remove_volume,json=removeVolume,proto3,oneof"`
 }
 
+type Change_UpdateVolume struct {
+	UpdateVolume *UpdateVolume `protobuf:"bytes,25,opt,name=update_volume,json=updateVolume,proto3,oneof"`
+}
+
+type Change_StartVolumeMove struct {
+	StartVolumeMove *StartVolumeMove `protobuf:"bytes,26,opt,name=start_volume_move,json=startVolumeMove,proto3,oneof"`
+}
+
+type Change_AdvanceVolumeMove struct {
+	AdvanceVolumeMove *AdvanceVolumeMove `protobuf:"bytes,27,opt,name=advance_volume_move,json=advanceVolumeMove,proto3,oneof"`
+}
+
 func (*Change_CreateCluster) isChange_Kind() {}
 
 func (*Change_PutClusterSpec) isChange_Kind() {}
@@ -552,6 +594,12 @@ func (*Change_DisconnectTask) isChange_Kind() {}
 func (*Change_CreateVolume) isChange_Kind() {}
 
 func (*Change_RemoveVolume) isChange_Kind() {}
+
+func (*Change_UpdateVolume) isChange_Kind() {}
+
+func (*Change_StartVolumeMove) isChange_Kind() {}
+
+func (*Change_AdvanceVolumeMove) isChange_Kind() {}
 
 // CreateCluster is what founding writes: the cluster and its secrets. Refused
 // when there is one.
@@ -1064,6 +1112,7 @@ func (x *DeleteFile) GetId() string {
 type CreateVolume struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Spec          *v1.VolumeSpec         `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	Policy        *v1.VolumePolicy       `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1105,6 +1154,206 @@ func (x *CreateVolume) GetSpec() *v1.VolumeSpec {
 	return nil
 }
 
+func (x *CreateVolume) GetPolicy() *v1.VolumePolicy {
+	if x != nil {
+		return x.Policy
+	}
+	return nil
+}
+
+// UpdateVolume replaces the labels and the availability of a volume.
+type UpdateVolume struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// version is the one that is changed; 0 for a volume that only nodes know of.
+	Version       uint64                       `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	Labels        map[string]string            `protobuf:"bytes,3,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Availability  v1.VolumePolicy_Availability `protobuf:"varint,4,opt,name=availability,proto3,enum=cluster.v1.VolumePolicy_Availability" json:"availability,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateVolume) Reset() {
+	*x = UpdateVolume{}
+	mi := &file_raft_v1_command_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateVolume) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateVolume) ProtoMessage() {}
+
+func (x *UpdateVolume) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateVolume.ProtoReflect.Descriptor instead.
+func (*UpdateVolume) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *UpdateVolume) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *UpdateVolume) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *UpdateVolume) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *UpdateVolume) GetAvailability() v1.VolumePolicy_Availability {
+	if x != nil {
+		return x.Availability
+	}
+	return v1.VolumePolicy_Availability(0)
+}
+
+// StartVolumeMove begins a move. Refused unless the source alone has the volumes.
+type StartVolumeMove struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Names []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	// move gets its phase and times from the state machine.
+	Move          *v1.VolumeMove `protobuf:"bytes,2,opt,name=move,proto3" json:"move,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartVolumeMove) Reset() {
+	*x = StartVolumeMove{}
+	mi := &file_raft_v1_command_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartVolumeMove) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartVolumeMove) ProtoMessage() {}
+
+func (x *StartVolumeMove) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartVolumeMove.ProtoReflect.Descriptor instead.
+func (*StartVolumeMove) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *StartVolumeMove) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *StartVolumeMove) GetMove() *v1.VolumeMove {
+	if x != nil {
+		return x.Move
+	}
+	return nil
+}
+
+// AdvanceVolumeMove takes a move to a later phase. A conflict unless it is in from.
+type AdvanceVolumeMove struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	From          v1.VolumeMove_Phase    `protobuf:"varint,2,opt,name=from,proto3,enum=cluster.v1.VolumeMove_Phase" json:"from,omitempty"`
+	To            v1.VolumeMove_Phase    `protobuf:"varint,3,opt,name=to,proto3,enum=cluster.v1.VolumeMove_Phase" json:"to,omitempty"`
+	Err           string                 `protobuf:"bytes,4,opt,name=err,proto3" json:"err,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AdvanceVolumeMove) Reset() {
+	*x = AdvanceVolumeMove{}
+	mi := &file_raft_v1_command_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AdvanceVolumeMove) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AdvanceVolumeMove) ProtoMessage() {}
+
+func (x *AdvanceVolumeMove) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AdvanceVolumeMove.ProtoReflect.Descriptor instead.
+func (*AdvanceVolumeMove) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *AdvanceVolumeMove) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *AdvanceVolumeMove) GetFrom() v1.VolumeMove_Phase {
+	if x != nil {
+		return x.From
+	}
+	return v1.VolumeMove_Phase(0)
+}
+
+func (x *AdvanceVolumeMove) GetTo() v1.VolumeMove_Phase {
+	if x != nil {
+		return x.To
+	}
+	return v1.VolumeMove_Phase(0)
+}
+
+func (x *AdvanceVolumeMove) GetErr() string {
+	if x != nil {
+		return x.Err
+	}
+	return ""
+}
+
 // RemoveVolume has nodes remove a volume. Refused while a service names it or a task
 // that has not ended has it.
 type RemoveVolume struct {
@@ -1116,7 +1365,7 @@ type RemoveVolume struct {
 
 func (x *RemoveVolume) Reset() {
 	*x = RemoveVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[11]
+	mi := &file_raft_v1_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1128,7 +1377,7 @@ func (x *RemoveVolume) String() string {
 func (*RemoveVolume) ProtoMessage() {}
 
 func (x *RemoveVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[11]
+	mi := &file_raft_v1_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1141,7 +1390,7 @@ func (x *RemoveVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolume.ProtoReflect.Descriptor instead.
 func (*RemoveVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{11}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RemoveVolume) GetName() string {
@@ -1166,7 +1415,7 @@ type PutNode struct {
 
 func (x *PutNode) Reset() {
 	*x = PutNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[12]
+	mi := &file_raft_v1_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1178,7 +1427,7 @@ func (x *PutNode) String() string {
 func (*PutNode) ProtoMessage() {}
 
 func (x *PutNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[12]
+	mi := &file_raft_v1_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1191,7 +1440,7 @@ func (x *PutNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutNode.ProtoReflect.Descriptor instead.
 func (*PutNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{12}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PutNode) GetId() string {
@@ -1246,7 +1495,7 @@ type ObserveNode struct {
 
 func (x *ObserveNode) Reset() {
 	*x = ObserveNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[13]
+	mi := &file_raft_v1_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1258,7 +1507,7 @@ func (x *ObserveNode) String() string {
 func (*ObserveNode) ProtoMessage() {}
 
 func (x *ObserveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[13]
+	mi := &file_raft_v1_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1271,7 +1520,7 @@ func (x *ObserveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveNode.ProtoReflect.Descriptor instead.
 func (*ObserveNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{13}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ObserveNode) GetId() string {
@@ -1333,7 +1582,7 @@ type NodeAddresses struct {
 
 func (x *NodeAddresses) Reset() {
 	*x = NodeAddresses{}
-	mi := &file_raft_v1_command_proto_msgTypes[14]
+	mi := &file_raft_v1_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1345,7 +1594,7 @@ func (x *NodeAddresses) String() string {
 func (*NodeAddresses) ProtoMessage() {}
 
 func (x *NodeAddresses) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[14]
+	mi := &file_raft_v1_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1358,7 +1607,7 @@ func (x *NodeAddresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeAddresses.ProtoReflect.Descriptor instead.
 func (*NodeAddresses) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{14}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *NodeAddresses) GetAddresses() []string {
@@ -1378,7 +1627,7 @@ type NodeImages struct {
 
 func (x *NodeImages) Reset() {
 	*x = NodeImages{}
-	mi := &file_raft_v1_command_proto_msgTypes[15]
+	mi := &file_raft_v1_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1390,7 +1639,7 @@ func (x *NodeImages) String() string {
 func (*NodeImages) ProtoMessage() {}
 
 func (x *NodeImages) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[15]
+	mi := &file_raft_v1_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1403,7 +1652,7 @@ func (x *NodeImages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeImages.ProtoReflect.Descriptor instead.
 func (*NodeImages) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{15}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *NodeImages) GetImages() []*v1.NodeImage {
@@ -1423,7 +1672,7 @@ type NodeVolumes struct {
 
 func (x *NodeVolumes) Reset() {
 	*x = NodeVolumes{}
-	mi := &file_raft_v1_command_proto_msgTypes[16]
+	mi := &file_raft_v1_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1435,7 +1684,7 @@ func (x *NodeVolumes) String() string {
 func (*NodeVolumes) ProtoMessage() {}
 
 func (x *NodeVolumes) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[16]
+	mi := &file_raft_v1_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1448,7 +1697,7 @@ func (x *NodeVolumes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVolumes.ProtoReflect.Descriptor instead.
 func (*NodeVolumes) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{16}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *NodeVolumes) GetVolumes() []*v1.NodeVolume {
@@ -1470,7 +1719,7 @@ type DeleteNode struct {
 
 func (x *DeleteNode) Reset() {
 	*x = DeleteNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[17]
+	mi := &file_raft_v1_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1482,7 +1731,7 @@ func (x *DeleteNode) String() string {
 func (*DeleteNode) ProtoMessage() {}
 
 func (x *DeleteNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[17]
+	mi := &file_raft_v1_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1495,7 +1744,7 @@ func (x *DeleteNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNode.ProtoReflect.Descriptor instead.
 func (*DeleteNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{17}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DeleteNode) GetId() string {
@@ -1540,7 +1789,7 @@ type PutService struct {
 
 func (x *PutService) Reset() {
 	*x = PutService{}
-	mi := &file_raft_v1_command_proto_msgTypes[18]
+	mi := &file_raft_v1_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1552,7 +1801,7 @@ func (x *PutService) String() string {
 func (*PutService) ProtoMessage() {}
 
 func (x *PutService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[18]
+	mi := &file_raft_v1_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1565,7 +1814,7 @@ func (x *PutService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutService.ProtoReflect.Descriptor instead.
 func (*PutService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{18}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PutService) GetId() string {
@@ -1641,7 +1890,7 @@ type DeleteService struct {
 
 func (x *DeleteService) Reset() {
 	*x = DeleteService{}
-	mi := &file_raft_v1_command_proto_msgTypes[19]
+	mi := &file_raft_v1_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1653,7 +1902,7 @@ func (x *DeleteService) String() string {
 func (*DeleteService) ProtoMessage() {}
 
 func (x *DeleteService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[19]
+	mi := &file_raft_v1_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1666,7 +1915,7 @@ func (x *DeleteService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteService.ProtoReflect.Descriptor instead.
 func (*DeleteService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{19}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DeleteService) GetId() string {
@@ -1703,7 +1952,7 @@ type SetUpdateStatus struct {
 
 func (x *SetUpdateStatus) Reset() {
 	*x = SetUpdateStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[20]
+	mi := &file_raft_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1715,7 +1964,7 @@ func (x *SetUpdateStatus) String() string {
 func (*SetUpdateStatus) ProtoMessage() {}
 
 func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[20]
+	mi := &file_raft_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1728,7 +1977,7 @@ func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUpdateStatus.ProtoReflect.Descriptor instead.
 func (*SetUpdateStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{20}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SetUpdateStatus) GetServiceId() string {
@@ -1799,7 +2048,7 @@ type SetRebalanceStatus struct {
 
 func (x *SetRebalanceStatus) Reset() {
 	*x = SetRebalanceStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[21]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1811,7 +2060,7 @@ func (x *SetRebalanceStatus) String() string {
 func (*SetRebalanceStatus) ProtoMessage() {}
 
 func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[21]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1824,7 +2073,7 @@ func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalanceStatus.ProtoReflect.Descriptor instead.
 func (*SetRebalanceStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{21}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SetRebalanceStatus) GetServiceId() string {
@@ -1851,7 +2100,7 @@ type CreateTask struct {
 
 func (x *CreateTask) Reset() {
 	*x = CreateTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[22]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1863,7 +2112,7 @@ func (x *CreateTask) String() string {
 func (*CreateTask) ProtoMessage() {}
 
 func (x *CreateTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[22]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1876,7 +2125,7 @@ func (x *CreateTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTask.ProtoReflect.Descriptor instead.
 func (*CreateTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{22}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CreateTask) GetTask() *v1.Task {
@@ -1902,7 +2151,7 @@ type AssignTask struct {
 
 func (x *AssignTask) Reset() {
 	*x = AssignTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1914,7 +2163,7 @@ func (x *AssignTask) String() string {
 func (*AssignTask) ProtoMessage() {}
 
 func (x *AssignTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1927,7 +2176,7 @@ func (x *AssignTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignTask.ProtoReflect.Descriptor instead.
 func (*AssignTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AssignTask) GetId() string {
@@ -1972,7 +2221,7 @@ type ConnectTask struct {
 
 func (x *ConnectTask) Reset() {
 	*x = ConnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1984,7 +2233,7 @@ func (x *ConnectTask) String() string {
 func (*ConnectTask) ProtoMessage() {}
 
 func (x *ConnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1997,7 +2246,7 @@ func (x *ConnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectTask.ProtoReflect.Descriptor instead.
 func (*ConnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ConnectTask) GetId() string {
@@ -2039,7 +2288,7 @@ type DisconnectTask struct {
 
 func (x *DisconnectTask) Reset() {
 	*x = DisconnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2051,7 +2300,7 @@ func (x *DisconnectTask) String() string {
 func (*DisconnectTask) ProtoMessage() {}
 
 func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2064,7 +2313,7 @@ func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectTask.ProtoReflect.Descriptor instead.
 func (*DisconnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DisconnectTask) GetId() string {
@@ -2096,7 +2345,7 @@ type SetDesired struct {
 
 func (x *SetDesired) Reset() {
 	*x = SetDesired{}
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2108,7 +2357,7 @@ func (x *SetDesired) String() string {
 func (*SetDesired) ProtoMessage() {}
 
 func (x *SetDesired) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2121,7 +2370,7 @@ func (x *SetDesired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDesired.ProtoReflect.Descriptor instead.
 func (*SetDesired) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetDesired) GetId() string {
@@ -2164,7 +2413,7 @@ type ObserveTask struct {
 
 func (x *ObserveTask) Reset() {
 	*x = ObserveTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2176,7 +2425,7 @@ func (x *ObserveTask) String() string {
 func (*ObserveTask) ProtoMessage() {}
 
 func (x *ObserveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2189,7 +2438,7 @@ func (x *ObserveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveTask.ProtoReflect.Descriptor instead.
 func (*ObserveTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ObserveTask) GetId() string {
@@ -2216,7 +2465,7 @@ type DeleteTask struct {
 
 func (x *DeleteTask) Reset() {
 	*x = DeleteTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2228,7 +2477,7 @@ func (x *DeleteTask) String() string {
 func (*DeleteTask) ProtoMessage() {}
 
 func (x *DeleteTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2241,7 +2490,7 @@ func (x *DeleteTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTask.ProtoReflect.Descriptor instead.
 func (*DeleteTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DeleteTask) GetId() string {
@@ -2261,7 +2510,7 @@ type SetClock struct {
 
 func (x *SetClock) Reset() {
 	*x = SetClock{}
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2273,7 +2522,7 @@ func (x *SetClock) String() string {
 func (*SetClock) ProtoMessage() {}
 
 func (x *SetClock) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2286,7 +2535,7 @@ func (x *SetClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClock.ProtoReflect.Descriptor instead.
 func (*SetClock) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 var File_raft_v1_command_proto protoreflect.FileDescriptor
@@ -2301,7 +2550,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12\x1d\n" +
 	"\n" +
-	"request_of\x18\x04 \x01(\tR\trequestOf\"\x91\f\n" +
+	"request_of\x18\x04 \x01(\tR\trequestOf\"\xe5\r\n" +
 	"\x06Change\x12?\n" +
 	"\x0ecreate_cluster\x18\x01 \x01(\v2\x16.raft.v1.CreateClusterH\x00R\rcreateCluster\x12C\n" +
 	"\x10put_cluster_spec\x18\x02 \x01(\v2\x17.raft.v1.PutClusterSpecH\x00R\x0eputClusterSpec\x12I\n" +
@@ -2335,7 +2584,10 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\fconnect_task\x18\x15 \x01(\v2\x14.raft.v1.ConnectTaskH\x00R\vconnectTask\x12B\n" +
 	"\x0fdisconnect_task\x18\x16 \x01(\v2\x17.raft.v1.DisconnectTaskH\x00R\x0edisconnectTask\x12<\n" +
 	"\rcreate_volume\x18\x17 \x01(\v2\x15.raft.v1.CreateVolumeH\x00R\fcreateVolume\x12<\n" +
-	"\rremove_volume\x18\x18 \x01(\v2\x15.raft.v1.RemoveVolumeH\x00R\fremoveVolumeB\x06\n" +
+	"\rremove_volume\x18\x18 \x01(\v2\x15.raft.v1.RemoveVolumeH\x00R\fremoveVolume\x12<\n" +
+	"\rupdate_volume\x18\x19 \x01(\v2\x15.raft.v1.UpdateVolumeH\x00R\fupdateVolume\x12F\n" +
+	"\x11start_volume_move\x18\x1a \x01(\v2\x18.raft.v1.StartVolumeMoveH\x00R\x0fstartVolumeMove\x12L\n" +
+	"\x13advance_volume_move\x18\x1b \x01(\v2\x1a.raft.v1.AdvanceVolumeMoveH\x00R\x11advanceVolumeMoveB\x06\n" +
 	"\x04kind\"\xe1\x02\n" +
 	"\rCreateCluster\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12+\n" +
@@ -2372,9 +2624,26 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\ano_roll\x18\x05 \x01(\bR\x06noRoll\"\x1c\n" +
 	"\n" +
 	"DeleteFile\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\":\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"l\n" +
 	"\fCreateVolume\x12*\n" +
-	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecR\x04spec\"\"\n" +
+	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecR\x04spec\x120\n" +
+	"\x06policy\x18\x02 \x01(\v2\x18.cluster.v1.VolumePolicyR\x06policy\"\xfd\x01\n" +
+	"\fUpdateVolume\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
+	"\x06labels\x18\x03 \x03(\v2!.raft.v1.UpdateVolume.LabelsEntryR\x06labels\x12I\n" +
+	"\favailability\x18\x04 \x01(\x0e2%.cluster.v1.VolumePolicy.AvailabilityR\favailability\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"S\n" +
+	"\x0fStartVolumeMove\x12\x14\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\x12*\n" +
+	"\x04move\x18\x02 \x01(\v2\x16.cluster.v1.VolumeMoveR\x04move\"\x95\x01\n" +
+	"\x11AdvanceVolumeMove\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x120\n" +
+	"\x04from\x18\x02 \x01(\x0e2\x1c.cluster.v1.VolumeMove.PhaseR\x04from\x12,\n" +
+	"\x02to\x18\x03 \x01(\x0e2\x1c.cluster.v1.VolumeMove.PhaseR\x02to\x12\x10\n" +
+	"\x03err\x18\x04 \x01(\tR\x03err\"\"\n" +
 	"\fRemoveVolume\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\xa4\x01\n" +
 	"\aPutNode\x12\x0e\n" +
@@ -2479,128 +2748,145 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 	file_raft_v1_command_proto_goTypes  = []any{
-		(*Command)(nil),               // 0: raft.v1.Command
-		(*Change)(nil),                // 1: raft.v1.Change
-		(*CreateCluster)(nil),         // 2: raft.v1.CreateCluster
-		(*PutClusterSpec)(nil),        // 3: raft.v1.PutClusterSpec
-		(*RotateJoinSecret)(nil),      // 4: raft.v1.RotateJoinSecret
-		(*RotateGossipKeys)(nil),      // 5: raft.v1.RotateGossipKeys
-		(*CreateNetwork)(nil),         // 6: raft.v1.CreateNetwork
-		(*DeleteNetwork)(nil),         // 7: raft.v1.DeleteNetwork
-		(*PutFile)(nil),               // 8: raft.v1.PutFile
-		(*DeleteFile)(nil),            // 9: raft.v1.DeleteFile
-		(*CreateVolume)(nil),          // 10: raft.v1.CreateVolume
-		(*RemoveVolume)(nil),          // 11: raft.v1.RemoveVolume
-		(*PutNode)(nil),               // 12: raft.v1.PutNode
-		(*ObserveNode)(nil),           // 13: raft.v1.ObserveNode
-		(*NodeAddresses)(nil),         // 14: raft.v1.NodeAddresses
-		(*NodeImages)(nil),            // 15: raft.v1.NodeImages
-		(*NodeVolumes)(nil),           // 16: raft.v1.NodeVolumes
-		(*DeleteNode)(nil),            // 17: raft.v1.DeleteNode
-		(*PutService)(nil),            // 18: raft.v1.PutService
-		(*DeleteService)(nil),         // 19: raft.v1.DeleteService
-		(*SetUpdateStatus)(nil),       // 20: raft.v1.SetUpdateStatus
-		(*SetRebalanceStatus)(nil),    // 21: raft.v1.SetRebalanceStatus
-		(*CreateTask)(nil),            // 22: raft.v1.CreateTask
-		(*AssignTask)(nil),            // 23: raft.v1.AssignTask
-		(*ConnectTask)(nil),           // 24: raft.v1.ConnectTask
-		(*DisconnectTask)(nil),        // 25: raft.v1.DisconnectTask
-		(*SetDesired)(nil),            // 26: raft.v1.SetDesired
-		(*ObserveTask)(nil),           // 27: raft.v1.ObserveTask
-		(*DeleteTask)(nil),            // 28: raft.v1.DeleteTask
-		(*SetClock)(nil),              // 29: raft.v1.SetClock
-		(*timestamppb.Timestamp)(nil), // 30: google.protobuf.Timestamp
-		(*v1.ClusterSpec)(nil),        // 31: cluster.v1.ClusterSpec
-		(*v1.AddrPool)(nil),           // 32: cluster.v1.AddrPool
-		v1.NodeRole(0),                // 33: cluster.v1.NodeRole
-		(*v1.NetworkSpec)(nil),        // 34: cluster.v1.NetworkSpec
-		(*v1.FileSpec)(nil),           // 35: cluster.v1.FileSpec
-		(*v1.VolumeSpec)(nil),         // 36: cluster.v1.VolumeSpec
-		(*v1.NodeSpec)(nil),           // 37: cluster.v1.NodeSpec
-		(*v1.NodeDescription)(nil),    // 38: cluster.v1.NodeDescription
-		(*v1.NodeStatus)(nil),         // 39: cluster.v1.NodeStatus
-		(*v1.NodeImage)(nil),          // 40: cluster.v1.NodeImage
-		(*v1.NodeVolume)(nil),         // 41: cluster.v1.NodeVolume
-		(*v1.ServiceSpec)(nil),        // 42: cluster.v1.ServiceSpec
-		(*v1.Port)(nil),               // 43: cluster.v1.Port
-		(*v1.ResolvedImage)(nil),      // 44: cluster.v1.ResolvedImage
-		(*v1.ResolvedFile)(nil),       // 45: cluster.v1.ResolvedFile
-		(*v1.UpdateStatus)(nil),       // 46: cluster.v1.UpdateStatus
-		(*v1.RebalanceStatus)(nil),    // 47: cluster.v1.RebalanceStatus
-		(*v1.Task)(nil),               // 48: cluster.v1.Task
-		(*v1.Attachment)(nil),         // 49: cluster.v1.Attachment
-		(*v1.GenericResource)(nil),    // 50: cluster.v1.GenericResource
-		v1.TaskState(0),               // 51: cluster.v1.TaskState
-		(*v1.TaskStatus)(nil),         // 52: cluster.v1.TaskStatus
+		(*Command)(nil),                 // 0: raft.v1.Command
+		(*Change)(nil),                  // 1: raft.v1.Change
+		(*CreateCluster)(nil),           // 2: raft.v1.CreateCluster
+		(*PutClusterSpec)(nil),          // 3: raft.v1.PutClusterSpec
+		(*RotateJoinSecret)(nil),        // 4: raft.v1.RotateJoinSecret
+		(*RotateGossipKeys)(nil),        // 5: raft.v1.RotateGossipKeys
+		(*CreateNetwork)(nil),           // 6: raft.v1.CreateNetwork
+		(*DeleteNetwork)(nil),           // 7: raft.v1.DeleteNetwork
+		(*PutFile)(nil),                 // 8: raft.v1.PutFile
+		(*DeleteFile)(nil),              // 9: raft.v1.DeleteFile
+		(*CreateVolume)(nil),            // 10: raft.v1.CreateVolume
+		(*UpdateVolume)(nil),            // 11: raft.v1.UpdateVolume
+		(*StartVolumeMove)(nil),         // 12: raft.v1.StartVolumeMove
+		(*AdvanceVolumeMove)(nil),       // 13: raft.v1.AdvanceVolumeMove
+		(*RemoveVolume)(nil),            // 14: raft.v1.RemoveVolume
+		(*PutNode)(nil),                 // 15: raft.v1.PutNode
+		(*ObserveNode)(nil),             // 16: raft.v1.ObserveNode
+		(*NodeAddresses)(nil),           // 17: raft.v1.NodeAddresses
+		(*NodeImages)(nil),              // 18: raft.v1.NodeImages
+		(*NodeVolumes)(nil),             // 19: raft.v1.NodeVolumes
+		(*DeleteNode)(nil),              // 20: raft.v1.DeleteNode
+		(*PutService)(nil),              // 21: raft.v1.PutService
+		(*DeleteService)(nil),           // 22: raft.v1.DeleteService
+		(*SetUpdateStatus)(nil),         // 23: raft.v1.SetUpdateStatus
+		(*SetRebalanceStatus)(nil),      // 24: raft.v1.SetRebalanceStatus
+		(*CreateTask)(nil),              // 25: raft.v1.CreateTask
+		(*AssignTask)(nil),              // 26: raft.v1.AssignTask
+		(*ConnectTask)(nil),             // 27: raft.v1.ConnectTask
+		(*DisconnectTask)(nil),          // 28: raft.v1.DisconnectTask
+		(*SetDesired)(nil),              // 29: raft.v1.SetDesired
+		(*ObserveTask)(nil),             // 30: raft.v1.ObserveTask
+		(*DeleteTask)(nil),              // 31: raft.v1.DeleteTask
+		(*SetClock)(nil),                // 32: raft.v1.SetClock
+		nil,                             // 33: raft.v1.UpdateVolume.LabelsEntry
+		(*timestamppb.Timestamp)(nil),   // 34: google.protobuf.Timestamp
+		(*v1.ClusterSpec)(nil),          // 35: cluster.v1.ClusterSpec
+		(*v1.AddrPool)(nil),             // 36: cluster.v1.AddrPool
+		v1.NodeRole(0),                  // 37: cluster.v1.NodeRole
+		(*v1.NetworkSpec)(nil),          // 38: cluster.v1.NetworkSpec
+		(*v1.FileSpec)(nil),             // 39: cluster.v1.FileSpec
+		(*v1.VolumeSpec)(nil),           // 40: cluster.v1.VolumeSpec
+		(*v1.VolumePolicy)(nil),         // 41: cluster.v1.VolumePolicy
+		v1.VolumePolicy_Availability(0), // 42: cluster.v1.VolumePolicy.Availability
+		(*v1.VolumeMove)(nil),           // 43: cluster.v1.VolumeMove
+		v1.VolumeMove_Phase(0),          // 44: cluster.v1.VolumeMove.Phase
+		(*v1.NodeSpec)(nil),             // 45: cluster.v1.NodeSpec
+		(*v1.NodeDescription)(nil),      // 46: cluster.v1.NodeDescription
+		(*v1.NodeStatus)(nil),           // 47: cluster.v1.NodeStatus
+		(*v1.NodeImage)(nil),            // 48: cluster.v1.NodeImage
+		(*v1.NodeVolume)(nil),           // 49: cluster.v1.NodeVolume
+		(*v1.ServiceSpec)(nil),          // 50: cluster.v1.ServiceSpec
+		(*v1.Port)(nil),                 // 51: cluster.v1.Port
+		(*v1.ResolvedImage)(nil),        // 52: cluster.v1.ResolvedImage
+		(*v1.ResolvedFile)(nil),         // 53: cluster.v1.ResolvedFile
+		(*v1.UpdateStatus)(nil),         // 54: cluster.v1.UpdateStatus
+		(*v1.RebalanceStatus)(nil),      // 55: cluster.v1.RebalanceStatus
+		(*v1.Task)(nil),                 // 56: cluster.v1.Task
+		(*v1.Attachment)(nil),           // 57: cluster.v1.Attachment
+		(*v1.GenericResource)(nil),      // 58: cluster.v1.GenericResource
+		v1.TaskState(0),                 // 59: cluster.v1.TaskState
+		(*v1.TaskStatus)(nil),           // 60: cluster.v1.TaskStatus
 	}
 )
 
 var file_raft_v1_command_proto_depIdxs = []int32{
-	30, // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
+	34, // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
 	1,  // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
 	2,  // 2: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
 	3,  // 3: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
 	4,  // 4: raft.v1.Change.rotate_join_secret:type_name -> raft.v1.RotateJoinSecret
 	5,  // 5: raft.v1.Change.rotate_gossip_keys:type_name -> raft.v1.RotateGossipKeys
-	12, // 6: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
-	13, // 7: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
-	17, // 8: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
-	18, // 9: raft.v1.Change.put_service:type_name -> raft.v1.PutService
-	19, // 10: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
-	20, // 11: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
-	21, // 12: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
-	22, // 13: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
-	23, // 14: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
-	26, // 15: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
-	27, // 16: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
-	28, // 17: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
+	15, // 6: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
+	16, // 7: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
+	20, // 8: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
+	21, // 9: raft.v1.Change.put_service:type_name -> raft.v1.PutService
+	22, // 10: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
+	23, // 11: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
+	24, // 12: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
+	25, // 13: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
+	26, // 14: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
+	29, // 15: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
+	30, // 16: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
+	31, // 17: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
 	6,  // 18: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
-	29, // 19: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
+	32, // 19: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
 	7,  // 20: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
 	8,  // 21: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
 	9,  // 22: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
-	24, // 23: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
-	25, // 24: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
+	27, // 23: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
+	28, // 24: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
 	10, // 25: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
-	11, // 26: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
-	31, // 27: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	32, // 28: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	31, // 29: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	33, // 30: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	34, // 31: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	35, // 32: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	36, // 33: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	37, // 34: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	33, // 35: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	38, // 36: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	39, // 37: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	15, // 38: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	14, // 39: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	16, // 40: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	40, // 41: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	41, // 42: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	30, // 43: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	42, // 44: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	43, // 45: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	44, // 46: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	45, // 47: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	46, // 48: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	42, // 49: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	44, // 50: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	45, // 51: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	47, // 52: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	48, // 53: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	49, // 54: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	50, // 55: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	51, // 56: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	52, // 57: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	58, // [58:58] is the sub-list for method output_type
-	58, // [58:58] is the sub-list for method input_type
-	58, // [58:58] is the sub-list for extension type_name
-	58, // [58:58] is the sub-list for extension extendee
-	0,  // [0:58] is the sub-list for field type_name
+	14, // 26: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
+	11, // 27: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
+	12, // 28: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
+	13, // 29: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
+	35, // 30: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	36, // 31: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	35, // 32: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	37, // 33: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	38, // 34: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	39, // 35: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	40, // 36: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	41, // 37: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	33, // 38: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	42, // 39: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	43, // 40: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	44, // 41: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	44, // 42: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	45, // 43: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	37, // 44: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	46, // 45: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	47, // 46: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	18, // 47: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	17, // 48: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	19, // 49: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	48, // 50: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	49, // 51: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	34, // 52: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	50, // 53: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	51, // 54: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	52, // 55: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	53, // 56: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	54, // 57: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	50, // 58: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	52, // 59: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	53, // 60: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	55, // 61: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	56, // 62: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	57, // 63: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	58, // 64: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	59, // 65: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	60, // 66: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	67, // [67:67] is the sub-list for method output_type
+	67, // [67:67] is the sub-list for method input_type
+	67, // [67:67] is the sub-list for extension type_name
+	67, // [67:67] is the sub-list for extension extendee
+	0,  // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -2634,6 +2920,9 @@ func file_raft_v1_command_proto_init() {
 		(*Change_DisconnectTask)(nil),
 		(*Change_CreateVolume)(nil),
 		(*Change_RemoveVolume)(nil),
+		(*Change_UpdateVolume)(nil),
+		(*Change_StartVolumeMove)(nil),
+		(*Change_AdvanceVolumeMove)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -2641,7 +2930,7 @@ func file_raft_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_command_proto_rawDesc), len(file_raft_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   30,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

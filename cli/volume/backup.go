@@ -1,0 +1,90 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/containerd/errdefs"
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/volume"
+)
+
+func newBackupCommand(env *command.Env) *cobra.Command {
+	r, output := &controlpb.BackupVolumeRequest{}, "-"
+	cmd := &cobra.Command{
+		Use:               "backup [OPTIONS] VOLUME",
+		Short:             "Write the content of a volume as a tar archive",
+		Long:              "Write the content of a volume as a tar archive, with owners, modes, extended attributes and links. No task may use the volume meanwhile, unless --live is given.",
+		Args:              command.ExactArgs(1),
+		ValidArgsFunction: command.Complete(env, 1, command.VolumeNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.Name = args[0]
+			write := func(w io.Writer) error { return backup(cmd.Context(), env, r, w) }
+			switch {
+			case output != "-":
+				return writeFile(output, write)
+			case env.Width > 0:
+				return command.Misusef("standard output is a terminal: name a file with --output, or redirect it")
+			}
+			return write(env.Out)
+		},
+	}
+	fs := cmd.Flags()
+	flags.Var(fs, "output", "o", "file to write (default standard output)", flags.Name, flags.Into(&output))
+	flags.Var(fs, "node", "", "node to read it from, where several have a volume of that name", flags.Name, flags.Into(&r.Node))
+	flags.On(fs, &r.Live, "live", "", "copy while tasks use it; files that change meanwhile may be inconsistent")
+	command.CompleteFlagFrom(env, cmd, "node", command.NodeNames)
+	return cmd
+}
+
+func backup(ctx context.Context, env *command.Env, r *controlpb.BackupVolumeRequest, w io.Writer) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	volumes, err := streamingClient(ctx, env, r.GetName())
+	if err != nil {
+		return err
+	}
+	stream, err := volumes.BackupVolume(ctx, r)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(w, volume.Receive(stream.Recv))
+	return err
+}
+
+// streamingClient returns a client once a manager leads. A stream is not retried, so an
+// ordinary call waits out an election first.
+func streamingClient(ctx context.Context, env *command.Env, name string) (controlpb.VolumeServiceClient, error) {
+	volumes, err := command.Client(env, controlpb.NewVolumeServiceClient)()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := volumes.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name}); err != nil && !errdefs.IsNotFound(err) {
+		return nil, err
+	}
+	return volumes, nil
+}
+
+// writeFile replaces a file only by a complete one, so a backup that fails leaves the last.
+func writeFile(name string, write func(io.Writer) error) error {
+	if info, err := os.Lstat(name); err == nil && !info.Mode().IsRegular() {
+		return command.Misusef("--output %s is not a regular file: name one, or redirect standard output", name)
+	}
+	f, err := os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".partial-")
+	if err != nil {
+		return command.Misusef("--output %s: %w", name, errors.Unwrap(err))
+	}
+	defer os.Remove(f.Name())
+	if err := cmp.Or(write(f), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), name)
+}

@@ -1,0 +1,84 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/volume"
+)
+
+func newRestoreCommand(env *command.Env) *cobra.Command {
+	r, input := &controlpb.RestoreVolumeRequest{}, "-"
+	cmd := &cobra.Command{
+		Use:               "restore [OPTIONS] VOLUME",
+		Short:             "Make a tar archive the content of a volume",
+		Long:              "Make a tar archive the content of a volume that no task is using, or of a new one. Nothing changes unless all of the archive arrives.",
+		Args:              command.ExactArgs(1),
+		ValidArgsFunction: command.Complete(env, 1, command.VolumeNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.Name = args[0]
+			if input == "-" {
+				return restore(cmd.Context(), env, r, env.In)
+			}
+			f, err := os.Open(input)
+			if err != nil {
+				return command.Misusef("--input: %w", err)
+			}
+			defer f.Close()
+			return restore(cmd.Context(), env, r, f)
+		},
+	}
+	fs := cmd.Flags()
+	flags.Var(fs, "input", "i", "file to read (default standard input)", flags.Name, flags.Into(&input))
+	flags.Var(fs, "node", "", "node to put it on (default the one that has the volume)", flags.Name, flags.Into(&r.Node))
+	flags.On(fs, &r.Replace, "force", "f", "replace all that is in a volume that exists")
+	command.CompleteFlagFrom(env, cmd, "node", command.NodeNames)
+	return cmd
+}
+
+func restore(ctx context.Context, env *command.Env, r *controlpb.RestoreVolumeRequest, in io.Reader) error {
+	if f, ok := in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+		return command.Misusef("standard input is a terminal: name a file with --input, or pipe one in")
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	volumes, err := streamingClient(ctx, env, r.GetName())
+	if err != nil {
+		return err
+	}
+	stream, err := volumes.RestoreVolume(ctx)
+	if err != nil {
+		return err
+	}
+	// Reading standard input cannot be interrupted, and must not delay a refusal.
+	go func() {
+		if err := upload(stream, r, in); err != nil && !errors.Is(err, io.EOF) { // EOF: the answer says why
+			cancel(err)
+		}
+	}()
+	if err := stream.RecvMsg(new(controlpb.RestoreVolumeResponse)); err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	fmt.Fprintln(env.Out, r.GetName())
+	return nil
+}
+
+func upload(stream controlpb.VolumeService_RestoreVolumeClient, first *controlpb.RestoreVolumeRequest, in io.Reader) error {
+	if err := stream.Send(first); err != nil {
+		return err
+	}
+	if err := volume.Copy(func(data []byte) error { return stream.Send(&controlpb.RestoreVolumeRequest{Data: data}) }, in); err != nil {
+		return err
+	}
+	return stream.CloseSend()
+}

@@ -1,0 +1,60 @@
+package volume
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/volume"
+)
+
+func newUpdateCommand(env *command.Env) *cobra.Command {
+	r := &controlpb.UpdateVolumeRequest{}
+	var detach bool
+	cmd := &cobra.Command{
+		Use:   "update [OPTIONS] VOLUME",
+		Short: "Change a volume's availability and labels",
+		Long: "Change a volume's availability and labels. No new task gets a volume that is paused. " +
+			"Draining also stops the tasks that have it, and waits for that; they start again when it is active.",
+		Args:              command.ExactArgs(1),
+		ValidArgsFunction: command.Complete(env, 1, command.VolumeNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if proto.Size(r) == 0 {
+				return command.Misusef("nothing to change: use --availability, --label-add or --label-rm")
+			}
+			r.Name = args[0]
+			return runUpdate(cmd.Context(), env, r, detach)
+		},
+	}
+	fs := cmd.Flags()
+	availabilityFlag(cmd, &r.Availability)
+	flags.Repeatable(flags.Var(fs, "label-add", "", "add or replace a volume label", flags.Label, put(&r.AddLabels)))
+	flags.Repeatable(flags.Var(fs, "label-rm", "", "remove a volume label by its key", flags.Name, flags.Append(&r.RemoveLabels)))
+	flags.On(fs, &detach, "detach", "d", "do not wait for the tasks of a drained volume to stop")
+	return cmd
+}
+
+func runUpdate(ctx context.Context, env *command.Env, r *controlpb.UpdateVolumeRequest, detach bool) error {
+	volumes, err := command.Client(env, controlpb.NewVolumeServiceClient)()
+	if err != nil {
+		return err
+	}
+	if _, err := volumes.UpdateVolume(ctx, r); err != nil {
+		return err
+	}
+	fmt.Fprintln(env.Out, r.GetName())
+	if detach || r.GetAvailability() != volume.Drain {
+		return nil
+	}
+	return watch(ctx, volumes, r.GetName(), func(v *controlpb.VolumeView) (bool, error) {
+		if volume.Availability(v.GetVolume()) != volume.Drain {
+			return true, fmt.Errorf("the drain of volume %s was called off", name(v))
+		}
+		return v.GetTasks() == 0, nil
+	})
+}

@@ -1,0 +1,26 @@
+package volume
+
+import (
+	"context"
+	"time"
+
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+// watch looks at a volume, often at first and then every second, until see is done with it.
+func watch(ctx context.Context, volumes controlpb.VolumeServiceClient, name string, see func(*controlpb.VolumeView) (done bool, err error)) error {
+	for pause := 50 * time.Millisecond; ; pause = min(pause*5/4, time.Second) {
+		r, err := volumes.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name})
+		if err != nil {
+			return err
+		}
+		if done, err := see(r.GetVolume()); done {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(pause):
+		}
+	}
+}

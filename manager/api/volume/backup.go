@@ -1,0 +1,96 @@
+package volume
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/muster/muster/manager/api/lookup"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// BackupVolume passes on the archive that the volume's node writes.
+func (s *Server) BackupVolume(r *controlpb.BackupVolumeRequest, out controlpb.VolumeService_BackupVolumeServer) error {
+	st := s.Store.State()
+	v, err := find(st, r.GetName())
+	if err != nil {
+		return err
+	}
+	if len(v.GetHolders()) == 0 {
+		return cmp.Or(checkCopyable(v), refuse("no node has made volume %s yet: there is nothing to back up", r.GetName()))
+	}
+	n, err := nodeOf(st, v, r.GetNode())
+	if err != nil {
+		return err
+	}
+	if !r.GetLive() {
+		if err := checkIdle(st, r.GetName(), n, ", or copy files that may be changing with --live"); err != nil {
+			return err
+		}
+	}
+	return s.onNode(n, func(node nodepb.VolumeDataServiceClient) error {
+		in, err := node.ExportVolume(out.Context(), &nodepb.ExportVolumeRequest{Name: r.GetName(), Live: r.GetLive()})
+		if err != nil {
+			return err
+		}
+		return volume.Copy(func(data []byte) error { return out.Send(&controlpb.BackupVolumeResponse{Data: data}) }, volume.Receive(in.Recv))
+	})
+}
+
+// nodeOf returns the node on which a volume is read or written: the one that ref names, or
+// else the only one that has it. Where any node has it, it must be one of those.
+func nodeOf(st *state.State, v *controlpb.VolumeView, ref string) (*clusterpb.Node, error) {
+	if err := checkCopyable(v); err != nil {
+		return nil, err
+	}
+	name, holders := v.GetVolume().GetId(), v.GetHolders()
+	switch {
+	case ref != "":
+	case len(holders) == 0:
+		return nil, refuse("no node has a volume %s yet: choose one with --node", name)
+	case len(holders) > 1:
+		return nil, refuse("nodes %s each have a volume %s: choose one with --node", holderNames(v), name)
+	default:
+		ref = holders[0].GetNodeId()
+	}
+	n, err := lookup.Node(st, ref)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(holders) > 0 && !slices.Contains(state.VolumeHolders(st, name), n):
+		return nil, refuse("volume %s is on node %s, not on %s", name, holderNames(v), hostname(st, n.GetId()))
+	case lifecycle.Down(n):
+		return nil, refuse("volume %s: node %s is down", name, hostname(st, n.GetId()))
+	}
+	return n, nil
+}
+
+// checkIdle refuses a volume that a task has on a node, or is making on any. alternative
+// ends the remedy.
+func checkIdle(st *state.State, name string, n *clusterpb.Node, alternative string) error {
+	for _, t := range state.VolumeTasks(st)[name] {
+		if t.GetNodeId() == n.GetId() || volume.On(n, name) == nil {
+			return refuse(`volume %s is in use by task %s: stop it with "muster volume update --availability drain %s"%s`, name, pod.ShortName(t), name, alternative)
+		}
+	}
+	return nil
+}
+
+// onNode calls f with a client of a node.
+func (s *Server) onNode(n *clusterpb.Node, f func(nodepb.VolumeDataServiceClient) error) error {
+	conn, err := s.Node(n.GetId(), n.GetDescription().GetControlAddr())
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if err := f(nodepb.NewVolumeDataServiceClient(conn)); err != nil {
+		return fmt.Errorf("node %s: %w", n.GetDescription().GetHostname(), err)
+	}
+	return nil
+}

@@ -1,0 +1,171 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/muster/muster/manager/api/lookup"
+	"github.com/muster/muster/manager/api/once"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/lifecycle"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// maxMoved is how many volumes one move can have.
+const maxMoved = 128
+
+// MoveVolumes begins a move, unless a service could not run after it.
+func (s *Server) MoveVolumes(ctx context.Context, r *controlpb.MoveVolumesRequest) (*controlpb.MoveVolumesResponse, error) {
+	names := slices.Compact(slices.Sorted(slices.Values(r.GetNames())))
+	if len(names) == 0 || len(names) > maxMoved {
+		return nil, fmt.Errorf("%d volumes: move 1 to %d at a time: %w", len(names), maxMoved, errdefs.ErrInvalidArgument)
+	}
+	downtime := cmp.Or(r.GetMaxDowntime(), durationpb.New(volume.DefaultMaxDowntime))
+	if downtime.AsDuration() < time.Second {
+		return nil, fmt.Errorf("maximum downtime %s: use at least 1s: %w", downtime.AsDuration(), errdefs.ErrInvalidArgument)
+	}
+	return once.Write[*controlpb.MoveVolumesResponse]{
+		Decide: func(st *state.State) (*raftpb.Change, error) {
+			m, err := newMove(st, names, r.GetNode())
+			if err != nil {
+				return nil, err
+			}
+			return state.StartVolumeMove(names, &clusterpb.VolumeMove{
+				Id: id.New(), Source: m.source.GetId(), SourceAddr: m.source.GetDescription().GetControlAddr(), Target: m.target.GetId(), MaxDowntime: downtime,
+			}), s.checkServices(m)
+		},
+		Answer: func(st *state.State, name string) (*controlpb.MoveVolumesResponse, error) {
+			v, _ := st.Volume(name)
+			return &controlpb.MoveVolumesResponse{MoveId: v.GetMove().GetId()}, nil
+		},
+	}.Do(ctx, s.Store)
+}
+
+// move is one that a user asks for.
+type move struct {
+	state          *state.State
+	names          []string
+	source, target *clusterpb.Node
+}
+
+// newMove finds the two nodes, and refuses volumes that cannot go from one to the other.
+func newMove(st *state.State, names []string, to string) (*move, error) {
+	target, err := lookup.Node(st, to)
+	if err != nil {
+		return nil, err
+	}
+	m := &move{state: st, names: names, target: target}
+	for _, name := range names {
+		v, err := find(st, name)
+		if err != nil {
+			return nil, err
+		}
+		if err := cmp.Or(checkCopyable(v), m.checkHolder(v), checkTopology(v.GetVolume(), target)); err != nil {
+			return nil, err
+		}
+		m.source, _ = st.Node(v.GetHolders()[0].GetNodeId())
+	}
+	if !lifecycle.TakesTasks(target) {
+		return nil, refuse("node %s takes no tasks: move to one that is ready and active", hostname(st, target.GetId()))
+	}
+	return m, nil
+}
+
+func (m *move) checkHolder(v *controlpb.VolumeView) error {
+	switch name, holders := v.GetVolume().GetId(), v.GetHolders(); {
+	case volume.Moving(v.GetVolume().GetMove()):
+		return refuse("node %s has yet to remove its old copy of volume %s: wait for it, or remove that node", v.GetMoveSource(), name)
+	case len(holders) == 0:
+		return refuse("no node has made volume %s yet: there is nothing to move", name)
+	case len(holders) > 1:
+		return refuse("nodes %s each have a volume %s of their own: copy one with backup and restore", holderNames(v), name)
+	case holders[0].GetNodeId() == m.target.GetId():
+		return refuse("volume %s is on node %s already", name, holderNames(v))
+	case holders[0].GetDown():
+		return refuse("volume %s is on node %s, which is down", name, holderNames(v))
+	case m.source != nil && holders[0].GetNodeId() != m.source.GetId():
+		return refuse("volumes %s and %s are on different nodes: move them one after the other", m.names[0], name)
+	}
+	return nil
+}
+
+// checkServices refuses a move that a task could not follow.
+func (s *Server) checkServices(m *move) error {
+	for svc := range m.state.Services() {
+		concerned := false
+		for t := range spec.NextTasks(svc, m.state.TasksOf(svc.GetId())) {
+			if !slices.ContainsFunc(spec.VolumesOf(t, m.source), m.has) {
+				continue
+			}
+			concerned = true
+			if err := m.checkTask(svc, t); err != nil {
+				return err
+			}
+		}
+		if !concerned {
+			continue
+		}
+		if why := s.Objections(m.state, svc, m.target, time.Now()); len(why) > 0 {
+			return refuse("service %s could not run on node %s: %s", svc.GetSpec().GetName(), hostname(m.state, m.target.GetId()), strings.Join(why, "; "))
+		}
+	}
+	return nil
+}
+
+func (m *move) has(name string) bool { return slices.Contains(m.names, name) }
+
+// checkTask refuses to move a volume that does not take the task along, or to leave one
+// behind that holds it back.
+func (m *move) checkTask(svc *clusterpb.Service, t *clusterpb.Task) error {
+	own := spec.OwnVolumes(t, svc.GetSpec().GetReplicated().GetReplicas())
+	for _, name := range spec.VolumesOf(t, m.source) {
+		v, _ := m.state.Volume(name)
+		binds := !spec.IsGlobal(svc.GetSpec()) && (volume.SingleNode(v) || slices.Contains(own, name))
+		switch held := volume.On(m.source, name); {
+		case m.has(name) && !binds:
+			return refuse("service %s has a volume %s on whichever node it runs, and would not follow this one", t.GetServiceName(), name)
+		case !m.has(name) && binds && held != nil && !volume.IsExternal(held.GetSpec()):
+			return refuse("service %s needs volume %s on the same node: name it too", t.GetServiceName(), name)
+		}
+		if err := checkTopology(v, m.target); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// CancelVolumeMove leaves the volumes of a move on its source.
+func (s *Server) CancelVolumeMove(ctx context.Context, r *controlpb.CancelVolumeMoveRequest) (*controlpb.CancelVolumeMoveResponse, error) {
+	_, err := once.Write[string]{
+		Decide: func(st *state.State) (*raftpb.Change, error) {
+			v, err := find(st, r.GetName())
+			m := v.GetVolume().GetMove()
+			switch {
+			case err != nil:
+				return nil, err
+			case !volume.Moving(m):
+				return nil, refuse("volume %s is not being moved", r.GetName())
+			case !volume.Reversible(m):
+				return nil, refuse("volume %s has been handed to node %s: move it back afterwards, or remove that node if it is lost", r.GetName(), v.GetMoveTarget())
+			}
+			return state.AdvanceVolumeMove(m, volume.Failed, "it was cancelled"), nil
+		},
+		Answer: once.ID,
+	}.Do(ctx, s.Store)
+	if err != nil {
+		return nil, err
+	}
+	return &controlpb.CancelVolumeMoveResponse{}, nil
+}

@@ -1,0 +1,95 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// A node has reportTimeout to report a volume that it has restored; the state is looked
+// at every reportPeriod.
+const (
+	reportTimeout = 30 * time.Second
+	reportPeriod  = 20 * time.Millisecond
+)
+
+// RestoreVolume passes an archive on to a node. The node keeps it only if the stream is
+// closed in order, which it is not when the caller or this manager fails.
+func (s *Server) RestoreVolume(in controlpb.VolumeService_RestoreVolumeServer) error {
+	r, err := in.Recv()
+	if err != nil {
+		return err
+	}
+	v, n, err := restoreTarget(s.Store.State(), r)
+	if err != nil {
+		return err
+	}
+	r.Node = n.GetId()
+	err = s.onNode(n, func(node nodepb.VolumeDataServiceClient) error {
+		out, err := node.ImportVolume(in.Context())
+		if err != nil {
+			return err
+		}
+		if err = out.Send(&nodepb.ImportVolumeRequest{Volume: v, Replace: r.GetReplace()}); err == nil {
+			err = volume.Copy(func(data []byte) error { return out.Send(&nodepb.ImportVolumeRequest{Data: data}) }, volume.Receive(in.Recv))
+		}
+		if err == nil { // which may have taken hours
+			_, _, err = restoreTarget(s.Store.State(), r)
+		}
+		if err == nil || errors.Is(err, io.EOF) { // EOF: the node has answered early
+			_, err = out.CloseAndRecv()
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if err := s.awaitReport(in.Context(), n.GetId(), r.GetName()); err != nil {
+		return err
+	}
+	return in.SendAndClose(&controlpb.RestoreVolumeResponse{})
+}
+
+// restoreTarget returns how the volume is made and on which node, if it may be restored.
+func restoreTarget(st *state.State, r *controlpb.RestoreVolumeRequest) (*clusterpb.Volume, *clusterpb.Node, error) {
+	name := r.GetName()
+	plain := &clusterpb.Volume{Id: name, Spec: &clusterpb.VolumeSpec{Name: name}}
+	if err := spec.ValidateVolume(plain.GetSpec()); err != nil {
+		return nil, nil, err
+	}
+	v := cmp.Or(view(st, name), &controlpb.VolumeView{Volume: plain})
+	n, err := nodeOf(st, v, r.GetNode())
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(v.GetHolders()) > 0 && !r.GetReplace() {
+		return nil, nil, refuse("volume %s exists on node %s: --force replaces all that is in it", name, hostname(st, n.GetId()))
+	}
+	return v.GetVolume(), n, cmp.Or(checkIdle(st, name, n, ""), checkTopology(v.GetVolume(), n))
+}
+
+// awaitReport waits until the cluster knows that a node has a volume: a service that is
+// created before would start somewhere else, with an empty one.
+func (s *Server) awaitReport(ctx context.Context, nodeID, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	for {
+		if n, _ := s.Store.State().Node(nodeID); volume.On(n, name) != nil {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return refuse(`volume %s was restored, but its node has not reported it: use it once "muster volume ls" shows the node`, name)
+		case <-time.After(reportPeriod):
+		}
+	}
+}

@@ -1,0 +1,121 @@
+package volume
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// view returns a volume as it is shown, but for its users; nil when there is none.
+func view(st *state.State, name string) *controlpb.VolumeView {
+	v := &controlpb.VolumeView{}
+	for _, n := range state.VolumeHolders(st, name) {
+		v.Holders = append(v.Holders, &controlpb.VolumeHolder{
+			NodeId: n.GetId(), Hostname: hostname(st, n.GetId()), Down: lifecycle.Down(n), Volume: volume.On(n, name),
+		})
+	}
+	recorded, ok := st.Volume(name)
+	v.Volume = proto.CloneOf(recorded)
+	if len(v.GetHolders()) > 0 {
+		last := v.GetHolders()[0].GetVolume()
+		if !ok {
+			v.Volume = &clusterpb.Volume{Id: name, Spec: proto.CloneOf(last.GetSpec()), CreatedAt: last.GetCreatedAt()}
+		}
+		if len(v.GetVolume().GetSpec().GetOptions()) == 0 {
+			v.Volume.Spec.Options = last.GetSpec().GetOptions()
+		}
+	} else if !ok {
+		return nil
+	}
+	if m := recorded.GetMove(); m != nil {
+		source, _ := st.Node(m.GetSource())
+		target, _ := st.Node(m.GetTarget())
+		v.MoveSource, v.MoveTarget, v.Transfer = hostname(st, m.GetSource()), hostname(st, m.GetTarget()), volume.Transfer(recorded, target)
+		v.MoveStalled = m.GetPhase() == volume.Switching && (lifecycle.Down(target) || v.GetTransfer().GetErr() != "") ||
+			m.GetPhase() == volume.Cleaning && lifecycle.Down(source)
+	}
+	return v
+}
+
+// find is view for a name that a user gave. The name is checked even if a node reports such
+// a volume, since other nodes make paths of it.
+func find(st *state.State, name string) (*controlpb.VolumeView, error) {
+	if v := view(st, name); v != nil && spec.ValidateVolume(&clusterpb.VolumeSpec{Name: name}) == nil {
+		return v, nil
+	}
+	return nil, fmt.Errorf("no volume %s: %w", text.Quote(name), errdefs.ErrNotFound)
+}
+
+// show is find with the volume's users.
+func show(st *state.State, name string) (*controlpb.VolumeView, error) {
+	v, err := find(st, name)
+	if err != nil {
+		return nil, err
+	}
+	return usersOf(st)(v), nil
+}
+
+// usersOf looks at all tasks, and returns what adds a volume's services and tasks to its view.
+func usersOf(st *state.State) func(*controlpb.VolumeView) *controlpb.VolumeView {
+	services, tasks := st.VolumeUsers(), state.VolumeTasks(st)
+	return func(v *controlpb.VolumeView) *controlpb.VolumeView {
+		v.Services = services[v.GetVolume().GetId()]
+		for _, t := range tasks[v.GetVolume().GetId()] {
+			if n, _ := st.Node(t.GetNodeId()); !lifecycle.Down(n) {
+				v.Tasks++
+			}
+		}
+		return v
+	}
+}
+
+func hostname(st *state.State, nodeID string) string {
+	n, _ := st.Node(nodeID)
+	return cmp.Or(n.GetDescription().GetHostname(), nodeID)
+}
+
+func holderNames(v *controlpb.VolumeView) string {
+	var names []string
+	for _, h := range v.GetHolders() {
+		names = append(names, h.GetHostname())
+	}
+	slices.Sort(names)
+	return strings.Join(names, ", ")
+}
+
+// checkCopyable refuses a volume whose data are not muster's to copy, or not now.
+func checkCopyable(v *controlpb.VolumeView) error {
+	switch s := v.GetVolume().GetSpec(); {
+	case v.GetVolume().GetRemoved():
+		return refuse("volume %s is being removed", s.GetName())
+	case volume.Transferring(v.GetVolume().GetMove()):
+		return refuse("volume %s is being moved to node %s", s.GetName(), v.GetMoveTarget())
+	case volume.IsExternal(s):
+		return refuse("volume %s only mounts %s: copy the data there", s.GetName(), s.GetOptions()["device"])
+	}
+	return nil
+}
+
+// checkTopology refuses a node on which no task could use the volume.
+func checkTopology(v *clusterpb.Volume, n *clusterpb.Node) error {
+	if !volume.Accessible(v, n) {
+		return refuse("node %s is not in the topology that volume %s requires", n.GetDescription().GetHostname(), v.GetId())
+	}
+	return nil
+}
+
+func refuse(format string, args ...any) error {
+	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), errdefs.ErrFailedPrecondition)
+}

@@ -1,0 +1,114 @@
+package scheduler
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/muster/muster/manager/orchestrator/slot"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// preferenceWeight is the pull of each step in a volume's preferred topologies. It is more
+// than any affinity has: a volume stays where it is first made.
+const preferenceWeight = 1_000_000
+
+// withTopology returns those volumes of a task that say where they may or should be, and
+// their names as one text. Tasks are alike only if these are the same.
+func withTopology(s *state.State, t *clusterpb.Task) (list []*clusterpb.Volume, key string) {
+	var names []string
+	for _, name := range spec.VolumesOf(t, nil) {
+		if v, _ := s.Volume(name); len(v.GetPolicy().GetRequired())+len(v.GetPolicy().GetPreferred()) > 0 {
+			list, names = append(list, v), append(names, name)
+		}
+	}
+	return list, strings.Join(names, " ")
+}
+
+// topology: the node is where the task's volumes can be used.
+func topology(g *group, h *host) reason {
+	for _, v := range g.volumes {
+		if !volume.Accessible(v, h.node) {
+			return badTopology
+		}
+	}
+	return ""
+}
+
+// volumeUse is a task that has a volume on a node.
+type volumeUse struct {
+	task *clusterpb.Task
+	host *host
+}
+
+// volumeUses says which tasks have each volume, those placed in this pass included. The
+// others are looked for on the first question, which most passes never ask.
+type volumeUses struct {
+	state  *state.State
+	hosts  map[string]*host
+	byName map[string][]volumeUse
+}
+
+func (u *volumeUses) of(name string) []volumeUse {
+	if u.byName == nil {
+		u.byName = make(map[string][]volumeUse)
+		for name, tasks := range state.VolumeTasks(u.state) {
+			for _, t := range tasks {
+				u.byName[name] = append(u.byName[name], volumeUse{t, u.hosts[t.GetNodeId()]})
+			}
+		}
+	}
+	return u.byName[name]
+}
+
+func (u *volumeUses) add(t *clusterpb.Task, h *host) {
+	for _, name := range spec.VolumesOf(t, h.node) {
+		before := u.of(name)
+		u.byName[name] = append(before, volumeUse{t, h})
+	}
+}
+
+// handsOver reports whether next inherits a volume on a node's disk from the task: there it
+// does not start before that has ended. A file server's volume has to be free first, or
+// next could start elsewhere while the task runs on, cut off from the managers.
+func (u volumeUse) handsOver(name string, next *clusterpb.Task) bool {
+	held := volume.On(u.host.node, name)
+	return next.GetHold() && next.GetPredecessor() == u.task.GetId() && held != nil && !volume.IsExternal(held.GetSpec())
+}
+
+// denial returns why a task cannot have a volume on any node now, or "". on is the node of
+// a global task, else nil.
+func (c *cluster) denial(t *clusterpb.Task, on *clusterpb.Node, v *clusterpb.Volume) string {
+	name, sharing := v.GetId(), v.GetPolicy().GetSharing()
+	if v.GetRemoved() {
+		return fmt.Sprintf("volume %s is being removed: %s", name, c.holders(name))
+	}
+	if why := volume.Unavailable(v); why != "" {
+		return fmt.Sprintf("its volume %s %s", name, why)
+	}
+	writes := slices.Contains(spec.WritableVolumes(t, on), name)
+	if writes && sharing == clusterpb.VolumePolicy_SHARING_READONLY {
+		return fmt.Sprintf("its volume %s has sharing readonly: add readonly to the mount", name)
+	}
+	if !volume.Excludes(v, writes, true) {
+		return ""
+	}
+	for _, u := range c.uses.of(name) {
+		if !u.handsOver(name, t) && volume.Excludes(v, writes, slices.Contains(spec.WritableVolumes(u.task, u.host.node), name)) {
+			return fmt.Sprintf("its volume %s has sharing %s, and task %s on node %s is using it", name, volume.Word(sharing), pod.ShortName(u.task), hostname(u.host))
+		}
+	}
+	return ""
+}
+
+// Objections returns why a node could not take one more task of a service even if it had
+// the task's volumes.
+func Objections(s *state.State, svc *clusterpb.Service, n *clusterpb.Node, now time.Time) []string {
+	g := newGroup(slot.Current(svc).Task("", slot.Slot{}, now))
+	return g.objections(survey(s, []*group{g}, now).byID[n.GetId()])
+}

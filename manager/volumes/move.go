@@ -1,0 +1,75 @@
+package volumes
+
+import (
+	"fmt"
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// move is one that is under way, with what its next phase depends on.
+type move struct {
+	*clusterpb.VolumeMove
+
+	volumes        []*clusterpb.Volume
+	source, target *clusterpb.Node // nil when removed from the cluster
+	tasks          func() map[string][]*clusterpb.Task
+}
+
+func newMove(s *state.State, volumes []*clusterpb.Volume, tasks func() map[string][]*clusterpb.Task) move {
+	m := move{VolumeMove: volumes[0].GetMove(), volumes: volumes, tasks: tasks}
+	m.source, _ = s.Node(m.GetSource())
+	m.target, _ = s.Node(m.GetTarget())
+	return m
+}
+
+// failure returns why the move is given up, or "". Once the target may have installed its
+// copy, going back would leave two volumes unless the target is gone for good.
+func (m move) failure(now time.Time) string {
+	switch left, bounded := m.downtimeLeft(now); {
+	case m.target == nil:
+		return "the target node was removed"
+	case !volume.Reversible(m.VolumeMove):
+		return ""
+	case m.source == nil:
+		return "the source node was removed"
+	case lifecycle.Down(m.source):
+		return "the source node is down"
+	case lifecycle.Down(m.target):
+		return "the target node is down"
+	case !lifecycle.Active(m.target):
+		return "the target node was paused or drained"
+	case bounded && left <= 0:
+		return fmt.Sprintf("it took longer than the maximum downtime of %s", m.GetMaxDowntime().AsDuration())
+	}
+	for _, v := range m.volumes {
+		if err := volume.Transfer(v, m.target).GetErr(); err != "" {
+			return fmt.Sprintf("the target node cannot copy volume %s: %s", v.GetId(), err)
+		}
+	}
+	return ""
+}
+
+// downtimeLeft returns how much longer tasks may be stopped, in the phases that bound it.
+func (m move) downtimeLeft(now time.Time) (left time.Duration, bounded bool) {
+	deadline := m.GetStoppedAt().AsTime().Add(m.GetMaxDowntime().AsDuration())
+	return deadline.Sub(now), volume.Frozen(m.VolumeMove) && volume.Reversible(m.VolumeMove)
+}
+
+// waitsFor reports whether the work of the present phase is still to be done for a volume.
+func (m move) waitsFor(v *clusterpb.Volume) bool {
+	unfinished := volume.Transfer(v, m.target).GetFinished() < m.GetPhase()
+	switch m.GetPhase() {
+	case volume.Stopping:
+		return len(m.tasks()[v.GetId()]) > 0
+	case volume.Switching:
+		return unfinished || volume.On(m.target, v.GetId()) == nil
+	case volume.Cleaning:
+		return volume.On(m.source, v.GetId()) != nil
+	default:
+		return unfinished
+	}
+}

@@ -1,0 +1,78 @@
+// Package volumes takes moves of volumes from phase to phase, and stops the tasks whose
+// volume is moved or drained. Their successors are made as for any task that was stopped,
+// and wait in the scheduler until the volume is available. See DESIGN.md.
+package volumes
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/muster/muster/manager/control"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// everything is the controller's only key: few volumes move or drain at a time.
+const everything = "volumes"
+
+// Controller returns the controller of volumes.
+func Controller() *control.Controller {
+	return &control.Controller{
+		Name:   "volumes",
+		Keys:   func(*state.State) []string { return []string{everything} },
+		KeysOf: keysOf,
+		Plan:   plan,
+	}
+}
+
+// keysOf leaves out tasks without volumes, which is most of what changes.
+func keysOf(s *state.State, ref state.Ref) []string {
+	if ref.Kind == state.KindTask {
+		t, ok := s.Task(ref.ID)
+		if n, _ := s.Node(t.GetNodeId()); ok && len(spec.VolumesOf(t, n)) == 0 {
+			return nil
+		}
+	}
+	return []string{everything}
+}
+
+func plan(s *state.State, _ string, now time.Time) (changes []*raftpb.Change, again time.Duration) {
+	tasks := sync.OnceValue(func() map[string][]*clusterpb.Task { return state.VolumeTasks(s) })
+	moves := make(map[string][]*clusterpb.Volume)
+	for v := range s.Volumes() {
+		if why := volume.Evicts(v); why != "" {
+			changes = append(changes, stop(tasks()[v.GetId()], fmt.Sprintf("its volume %s %s", v.GetId(), why))...)
+		}
+		if m := v.GetMove(); volume.Moving(m) {
+			moves[m.GetId()] = append(moves[m.GetId()], v)
+		}
+	}
+	for _, moveID := range slices.Sorted(maps.Keys(moves)) {
+		m := newMove(s, moves[moveID], tasks)
+		if why := m.failure(now); why != "" {
+			changes = append(changes, state.AdvanceVolumeMove(m.VolumeMove, volume.Failed, why))
+		} else if !slices.ContainsFunc(m.volumes, m.waitsFor) {
+			changes = append(changes, state.AdvanceVolumeMove(m.VolumeMove, m.GetPhase()+1, ""))
+		} else if left, bounded := m.downtimeLeft(now); bounded {
+			again = min(cmp.Or(again, left), left)
+		}
+	}
+	return changes, again
+}
+
+func stop(tasks []*clusterpb.Task, reason string) (changes []*raftpb.Change) {
+	for _, t := range tasks {
+		if lifecycle.Wanted(t) {
+			changes = append(changes, state.SetDesired(t.GetId(), lifecycle.Shutdown, reason))
+		}
+	}
+	return changes
+}

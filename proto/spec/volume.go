@@ -1,0 +1,140 @@
+package spec
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/volume"
+)
+
+const (
+	minVolumeSize    = 1 << 20
+	maxVolumeSize    = 1 << 60
+	maxTopologies    = 16 // required, and preferred
+	maxVolumeSecrets = 16
+)
+
+// ValidateVolume refuses a volume that no node could make.
+func ValidateVolume(v *clusterpb.VolumeSpec) error {
+	if v.GetName() == "" {
+		return invalid("the volume has no name")
+	}
+	if err := validateTexts(v); err != nil {
+		return err
+	}
+	return validateVolume(v)
+}
+
+func validateVolume(v *clusterpb.VolumeSpec) error {
+	if v.GetName() != "" {
+		if err := validateVolumeWords("volume name", v.GetName()); err != nil {
+			return err
+		}
+	}
+	if err := validateLabels("volume", v.GetLabels()); err != nil {
+		return err
+	}
+	return validateVolumeOptions(v)
+}
+
+// validateVolumeOptions checks what a volume is made of, as Docker's driver "local" does.
+func validateVolumeOptions(v *clusterpb.VolumeSpec) error {
+	options := v.GetOptions()
+	for _, key := range slices.Sorted(maps.Keys(options)) {
+		if !slices.Contains([]string{"type", "device", "o", volume.SizeOption}, key) {
+			return invalid("volume option %s: use type, device and o, as mount(8) has them, or size", text.Quote(key))
+		}
+		if err := text.CheckLine("volume option "+key, options[key]); err != nil {
+			return err
+		}
+	}
+	switch size, limited := options[volume.SizeOption]; {
+	case limited && len(options) > 1:
+		return invalid("volume option size limits a volume on a node's disk: leave it out with type, device and o")
+	case limited && (volume.Limit(v) < minVolumeSize || volume.Limit(v) > maxVolumeSize):
+		return invalid("volume size %s: use 1m to 1024p, such as 10g", text.Quote(size))
+	case !limited && len(options) > 0 && (options["type"] == "" || options["device"] == ""):
+		return invalid("volume options: type and device are needed to mount something, such as type=nfs and device=server:/path")
+	}
+	return nil
+}
+
+// ValidateVolumePolicy refuses a policy that cannot hold for the volume.
+func ValidateVolumePolicy(v *clusterpb.VolumeSpec, p *clusterpb.VolumePolicy) error {
+	if err := validateTexts(p); err != nil {
+		return err
+	}
+	external, limit := volume.IsExternal(v), cmp.Or(volume.Limit(v), maxVolumeSize)
+	switch {
+	case p.GetScope() == clusterpb.VolumePolicy_SCOPE_MULTI && !external:
+		return invalid("scope multi: a volume on a node's disk is on that node alone; use scope single, or name a file server with the options type and device")
+	case len(p.GetSecrets()) > 0 && !external:
+		return invalid("secrets are mount options, and this volume mounts nothing: name a file server with the options type and device")
+	case len(p.GetSecrets()) > maxVolumeSecrets:
+		return invalid("%d secrets: a volume can have %d", len(p.GetSecrets()), maxVolumeSecrets)
+	case p.GetRequiredBytes() != 0 && external:
+		return invalid("required bytes are of a node's disk: leave them out for a volume with type and device")
+	case p.GetRequiredBytes() < 0 || p.GetRequiredBytes() > limit:
+		return invalid("%d required bytes: use 0 up to the volume's limit of %d", p.GetRequiredBytes(), limit)
+	}
+	if p.GetGroup() != "" {
+		if err := validateVolumeWords("volume group", p.GetGroup()); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(
+		validateVolumeWords("mount option", slices.Sorted(maps.Keys(p.GetSecrets()))...),
+		validateTopologies(p.GetRequired()), validateTopologies(p.GetPreferred()),
+	)
+}
+
+func validateVolumeWords(what string, words ...string) error {
+	return shape(what, volumeName, maxVolumeName, "1 to 255 letters, digits, hyphens, underscores and dots, a letter or digit first", words...)
+}
+
+func validateTopologies(list []*clusterpb.Topology) error {
+	if len(list) > maxTopologies {
+		return invalid("%d topologies: use at most %d", len(list), maxTopologies)
+	}
+	for _, t := range list {
+		if len(t.GetLabels()) == 0 {
+			return invalid("a topology is empty: name labels of nodes, such as zone=a")
+		}
+		if err := ValidateNodeLabels(t.GetLabels()); err != nil {
+			return fmt.Errorf("topology: %w", err)
+		}
+	}
+	return nil
+}
+
+// NextTasks yields stand-ins for the next tasks of a service, with what the names of their
+// volumes depend on: one for each slot, also while none runs, and one in the place of each of its tasks.
+func NextTasks(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task]) iter.Seq[*clusterpb.Task] {
+	after := func(t *clusterpb.Task) *clusterpb.Task {
+		return &clusterpb.Task{
+			ServiceId: svc.GetId(), ServiceName: svc.GetSpec().GetName(), ServiceLabels: svc.GetSpec().GetLabels(), Spec: svc.GetSpec().GetTask(),
+			Slot: t.GetSlot(), SlotNodeId: t.GetSlotNodeId(), NodeId: t.GetNodeId(),
+		}
+	}
+	return func(yield func(*clusterpb.Task) bool) {
+		if !yield(after(&clusterpb.Task{Slot: 1})) || !hasTemplates(svc.GetSpec().GetTask()) {
+			return
+		}
+		for slot := uint32(2); slot <= svc.GetSpec().GetReplicated().GetReplicas(); slot++ {
+			if !yield(after(&clusterpb.Task{Slot: slot})) {
+				return
+			}
+		}
+		for t := range tasks {
+			if t.GetDesired() < lifecycle.Remove && !yield(after(t)) {
+				return
+			}
+		}
+	}
+}

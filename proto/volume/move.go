@@ -1,0 +1,55 @@
+package volume
+
+import (
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// The phases of a move, in their order.
+const (
+	Copying   = clusterpb.VolumeMove_PHASE_COPYING
+	Stopping  = clusterpb.VolumeMove_PHASE_STOPPING
+	Syncing   = clusterpb.VolumeMove_PHASE_SYNCING
+	Switching = clusterpb.VolumeMove_PHASE_SWITCHING
+	Cleaning  = clusterpb.VolumeMove_PHASE_CLEANING
+	Done      = clusterpb.VolumeMove_PHASE_DONE
+	Failed    = clusterpb.VolumeMove_PHASE_FAILED
+)
+
+// DefaultMaxDowntime is how long a move may keep tasks stopped unless the user says.
+const DefaultMaxDowntime = 10 * time.Minute
+
+// Moving reports whether a move is under way.
+func Moving(m *clusterpb.VolumeMove) bool { return Copying <= m.GetPhase() && m.GetPhase() <= Cleaning }
+
+// Transferring reports whether a move is under way whose target does not have the volume yet.
+func Transferring(m *clusterpb.VolumeMove) bool { return Moving(m) && m.GetPhase() < Cleaning }
+
+// Frozen reports whether a move allows no task to have the volume.
+func Frozen(m *clusterpb.VolumeMove) bool { return Transferring(m) && m.GetPhase() > Copying }
+
+// Reversible reports whether a move is under way and can still be given up.
+func Reversible(m *clusterpb.VolumeMove) bool { return Moving(m) && m.GetPhase() < Switching }
+
+// Allows reports whether a copy on that node counts as the volume. During a move that
+// is true of exactly one node.
+func Allows(m *clusterpb.VolumeMove, nodeID string) bool {
+	switch {
+	case Transferring(m):
+		return nodeID == m.GetSource()
+	case Moving(m):
+		return nodeID == m.GetTarget()
+	}
+	return true
+}
+
+// Transfer returns what the target of a volume's move has reported of it, or nil.
+func Transfer(v *clusterpb.Volume, target *clusterpb.Node) *clusterpb.VolumeTransfer {
+	for _, held := range target.GetVolumes() {
+		if t := held.GetTransfer(); t != nil && held.GetSpec().GetName() == v.GetId() && t.GetMoveId() == v.GetMove().GetId() {
+			return t
+		}
+	}
+	return nil
+}

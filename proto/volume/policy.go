@@ -1,0 +1,91 @@
+package volume
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// The availabilities of a volume.
+const (
+	Active = clusterpb.VolumePolicy_AVAILABILITY_ACTIVE
+	Pause  = clusterpb.VolumePolicy_AVAILABILITY_PAUSE
+	Drain  = clusterpb.VolumePolicy_AVAILABILITY_DRAIN
+)
+
+// Availability returns that of a volume, which is active unless it was set.
+func Availability(v *clusterpb.Volume) clusterpb.VolumePolicy_Availability {
+	return cmp.Or(v.GetPolicy().GetAvailability(), Active)
+}
+
+// Evicts returns why the tasks that have a volume must stop, to follow its name in a
+// sentence; "" when they may go on.
+func Evicts(v *clusterpb.Volume) string {
+	switch {
+	case Frozen(v.GetMove()):
+		return "is being moved"
+	case Availability(v) == Drain:
+		return "is drained"
+	}
+	return ""
+}
+
+// Unavailable is like Evicts, for why no new task gets the volume.
+func Unavailable(v *clusterpb.Volume) string {
+	switch {
+	case v.GetRemoved():
+		return "is being removed"
+	case Availability(v) == Pause:
+		return "is paused"
+	}
+	return Evicts(v)
+}
+
+// SingleNode reports whether all tasks that use a volume must be on one node.
+func SingleNode(v *clusterpb.Volume) bool {
+	return v.GetPolicy().GetScope() == clusterpb.VolumePolicy_SCOPE_SINGLE
+}
+
+// Excludes reports whether two tasks, each of which writes or only reads, may not have
+// a volume at the same time.
+func Excludes(v *clusterpb.Volume, oneWrites, otherWrites bool) bool {
+	sharing := v.GetPolicy().GetSharing()
+	return sharing == clusterpb.VolumePolicy_SHARING_NONE || sharing == clusterpb.VolumePolicy_SHARING_ONEWRITER && oneWrites && otherWrites
+}
+
+// Accessible reports whether a node is in the topology that a volume requires.
+func Accessible(v *clusterpb.Volume, n *clusterpb.Node) bool {
+	required := v.GetPolicy().GetRequired()
+	return len(required) == 0 || rank(required, n) > 0
+}
+
+// Preference returns how much a volume prefers a node: 0 when it is in none of the
+// preferred topologies, and the more the earlier its first one is.
+func Preference(v *clusterpb.Volume, n *clusterpb.Node) int {
+	return rank(v.GetPolicy().GetPreferred(), n)
+}
+
+func rank(list []*clusterpb.Topology, n *clusterpb.Node) int {
+	for i, t := range list {
+		if contains(t, n) {
+			return len(list) - i
+		}
+	}
+	return 0
+}
+
+func contains(t *clusterpb.Topology, n *clusterpb.Node) bool {
+	for key, want := range t.GetLabels() {
+		if have, ok := n.GetSpec().GetLabels()[key]; !ok || have != want {
+			return false
+		}
+	}
+	return true
+}
+
+// HasSecret reports whether a volume is mounted with the secret of that id.
+func HasSecret(v *clusterpb.Volume, fileID string) bool {
+	return slices.Contains(slices.Collect(maps.Values(v.GetSecretIds())), fileID)
+}

@@ -1,0 +1,46 @@
+// Package volume has the rules about volumes that managers, nodes and clients must
+// apply alike: what their options mean, who may use one, and the phases of a move.
+package volume
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/docker/go-units"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// SizeOption is the option that limits a volume on a node's disk, as in Docker.
+const SizeOption = "size"
+
+// IsExternal reports whether the data are on a file server, a device or another
+// directory that the node mounts, rather than in the node's own volume directory.
+func IsExternal(s *clusterpb.VolumeSpec) bool { return s.GetOptions()["type"] != "" }
+
+// Limit returns how many bytes a volume may hold; 0 when it has no valid limit.
+func Limit(s *clusterpb.VolumeSpec) int64 {
+	n, err := units.RAMInBytes(s.GetOptions()[SizeOption])
+	if err != nil {
+		return 0
+	}
+	return max(n, 0)
+}
+
+// On returns the volume with that name as a node has it, or nil. A copy that the node
+// is still receiving does not count.
+func On(n *clusterpb.Node, name string) *clusterpb.NodeVolume {
+	for _, v := range n.GetVolumes() {
+		if v.GetSpec().GetName() == name && v.GetTransfer() == nil {
+			return v
+		}
+	}
+	return nil
+}
+
+// Word returns an availability, scope, sharing or phase as people write it: "drain".
+// It is empty for one that is not specified.
+func Word(value fmt.Stringer) string {
+	_, word, _ := strings.Cut(strings.ToLower(value.String()), "_")
+	return strings.TrimPrefix(word, "unspecified")
+}

@@ -1,0 +1,132 @@
+package volumes
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/volume"
+)
+
+// Agent is a store as a member of a cluster has it: it also does the node's part of
+// moves, as the managers' orders say, and reports how far it is with the volumes it holds.
+type Agent struct {
+	store  *Store
+	nodeID string
+	dial   func(nodeID, addr string) (*grpc.ClientConn, error)
+	log    *slog.Logger
+	wake   chan struct{}
+
+	mu        sync.Mutex
+	incoming  map[string]*clusterpb.Volume // what is to move here, by name
+	transfers map[string]*transfer         // by name; only Run changes it
+}
+
+// NewAgent returns the agent of a node. dial connects to the control port of another one.
+func NewAgent(s *Store, nodeID string, dial func(nodeID, addr string) (*grpc.ClientConn, error), log *slog.Logger) *Agent {
+	return &Agent{store: s, nodeID: nodeID, dial: dial, log: log, wake: make(chan struct{}, 1), transfers: make(map[string]*transfer)}
+}
+
+// Held returns the volumes that the node has and those that it is receiving, by name.
+func (a *Agent) Held() ([]*clusterpb.NodeVolume, error) {
+	list, err := a.store.Held()
+	if err != nil {
+		return nil, err
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for name, t := range a.transfers {
+		list = append(list, &clusterpb.NodeVolume{Spec: &clusterpb.VolumeSpec{Name: name}, Transfer: t.report()})
+	}
+	slices.SortStableFunc(list, func(a, b *clusterpb.NodeVolume) int { return cmp.Compare(a.GetSpec().GetName(), b.GetSpec().GetName()) })
+	return list, nil
+}
+
+// Changed tells its one reader that Held may return something else.
+func (a *Agent) Changed() <-chan struct{} { return a.store.Changed() }
+
+// Order is Store.Order. A volume that has moved away is removed like any other.
+func (a *Agent) Order(list []*clusterpb.Volume) error {
+	list = slices.Clone(list)
+	incoming := make(map[string]*clusterpb.Volume)
+	for i, v := range list {
+		switch m := v.GetMove(); {
+		case m.GetTarget() == a.nodeID && volume.Transferring(m):
+			incoming[v.GetId()] = v
+		case m.GetSource() == a.nodeID && m.GetPhase() == volume.Cleaning:
+			list[i] = &clusterpb.Volume{Spec: v.GetSpec(), Removed: true}
+		}
+	}
+	err := a.store.Order(list)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.incoming == nil || len(a.incoming)+len(incoming) > 0 {
+		signal(a.wake)
+	}
+	a.incoming = incoming
+	return err
+}
+
+// Run receives the volumes that move to this node, until ctx is done.
+func (a *Agent) Run(ctx context.Context) error {
+	defer a.stopExcept(nil)
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-a.wake:
+		}
+		a.mu.Lock()
+		incoming := a.incoming
+		a.mu.Unlock()
+		a.stopExcept(incoming)
+		if err := a.removeCopiesExcept(incoming); err != nil {
+			a.log.WarnContext(ctx, "what a volume move left cannot be removed", "err", err)
+		}
+		a.mu.Lock()
+		for name, v := range incoming {
+			if a.transfers[name] == nil {
+				a.transfers[name] = startTransfer(ctx, a, v)
+			}
+		}
+		a.mu.Unlock()
+	}
+}
+
+// stopExcept ends the transfers whose move is over or in another phase, and waits for them.
+func (a *Agent) stopExcept(incoming map[string]*clusterpb.Volume) {
+	for name, t := range a.transfers {
+		if proto.Equal(t.volume.GetMove(), incoming[name].GetMove()) {
+			continue
+		}
+		t.stop()
+		a.mu.Lock()
+		delete(a.transfers, name)
+		a.mu.Unlock()
+		signal(a.store.changed)
+	}
+}
+
+// removeCopiesExcept removes what was received for moves that are over.
+func (a *Agent) removeCopiesExcept(incoming map[string]*clusterpb.Volume) error {
+	wanted := make(map[string]bool)
+	for _, v := range incoming {
+		wanted[v.GetMove().GetId()] = true
+	}
+	moves, err := readDir(filepath.Join(a.store.dir, incomingDir))
+	for _, m := range moves {
+		if !wanted[m.Name()] {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(a.store.dir, incomingDir, m.Name())))
+		}
+	}
+	return err
+}

@@ -1,0 +1,172 @@
+package archive
+
+import (
+	"archive/tar"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/internal/text"
+)
+
+// Write writes dir as an archive. With the zero time that is an ordinary one; otherwise
+// files that have not changed since then only refer to what WriteBase wrote.
+func Write(w io.Writer, dir string, since time.Time) error {
+	out := newWriter(w)
+	return out.all(dir, func(e *entry) error {
+		if e.kind() == unix.S_IFSOCK {
+			return nil
+		}
+		h, err := out.header(e)
+		if err != nil {
+			return err
+		}
+		if first := out.earlierName(e); first != "" {
+			h.Typeflag, h.Linkname, h.Size = tar.TypeLink, first, 0
+		} else if e.unchangedSince(since) {
+			h.PAXRecords[stampRecord], h.Size = out.stamp(e), 0
+		}
+		return out.put(h, e)
+	})
+}
+
+// WriteBase writes an archive of the files in dir that have not changed since a time,
+// named by their stamps. That time must be further in the past than the resolution of
+// the file system's timestamps.
+func WriteBase(w io.Writer, dir string, since time.Time) error {
+	out := newWriter(w)
+	return out.all(dir, func(e *entry) error {
+		switch {
+		case e.name == ".":
+			return out.put(&tar.Header{Typeflag: tar.TypeDir, Name: "./", Mode: 0o700, Uid: os.Geteuid(), Gid: os.Getegid()}, e)
+		case !e.unchangedSince(since) || out.earlierName(e) != "":
+			return nil
+		}
+		return out.put(&tar.Header{Name: out.stamp(e), Size: e.stat.Size, Mode: 0o600, Uid: os.Geteuid(), Gid: os.Getegid()}, e)
+	})
+}
+
+// maxXattr is the kernel's limit for an attribute, and for the list of their names.
+const maxXattr = 64 << 10
+
+type writer struct {
+	tar   *tar.Writer
+	names map[string]string // by stamp, of files with several links
+	boot  []byte
+	buf   []byte
+}
+
+func newWriter(w io.Writer) *writer {
+	return &writer{tar: tar.NewWriter(w), names: make(map[string]string), buf: make([]byte, maxXattr)}
+}
+
+// all ends the archive only if every entry was written, so that a part cannot pass for
+// the whole.
+func (w *writer) all(dir string, visit func(*entry) error) error {
+	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	if err != nil {
+		return err
+	}
+	w.boot = boot
+	if err := walk(dir, visit); err != nil {
+		return err
+	}
+	return w.tar.Close()
+}
+
+// stamp identifies the content of a file. It does not outlast the boot, as a power failure
+// can keep a write and lose its change time.
+func (w *writer) stamp(e *entry) string {
+	return fmt.Sprintf("%.8s-%x-%x-%x-%x", w.boot, e.stat.Dev, e.stat.Ino, e.stat.Ctim.Nano(), e.stat.Size)
+}
+
+// earlierName returns the name under which the same file was seen before, or "".
+func (w *writer) earlierName(e *entry) string {
+	if e.stat.Nlink < 2 || e.kind() == unix.S_IFDIR {
+		return ""
+	}
+	first, seen := w.names[w.stamp(e)]
+	if !seen {
+		w.names[w.stamp(e)] = e.name
+	}
+	return first
+}
+
+func (w *writer) header(e *entry) (h *tar.Header, err error) {
+	h = &tar.Header{
+		Format: tar.FormatPAX, Name: e.name, Mode: int64(e.stat.Mode &^ unix.S_IFMT),
+		Uid: int(e.stat.Uid), Gid: int(e.stat.Gid), ModTime: time.Unix(e.stat.Mtim.Unix()),
+		Devmajor: int64(unix.Major(e.stat.Rdev)), Devminor: int64(unix.Minor(e.stat.Rdev)),
+	}
+	switch e.kind() {
+	case unix.S_IFREG:
+		h.Typeflag, h.Size = tar.TypeReg, e.stat.Size
+	case unix.S_IFDIR:
+		h.Typeflag, h.Name = tar.TypeDir, e.name+"/"
+	case unix.S_IFIFO:
+		h.Typeflag = tar.TypeFifo
+	case unix.S_IFCHR:
+		h.Typeflag = tar.TypeChar
+	case unix.S_IFBLK:
+		h.Typeflag = tar.TypeBlock
+	case unix.S_IFLNK:
+		n, err := unix.Readlinkat(e.fd, "", w.buf)
+		if err != nil {
+			return nil, err
+		}
+		h.Typeflag, h.Linkname = tar.TypeSymlink, string(w.buf[:n])
+	}
+	h.PAXRecords, err = w.xattrs(e)
+	return h, err
+}
+
+// xattrs returns the extended attributes of an entry as PAX records.
+func (w *writer) xattrs(e *entry) (map[string]string, error) {
+	records := make(map[string]string)
+	n, err := unix.Listxattr(e.handle(), w.buf)
+	if errors.Is(err, unix.ENOTSUP) {
+		return records, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("list attributes: %w", err)
+	}
+	for name := range strings.SplitSeq(string(w.buf[:n]), "\x00") {
+		if name == "" || name == selinuxLabel {
+			continue
+		}
+		switch n, err := unix.Getxattr(e.handle(), name, w.buf); {
+		case err == nil:
+			records[xattrRecord+name] = string(w.buf[:n])
+		case !errors.Is(err, unix.ENODATA): // removed meanwhile
+			return nil, fmt.Errorf("read attribute %s: %w", text.Quote(name), err)
+		}
+	}
+	return records, nil
+}
+
+// put writes a header and as much content as it announces. A file that has shrunk
+// meanwhile is padded, as GNU tar does.
+func (w *writer) put(h *tar.Header, e *entry) error {
+	if err := w.tar.WriteHeader(h); err != nil || h.Size == 0 {
+		return err
+	}
+	f, err := os.Open(e.handle())
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	_, err = io.CopyBuffer(w.tar, io.LimitReader(io.MultiReader(f, zeros{}), h.Size), w.buf)
+	return err
+}
+
+type zeros struct{}
+
+func (zeros) Read(p []byte) (int, error) {
+	clear(p)
+	return len(p), nil
+}

@@ -1,0 +1,88 @@
+package volumes
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+	"google.golang.org/protobuf/encoding/protojson"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/volume"
+)
+
+// directory is that of a volume: how it was made, and its content, beside which no
+// container sees anything. Docker's volumes look alike.
+type directory string
+
+func (v directory) data() string { return filepath.Join(string(v), "_data") }
+
+func (v directory) notes() string { return filepath.Join(string(v), "volume.json") }
+
+// spec returns how the volume was made; ErrNotExist when it is not there.
+func (v directory) spec() (*clusterpb.VolumeSpec, error) {
+	raw, err := os.ReadFile(v.notes())
+	if err != nil {
+		return nil, err
+	}
+	made := new(clusterpb.VolumeSpec)
+	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(raw, made); err != nil {
+		return nil, fmt.Errorf("read %s: %w", v.notes(), err)
+	}
+	return made, nil
+}
+
+// init turns an empty directory into an empty volume.
+func (v directory) init(want *clusterpb.VolumeSpec) error {
+	raw, err := protojson.Marshal(want)
+	if err != nil {
+		return err
+	}
+	return cmp.Or(os.Mkdir(v.data(), 0o755), os.WriteFile(v.notes(), raw, 0o600), synced(v.notes()), synced(string(v)))
+}
+
+// touch notes that the volume is used now, if it is there.
+func (v directory) touch() {
+	now := time.Now()
+	_ = os.Chtimes(string(v), now, now)
+}
+
+// rename moves the volume so that a power failure does not undo it. how are the flags of
+// renameat2(2).
+func (v directory) rename(to directory, how uint) error {
+	v.touch()
+	if err := unix.Renameat2(unix.AT_FDCWD, string(v), unix.AT_FDCWD, string(to), how); err != nil {
+		return &os.LinkError{Op: "rename", Old: string(v), New: string(to), Err: err}
+	}
+	return synced(filepath.Dir(string(to)))
+}
+
+// synced has a file or directory on the disk.
+func synced(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
+// remove removes the volume with what is in it, if it is there. What is on a device or
+// a server is not in it, and stays.
+func (v directory) remove() error {
+	made, err := v.spec()
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil && volume.IsExternal(made) {
+		err = errors.Join(unmount(v.data()), removeEmpty(v.data()))
+	}
+	if err != nil {
+		return err
+	}
+	return os.RemoveAll(string(v))
+}

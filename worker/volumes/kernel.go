@@ -1,0 +1,53 @@
+package volumes
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/docker/go-units"
+	"golang.org/x/sys/unix"
+)
+
+// Kernel is what a store needs of the machine beyond ordinary files.
+type Kernel interface {
+	// Mount mounts what the options type, device and o say.
+	Mount(ctx context.Context, options map[string]string, at string) error
+	// Limit bounds what an empty directory can hold from now on, in bytes.
+	Limit(dir string, size int64) error
+	// Sync writes everything to disk that is in the file system of a directory.
+	Sync(dir string) error
+}
+
+// linux is the Kernel of this machine.
+type linux struct{}
+
+func (linux) Sync(dir string) error {
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return os.NewSyscallError("syncfs", unix.Syncfs(int(f.Fd())))
+}
+
+// checkFree refuses a directory on whose disk less than so many bytes are free.
+func checkFree(dir string, required int64) error {
+	var disk unix.Statfs_t
+	if err := unix.Statfs(dir, &disk); err != nil {
+		return os.NewSyscallError("statfs", err)
+	}
+	if free := float64(disk.Bavail) * float64(disk.Bsize); free < float64(required) {
+		return fmt.Errorf("it requires %s, and the node's disk has %s free", units.BytesSize(float64(required)), units.BytesSize(free))
+	}
+	return nil
+}
+
+// stampsMappedWrites reports whether the file system of a directory is known to update a
+// file's change time when a clean page of it is written through mmap(2). tmpfs does not.
+func stampsMappedWrites(dir string) bool {
+	var disk unix.Statfs_t
+	return unix.Statfs(dir, &disk) == nil &&
+		slices.Contains([]uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC}, uint32(disk.Type))
+}

@@ -1,0 +1,115 @@
+package volumes
+
+import (
+	"errors"
+	"os"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// From linux/quota.h, linux/dqblk_xfs.h and linux/fs.h, which package unix lacks.
+const (
+	prjQuota       = 2
+	qGetQuota      = 0x800007
+	qSetQuota      = 0x800008
+	qXGetQStat     = 'X'<<8 + 5
+	qifBLimits     = 1
+	qifBlockSize   = 1024
+	quotaPDQEnfd   = 1 << 5
+	iocFSGetXattr  = 0x801c581f
+	iocFSSetXattr  = 0x401c5820
+	xflagProjInher = 0x200
+)
+
+// dqblk is struct if_dqblk.
+type dqblk struct {
+	blockLimit uint64
+	_          [4]uint64
+	inodes     uint64
+	_          [2]uint64
+	valid      uint32
+}
+
+// quotaStat is struct fs_quota_stat.
+type quotaStat struct {
+	_     int8
+	flags uint16
+	_     [9]uint64
+}
+
+// fsxattr is struct fsxattr.
+type fsxattr struct {
+	flags   uint32
+	_       [2]uint32
+	project uint32
+	_       [3]uint32
+}
+
+// Project ids are taken from a range of this length that begins at this number, far
+// above those that administrators and Docker hand out.
+const projectRange = 1 << 30
+
+var errNoQuota = errors.New("a size limit needs project quotas, which the node's disk does not enforce: " +
+	"put its state directory on XFS or ext4 mounted with prjquota (Linux 5.14 or later), or leave the limit out")
+
+// Limit makes the directory a project of its own, and gives that a quota.
+func (linux) Limit(dir string, size int64) error {
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	var status quotaStat
+	if err := quotactl(f, qXGetQStat, 0, &status); err != nil || status.flags&quotaPDQEnfd == 0 {
+		return errNoQuota
+	}
+	var attr fsxattr
+	if err := ioctl(f, iocFSGetXattr, &attr); err != nil {
+		return err
+	}
+	if attr.project, err = freeProject(f); err != nil {
+		return err
+	}
+	attr.flags |= xflagProjInher
+	if err := quotactl(f, qSetQuota, attr.project, &dqblk{blockLimit: uint64(size / qifBlockSize), valid: qifBLimits}); err != nil {
+		return err
+	}
+	return ioctl(f, iocFSSetXattr, &attr)
+}
+
+// freeProject returns an id that no file has. The search starts at the directory's inode
+// number, so volumes that are made at the same time get different ones.
+func freeProject(dir *os.File) (uint32, error) {
+	var stat unix.Stat_t
+	if err := unix.Fstat(int(dir.Fd()), &stat); err != nil {
+		return 0, os.NewSyscallError("fstat", err)
+	}
+	for i := range uint64(1000) {
+		project := uint32(projectRange + (stat.Ino+i)%projectRange)
+		var used dqblk
+		if err := quotactl(dir, qGetQuota, project, &used); err != nil && !errors.Is(err, unix.ENOENT) {
+			return 0, err
+		}
+		if used.inodes == 0 {
+			return project, nil
+		}
+	}
+	return 0, errors.New("found no free project id for a quota")
+}
+
+func quotactl[T dqblk | quotaStat](f *os.File, op uintptr, project uint32, arg *T) error {
+	//nolint:gosec // T has the layout that the kernel expects
+	if _, _, errno := unix.Syscall6(unix.SYS_QUOTACTL_FD, f.Fd(), op<<8|prjQuota, uintptr(project), uintptr(unsafe.Pointer(arg)), 0, 0); errno != 0 {
+		return os.NewSyscallError("quotactl", errno)
+	}
+	return nil
+}
+
+func ioctl(f *os.File, request uintptr, arg *fsxattr) error {
+	//nolint:gosec // fsxattr has the layout that the kernel expects
+	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), request, uintptr(unsafe.Pointer(arg))); errno != 0 {
+		return os.NewSyscallError("ioctl", errno)
+	}
+	return nil
+}

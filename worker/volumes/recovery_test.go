@@ -1,0 +1,64 @@
+package volumes
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/containerd/errdefs"
+)
+
+// TestDamagedVolumeIsStillHeld, or its task would start empty on another node.
+func TestDamagedVolumeIsStillHeld(t *testing.T) {
+	s := open(t)
+	give(t, s, "a", 0, named("data"))
+	write(t, s.dir, "data/volume.json", "{")
+	write(t, s.dir, "stray", "")
+	if held, err := s.Held(); err != nil || len(held) != 1 || held[0].GetSpec().GetName() != "data" {
+		t.Errorf("held are %v, %v", held, err)
+	}
+}
+
+func TestWhatIsStillToBeFilled(t *testing.T) {
+	dir := t.TempDir()
+	write(t, dir, "placed", "")
+	must(t, os.Mkdir(filepath.Join(dir, wholeCopy), 0o700))
+	if is, err := IsEmpty(dir); !is || err != nil {
+		t.Errorf("with a part of the image's files in place: %t, %v", is, err)
+	}
+	if is, err := IsEmpty(filepath.Join(dir, "placed")); is || err != nil {
+		t.Errorf("a subpath that is a file: %t, %v", is, err)
+	}
+}
+
+func TestOnlyDraftsOfACrashAreSwept(t *testing.T) {
+	before := New(t.TempDir())
+	s := New(before.dir)
+	left, errLeft := before.draft(nil, nil)
+	own, errOwn := s.draft(nil, nil)
+	must(t, errLeft, errOwn)
+	if s.sweep(); exists(string(left)) || !exists(string(own)) {
+		t.Errorf("the old draft is there: %t, the new one: %t", exists(string(left)), exists(string(own)))
+	}
+}
+
+// TestNodeGuardsWhatTasksHave, whatever managers believe.
+func TestNodeGuardsWhatTasksHave(t *testing.T) {
+	s := open(t)
+	server := Server{Store: s}
+	give(t, s, "a", 0, named("data"))
+	next, err := s.draft(nil, nil)
+	must(t, err)
+	if err := server.commit(next, "data", true); !errdefs.IsFailedPrecondition(err) {
+		t.Errorf("restore under a task: %v", err)
+	}
+	release(t, s, "a")
+	err = server.read("data", false, func(string) error {
+		give(t, s, "b", 0, named("data"))
+		release(t, s, "b")
+		return nil
+	})
+	if !errdefs.IsFailedPrecondition(err) {
+		t.Errorf("a task came and went during a copy: %v", err)
+	}
+}

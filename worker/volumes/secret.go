@@ -1,0 +1,43 @@
+package volumes
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+)
+
+// Fetch asks the managers for the content of a secret.
+type Fetch = func(ctx context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error)
+
+// fetchTimeout bounds asking for the secrets of a volume.
+const fetchTimeout = 30 * time.Second
+
+// withSecrets returns the options of a volume with KEY=CONTENT added to the option o for
+// each of its secrets. The result is for the kernel alone: it must not be stored or shown.
+func withSecrets(ctx context.Context, fetch Fetch, options map[string]string, v *clusterpb.Volume) (map[string]string, error) {
+	if !maps.Equal(options, v.GetSpec().GetOptions()) {
+		return options, nil // a service names another server, which is not to learn them
+	}
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	options = maps.Clone(options)
+	for _, key := range slices.Sorted(maps.Keys(v.GetSecretIds())) {
+		name := v.GetPolicy().GetSecrets()[key]
+		r, err := fetch(ctx, &dispatchpb.FetchFileRequest{FileId: v.GetSecretIds()[key]})
+		if err != nil {
+			return nil, fmt.Errorf("fetch secret %s: %w", name, err)
+		}
+		value := strings.TrimSuffix(string(r.GetContent()), "\n")
+		if strings.ContainsAny(value, ",\n\x00") {
+			return nil, fmt.Errorf("secret %s cannot be the mount option %s: use one line without a comma", name, key)
+		}
+		options["o"] = strings.TrimPrefix(options["o"]+","+key+"="+value, ",")
+	}
+	return options, nil
+}

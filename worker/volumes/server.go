@@ -1,0 +1,169 @@
+package volumes
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/worker/volumes/archive"
+)
+
+// Server implements VolumeDataService for the volumes of a store.
+type Server struct {
+	nodepb.UnimplementedVolumeDataServiceServer
+
+	Store *Store
+}
+
+// ExportVolume streams a volume as an archive. Unless the request is live, it fails if a
+// task had the volume at any time during the call.
+func (s Server) ExportVolume(r *nodepb.ExportVolumeRequest, stream nodepb.VolumeDataService_ExportVolumeServer) error {
+	send := func(data []byte) error { return stream.Send(&nodepb.ExportVolumeResponse{Data: data}) }
+	return volume.Send(send, func(w io.Writer) error {
+		return s.read(r.GetName(), r.GetLive(), func(dir string) error { return archive.Write(w, dir, time.Time{}) })
+	})
+}
+
+// timeResolution is more than that of the timestamps of any file system that is copied
+// in two passes: a file that is changed twice within it may keep its stamp.
+const timeResolution = 2 * time.Second
+
+// FetchVolume streams one pass of a move to its target.
+func (s Server) FetchVolume(r *nodepb.FetchVolumeRequest, stream nodepb.VolumeDataService_FetchVolumeServer) error {
+	caller, err := call.Node(stream.Context())
+	if err != nil {
+		return err
+	}
+	m, first := s.Store.ordered(r.GetName()).GetMove(), r.GetPass() == nodepb.FetchVolumeRequest_PASS_BASE
+	if m.GetId() != r.GetMoveId() || m.GetTarget() != caller || !volume.Transferring(m) || !first && m.GetPhase() < volume.Syncing {
+		return fmt.Errorf("this node knows of no such move of volume %s to the caller: %w", text.Quote(r.GetName()), errdefs.ErrFailedPrecondition)
+	}
+	var since time.Time
+	if r.GetPass() != nodepb.FetchVolumeRequest_PASS_FULL && stampsMappedWrites(s.Store.dir) {
+		since = m.GetStartedAt().AsTime().Add(-2 * timeResolution) // twice: that is by the leader's clock
+	}
+	send := func(data []byte) error { return stream.Send(&nodepb.FetchVolumeResponse{Data: data}) }
+	return volume.Send(send, func(w io.Writer) error {
+		return s.read(r.GetName(), first, func(dir string) error {
+			if first {
+				return s.writeBase(w, dir, since)
+			}
+			return archive.Write(w, dir, since)
+		})
+	})
+}
+
+func (s Server) writeBase(w io.Writer, dir string, since time.Time) error {
+	if latest := time.Now().Add(-timeResolution); since.After(latest) {
+		since = latest
+	}
+	// A write through mmap(2) changes a file's stamp only if the page was clean.
+	if err := s.Store.Kernel.Sync(dir); err != nil {
+		return err
+	}
+	return archive.WriteBase(w, dir, since)
+}
+
+// read calls f with the content of a volume. It fails if the volume was removed or
+// replaced meanwhile or, unless live, if a task had it.
+func (s Server) read(name string, live bool, f func(dir string) error) error {
+	if err := spec.ValidateVolume(&clusterpb.VolumeSpec{Name: name}); err != nil {
+		return err
+	}
+	v := s.Store.named(name)
+	look := func() (fs.FileInfo, error) {
+		s.Store.mu.Lock()
+		defer s.Store.mu.Unlock()
+		if err := s.check(name, live); err != nil {
+			return nil, err
+		}
+		return os.Stat(string(v))
+	}
+	before, err := look()
+	if err != nil {
+		return err
+	}
+	if err := f(v.data()); err != nil {
+		return err
+	}
+	after, err := look()
+	if err == nil && (!os.SameFile(before, after) || !live && !before.ModTime().Equal(after.ModTime())) {
+		return fmt.Errorf("volume %s was used or replaced while it was read: %w", name, errdefs.ErrFailedPrecondition)
+	}
+	return err
+}
+
+// check refuses a volume that is not on the node's disk or, unless live, that a task has.
+// The store is locked.
+func (s Server) check(name string, live bool) error {
+	switch made, err := s.Store.named(name).spec(); {
+	case !live && s.Store.isClaimed(name):
+		return fmt.Errorf("a task is using volume %s: %w", name, errdefs.ErrFailedPrecondition)
+	case errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("the node has no volume %s: %w", name, errdefs.ErrNotFound)
+	case volume.IsExternal(made):
+		return fmt.Errorf("volume %s is not on the node's disk: %w", name, errdefs.ErrFailedPrecondition)
+	default:
+		return err
+	}
+}
+
+// ImportVolume makes a new volume from an archive, out of sight, and once all of that is
+// on disk gives it the volume's name in one step.
+func (s Server) ImportVolume(stream nodepb.VolumeDataService_ImportVolumeServer) error {
+	r, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	want := r.GetVolume().GetSpec()
+	if err := spec.ValidateVolume(want); err != nil {
+		return err
+	}
+	if made, err := s.Store.named(want.GetName()).spec(); err == nil {
+		made.Name, want = want.GetName(), made
+	}
+	next, err := s.Store.draft(want, r.GetVolume().GetPolicy())
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(string(next)) // in the end, the old content
+	if err := archive.Extract(volume.Receive(stream.Recv), next.data(), ""); err != nil {
+		return err
+	}
+	if err := s.Store.Kernel.Sync(string(next)); err != nil {
+		return err
+	}
+	if err := s.commit(next, want.GetName(), r.GetReplace()); err != nil {
+		return err
+	}
+	return stream.SendAndClose(&nodepb.ImportVolumeResponse{})
+}
+
+func (s Server) commit(next directory, name string, replace bool) error {
+	s.Store.mu.Lock()
+	defer s.Store.mu.Unlock()
+	if v := s.Store.orders[name]; v.GetRemoved() || volume.Transferring(v.GetMove()) {
+		return fmt.Errorf("volume %s is being moved or removed: %w", name, errdefs.ErrFailedPrecondition)
+	}
+	switch err := s.check(name, false); {
+	case errdefs.IsNotFound(err):
+		return s.Store.install(next, name, unix.RENAME_NOREPLACE)
+	case err != nil:
+		return err
+	case !replace:
+		return fmt.Errorf("the node has a volume %s: %w", name, errdefs.ErrAlreadyExists)
+	}
+	return s.Store.install(next, name, unix.RENAME_EXCHANGE)
+}

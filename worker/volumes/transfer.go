@@ -1,0 +1,194 @@
+package volumes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+	"golang.org/x/sys/unix"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/worker/volumes/archive"
+)
+
+// A volume that moves here is put together in incomingDir/MOVE/NAME. Each pass is extracted
+// into partialDir there, and renamed once it is on disk: the first to baseDir, the second to
+// the volume's content. So a daemon that starts again sees which passes are done.
+const (
+	incomingDir = ".incoming"
+	partialDir  = "partial"
+	baseDir     = "base"
+)
+
+const (
+	// transferTries is how often a phase fails, within about 20 s, before that is reported.
+	// The source may hear of a phase later than this node, or its daemon may restart.
+	transferTries = 12
+	// progressPeriod is the least time between reports of progress, each a write to raft.
+	progressPeriod = 2 * time.Second
+)
+
+// transfer is the target's work for one volume in one phase of its move.
+type transfer struct {
+	agent  *Agent
+	volume *clusterpb.Volume
+	dir    directory
+	stop   func() // returns when the work has ended
+
+	mu       sync.Mutex
+	status   *clusterpb.VolumeTransfer
+	reported time.Time
+}
+
+func startTransfer(ctx context.Context, a *Agent, v *clusterpb.Volume) *transfer {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	t := &transfer{
+		agent: a, volume: v, dir: directory(filepath.Join(a.store.dir, incomingDir, v.GetMove().GetId(), v.GetId())),
+		stop:   func() { cancel(); running.Wait() },
+		status: &clusterpb.VolumeTransfer{MoveId: v.GetMove().GetId()}, reported: time.Now(),
+	}
+	running.Go(func() { t.run(ctx) })
+	return t
+}
+
+func (t *transfer) report() *clusterpb.VolumeTransfer {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return proto.CloneOf(t.status)
+}
+
+// run tries until it succeeds or is stopped: it is for the leader to give a move up.
+func (t *transfer) run(ctx context.Context) {
+	delays := backoff.NewExponentialBackOff()
+	delays.InitialInterval, delays.MaxInterval = 100*time.Millisecond, 30*time.Second
+	for try := 1; ; try++ {
+		err := t.work(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		if err == nil || try >= transferTries || errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
+			t.conclude(err)
+		}
+		if err == nil {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(delays.NextBackOff()):
+		}
+	}
+}
+
+func (t *transfer) conclude(err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if err != nil {
+		t.status.Err = text.Clean(err.Error(), 1<<10)
+	} else {
+		t.status.Finished, t.status.Err = t.volume.GetMove().GetPhase(), ""
+	}
+	signal(t.agent.store.changed)
+}
+
+// Write counts what is received.
+func (t *transfer) Write(p []byte) (int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.status.ReceivedBytes += int64(len(p))
+	if time.Since(t.reported) >= progressPeriod {
+		t.reported = time.Now()
+		signal(t.agent.store.changed)
+	}
+	return len(p), nil
+}
+
+// work does whatever is still missing for the phase.
+func (t *transfer) work(ctx context.Context) error {
+	s, name, phase := t.agent.store, t.volume.GetId(), t.volume.GetMove().GetPhase()
+	if exists(string(s.named(name))) {
+		if phase == volume.Switching {
+			return synced(s.dir) // an earlier try installed it
+		}
+		return fmt.Errorf("it has a volume %s of its own", name)
+	}
+	if err := t.prepare(); err != nil {
+		return err
+	}
+	base := filepath.Join(string(t.dir), baseDir)
+	if phase < volume.Syncing {
+		return t.fetch(ctx, nodepb.FetchVolumeRequest_PASS_BASE, base, "")
+	}
+	err := t.fetch(ctx, nodepb.FetchVolumeRequest_PASS_DELTA, t.dir.data(), base)
+	if err != nil && !errors.Is(err, archive.ErrNoBase) && !errors.Is(err, unix.ENOSPC) && !errors.Is(err, unix.EDQUOT) {
+		return err
+	}
+	// The base has served, is incomplete, or takes the room. In the first case the full
+	// pass finds its work done.
+	if err := os.RemoveAll(base); err != nil {
+		return err
+	}
+	if err := t.fetch(ctx, nodepb.FetchVolumeRequest_PASS_FULL, t.dir.data(), ""); err != nil || phase < volume.Switching {
+		return err
+	}
+	return s.install(t.dir, name, unix.RENAME_NOREPLACE)
+}
+
+// prepare makes the directory of the copy, without content.
+func (t *transfer) prepare() error {
+	if exists(string(t.dir)) {
+		return nil
+	}
+	next, err := t.agent.store.draft(t.volume.GetSpec(), t.volume.GetPolicy())
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(string(next))
+	if err := errors.Join(os.Remove(next.data()), os.MkdirAll(filepath.Dir(string(t.dir)), 0o700), synced(string(next))); err != nil {
+		return err
+	}
+	return os.Rename(string(next), string(t.dir))
+}
+
+// fetch makes the directory into from one pass, unless it is there.
+func (t *transfer) fetch(ctx context.Context, pass nodepb.FetchVolumeRequest_Pass, into, base string) error {
+	if exists(into) {
+		return synced(string(t.dir))
+	}
+	partial, m := filepath.Join(string(t.dir), partialDir), t.volume.GetMove()
+	if err := errors.Join(os.RemoveAll(partial), os.Mkdir(partial, 0o700)); err != nil {
+		return err
+	}
+	conn, err := t.agent.dial(m.GetSource(), m.GetSourceAddr())
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	stream, err := nodepb.NewVolumeDataServiceClient(conn).FetchVolume(ctx, &nodepb.FetchVolumeRequest{Name: t.volume.GetId(), MoveId: m.GetId(), Pass: pass})
+	if err != nil {
+		return err
+	}
+	if err := archive.Extract(io.TeeReader(volume.Receive(stream.Recv), t), partial, base); err != nil {
+		return err
+	}
+	if err := t.agent.store.Kernel.Sync(partial); err != nil {
+		return err
+	}
+	return errors.Join(os.Rename(partial, into), synced(string(t.dir)))
+}
+
+func exists(name string) bool {
+	_, err := os.Lstat(name)
+	return err == nil
+}

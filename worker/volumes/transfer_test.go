@@ -1,0 +1,94 @@
+package volumes
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/test/bufconn"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/volume"
+)
+
+// unsynced is a kernel that does not wait for what other tests have written.
+type unsynced struct{ linux }
+
+func (unsynced) Sync(string) error { return nil }
+
+// fromTarget is a call of the node "target".
+type fromTarget struct{ grpc.ServerStream }
+
+func (s fromTarget) Context() context.Context {
+	return call.NewContext(s.ServerStream.Context(), call.Principal{Kind: call.Worker, NodeID: "target"})
+}
+
+// serve returns how to reach the server of a store.
+func serve(t *testing.T, s *Store) func(_, _ string) (*grpc.ClientConn, error) {
+	t.Helper()
+	l := bufconn.Listen(1 << 16)
+	server := grpc.NewServer(grpc.StreamInterceptor(func(srv any, ss grpc.ServerStream, _ *grpc.StreamServerInfo, h grpc.StreamHandler) error {
+		return h(srv, fromTarget{ss})
+	}))
+	nodepb.RegisterVolumeDataServiceServer(server, Server{Store: s})
+	go func() { _ = server.Serve(l) }()
+	t.Cleanup(server.Stop)
+	return func(_, _ string) (*grpc.ClientConn, error) {
+		return grpc.NewClient("passthrough:source", grpc.WithTransportCredentials(insecure.NewCredentials()),
+			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return l.DialContext(ctx) }))
+	}
+}
+
+// TestTransfer: what the first pass brought is not sent again while tasks are stopped, even
+// with a new daemon in each phase. A change that the clock hides leads to a full pass.
+func TestTransfer(t *testing.T) {
+	if !stampsMappedWrites(t.TempDir()) {
+		t.Skip("two passes need TMPDIR on ext4, XFS or Btrfs")
+	}
+	now, large := time.Now(), strings.Repeat("x", 1<<18)
+	for _, hidden := range []string{"", "written in between"} {
+		synctest.Test(t, func(t *testing.T) {
+			time.Sleep(time.Until(now) + time.Hour) // so all files look older than the move
+			source, target := New(t.TempDir()), New(t.TempDir())
+			source.Kernel, target.Kernel = unsynced{}, unsynced{}
+			dir, dial, started := give(t, source, "a", 0, named("data")), serve(t, source), timestamppb.Now()
+			received := func(phase clusterpb.VolumeMove_Phase) int {
+				order := []*clusterpb.Volume{{
+					Id: "data", Spec: named("data").GetVolume(), Move: &clusterpb.VolumeMove{Id: "m", Target: "target", Phase: phase, StartedAt: started},
+				}}
+				a := NewAgent(target, "target", dial, slog.New(slog.DiscardHandler))
+				must(t, source.Order(order), a.Order(order))
+				ctx, stop := context.WithCancel(t.Context())
+				defer stop()
+				go func() { _ = a.Run(ctx) }()
+				synctest.Wait()
+				held, err := a.Held()
+				report := volume.Transfer(order[0], &clusterpb.Node{Volumes: held})
+				if err != nil || report.GetFinished() != phase {
+					t.Fatalf("%v: %v, %v", phase, held, err)
+				}
+				return int(report.GetReceivedBytes())
+			}
+			write(t, dir, "large", large)
+			first := received(volume.Copying)
+			write(t, dir, "late", hidden)
+			release(t, source, "a")
+			second, third := received(volume.Syncing), received(volume.Switching)
+			if first < len(large) || (second > len(large)) != (hidden != "") || third > 0 {
+				t.Errorf("with the change %q the phases took %d, %d and %d bytes", hidden, first, second, third)
+			}
+			if at := target.named("data").data(); read(t, at, "large") != large || read(t, at, "late") != hidden {
+				t.Error("the copy differs")
+			}
+		})
+	}
+}

@@ -24,6 +24,7 @@ type createOptions struct {
 	name         string
 	image        string
 	args         []string
+	keepVolumes  bool
 	noResolve    bool
 	registryAuth bool
 }
@@ -47,6 +48,7 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 	fs := cmd.Flags()
 	fs.SetInterspersed(false) // flags behind IMAGE are the container's
 	flags.Var(fs, "name", "", "service name (default a random one)", flags.Name, flags.Into(&opts.name))
+	flags.On(fs, &opts.keepVolumes, "keep-image-volumes", "", "mount a named volume for each replica wherever the image declares a volume")
 	flags.On(fs, &opts.noResolve, "no-resolve-image", "", "use the image as written, without looking up its digest")
 	flags.On(fs, &opts.registryAuth, "with-registry-auth", "", "pass the registry login of this client on to the nodes")
 	opts.addFlags(fs)
@@ -69,7 +71,7 @@ func runCreate(ctx context.Context, env *command.Env, opts createOptions) error 
 		return err
 	}
 	services := controlpb.NewServiceServiceClient(conn)
-	request := &controlpb.CreateServiceRequest{Spec: s, Resolve: resolveImages(true, opts.noResolve)}
+	request := &controlpb.CreateServiceRequest{Spec: s, Resolve: resolveImages(true, opts.noResolve), KeepImageVolumes: opts.keepVolumes}
 	response, err := services.CreateService(ctx, request)
 	for tries := 0; opts.name == "" && errdefs.IsAlreadyExists(err) && tries < 10; tries++ {
 		s.Name = randomName() // the last one was taken

@@ -29,6 +29,7 @@ type updateOptions struct {
 	plan         bool
 	ifVersion    uint64 // 0: whatever it is
 	newImage     bool   // --image was given
+	keepVolumes  bool
 	noResolve    bool
 	registryAuth bool
 }
@@ -53,6 +54,7 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 	version := flags.Int(1, math.MaxInt64)
 	flags.Var(fs, "if-version", "", "update only if the service is at this version (Version.Index in \"service inspect\")", version,
 		func(n int64) { opts.ifVersion = uint64(n) })
+	flags.On(fs, &opts.keepVolumes, "keep-image-volumes", "", "mount a named volume for each replica wherever the image declares a volume")
 	flags.On(fs, &opts.noResolve, "no-resolve-image", "", "do not look up the image's digest")
 	flags.On(fs, &opts.registryAuth, "with-registry-auth", "", "pass the registry login of this client on to the nodes")
 	opts.addFlags(fs)
@@ -69,7 +71,7 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 
 func (o updateOptions) check() error {
 	switch {
-	case o.rollback && (o.edits.Any() || o.force):
+	case o.rollback && (o.edits.Any() || o.force || o.keepVolumes):
 		return command.Misusef("--rollback takes the whole spec back and cannot be combined with other changes")
 	case o.rollback && o.plan:
 		return command.Misusef("--plan cannot be combined with --rollback; see \"muster service history\" for what a rollback goes to")
@@ -159,8 +161,10 @@ func updateRequest(ctx context.Context, env *command.Env, before *clusterpb.Serv
 		Version: before.GetVersion(),
 		Spec:    s,
 		Resolve: resolveImages(opts.newImage, opts.noResolve),
-		Plan:    opts.plan,
-		Force:   opts.force,
+
+		KeepImageVolumes: opts.keepVolumes,
+		Plan:             opts.plan,
+		Force:            opts.force,
 	}, nil
 }
 

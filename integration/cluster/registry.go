@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"strings"
 	"sync"
 
 	"github.com/muster/muster/manager/api/service"
@@ -10,7 +11,7 @@ import (
 )
 
 // Registry knows which content images stand for: what they are called, until
-// their tag moves.
+// their tag moves. Those called mongo declare the volume /data/db.
 type Registry struct {
 	mu    sync.Mutex
 	moved map[string]string
@@ -35,5 +36,9 @@ func (r *Registry) Resolve(_ context.Context, _ *state.State, image, _ string) (
 	if !ok {
 		pinned = image
 	}
-	return &clusterpb.ResolvedImage{Image: image, Pinned: pinned}, nil
+	resolved := &clusterpb.ResolvedImage{Image: image, Pinned: pinned}
+	if strings.HasPrefix(image, "mongo") {
+		resolved.Volumes = []string{"/data/db"}
+	}
+	return resolved, nil
 }

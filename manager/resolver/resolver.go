@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/containerd/containerd/v2/core/images"
@@ -53,15 +54,15 @@ func (r *Resolver) Resolve(ctx context.Context, s *state.State, name, auth strin
 		return nil, err
 	}
 	held := holding(s, ref.Name())
-	if held.loaded != "" {
-		return pin(name, ref, held.loaded, nil)
+	if held.loaded != nil {
+		return pin(name, ref, heldContent(held.loaded))
 	}
-	dgst, platforms, err := r.ask(ctx, ref, auth)
+	found, err := r.ask(ctx, ref, auth)
 	switch {
 	case err == nil:
-		return pin(name, ref, dgst, platforms)
-	case held.pulled != "":
-		return pin(name, ref, held.pulled, nil)
+		return pin(name, ref, found)
+	case held.pulled != nil:
+		return pin(name, ref, heldContent(held.pulled))
 	}
 	if held.worker != "" {
 		return nil, fmt.Errorf("image %q: only worker %s holds an image of that name, and what a name stands for comes from managers: run \"muster image load\" on a manager: %w",
@@ -70,16 +71,29 @@ func (r *Resolver) Resolve(ctx context.Context, s *state.State, name, auth strin
 	return nil, explain(name, ref, err)
 }
 
-// holders are the digests under which managers hold an image, and a worker
-// that says it does.
-type holders struct{ loaded, pulled, worker string }
+// content is what is known of the image that a name stands for.
+type content struct {
+	digest    string
+	platforms []*clusterpb.Platform
+	volumes   []string
+}
+
+func heldContent(i *clusterpb.NodeImage) content {
+	return content{digest: i.GetDigest(), volumes: i.GetVolumes()}
+}
+
+// holders are the images that managers hold under a name, and a worker that says it
+// holds one.
+type holders struct {
+	loaded, pulled *clusterpb.NodeImage
+	worker         string
+}
 
 // holding looks at what managers hold: what a name stands for is run by all
 // nodes, so no worker decides it, which may be anybody's by now. Where they
 // differ about the name, the one that was named last counts; the digest decides
 // a tie, so that every manager says the same.
 func holding(s *state.State, name string) (h holders) {
-	var loaded, pulled *clusterpb.NodeImage
 	for n := range s.Nodes() {
 		for _, i := range n.GetImages() {
 			switch {
@@ -87,14 +101,13 @@ func holding(s *state.State, name string) (h holders) {
 			case n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER:
 				h.worker = n.GetDescription().GetHostname()
 			case image.Given(i):
-				loaded = later(loaded, i) // what was said holds, also when that manager is lost
+				h.loaded = later(h.loaded, i) // what was said holds, also when that manager is lost
 			case i.GetLoaded(): // a copy of what some node, a worker even, was given
 			case !lifecycle.Down(n):
-				pulled = later(pulled, i)
+				h.pulled = later(h.pulled, i)
 			}
 		}
 	}
-	h.loaded, h.pulled = loaded.GetDigest(), pulled.GetDigest()
 	return h
 }
 
@@ -105,12 +118,12 @@ func later(a, b *clusterpb.NodeImage) *clusterpb.NodeImage {
 	return a
 }
 
-func pin(name string, ref image.Ref, dgst string, platforms []*clusterpb.Platform) (*clusterpb.ResolvedImage, error) {
-	content, err := digest.Parse(dgst)
+func pin(name string, ref image.Ref, c content) (*clusterpb.ResolvedImage, error) {
+	dgst, err := digest.Parse(c.digest)
 	if err != nil {
 		return nil, fmt.Errorf("digest of image %s: %w", ref, err)
 	}
-	return &clusterpb.ResolvedImage{Image: name, Pinned: ref.Pin(content).Familiar(), Platforms: platforms}, nil
+	return &clusterpb.ResolvedImage{Image: name, Pinned: ref.Pin(dgst).Familiar(), Platforms: c.platforms, Volumes: c.volumes}, nil
 }
 
 // explain says in one line what is wrong and what to do.
@@ -130,7 +143,7 @@ func explain(name string, ref image.Ref, err error) error {
 }
 
 // ask asks the registry.
-func (r *Resolver) ask(ctx context.Context, ref image.Ref, auth string) (string, []*clusterpb.Platform, error) {
+func (r *Resolver) ask(ctx context.Context, ref image.Ref, auth string) (content, error) {
 	timeout := r.Timeout
 	if timeout == 0 {
 		timeout = DefaultTimeout
@@ -139,17 +152,16 @@ func (r *Resolver) ask(ctx context.Context, ref image.Ref, auth string) (string,
 	defer cancel()
 	resolver, err := r.resolver(ctx, ref, auth)
 	if err != nil {
-		return "", nil, err
+		return content{}, err
 	}
 	name, desc, err := resolver.Resolve(ctx, ref.Exact())
 	if err != nil {
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)
 		}
-		return "", nil, err
+		return content{}, err
 	}
-	platforms, err := readPlatforms(ctx, resolver, name, desc)
-	return desc.Digest.String(), platforms, err
+	return readContent(ctx, resolver, name, desc)
 }
 
 func (r *Resolver) resolver(ctx context.Context, ref image.Ref, auth string) (remotes.Resolver, error) {
@@ -167,41 +179,45 @@ func (r *Resolver) resolver(ctx context.Context, ref image.Ref, auth string) (re
 	return docker.NewResolver(docker.ResolverOptions{Hosts: config.ConfigureHosts(ctx, options)}), nil
 }
 
-// readPlatforms returns for which platforms a name has images; none where that
-// is not known, and its node finds out.
-func readPlatforms(ctx context.Context, resolver remotes.Resolver, name string, desc ocispec.Descriptor) ([]*clusterpb.Platform, error) {
+// readContent finds out for which platforms a name has images, and which volumes the
+// first one for Linux declares. What is not known is left out, and its node finds out.
+func readContent(ctx context.Context, resolver remotes.Resolver, name string, desc ocispec.Descriptor) (content, error) {
+	c := content{digest: desc.Digest.String()}
 	fetcher, err := resolver.Fetcher(ctx, name)
 	if err != nil {
-		return nil, err
+		return c, err
 	}
 	if !images.IsIndexType(desc.MediaType) {
-		return platformOf(ctx, fetcher, desc), nil
+		single := configOf(ctx, fetcher, desc)
+		if single.OS != "" && single.Architecture != "" {
+			c.platforms = []*clusterpb.Platform{{Os: single.OS, Architecture: single.Architecture}}
+		}
+		c.volumes = image.RecordedVolumes(single.Config.Volumes)
+		return c, nil
 	}
 	var index ocispec.Index
 	if err := read(ctx, fetcher, desc, &index); err != nil {
-		return nil, err
+		return c, err
 	}
-	var platforms []*clusterpb.Platform
 	for _, m := range index.Manifests {
 		if p := m.Platform; p != nil && p.OS != "" && p.OS != "unknown" {
-			platforms = append(platforms, &clusterpb.Platform{Os: p.OS, Architecture: p.Architecture})
+			c.platforms = append(c.platforms, &clusterpb.Platform{Os: p.OS, Architecture: p.Architecture})
 		}
 	}
-	return platforms, nil
+	if i := slices.IndexFunc(index.Manifests, func(m ocispec.Descriptor) bool { return m.Platform == nil || m.Platform.OS == "linux" }); i >= 0 {
+		c.volumes = image.RecordedVolumes(configOf(ctx, fetcher, index.Manifests[i]).Config.Volumes)
+	}
+	return c, nil
 }
 
-// platformOf returns what a single image says of itself. Whatever keeps it from
-// being read concerns the node that is to run it.
-func platformOf(ctx context.Context, fetcher remotes.Fetcher, desc ocispec.Descriptor) []*clusterpb.Platform {
+// configOf returns what a single image says of itself, or nothing. Whatever keeps it
+// from being read concerns the node that is to run it.
+func configOf(ctx context.Context, fetcher remotes.Fetcher, desc ocispec.Descriptor) (single ocispec.Image) {
 	var manifest ocispec.Manifest
-	if !images.IsManifestType(desc.MediaType) || read(ctx, fetcher, desc, &manifest) != nil {
-		return nil
+	if !images.IsManifestType(desc.MediaType) || read(ctx, fetcher, desc, &manifest) != nil || read(ctx, fetcher, manifest.Config, &single) != nil {
+		return ocispec.Image{}
 	}
-	var single ocispec.Image
-	if read(ctx, fetcher, manifest.Config, &single) != nil || single.OS == "" || single.Architecture == "" {
-		return nil
-	}
-	return []*clusterpb.Platform{{Os: single.OS, Architecture: single.Architecture}}
+	return single
 }
 
 // read fetches a document of at most maxManifest bytes.

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -172,5 +173,30 @@ func TestRegistryThatSaysNothing(t *testing.T) {
 	_, err := r.Resolve(t.Context(), storetest.State(t), strings.TrimPrefix(s.URL, "http://")+"/web", "")
 	if err == nil || !strings.Contains(err.Error(), "no answer in 50ms") {
 		t.Errorf("%v, want to be told that there was no answer", err)
+	}
+}
+
+func TestDeclaredVolumes(t *testing.T) {
+	host := serve(t)
+	image, err := mutate.Config(empty.Image, v1.Config{Volumes: map[string]struct{}{"data/": {}, "/a": {}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	write(t, host+"/db:single", image)
+	index := mutate.AppendManifests(empty.Index,
+		mutate.IndexAddendum{Add: empty.Image, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "windows"}}},
+		mutate.IndexAddendum{Add: image, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux"}}})
+	tag, err := name.NewTag(host + "/db:index")
+	if err == nil {
+		err = remote.WriteIndex(tag, index, remote.WithAuth(&authn.Basic{Username: "user", Password: "secret"}))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, ref := range []string{"/db:single", "/db:index"} {
+		got, err := (&Resolver{HostsDir: t.TempDir()}).Resolve(t.Context(), storetest.State(t), host+ref, login(`{"username": "user", "password": "secret"}`))
+		if err != nil || !slices.Equal(got.GetVolumes(), []string{"/a", "/data"}) {
+			t.Errorf("%s declares %q, %v", ref, got.GetVolumes(), err)
+		}
 	}
 }

@@ -22,6 +22,8 @@ type Service struct {
 	JobStatus     *swarm.JobStatus     `json:",omitempty"`
 	// Pods is left to those who know the tasks: see [PodsOf].
 	Pods []Pod `json:",omitempty"`
+	// AnonymousVolumes are the paths of the images' own volumes, which go with each task.
+	AnonymousVolumes []string `json:",omitempty"`
 }
 
 // ServiceSpec is what the user asked for.
@@ -49,6 +51,7 @@ func ServiceOf(s *clusterpb.Service) Service {
 		Endpoint:     Endpoint{Spec: endpointSpec(s.GetSpec()), Ports: PortsOf(s.GetPorts()), VirtualIPs: virtualIPs(s)},
 		UpdateStatus: updateStatus(s.GetUpdate()),
 	}
+	out.AnonymousVolumes = spec.AnonymousVolumes(s)
 	if spec.IsJob(s.GetSpec()) {
 		out.JobStatus = &swarm.JobStatus{JobIteration: swarm.Version{Index: s.GetSpecVersion()}, LastExecution: s.GetRunAt().AsTime()}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/volume"
 )
 
@@ -137,4 +138,24 @@ func NextTasks(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task]) iter.Seq
 			}
 		}
 	}
+}
+
+// Covers reports whether one of the mounts is at a clean path or above it. An image's own
+// volume at that path is then left out.
+func Covers(mounts []*clusterpb.Mount, at string) bool {
+	return slices.ContainsFunc(mounts, func(m *clusterpb.Mount) bool { return within(at, MountPath(m)) })
+}
+
+// AnonymousVolumes returns the paths at which the images of a service are known to declare
+// a volume that no mount covers, in order. Each goes with its task.
+func AnonymousVolumes(svc *clusterpb.Service) (paths []string) {
+	for _, c := range svc.GetSpec().GetTask().GetContainers() {
+		for _, at := range pod.Resolved(svc.GetImages(), c.GetImage()).GetVolumes() {
+			if !Covers(c.GetMounts(), at) {
+				paths = append(paths, at)
+			}
+		}
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
 }

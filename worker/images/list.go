@@ -16,6 +16,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/image"
 )
 
 // Held returns the images of the node as it reports them to managers.
@@ -99,7 +100,27 @@ func (s *Store) held(ctx context.Context, record images.Image) *clusterpb.NodeIm
 		SizeBytes: s.size(ctx, record),
 		Loaded:    record.Labels[loadedLabel] != "",
 		TaggedAt:  taggedAt,
+		Volumes:   declaredVolumes(ctx, s, record),
 	}
+}
+
+// declaredVolumes returns those of an image; none when it cannot be read.
+func declaredVolumes(ctx context.Context, s *Store, record images.Image) []string {
+	s.mu.Lock()
+	paths, ok := s.volumes[record.Target.Digest]
+	s.mu.Unlock()
+	if ok {
+		return paths
+	}
+	img, err := describe(ctx, client.NewImage(s.cfg.Client, record))
+	if err != nil {
+		return nil
+	}
+	paths = image.RecordedVolumes(img.Config.Volumes)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.volumes[record.Target.Digest] = paths
+	return paths
 }
 
 // size returns the bytes of the image's content, 0 when it cannot be read.

@@ -60,8 +60,9 @@ type Store struct {
 
 	mu sync.Mutex
 	// ready holds unpacked images by digest.
-	ready map[digest.Digest]*Image
-	sizes map[digest.Digest]int64
+	ready   map[digest.Digest]*Image
+	sizes   map[digest.Digest]int64
+	volumes map[digest.Digest][]string // that images declare
 }
 
 // New returns the store over a containerd.
@@ -84,6 +85,7 @@ func New(cfg Config) *Store {
 		transfers: make(turns, maxTransfers),
 		ready:     make(map[digest.Digest]*Image),
 		sizes:     make(map[digest.Digest]int64),
+		volumes:   make(map[digest.Digest][]string),
 	}
 	s.keeper = newKeeper(stock{s}, cfg.Log)
 	return s

@@ -53,6 +53,9 @@ func Pretty(w io.Writer, s *clusterpb.Service, now time.Time) {
 	p.restart(v.Spec.TaskTemplate.RestartPolicy)
 	p.section("ContainerSpec")
 	p.container(v.Spec.TaskTemplate.ContainerSpec)
+	for _, at := range v.AnonymousVolumes {
+		p.line(1, "Image volume", at+" (lost with each task)")
+	}
 	p.health("Healthcheck", v.Spec.TaskTemplate.ContainerSpec.Healthcheck)
 	p.health("Readiness check", v.Spec.TaskTemplate.ContainerSpec.Readiness)
 	p.resources(v.Spec.TaskTemplate.Resources)

@@ -24,7 +24,7 @@ func TestDatabasesKeepTheirData(t *testing.T) {
 	c.Load(pack.Postgres("postgres:latest"))
 	muster("node update --availability pause " + manager.Name)
 	muster("service create -d --name db --mount source=db,target=/var/lib/postgresql/data postgres:latest")
-	muster("service create -d --name cache --mount source=cache,target=/data redis:latest redis-server --appendonly yes --appendfsync always")
+	muster("service create -d --name cache --keep-image-volumes redis:latest redis-server --appendonly yes --appendfsync always")
 
 	// Each step is written to both, which then must have all steps so far. Writing one
 	// twice changes nothing, so it can be tried until they are up.
@@ -70,7 +70,7 @@ func TestDatabasesKeepTheirData(t *testing.T) {
 	c.AwaitRunning("cache", 1)
 	survived("reboot", worker)
 
-	muster("volume move db cache --to " + manager.Name)
+	muster("volume move --to " + manager.Name + " " + manager.MustMuster("volume", "ls", "-q"))
 	survived("move", manager)
 	if left, _ := filepath.Glob(filepath.Join(worker.StateDir(), "volumes", "[a-z]*")); len(left) > 0 {
 		t.Errorf("the old node still has %q", left)

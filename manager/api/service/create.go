@@ -24,6 +24,9 @@ func (s *Server) CreateService(ctx context.Context, r *controlpb.CreateServiceRe
 			return nil, err
 		}
 		images, err := s.resolve(ctx, st, nil, want, r.GetResolve())
+		if err == nil && r.GetKeepImageVolumes() {
+			err = keepImageVolumes(want, images)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -32,5 +35,5 @@ func (s *Server) CreateService(ctx context.Context, r *controlpb.CreateServiceRe
 	if err != nil {
 		return nil, err
 	}
-	return &controlpb.CreateServiceResponse{Service: svc, Warnings: warnings(r.GetSpec())}, nil
+	return &controlpb.CreateServiceResponse{Service: svc, Warnings: append(warnings(r.GetSpec()), volumeWarnings(nil, svc)...)}, nil
 }

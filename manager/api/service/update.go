@@ -23,6 +23,7 @@ import (
 // plan it tells what that would do, and does nothing.
 func (s *Server) UpdateService(ctx context.Context, r *controlpb.UpdateServiceRequest) (*controlpb.UpdateServiceResponse, error) {
 	resp := &controlpb.UpdateServiceResponse{Warnings: warnings(r.GetSpec())}
+	before, _ := lookup.Service(s.Store.State(), r.GetService()) // the write says if there is none
 	var err error
 	if r.GetPlan() {
 		resp.Service, resp.Plan, err = s.plan(ctx, r)
@@ -35,6 +36,7 @@ func (s *Server) UpdateService(ctx context.Context, r *controlpb.UpdateServiceRe
 	if err != nil {
 		return nil, err
 	}
+	resp.Warnings = append(resp.GetWarnings(), volumeWarnings(before, resp.GetService())...)
 	return resp, nil
 }
 
@@ -71,6 +73,9 @@ func (s *Server) next(ctx context.Context, st *state.State, r *controlpb.UpdateS
 	}
 	credential.Keep(want, svc.GetSpec())
 	images, err := s.resolve(ctx, st, svc, want, r.GetResolve())
+	if err == nil && r.GetKeepImageVolumes() {
+		err = keepImageVolumes(want, images)
+	}
 	if err != nil {
 		return nil, nil, err
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -19,13 +18,13 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	imageref "github.com/muster/muster/proto/image"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/images"
 	"github.com/muster/muster/worker/volumes"
-
-	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/pod"
-	"github.com/muster/muster/proto/spec"
 )
 
 // mounted is a mount of a container, and where on this node is what it mounts.
@@ -161,26 +160,13 @@ func rootPropagation(of string) string {
 	return ""
 }
 
-// volumePaths are the directories that an image declares as volumes, outer before
-// inner ones.
-func volumePaths(declared map[string]struct{}) []string {
-	var paths []string
-	for p := range declared {
-		if p = path.Clean("/" + p); p != "/" {
-			paths = append(paths, p)
-		}
-	}
-	slices.Sort(paths)
-	return slices.Compact(paths)
-}
-
 // withDeclared adds a volume of the task's own for each that its image declares, as
 // Docker's anonymous ones. What the service mounts at that path or above it is what is
 // to be kept of it, so there it has none.
 func withDeclared(ctx context.Context, x *Executor, taskID string, list []mounted, img *images.Image) ([]mounted, error) {
 	own := list
-	for _, p := range volumePaths(img.Config.Volumes) {
-		if slices.ContainsFunc(own, func(m mounted) bool { at := spec.MountPath(m.Mount); return p == at || strings.HasPrefix(p, at+"/") }) {
+	for _, p := range imageref.Volumes(img.Config.Volumes) {
+		if slices.ContainsFunc(own, func(m mounted) bool { return spec.Covers([]*clusterpb.Mount{m.Mount}, p) }) {
 			continue
 		}
 		v := &clusterpb.VolumeMount{}

@@ -1,0 +1,56 @@
+package service
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
+)
+
+// keepImageVolumes adds to a spec a mount of a named volume, one for each slot, wherever an
+// image declares a volume that would go with its task.
+func keepImageVolumes(want *clusterpb.ServiceSpec, images []*clusterpb.ResolvedImage) error {
+	declared := false
+	for _, c := range want.GetTask().GetContainers() {
+		resolved := pod.Resolved(images, c.GetImage())
+		if resolved == nil {
+			return fmt.Errorf("image %s is not looked up, so its volumes are not known: name them with --mount: %w", c.GetImage(), errdefs.ErrInvalidArgument)
+		}
+		for _, at := range resolved.GetVolumes() {
+			declared = true
+			if !spec.Covers(c.GetMounts(), at) {
+				v := &clusterpb.VolumeMount{Volume: &clusterpb.VolumeSpec{Name: keptName(want.GetName(), c.GetName(), at)}}
+				c.Mounts = append(c.GetMounts(), &clusterpb.Mount{Target: at, Source: &clusterpb.Mount_Volume{Volume: v}})
+			}
+		}
+	}
+	if !declared {
+		return fmt.Errorf("image %s declares no volume, as far as it could be read: name what is to be kept with --mount: %w", pod.Main(want.GetTask()).GetImage(), errdefs.ErrInvalidArgument)
+	}
+	return spec.ValidateService(want)
+}
+
+var notInName = regexp.MustCompile(`[^a-zA-Z0-9]`)
+
+// keptName is the same each time a service is created. The hash tells apart paths that end alike.
+func keptName(service, container, at string) string {
+	hash := sha256.Sum256(fmt.Appendf(nil, "%s %s %s", service, container, at))
+	return fmt.Sprintf("%s-%.32s-%x-{{.Task.Slot}}", service, notInName.ReplaceAllString(path.Base(at), "_"), hash[:3])
+}
+
+// volumeWarnings tells of volumes of images that go with their tasks, unless that was so before.
+func volumeWarnings(before, svc *clusterpb.Service) (warnings []string) {
+	for _, at := range spec.AnonymousVolumes(svc) {
+		if !slices.Contains(spec.AnonymousVolumes(before), at) {
+			warnings = append(warnings, fmt.Sprintf("what is written to the image's volume %s is lost with each update, reboot or move of a task: keep it with --keep-image-volumes or a mount", at))
+		}
+	}
+	return warnings
+}

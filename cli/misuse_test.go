@@ -84,7 +84,7 @@ var misuses = map[string]string{
 	"service create --log-driver syslog nginx":             `--log-driver "syslog": must be json-file, local or none`,
 	"service create --log-opt tag=a nginx":                 `log option "tag": use max-size or max-file`,
 	"service create --device fuse nginx":                   `--device "fuse": must be a device of the node as PATH`,
-	"service create --device vendor.com/gpu=0 nginx":       `must be a device of the node as PATH`,
+	"service create --device vendor.com/gpu nginx":         `must be a device of the node as PATH`,
 	"service create --device-cgroup-rule x nginx":          `device cgroup rule "x": use TYPE MAJOR:MINOR PERMISSIONS`,
 	"service create --security-opt seccomp=/none nginx":    `--security-opt "seccomp=/none": open /none: no such file`,
 	"service create --security-opt label=type:a nginx":     `must be label=disable: muster gives containers no label of SELinux`,

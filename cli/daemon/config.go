@@ -18,6 +18,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/resource"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/worker/devices"
 )
 
 // Config is how a daemon is set up. Every field is a flag; a flag that is not
@@ -51,6 +52,8 @@ type Config struct {
 	Labels []string
 	// GenericResources are KIND=AMOUNT, or KIND=NAME for each one that has a name.
 	GenericResources []string
+	// CDIDirs hold the CDI specs that describe devices such as GPUs.
+	CDIDirs []string
 }
 
 // DefaultConfigFile is read when it exists and no other is named.
@@ -73,6 +76,7 @@ func (c *Config) AddFlags(set *pflag.FlagSet) {
 	flags.Default(size, "10m")
 	set.UintVar(&c.LogMaxFiles, "task-log-max-files", 3, "number of log files to keep for a task")
 	set.StringArrayVar(&c.Labels, "label", nil, "label of this node for engine.labels.NAME constraints: `name=value` (repeatable)")
+	set.StringArrayVar(&c.CDIDirs, "cdi-spec-dir", []string{"/etc/cdi", "/var/run/cdi"}, "`directory` with CDI specs of devices such as GPUs (repeatable)")
 	set.StringArrayVar(&c.GenericResources, "node-generic-resource", nil,
 		"what tasks can reserve on this node, such as gpu=2, or gpu=NAME for each one: `kind=value` (repeatable)")
 }
@@ -296,3 +300,6 @@ func (c *Config) labels() map[string]string {
 	}
 	return labels
 }
+
+// catalog is where the node finds its CDI devices.
+func (c *Config) catalog() devices.Catalog { return devices.Catalog{Dirs: c.CDIDirs} }

@@ -43,6 +43,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		Images:       r.images,
 		Files:        files.New(filepath.Join(r.cfg.RunDir, "secrets"), r.fetch),
 		Volumes:      kept,
+		Devices:      r.cfg.catalog(),
 		Init:         first,
 		Log:          r.log.With("part", "executor"),
 	}
@@ -70,6 +71,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 
 func (r *runtime) describe(ctx context.Context, given describe.Given) (*clusterpb.NodeDescription, error) {
 	given.ContainerdVersion = r.version(ctx)
+	given.Devices, given.Generic = r.cfg.catalog().Describe(given.Generic)
 	underlay, _ := netip.ParseAddr(given.DataAddr) // one that is not valid is no device's
 	addrs, networks, err := ingress.NodeAddrs(underlay)
 	if err != nil {

@@ -31,6 +31,7 @@ func (r *runtime) checks(plane *ingress.Plane, names names, x *containerd.Execut
 		{Name: "encrypted networks", Look: func(context.Context) error { return ingress.Unencrypted(plane) }, Warning: true},
 		{Name: "published port", Look: plane.Shadowed, Warning: true},
 		{Name: "tasks", Look: func(ctx context.Context) error { return containerd.Lost(ctx, x, obstaclePeriod) }, Period: obstaclePeriod, Warning: true},
+		{Name: "CDI specs", Look: r.cfg.catalog().Check, Period: obstaclePeriod, Warning: true},
 		{Name: "firewall", Look: plane.Obstructed, Period: obstaclePeriod, Warning: true},
 	}
 }

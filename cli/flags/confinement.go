@@ -8,12 +8,13 @@ import (
 	"strings"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/device"
 	"github.com/muster/muster/proto/spec"
 )
 
 // The kinds of values that say what a container may do to its node, and have of it.
 var (
-	// Device is PATH[:TARGET][:PERMISSIONS].
+	// Device is PATH[:TARGET][:PERMISSIONS], or VENDOR/CLASS=NAME of CDI.
 	Device = Kind[*clusterpb.Device]{"device", parseDevice}
 	// SecurityOpt is KEY=VALUE of Docker's --security-opt. The value of seccomp is the
 	// profile itself, that of what stays as it is without the option is empty.
@@ -31,9 +32,12 @@ var (
 	CallsPerSecond = perDevice("COUNT such as /dev/sda:1000, 0 for no limit", func(s string) (int64, error) { return strconv.ParseInt(s, 10, 64) })
 )
 
-const deviceForm = "must be a device of the node as PATH[:PATH_IN_CONTAINER][:PERMISSIONS] such as /dev/fuse or /dev/sda:/dev/xvda:r"
+const deviceForm = "must be a device of the node as PATH[:PATH_IN_CONTAINER][:PERMISSIONS] such as /dev/fuse or /dev/sda:/dev/xvda:r, or a CDI device as VENDOR/CLASS=NAME"
 
 func parseDevice(s string) (*clusterpb.Device, error) {
+	if device.IsCDI(s) {
+		return &clusterpb.Device{Path: s}, nil
+	}
 	parts := strings.Split(s, ":")
 	d := &clusterpb.Device{Path: parts[0]}
 	if last := len(parts) - 1; last > 0 && !strings.HasPrefix(parts[last], "/") {

@@ -36,6 +36,8 @@ type Config struct {
 	Spec *clusterpb.ClusterSpec
 	// Generic are the generic resources that machines offer, by their names.
 	Generic map[string][]string
+	// Devices are those that machines have, likewise; each list is sorted.
+	Devices map[string][]string
 	// Seed of what the harness itself leaves to chance: which manager a client
 	// asks.
 	Seed uint64

@@ -40,7 +40,7 @@ func (l *life) machine(applied, named func(index uint64)) (*node.Machine, error)
 		},
 		Volumes:  kept,
 		Logs:     journal{n},
-		Describe: describeMachine,
+		Describe: l.describeMachine,
 		Troubles: trouble.New(slog.New(slog.DiscardHandler)),
 		Run:      untilDone,
 		Release:  func(context.Context) error { return nil },
@@ -48,9 +48,9 @@ func (l *life) machine(applied, named func(index uint64)) (*node.Machine, error)
 }
 
 // describeMachine says that there is enough of everything.
-func describeMachine(_ context.Context, g describe.Given) (*clusterpb.NodeDescription, error) {
+func (l *life) describeMachine(_ context.Context, g describe.Given) (*clusterpb.NodeDescription, error) {
 	return &clusterpb.NodeDescription{
-		Hostname: g.Hostname, Version: g.Version, Labels: g.Labels,
+		Hostname: g.Hostname, Version: g.Version, Labels: g.Labels, Devices: l.of.cluster.cfg.Devices[g.Hostname],
 		Platform:    &clusterpb.Platform{Os: "linux", Architecture: "amd64"},
 		Resources:   &clusterpb.Resources{NanoCpus: 64e9, MemoryBytes: 64 << 30, Generic: g.Generic},
 		ControlAddr: g.ControlAddr, DataAddr: g.DataAddr, GossipAddr: g.GossipAddr,

@@ -3,7 +3,8 @@
 //
 // Each story begins with a manager m1, the workers w1 and w2, and the machine
 // i1 that is in no cluster. w1 has two GPUs (gpu=2), w2 two disks (ssd=disk1 and
-// ssd=disk2). Beside testscript's own commands there are:
+// ssd=disk2) and two GPUs that CDI describes; only w1 has /dev/kvm.
+// Beside testscript's own commands there are:
 //
 //	muster [@NODE] STATUS ARGS...    run a command on m1, or another machine; with
 //	                                 < FILE behind it, it reads that

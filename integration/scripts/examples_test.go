@@ -66,7 +66,7 @@ func TestExamples(t *testing.T) {
 			if len(blocks) == 0 {
 				return
 			}
-			cluster.Run(t, cluster.Config{Managers: 1, Workers: 2, Idle: 3, Mixed: true, Generic: offered()}, func(ctx context.Context, c *cluster.Cluster) {
+			cluster.Run(t, cluster.Config{Managers: 1, Workers: 2, Idle: 3, Mixed: true, Generic: offered(), Devices: installed()}, func(ctx context.Context, c *cluster.Cluster) {
 				for _, n := range c.Nodes {
 					n.Runtime.Script("app:broken", executortest.Behaviour{ExitAfter: time.Second, Exit: executor.Exit{Code: 1}})
 					n.Runtime.Script("import:1.0", executortest.Behaviour{ExitAfter: time.Second})

@@ -24,7 +24,7 @@ func TestScripts(t *testing.T) {
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(file, ".txtar"), func(t *testing.T) {
 			t.Parallel()
-			cluster.Run(t, cluster.Config{Managers: 1, Workers: 2, Idle: 1, Mixed: true, Generic: offered()}, func(ctx context.Context, c *cluster.Cluster) {
+			cluster.Run(t, cluster.Config{Managers: 1, Workers: 2, Idle: 1, Mixed: true, Generic: offered(), Devices: installed()}, func(ctx context.Context, c *cluster.Cluster) {
 				s := story{ctx, c}
 				testscript.RunT(inline{c.T()}, testscript.Params{Files: []string{file}, Cmds: s.commands()})
 			})
@@ -34,7 +34,16 @@ func TestScripts(t *testing.T) {
 
 // offered are the generic resources that the workers have.
 func offered() map[string][]string {
-	return map[string][]string{"w1": {"gpu=2"}, "w2": {"ssd=disk1", "ssd=disk2"}}
+	return map[string][]string{"w1": {"gpu=2"}, "w2": {"ssd=disk1", "ssd=disk2", "nvidia.com/gpu=GPU-a", "nvidia.com/gpu=GPU-b"}}
+}
+
+// installed are the devices that the nodes have.
+func installed() map[string][]string {
+	return map[string][]string{
+		"m1": {"/dev/fuse", "/dev/net/tun"},
+		"w1": {"/dev/fuse", "/dev/kvm", "/dev/net/tun"},
+		"w2": {"/dev/fuse", "/dev/net/tun", "nvidia.com/gpu=GPU-a", "nvidia.com/gpu=GPU-b", "nvidia.com/gpu=all"},
+	}
 }
 
 // inline is a test whose subtests run at once and in place: a bubble of fake

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"github.com/muster/muster/manager/orchestrator/slot"
 	"github.com/muster/muster/proto/constraint"
+	"github.com/muster/muster/proto/device"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 )
@@ -17,6 +18,7 @@ const (
 	tainted      reason = "taints that are not tolerated on %s"
 	notMatching  reason = "scheduling constraints not satisfied on %s"
 	badPlatform  reason = "unsupported platform on %s"
+	noDevice     reason = "missing devices on %s"
 	badTopology  reason = "topology of a volume not satisfied on %s"
 	portInUse    reason = "host-mode port already in use on %s"
 	tooMany      reason = "max replicas per node reached on %s"
@@ -28,7 +30,7 @@ type filter func(g *group, h *host) reason
 
 // filters returns all of them, in Swarm's order.
 func filters() []filter {
-	return []filter{ready, cpu, memory, generic, constraints, taints, platform, topology, hostPorts, maxPerNode}
+	return []filter{ready, cpu, memory, generic, constraints, taints, platform, hasDevices, topology, hostPorts, maxPerNode}
 }
 
 // refuses runs all filters; the first that refuses counts.
@@ -39,7 +41,7 @@ func (g *group) lacks(h *host) reason { return g.first(h, cpu, memory, generic, 
 
 // mismatches runs the others.
 func (g *group) mismatches(h *host) reason {
-	return g.first(h, ready, constraints, taints, platform, topology)
+	return g.first(h, ready, constraints, taints, platform, hasDevices, topology)
 }
 
 func (g *group) first(h *host, filters ...filter) reason {
@@ -110,6 +112,14 @@ func taints(g *group, h *host) reason {
 func platform(g *group, h *host) reason {
 	if !slot.RunsOn(g.images, h.node) {
 		return badPlatform
+	}
+	return ""
+}
+
+// hasDevices: the node has those that the task names.
+func hasDevices(g *group, h *host) reason {
+	if len(device.Missing(g.spec, h.node)) > 0 {
+		return noDevice
 	}
 	return ""
 }

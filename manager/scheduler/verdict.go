@@ -13,6 +13,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/device"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/port"
@@ -125,6 +126,8 @@ func (g *group) words(why reason, h *host) string {
 		return fmt.Sprintf("the image does not exist for %s/%s", p.GetOs(), p.GetArchitecture())
 	case badTopology:
 		return "is not in the topology that a volume requires"
+	case noDevice:
+		return "has no device " + strings.Join(device.Missing(g.spec, h.node), ", ")
 	case portInUse:
 		taken := slices.DeleteFunc(slices.Clone(g.ports), func(p port.Key) bool { return h.ports[p] == 0 })
 		return each(taken, func(p port.Key) string { return fmt.Sprintf("port %s is in use", p) })

@@ -14,6 +14,7 @@ import (
 
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/device"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
 )
@@ -134,6 +135,12 @@ func validateSeccomp(profile string) error {
 func validateDevices(c *clusterpb.ContainerSpec) error {
 	seen := make(map[string]bool)
 	for _, d := range c.GetDevices() {
+		if device.IsCDI(d.GetPath()) {
+			if d.GetTarget() != "" || d.GetPermissions() != "" {
+				return invalid("CDI device %s: its spec on the node sets paths and permissions", text.Quote(d.GetPath()))
+			}
+			continue
+		}
 		if err := validateDevicePath(d.GetPath()); err != nil {
 			return err
 		}
@@ -154,7 +161,7 @@ func validateDevices(c *clusterpb.ContainerSpec) error {
 // validateDevicePath refuses what can be no device of a node in its one form. A node
 // looks through whole directories, and /proc has no end.
 func validateDevicePath(p string) error {
-	if !strings.HasPrefix(p, "/dev/") || path.Clean(p) != p || len(p) > maxPath {
+	if !device.IsPath(p) || path.Clean(p) != p || len(p) > maxPath {
 		return invalid("device %s: use a path in /dev such as /dev/fuse", text.Quote(p))
 	}
 	return nil

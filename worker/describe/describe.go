@@ -23,6 +23,8 @@ type Given struct {
 	Labels map[string]string
 	// Generic are the generic resources that the daemon was told to offer.
 	Generic []*clusterpb.GenericResource
+	// Devices are as in NodeDescription.
+	Devices []string
 	// ControlAddr and GossipAddr are HOST:PORT, DataAddr an IP address.
 	ControlAddr, DataAddr, GossipAddr string
 	// Addresses are further IP addresses of the node.
@@ -65,7 +67,7 @@ func Node(g Given) (*clusterpb.NodeDescription, error) {
 		Version: g.Version, ContainerdVersion: g.ContainerdVersion, Labels: g.Labels,
 		ControlAddr: g.ControlAddr, DataAddr: g.DataAddr, GossipAddr: g.GossipAddr,
 		Kernel: kernel, Addresses: g.Addresses, Networks: g.Networks, Mtu: g.MTU, EncryptedMtu: g.EncryptedMTU,
-		WireguardKey: g.WireguardKey,
+		WireguardKey: g.WireguardKey, Devices: g.Devices,
 	}, nil
 }
 

@@ -2,9 +2,11 @@ package edit
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/muster/muster/cli/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/device"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -20,7 +22,7 @@ func security(e *Edits) {
 	}))
 	e.toggle("privileged", "", "give the container all capabilities and devices: its root is the node's", func(s *Spec, on bool) { container(s).Privileged = on })
 	flags.Repeatable(one(e, "security-opt", "", "no-new-privileges, seccomp=FILE|unconfined|builtin, apparmor=PROFILE|unconfined, label=disable or systempaths=unconfined|confined", flags.SecurityOpt, setSecurity))
-	const form = ": PATH[:PATH_IN_CONTAINER][:PERMISSIONS], which are some of r, w and m"
+	const form = ": PATH[:PATH_IN_CONTAINER][:PERMISSIONS], which are some of r, w and m, or VENDOR/CLASS=NAME of CDI"
 	many(e, list{"device", "", "device of the node to have" + form, "add or replace a device" + form, "remove a device by its path on the node"}, flags.Device,
 		func(s *Spec, d *clusterpb.Device) {
 			removeDevice(s, d.GetPath())
@@ -51,6 +53,20 @@ func setSecurity(s *Spec, option [2]string) {
 func removeDevice(s *Spec, path string) {
 	c := container(s)
 	c.Devices = slices.DeleteFunc(c.Devices, func(d *clusterpb.Device) bool { return d.GetPath() == path })
+}
+
+// setGPUs replaces what the service asks for of any vendor's GPUs.
+func setGPUs(s *Spec, want flags.GPURequest) {
+	isGPU := func(kind string) bool { return strings.HasSuffix(kind, "/gpu") && !device.IsPath(kind) }
+	c, r := container(s), reservations(s)
+	c.Devices = slices.DeleteFunc(c.Devices, func(d *clusterpb.Device) bool { return isGPU(keyOf(d.GetPath())) })
+	r.Generic = slices.DeleteFunc(r.Generic, func(g *clusterpb.GenericResource) bool { return isGPU(g.GetKind()) })
+	for _, name := range want.Devices {
+		c.Devices = append(c.Devices, &clusterpb.Device{Path: name})
+	}
+	if want.Count > 0 {
+		r.Generic = append(r.Generic, &clusterpb.GenericResource{Kind: want.Kind, Amount: want.Count})
+	}
 }
 
 // namespaces defines what a task shares with its node.

@@ -173,6 +173,7 @@ func (e *Edits) resources() {
 	one(e, "limit-pids", "", "maximum number of processes in a task; 0 is unlimited", flags.Int(0, 1<<22), func(s *Spec, n int64) { limits(s).Pids = n })
 	one(e, "reserve-cpu", "", "CPUs to reserve for a task", flags.CPUs, func(s *Spec, n int64) { reservations(s).NanoCpus = n })
 	one(e, "reserve-memory", "", "memory to reserve for a task", flags.Bytes, func(s *Spec, n int64) { reservations(s).MemoryBytes = n })
+	one(e, "gpus", "", "GPUs for each task: a number to reserve, or all or device=NAME[,NAME] to share; add ,driver=VENDOR unless it is nvidia", flags.GPUs, setGPUs)
 	many(e, list{
 		"generic-resource", "", "generic resource of nodes to reserve for a task, such as gpu=1",
 		"add or change what a task reserves of a generic resource, such as gpu=1", "reserve a generic resource no longer, by its kind",

@@ -12,6 +12,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/device"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -23,6 +24,9 @@ func devices(ctx context.Context, s *specs.Spec, c *clusterpb.ContainerSpec) err
 		}
 	}
 	for _, d := range c.GetDevices() {
+		if device.IsCDI(d.GetPath()) {
+			continue // worker/devices knows the specs
+		}
 		path, err := find(d.GetPath())
 		if err != nil {
 			return err
@@ -42,10 +46,10 @@ func devices(ctx context.Context, s *specs.Spec, c *clusterpb.ContainerSpec) err
 }
 
 // find follows the links that many devices are named by.
-func find(device string) (path string, err error) {
-	path, err = filepath.EvalSymlinks(device)
+func find(name string) (path string, err error) {
+	path, err = filepath.EvalSymlinks(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", lacks("this node has no device %s", device)
+		return "", lacks("this node has no device %s", name)
 	}
 	return path, err
 }

@@ -21,15 +21,15 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"google.golang.org/grpc/status"
 
-	"github.com/muster/muster/worker/executor"
-	"github.com/muster/muster/worker/files"
-	"github.com/muster/muster/worker/images"
-	"github.com/muster/muster/worker/volumes"
-
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/template"
+	"github.com/muster/muster/worker/devices"
+	"github.com/muster/muster/worker/executor"
+	"github.com/muster/muster/worker/files"
+	"github.com/muster/muster/worker/images"
+	"github.com/muster/muster/worker/volumes"
 )
 
 // runtimeName is containerd's shim for runc.
@@ -78,6 +78,8 @@ type Config struct {
 	Files *files.Store
 	// Volumes keep what outlives them.
 	Volumes *volumes.Store
+	// Devices are those that CDI describes.
+	Devices devices.Catalog
 	// Init is the program that is the first process of containers that ask for
 	// one (worker/init); "" when this machine has none.
 	Init string

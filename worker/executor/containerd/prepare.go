@@ -125,6 +125,9 @@ func (x *Executor) create(ctx context.Context, t *clusterpb.Task, img *images.Im
 	if err != nil {
 		return err
 	}
+	if err := x.cfg.Devices.Inject(ctx, runs, t); err != nil {
+		return err
+	}
 	raw, err := typeurl.MarshalAny(runs)
 	if err != nil {
 		return fmt.Errorf("encode OCI spec: %w", err)

@@ -1,0 +1,67 @@
+// Package device knows how devices are named, and which ones a node has.
+//
+// A device is a path in /dev, or VENDOR/CLASS=NAME of the Container Device Interface
+// (https://github.com/cncf-tags/container-device-interface). Tasks share a device that
+// they name. They have one to themselves if they reserve it as a generic resource.
+package device
+
+import (
+	"slices"
+	"strings"
+
+	"tags.cncf.io/container-device-interface/pkg/parser"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// All is the CDI name that, by convention, stands for all devices of a kind.
+const All = "all"
+
+// IsCDI reports whether name is VENDOR/CLASS=NAME.
+func IsCDI(name string) bool { return parser.IsQualifiedName(name) }
+
+// IsPath reports whether name is below /dev.
+func IsPath(name string) bool { return strings.HasPrefix(name, "/dev/") }
+
+// Named returns the devices that the containers of a task name.
+func Named(t *clusterpb.TaskSpec) (names []string) {
+	for _, c := range t.GetContainers() {
+		for _, d := range c.GetDevices() {
+			names = append(names, d.GetPath())
+		}
+	}
+	return names
+}
+
+// Reserved returns the devices among the generic resources that a task was given.
+func Reserved(t *clusterpb.Task) (names []string) {
+	for _, r := range t.GetGeneric() {
+		for _, name := range r.GetNames() {
+			if IsPath(name) {
+				names = append(names, name)
+			} else if cdi := r.GetKind() + "=" + name; IsCDI(cdi) {
+				names = append(names, cdi)
+			}
+		}
+	}
+	return names
+}
+
+// Missing returns the devices that a task names and the node is known not to have.
+func Missing(t *clusterpb.TaskSpec, n *clusterpb.Node) []string {
+	return slices.DeleteFunc(Named(t), func(name string) bool { return mayHave(n.GetDescription().GetDevices(), name) })
+}
+
+// mayHave looks a device up in NodeDescription.devices. What the list leaves open,
+// the node finds out when it prepares the task.
+func mayHave(listed []string, name string) bool {
+	i, found := slices.BinarySearch(listed, name)
+	if found || len(listed) == 0 {
+		return true
+	}
+	if i > 0 && strings.HasSuffix(listed[i-1], "/") && strings.HasPrefix(name, listed[i-1]) {
+		return true // in a directory whose content is not listed
+	}
+	i, _ = slices.BinarySearch(listed, name+"/")
+	return i < len(listed) && strings.HasPrefix(listed[i], name+"/") // a directory of devices
+}

@@ -1,0 +1,77 @@
+// Package devices finds the devices of a node, in /dev and in CDI specs, and gives
+// containers those that CDI describes or that their tasks have reserved.
+package devices
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"tags.cncf.io/container-device-interface/pkg/cdi"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/device"
+	"github.com/muster/muster/proto/resource"
+)
+
+// Catalog is the node's CDI specs. They are read at each use: vendors' tools write
+// them anew when drivers change. The zero value has none.
+type Catalog struct {
+	// Dirs hold the specs; a later one overrides an earlier one.
+	Dirs []string
+}
+
+func (c Catalog) read() *cdi.Cache {
+	cache, _ := cdi.NewCache(cdi.WithSpecDirs(c.Dirs...), cdi.WithAutoRefresh(false)) // documented never to fail
+	return cache
+}
+
+// Check returns what is wrong with specs. The others are used all the same.
+func (c Catalog) Check(context.Context) error {
+	var errs []error
+	bySpec := c.read().GetErrors()
+	for _, path := range slices.Sorted(maps.Keys(bySpec)) { // the same words each time are no news
+		errs = append(errs, bySpec[path]...)
+	}
+	return errors.Join(errs...)
+}
+
+// Describe returns the node's devices for NodeDescription.devices, and its generic
+// resources: those given, and each further kind of CDI device that fits their bounds.
+func (c Catalog) Describe(given []*clusterpb.GenericResource) (names []string, offer []*clusterpb.GenericResource) {
+	cache := c.read()
+	names = slices.Concat(paths(os.DirFS("/")), cache.ListDevices())
+	slices.Sort(names)
+	offer = slices.Clip(given)
+	byKind := reservable(cache)
+	for _, kind := range slices.Sorted(maps.Keys(byKind)) {
+		if offer = append(offer, &clusterpb.GenericResource{Kind: kind, Names: byKind[kind]}); resource.CheckOffer(offer) != nil {
+			offer = offer[:len(offer)-1]
+		}
+	}
+	return names, offer
+}
+
+// reservable returns one name for each CDI device, by kind. NVIDIA's specs list a
+// GPU by its index, by its UUID and within "all": it must count once.
+func reservable(cache *cdi.Cache) map[string][]string {
+	byKind, seen := make(map[string][]string), make(map[string]bool)
+	for _, name := range cache.ListDevices() {
+		d := cache.GetDevice(name)
+		var files []string
+		for _, n := range d.ContainerEdits.DeviceNodes {
+			files = append(files, cmp.Or(n.HostPath, n.Path))
+		}
+		slices.Sort(files)
+		kind := d.GetSpec().Kind
+		identity := kind + " " + cmp.Or(strings.Join(files, " "), name)
+		if d.Name != device.All && !seen[identity] {
+			seen[identity], byKind[kind] = true, append(byKind[kind], d.Name)
+		}
+	}
+	return byKind
+}

@@ -37,6 +37,7 @@ func Apply(ctx context.Context, s *specs.Spec, t *clusterpb.TaskSpec, m Machine)
 	if err := limit(s, t.GetLimits(), m); err != nil {
 		return err
 	}
+	protect(s.Linux.Resources.Memory, t.GetReservations().GetMemoryBytes(), m)
 	if err := profile(s, c, m); err != nil {
 		return err
 	}

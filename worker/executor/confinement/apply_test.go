@@ -30,6 +30,11 @@ func TestMachines(t *testing.T) {
 		look    func(*specs.Spec) any
 		want    any // or a part of the error
 	}{
+		"reserved memory": {
+			Machine{Unified: true},
+			func(s *clusterpb.TaskSpec) { s.Reservations = &clusterpb.Resources{MemoryBytes: 32} },
+			func(s *specs.Spec) any { return *s.Linux.Resources.Memory.Reservation }, int64(32),
+		},
 		"no swap":                   {Machine{Swap: true}, limits(&clusterpb.Resources{MemoryBytes: 64}), swap, int64(64)},
 		"some swap":                 {Machine{Swap: true}, limits(&clusterpb.Resources{MemoryBytes: 64, SwapBytes: 32}), swap, int64(96)},
 		"all swap":                  {Machine{Swap: true}, limits(&clusterpb.Resources{MemoryBytes: 64, SwapBytes: -1}), swap, int64(-1)},

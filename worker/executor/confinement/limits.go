@@ -64,6 +64,17 @@ func memory(l *clusterpb.Resources, m Machine) (*specs.LinuxMemory, error) {
 	return out, nil
 }
 
+// protect has the kernel reclaim reserved memory last (memory.low). Version 1 of
+// cgroups has only a soft limit, which is deprecated and which new kernels ignore.
+func protect(memory *specs.LinuxMemory, reserved int64, m Machine) {
+	if memory.Limit != nil {
+		reserved = min(reserved, *memory.Limit)
+	}
+	if m.Unified && reserved > 0 {
+		memory.Reservation = &reserved
+	}
+}
+
 func cpu(l *clusterpb.Resources, m Machine) (*specs.LinuxCPU, error) {
 	out := &specs.LinuxCPU{Cpus: l.GetCpusetCpus(), Mems: l.GetCpusetMems()}
 	if nano := l.GetNanoCpus(); nano > 0 {

@@ -4,13 +4,16 @@ import (
 	"bytes"
 	"fmt"
 	"runtime"
+	"strings"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -96,15 +99,46 @@ func BenchmarkSnapshot(b *testing.B) {
 	})
 }
 
+// heap is how many bytes are in use.
+func heap() uint64 {
+	runtime.GC()
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return m.HeapAlloc
+}
+
+// BenchmarkSecretMemory measures how many times a manager's state holds a secret of
+// 500 KiB that 100 tasks have. It is read from a snapshot, so that it shares nothing
+// with what was proposed.
+func BenchmarkSecretMemory(b *testing.B) {
+	const size, tasks = 500 << 10, 100
+	s := storetest.State(b, secret("f1", "key", strings.Repeat("x", size)), state.PutService(&raftpb.PutService{
+		Id: "web", Spec: &clusterpb.ServiceSpec{Name: "web", Task: &clusterpb.TaskSpec{
+			Containers: []*clusterpb.ContainerSpec{{Files: []*clusterpb.FileReference{{Kind: file.Secret, Name: "key"}}}},
+		}},
+	}))
+	web, _ := s.Service("web")
+	for i := range uint32(tasks) {
+		s = storetest.Apply(b, s, state.CreateTask(slot.Current(web).Task(fmt.Sprint("t", i), slot.Slot{Number: i + 1}, s.Time)))
+	}
+	var snapshot bytes.Buffer
+	if err := state.WriteSnapshot(&snapshot, s); err != nil {
+		b.Fatal(err)
+	}
+	for b.Loop() {
+		before := heap()
+		restored, err := state.ReadSnapshot(bytes.NewReader(snapshot.Bytes()))
+		if err != nil {
+			b.Fatal(err)
+		}
+		b.ReportMetric((float64(heap())-float64(before))/size, "copies")
+		runtime.KeepAlive(restored)
+	}
+}
+
 // BenchmarkStateMemory measures what a running task takes.
 func BenchmarkStateMemory(b *testing.B) {
 	const tasks = 20_000
-	heap := func() uint64 {
-		runtime.GC()
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		return m.HeapAlloc
-	}
 	for b.Loop() {
 		before := heap()
 		s := populate(b, tasks)

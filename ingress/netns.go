@@ -16,6 +16,9 @@ func (p *Plane) CreateNetns(taskID string) (path string, err error) {
 	return path, namespace.Create(path)
 }
 
+// AdoptNetns makes the network namespace at path that of a task which is not attached yet.
+func AdoptNetns(p *Plane, taskID, path string) error { return namespace.Adopt(p.netns(taskID), path) }
+
 // DeleteNetns lets go of a task's network namespace, which ends with its last
 // process. It does nothing if there is none.
 func (p *Plane) DeleteNetns(taskID string) error { return namespace.Delete(p.netns(taskID)) }

@@ -24,6 +24,9 @@ func (n network) Attach(ctx context.Context, taskID string, attachments []*clust
 	return path, n.plane.Attach(ctx, ingress.Task{ID: taskID, Attachments: worker.Attachments(attachments)})
 }
 
+// Adopt implements executor.Network.
+func (n network) Adopt(taskID, netns string) error { return ingress.AdoptNetns(n.plane, taskID, netns) }
+
 // Detach implements executor.Network.
 func (n network) Detach(ctx context.Context, taskID string) error {
 	return errors.Join(n.plane.Detach(ctx, taskID), n.plane.DeleteNetns(taskID))

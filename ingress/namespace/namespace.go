@@ -26,6 +26,19 @@ func Create(path string) error {
 	if Is(path) {
 		return nil
 	}
+	return keep(path, func() error { return os.NewSyscallError("unshare", unix.Unshare(unix.CLONE_NEWNET)) })
+}
+
+// Adopt is Create for the network namespace at from. It replaces one that is at path.
+func Adopt(path, from string) error {
+	if err := Delete(path); err != nil {
+		return err
+	}
+	return keep(path, func() error { return join(from) })
+}
+
+// keep sets up the network namespace that enter brings a thread into, and keeps it at path.
+func keep(path string, enter func() error) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o711); err != nil {
 		return fmt.Errorf("create network namespace: %w", err)
 	}
@@ -35,8 +48,8 @@ func Create(path string) error {
 	}
 	f.Close()
 	err = onThread(func() error {
-		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("unshare: %w", err)
+		if err := enter(); err != nil {
+			return err
 		}
 		if err := os.WriteFile(timeWait, []byte("0"), 0); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("set sysctl: %w", err)
@@ -91,19 +104,20 @@ func In(path string, f func() error) error {
 // another network namespace. It is for many of them: a thread costs more than
 // entering does.
 func Visit(f func(enter func(path string) error) error) error {
-	return onThread(func() error {
-		return f(func(path string) error {
-			fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
-			if err != nil {
-				return fmt.Errorf("open network namespace: %w", &os.PathError{Op: "open", Path: path, Err: err})
-			}
-			defer func() { _ = unix.Close(fd) }()
-			if err := unix.Setns(fd, unix.CLONE_NEWNET); err != nil {
-				return fmt.Errorf("enter network namespace %s: %w", path, err)
-			}
-			return nil
-		})
-	})
+	return onThread(func() error { return f(join) })
+}
+
+// join brings the calling thread into the network namespace at path.
+func join(path string) error {
+	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return fmt.Errorf("open network namespace: %w", &os.PathError{Op: "open", Path: path, Err: err})
+	}
+	defer func() { _ = unix.Close(fd) }()
+	if err := unix.Setns(fd, unix.CLONE_NEWNET); err != nil {
+		return fmt.Errorf("enter network namespace %s: %w", path, err)
+	}
+	return nil
 }
 
 // onThread calls f, which may leave the network namespace, on a thread of its

@@ -35,6 +35,7 @@ type Confinement struct {
 	IpcMode           string                    `json:",omitempty"`
 	UTSMode           string                    `json:",omitempty"`
 	CgroupnsMode      string                    `json:",omitempty"`
+	UsernsMode        string                    `json:",omitempty"`
 	ShmSize           int64                     `json:",omitempty"`
 }
 
@@ -94,6 +95,9 @@ func confinement(t *clusterpb.TaskSpec, c *clusterpb.ContainerSpec) Confinement 
 	out := Confinement{
 		Privileged: c.GetPrivileged(), SecurityOpt: securityOpts(c), DeviceCgroupRules: c.GetDeviceRules(), ShmSize: t.GetShmBytes(),
 		PidMode: namespace(t.GetPid()), IpcMode: namespace(t.GetIpc()), UTSMode: namespace(t.GetUts()), CgroupnsMode: namespace(t.GetCgroupns()),
+	}
+	if t.GetUserns() {
+		out.UsernsMode = "auto"
 	}
 	for _, d := range c.GetDevices() {
 		out.Devices = append(out.Devices, container.DeviceMapping{

@@ -39,7 +39,7 @@ var (
 func validateConfinement(t *clusterpb.TaskSpec) error {
 	c := pod.Main(t)
 	for _, check := range []error{
-		validateNamespaces(t), validateSeccomp(c.GetSeccomp()), validateDevices(c),
+		validateNamespaces(t), validateUserns(t), validateSeccomp(c.GetSeccomp()), validateDevices(c),
 	} {
 		if check != nil {
 			return check
@@ -75,6 +75,27 @@ func validateNamespaces(t *clusterpb.TaskSpec) error {
 		for _, key := range slices.Sorted(maps.Keys(t.GetSysctls())) {
 			if !strings.HasPrefix(key, "net.") {
 				return invalid("sysctl %s: with ipc host it would be the node's", key)
+			}
+		}
+	}
+	return nil
+}
+
+// validateUserns refuses what only the node's root could have.
+func validateUserns(t *clusterpb.TaskSpec) error {
+	if !t.GetUserns() {
+		return nil
+	}
+	if shared := HostNamespaces(t); len(shared) > 0 {
+		return invalid("userns auto: a task with %s host needs userns host", shared[0])
+	}
+	for _, c := range t.GetContainers() {
+		if c.GetPrivileged() {
+			return invalid("userns auto: a privileged container needs userns host")
+		}
+		for _, d := range c.GetDevices() {
+			if DeviceTarget(d) != d.GetPath() { // runc binds it from the same path of the node
+				return invalid("userns auto: device %s must keep its path in the container", d.GetPath())
 			}
 		}
 	}

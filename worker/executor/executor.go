@@ -92,6 +92,8 @@ type Prober interface {
 type Network interface {
 	// Attach makes the namespace with these attachments and returns its path.
 	Attach(ctx context.Context, taskID string, attachments []*clusterpb.Attachment) (netns string, err error)
+	// Adopt has Attach use the namespace at a path instead of making one.
+	Adopt(taskID, netns string) error
 	// Detach removes it.
 	Detach(ctx context.Context, taskID string) error
 	// Attached lists the tasks that have one.

@@ -80,6 +80,8 @@ func namespaces(e *Edits) {
 		func(s *Spec, m clusterpb.NamespaceMode) { task(s).Uts = m }), private)
 	e.byDefault(one(e, "cgroupns", "", "whose cgroups the container sees: private or host", flags.Namespace,
 		func(s *Spec, m clusterpb.NamespaceMode) { task(s).Cgroupns = m }), private)
+	e.byDefault(one(e, "userns", "", "whose users the container has: host, or auto for unprivileged ids that no other task has",
+		flags.OneOf([]string{"host", "auto"}, map[string]bool{"host": false, "auto": true}), func(s *Spec, own bool) { task(s).Userns = own }), "host")
 }
 
 // kernel defines what few services need: settings of the kernel, and how it shares

@@ -49,6 +49,7 @@ func (p layout) confinement(c docker.Confinement) {
 	p.line(1, "IPC", c.IpcMode)
 	p.line(1, "UTS", c.UTSMode)
 	p.line(1, "Cgroups", c.CgroupnsMode)
+	p.line(1, "User namespace", c.UsernsMode)
 	if c.ShmSize != 0 {
 		p.line(1, "Shared memory", render.Memory(c.ShmSize))
 	}

@@ -27,6 +27,7 @@ import (
 	"github.com/muster/muster/proto/template"
 	"github.com/muster/muster/worker/devices"
 	"github.com/muster/muster/worker/executor"
+	"github.com/muster/muster/worker/executor/userns"
 	"github.com/muster/muster/worker/files"
 	"github.com/muster/muster/worker/images"
 	"github.com/muster/muster/worker/volumes"
@@ -98,6 +99,8 @@ type Executor struct {
 	// slots bounds the work at hand: more starts at a time than the machine
 	// has cores for only make each of them later.
 	slots chan struct{}
+	// ranges are the ids of user namespaces.
+	ranges userns.Pool
 
 	mu    sync.Mutex
 	users map[userKey]specs.User

@@ -108,23 +108,21 @@ func describe(p images.Progress) string {
 	}
 }
 
-// create makes network namespace, snapshot, files and container. Each step may
+// create makes namespaces, snapshot, files and container. Each step may
 // have been done before.
 func (x *Executor) create(ctx context.Context, t *clusterpb.Task, img *images.Image, mounts []mounted) error {
-	netns := ""
-	if network.Instead(t.GetSpec()) == "" {
-		var err error
-		if netns, err = x.cfg.Network.Attach(ctx, pod.TaskID(t.GetId()), t.GetAttachments()); err != nil {
-			return fmt.Errorf("attach network: %w", err)
-		}
+	users, netns, err := namespacesOf(ctx, x, t)
+	if err != nil {
+		return err
 	}
-	if err := x.snapshot(ctx, t.GetId(), img.ChainID); err != nil {
+	if err := x.snapshot(ctx, t.GetId(), img.ChainID, users.SnapshotOpts()); err != nil {
 		return err
 	}
 	runs, err := x.spec(ctx, t, img, netns, mounts)
 	if err != nil {
 		return err
 	}
+	users.Apply(runs, unmapped(mounts))
 	if err := x.cfg.Devices.Inject(ctx, runs, t); err != nil {
 		return err
 	}
@@ -160,9 +158,9 @@ func rooted() snapshots.Opt {
 	return snapshots.WithLabels(map[string]string{rootLabel: time.Now().UTC().Format(time.RFC3339)})
 }
 
-func (x *Executor) snapshot(ctx context.Context, key, parent string) error {
+func (x *Executor) snapshot(ctx context.Context, key, parent string, opts []snapshots.Opt) error {
 	err := retried(ctx, func() error {
-		_, err := x.snapshots().Prepare(ctx, key, parent, rooted())
+		_, err := x.snapshots().Prepare(ctx, key, parent, append(opts, rooted())...)
 		return err
 	})
 	if err != nil && !errdefs.IsAlreadyExists(err) {

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/worker/executor/userns"
 	"github.com/muster/muster/worker/tasklog"
 )
 
@@ -67,6 +68,9 @@ func (x *Executor) Release(ctx context.Context, taskID string) error {
 		return err
 	})
 	if err != nil {
+		return err
+	}
+	if err := userns.Release(x.taskDir(taskID)); err != nil {
 		return err
 	}
 	if err := os.RemoveAll(x.taskDir(taskID)); err != nil {

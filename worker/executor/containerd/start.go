@@ -18,12 +18,13 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/containerd/typeurl/v2"
 	"golang.org/x/sys/unix"
-
-	"github.com/muster/muster/worker/tasklog"
+	"google.golang.org/protobuf/types/known/anypb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/worker/executor/userns"
+	"github.com/muster/muster/worker/tasklog"
 )
 
 // loggerTimeout is how long a start waits for a logger that is being restarted.
@@ -77,9 +78,9 @@ func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) error {
 		return err
 	}
 	defer hold.Close()
-	runcOptions, err := typeurl.MarshalAnyToProto(&options.Options{Root: runcRoot(x)})
+	runcOptions, err := optionsOfRunc(x, t)
 	if err != nil {
-		return fmt.Errorf("encode options of runc: %w", err)
+		return fmt.Errorf("make options of runc: %w", err)
 	}
 	req := &tasks.CreateTaskRequest{
 		ContainerID: t.GetId(), Terminal: tty, Stdin: stdin, Stdout: pipes.Stdout, Stderr: pipes.Stderr, Options: runcOptions,
@@ -95,6 +96,16 @@ func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) error {
 		x.cfg.Log.WarnContext(ctx, "the first output of the task may be lost", "task", t.GetId(), "err", err)
 	}
 	return nil
+}
+
+// optionsOfRunc give a container's pipes to its root, who could not open /dev/stdout
+// in a user namespace otherwise.
+func optionsOfRunc(x *Executor, t *clusterpb.Task) (*anypb.Any, error) {
+	root, err := userns.Root(x.taskDir(pod.TaskID(t.GetId())))
+	if err != nil {
+		return nil, err
+	}
+	return typeurl.MarshalAnyToProto(&options.Options{Root: runcRoot(x), IoUid: root, IoGid: root})
 }
 
 // openInput makes the pipe from which the shim would pass on to the process what is

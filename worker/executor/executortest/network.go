@@ -36,6 +36,9 @@ func (n *Network) Attach(_ context.Context, taskID string, _ []*clusterpb.Attach
 	return n.Path(taskID), nil
 }
 
+// Adopt implements executor.Network. Path alone says which namespace a task has.
+func (*Network) Adopt(_, _ string) error { return nil }
+
 // Detach implements executor.Network.
 func (n *Network) Detach(_ context.Context, taskID string) error {
 	n.mu.Lock()

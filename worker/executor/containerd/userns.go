@@ -1,0 +1,67 @@
+package containerd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/worker/executor/userns"
+)
+
+// remapIDs is the capability of a snapshotter that can idmap layers.
+const remapIDs = "remap-ids"
+
+// namespacesOf makes the namespaces that the containers of a task share. users is nil
+// if they have the node's users; netns is "" if they are in none of the cluster's networks.
+func namespacesOf(ctx context.Context, x *Executor, t *clusterpb.Task) (users *userns.Namespace, netns string, err error) {
+	id, attached := pod.TaskID(t.GetId()), network.Instead(t.GetSpec()) == ""
+	if t.GetSpec().GetUserns() {
+		if users, err = userNamespace(ctx, x, id, attached); err != nil {
+			return nil, "", err
+		}
+	}
+	if attached {
+		if netns, err = x.cfg.Network.Attach(ctx, id, t.GetAttachments()); err != nil {
+			return nil, "", fmt.Errorf("attach network: %w", err)
+		}
+	}
+	return users, netns, nil
+}
+
+func userNamespace(ctx context.Context, x *Executor, taskID string, attached bool) (*userns.Namespace, error) {
+	var can []string
+	err := retried(ctx, func() (err error) {
+		can, err = x.cfg.Client.GetSnapshotterCapabilities(ctx, x.cfg.Snapshotter)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("ask what the snapshotter can do: %w", err)
+	}
+	if !slices.Contains(can, remapIDs) {
+		return nil, fmt.Errorf("the service asks for a user namespace, and this node cannot idmap images: use Linux 6.3 or later: %w", errdefs.ErrInvalidArgument)
+	}
+	return x.ranges.Ensure(x.taskDir(taskID), func(netns string) error {
+		if !attached {
+			return nil
+		}
+		return x.cfg.Network.Adopt(taskID, netns)
+	})
+}
+
+// unmapped are the mounts that keep the node's ids in a user namespace: the init,
+// which anybody may run, and images, for the kernel cannot idmap an overlay.
+func unmapped(mounts []mounted) []string {
+	paths := []string{initPath}
+	for _, m := range mounts {
+		if m.GetImage() != nil {
+			paths = append(paths, spec.MountPath(m.Mount))
+		}
+	}
+	return paths
+}

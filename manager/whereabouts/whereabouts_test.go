@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -25,14 +26,17 @@ type machines struct {
 	*controltest.Store
 
 	port *bufconn.Listener
-	at   map[string]string
+	at   sync.Map // address → id of the node
 }
 
 // run looks for nodes in a bubble, with the nodes n1 and n2.
 func run(t *testing.T, at map[string]string, f func(*machines)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		m := &machines{controltest.NewStore(), bufconn.Listen(1 << 16), at}
+		m := &machines{Store: controltest.NewStore(), port: bufconn.Listen(1 << 16)}
+		for addr, id := range at {
+			m.at.Store(addr, id)
+		}
 		server := grpc.NewServer()
 		go func() { _ = server.Serve(m.port) }()
 		defer server.Stop()
@@ -53,7 +57,7 @@ func run(t *testing.T, at map[string]string, f func(*machines)) {
 func (m *machines) node(id, addr string) (*grpc.ClientConn, error) {
 	return grpc.NewClient("passthrough:"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
-			if m.at[addr] != id {
+			if there, _ := m.at.Load(addr); there != id {
 				return nil, errors.New("it shows another certificate, or none")
 			}
 			return m.port.DialContext(ctx)
@@ -94,7 +98,7 @@ func TestNodeIsWhereItAnswers(t *testing.T) {
 		m.expect(t, "n2", "192.0.2.2")
 
 		// An address moves, as keepalived does it.
-		m.at["192.0.2.100:2377"] = "n2"
+		m.at.Store("192.0.2.100:2377", "n2")
 		m.says(t, "n2", "192.0.2.2", "192.0.2.100")
 		synctest.Wait()
 		m.expect(t, "n2", "192.0.2.100", "192.0.2.2")
@@ -107,10 +111,10 @@ func TestNodeIsLookedForAgain(t *testing.T) {
 		m.says(t, "n1", "192.0.2.1")
 		time.Sleep(timeout + time.Second/2)
 		m.expect(t, "n1")
-		m.at["192.0.2.1:2377"] = "n1"
+		m.at.Store("192.0.2.1:2377", "n1")
 		time.Sleep(minRetry)
 		m.expect(t, "n1", "192.0.2.1")
-		delete(m.at, "192.0.2.1:2377") // another machine's by now, though the node goes on to say so
+		m.at.Delete("192.0.2.1:2377") // another machine's by now, though the node goes on to say so
 		time.Sleep(period + timeout)
 		m.expect(t, "n1")
 	})

@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"slices"
 	"sync/atomic"
+
+	"github.com/muster/muster/internal/sharded"
 )
 
 // arriving keeps the resolver from naming virtual addresses that the kernel does
@@ -11,10 +13,10 @@ import (
 // Until then the name of a service that gets one means what it did. Only one
 // goroutine may use it, but for waits.
 type arriving struct {
-	services map[string]*service // as managers said them at the last look
-	index    uint64              // of that
-	earlier  map[string]earlier  // by state.ServiceKey
-	waits    atomic.Bool         // there are some: look again when the kernel holds more
+	services sharded.Map[*service] // as managers said them at the last look
+	index    uint64                // of that
+	earlier  map[string]earlier    // by state.ServiceKey
+	waits    atomic.Bool           // there are some: look again when the kernel holds more
 }
 
 // earlier is a service as it was before the state of an index gave it an address.
@@ -32,7 +34,7 @@ func (a *arriving) hold(d *directory, index, kernel uint64) (whole uint64) {
 	}
 	whole = index
 	for key, was := range a.earlier {
-		if kernel >= was.index || d.services[key] == nil {
+		if kernel >= was.index || d.services.Get(key) == nil {
 			delete(a.earlier, key)
 			continue
 		}
@@ -44,10 +46,10 @@ func (a *arriving) hold(d *directory, index, kernel uint64) (whole uint64) {
 }
 
 // note finds the services that got an address since the last look.
-func (a *arriving) note(services map[string]*service, index uint64) {
-	for key, now := range services {
-		before := a.services[key]
-		if before == nil || before == now || !gained(before.kernel.Virtual, now.kernel.Virtual) {
+func (a *arriving) note(services sharded.Map[*service], index uint64) {
+	for _, key := range services.Since(a.services) {
+		before, now := a.services.Get(key), services.Get(key)
+		if before == nil || now == nil || !gained(before.kernel.Virtual, now.kernel.Virtual) {
 			continue
 		}
 		if was, held := a.earlier[key]; held {

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/muster/muster/ingress/dns/names"
+	"github.com/muster/muster/internal/sharded"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/network"
@@ -15,7 +16,7 @@ import (
 
 // directory is what the resolver of the node's tasks should know. It keeps what
 // managers said as they said it: of ten thousand services, those that did not
-// change are told by one look each (since).
+// change are not looked at (since).
 type directory struct {
 	networks map[string]*dispatchpb.Network
 	clients  map[string]names.Client
@@ -23,7 +24,7 @@ type directory struct {
 	used map[string]bool
 	// services are all that managers named, by state.ServiceKey. Those in serving are
 	// to be told with fewer endpoints.
-	services map[string]*service
+	services sharded.Map[*service]
 	serving  map[string]*service
 }
 
@@ -79,7 +80,7 @@ func (d *directory) client(t *clusterpb.Task) names.Client {
 
 // service returns what is to be told of a service; nil for nothing.
 func (d *directory) service(key string) *dispatchpb.MeshService {
-	s := d.services[key]
+	s := d.services.Get(key)
 	if s == nil || !d.used[s.GetNetworkId()] {
 		return nil
 	}

@@ -37,7 +37,7 @@ func guards(h *held, tasks map[string]task.Snapshot) (list []ingress.Guard) {
 // guardsOf returns those of one task.
 func guardsOf(h *held, t *clusterpb.Task) (list []ingress.Guard) {
 	for _, a := range network.Own(t.GetAttachments()) {
-		s := h.services[state.ServiceKey(&dispatchpb.MeshService{ServiceId: t.GetServiceId(), NetworkId: a.GetNetworkId()})]
+		s := h.services.Get(state.ServiceKey(&dispatchpb.MeshService{ServiceId: t.GetServiceId(), NetworkId: a.GetNetworkId()}))
 		switch {
 		case s == nil: // it was removed, and nobody knows any more whom it allowed
 			list = append(list, ingress.Guard{Tasks: parseAddrs(a.GetAddresses())})

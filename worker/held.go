@@ -7,6 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/sharded"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/worker/state"
@@ -18,27 +19,25 @@ type held struct {
 	// index is 0 until a manager has spoken since the daemon started.
 	index    uint64
 	tasks    map[string]*dispatchpb.TaskAssignment
-	peers    map[string]*dispatchpb.Peer
+	peers    map[string]*peer
 	ports    map[port.Key]*dispatchpb.MeshPort
-	services map[string]*service  // by state.ServiceKey
-	settings *dispatchpb.Settings // nil before the first contact ever
+	services sharded.Map[*service] // by state.ServiceKey
+	settings *dispatchpb.Settings  // nil before the first contact ever
 }
 
 // remembered returns what the daemon was told before it was restarted.
 func remembered(s *state.Saved) *held {
 	h := &held{
 		tasks: s.Tasks, settings: s.Settings,
-		peers: make(map[string]*dispatchpb.Peer), ports: make(map[port.Key]*dispatchpb.MeshPort), services: make(map[string]*service),
+		peers: make(map[string]*peer), ports: make(map[port.Key]*dispatchpb.MeshPort),
 	}
 	for _, p := range s.Peers {
-		h.peers[p.GetId()] = p
+		h.peers[p.GetId()] = newPeer(p)
 	}
 	for _, p := range s.Ports {
 		h.ports[port.Of(p)] = p
 	}
-	for _, svc := range s.Services {
-		h.services[state.ServiceKey(svc)] = newService(svc)
-	}
+	h.services = withServices(h.services, s.Services, nil)
 	return h
 }
 
@@ -68,8 +67,7 @@ func (h *held) apply(a *dispatchpb.Assignments) (next *held, gone []string, err 
 	next = &held{index: a.GetIndex(), settings: a.GetSettings()}
 	switch {
 	case a.GetFull():
-		next.tasks, next.peers, next.ports = map[string]*dispatchpb.TaskAssignment{}, map[string]*dispatchpb.Peer{}, map[port.Key]*dispatchpb.MeshPort{}
-		next.services = map[string]*service{}
+		next.tasks, next.peers, next.ports = map[string]*dispatchpb.TaskAssignment{}, map[string]*peer{}, map[port.Key]*dispatchpb.MeshPort{}
 	case a.GetBase() != h.index:
 		return nil, nil, fmt.Errorf("a difference to index %d, but this node holds %d: %w", a.GetBase(), h.index, errdefs.ErrFailedPrecondition)
 	default:
@@ -83,7 +81,7 @@ func (h *held) apply(a *dispatchpb.Assignments) (next *held, gone []string, err 
 		delete(next.tasks, id)
 	}
 	for _, p := range a.GetPeers() {
-		next.peers[p.GetId()] = p
+		next.peers[p.GetId()] = newPeer(p)
 	}
 	for _, id := range a.GetGonePeers() {
 		delete(next.peers, id)
@@ -94,7 +92,7 @@ func (h *held) apply(a *dispatchpb.Assignments) (next *held, gone []string, err 
 	for _, p := range a.GetGonePorts() {
 		delete(next.ports, port.Of(p))
 	}
-	next.applyServices(a)
+	next.services = withServices(next.services, a.GetServices(), a.GetGoneServices())
 	for id := range h.tasks {
 		if next.tasks[id] == nil {
 			gone = append(gone, id)
@@ -104,17 +102,15 @@ func (h *held) apply(a *dispatchpb.Assignments) (next *held, gone []string, err 
 	return next, gone, nil
 }
 
-// applyServices takes in what a says of services. There may be many of them:
-// where it says nothing they are those of the one before.
-func (h *held) applyServices(a *dispatchpb.Assignments) {
-	if len(a.GetServices())+len(a.GetGoneServices()) == 0 {
-		return
+// withServices returns the services after some have changed and some are gone.
+func withServices(services sharded.Map[*service], changed, gone []*dispatchpb.MeshService) sharded.Map[*service] {
+	put := make(map[string]*service, len(changed))
+	for _, s := range changed {
+		put[state.ServiceKey(s)] = newService(s)
 	}
-	h.services = maps.Clone(h.services)
-	for _, s := range a.GetServices() {
-		h.services[state.ServiceKey(s)] = newService(s)
+	remove := make([]string, len(gone))
+	for i, s := range gone {
+		remove[i] = state.ServiceKey(s)
 	}
-	for _, s := range a.GetGoneServices() {
-		delete(h.services, state.ServiceKey(s))
-	}
+	return services.With(put, remove...)
 }

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/testing/protocmp"
 
 	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/internal/sharded"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -111,7 +112,8 @@ func TestDiskTakesAssignmentsInAsMemoryDoes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(h, remembered(saved), cmp.AllowUnexported(held{}, service{}), cmpopts.IgnoreFields(held{}, "index"),
+		if diff := cmp.Diff(h, remembered(saved), cmp.AllowUnexported(held{}, service{}, peer{}), cmpopts.IgnoreFields(held{}, "index"),
+			cmp.Transformer("plain", func(m sharded.Map[*service]) map[string]*service { return maps.Collect(m.All()) }),
 			cmpopts.EquateComparable(netip.Addr{}), protocmp.Transform()); diff != "" {
 			t.Errorf("after message %d, held (-) and remembered (+):\n%s", i, diff)
 		}
@@ -249,7 +251,7 @@ func TestWantServices(t *testing.T) {
 			if got := fmt.Sprint(wantOf(h, tt.tasks, "n1", "192.0.2.1").Services); got != tt.want {
 				t.Errorf("%s, want %s", got, tt.want)
 			}
-			if n := len(h.services["web/x1"].GetEndpoints()); n != 2 {
+			if n := len(h.services.Get("web/x1").GetEndpoints()); n != 2 {
 				t.Errorf("what is held has %d endpoints now", n)
 			}
 		})
@@ -264,7 +266,9 @@ func TestWantNetworks(t *testing.T) {
 		settings: &dispatchpb.Settings{SelfIndex: 1, Networks: []*dispatchpb.Network{
 			{Id: "ingress", Subnets: []string{"10.0.0.0/16", "fd00::/64"}}, {Id: "x1", Name: "vault", Subnets: []string{"10.1.0.0/16"}, Internal: true, Encrypted: true},
 		}},
-		peers: map[string]*dispatchpb.Peer{"n2": {Id: "n2", Index: 2, DataAddr: "192.0.2.2", Addresses: []string{"198.51.100.2", "2001:db8::2"}, Attachments: both, WireguardKey: []byte{31: 2}}},
+		peers: map[string]*peer{"n2": newPeer(&dispatchpb.Peer{
+			Id: "n2", Index: 2, DataAddr: "192.0.2.2", Addresses: []string{"198.51.100.2", "2001:db8::2"}, Attachments: both, WireguardKey: []byte{31: 2},
+		})},
 	}
 	host := &clusterpb.Port{Protocol: clusterpb.Port_PROTOCOL_TCP, Published: 80, Target: 8080}
 	own := task.Snapshot{

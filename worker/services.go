@@ -1,8 +1,6 @@
 package worker
 
 import (
-	"cmp"
-	"maps"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -50,7 +48,7 @@ func (s *service) serving(tasks map[string]task.Snapshot, nodeID string) *servic
 func servingNow(h *held, tasks map[string]task.Snapshot, nodeID string) map[string]*service {
 	fewer := make(map[string]*service)
 	if slices.ContainsFunc(h.settings.GetNetworks(), (*dispatchpb.Network).GetLocal) {
-		for key, s := range h.services {
+		for key, s := range h.services.All() {
 			if !s.GetLocal() {
 				continue
 			}
@@ -65,7 +63,7 @@ func servingNow(h *held, tasks map[string]task.Snapshot, nodeID string) map[stri
 		}
 		for _, in := range a.GetTask().GetAttachments() {
 			key := state.ServiceKey(&dispatchpb.MeshService{ServiceId: a.GetTask().GetServiceId(), NetworkId: in.GetNetworkId()})
-			if s := h.services[key]; s != nil && fewer[key] == nil {
+			if s := h.services.Get(key); s != nil && fewer[key] == nil {
 				if now := s.serving(tasks, nodeID); now != s {
 					fewer[key] = now
 				}
@@ -78,9 +76,8 @@ func servingNow(h *held, tasks map[string]task.Snapshot, nodeID string) map[stri
 // virtualServices returns the services that have addresses of their own, always
 // in one order: the data plane looks for what differs.
 func virtualServices(h *held, tasks map[string]task.Snapshot, nodeID string) []ingress.Service {
-	services, fewer := make([]ingress.Service, 0, len(h.services)), servingNow(h, tasks, nodeID)
-	for _, key := range slices.Sorted(maps.Keys(h.services)) {
-		s := cmp.Or(fewer[key], h.services[key])
+	services := make([]ingress.Service, 0, h.services.Len())
+	for _, s := range h.services.With(servingNow(h, tasks, nodeID)).All() {
 		if len(s.kernel.Virtual) > 0 {
 			services = append(services, s.kernel)
 		}

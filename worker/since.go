@@ -45,23 +45,12 @@ func (d *directory) touched(earlier *directory) map[string]bool {
 			keys[key] = true
 		}
 	}
-	usedAlike := maps.Equal(d.used, earlier.used)
-	if usedAlike && reflect.ValueOf(d.services).Pointer() == reflect.ValueOf(earlier.services).Pointer() {
-		return keys // it is the very same map, which nobody changes
+	for _, key := range d.services.Since(earlier.services) {
+		keys[key] = true
 	}
-	known := 0
-	for key, s := range d.services {
-		before := earlier.services[key]
-		if before != nil {
-			known++
-		}
-		if before != s || !usedAlike {
-			keys[key] = true
-		}
-	}
-	if known < len(earlier.services) {
-		for key := range earlier.services {
-			if d.services[key] == nil {
+	if !maps.Equal(d.used, earlier.used) {
+		for key, s := range d.services.All() {
+			if in := s.GetNetworkId(); d.used[in] != earlier.used[in] {
 				keys[key] = true
 			}
 		}

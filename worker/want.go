@@ -7,6 +7,7 @@ import (
 
 	"github.com/muster/muster/ingress"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/worker/task"
@@ -38,14 +39,12 @@ func wantOf(h *held, tasks map[string]task.Snapshot, nodeID, dataAddr string, ow
 		})
 	}
 	local := h.localNetworks()
-	elsewhere := func(a *clusterpb.Attachment) bool { return local[a.GetNetworkId()] }
+	elsewhere := func(a ingress.Attachment) bool { return local[a.Network] }
 	for _, id := range slices.Sorted(maps.Keys(h.peers)) {
-		p := h.peers[id]
-		n := ingress.Node{
-			ID: id, Index: p.GetIndex(), Underlay: parseAddr(p.GetDataAddr()), Addrs: parseAddrs(p.GetAddresses()), Found: parseAddrs(p.GetFound()),
-			Attachments: Attachments(slices.DeleteFunc(slices.Clone(p.GetAttachments()), elsewhere)),
+		n := h.peers[id].kernel
+		if len(local) > 0 {
+			n.Attachments = slices.DeleteFunc(slices.Clone(n.Attachments), elsewhere)
 		}
-		copy(n.Key[:], p.GetWireguardKey())
 		w.Nodes = append(w.Nodes, n)
 	}
 	for _, id := range slices.Sorted(maps.Keys(tasks)) {
@@ -59,6 +58,22 @@ func wantOf(h *held, tasks map[string]task.Snapshot, nodeID, dataAddr string, ow
 	w.Services = virtualServices(h, tasks, nodeID)
 	w.Guards = guards(h, tasks)
 	return w
+}
+
+// peer is another node: as managers said it, and as the kernel needs it. The
+// addresses of its tasks are parsed once, and not for each want.
+type peer struct {
+	*dispatchpb.Peer
+	kernel ingress.Node
+}
+
+func newPeer(p *dispatchpb.Peer) *peer {
+	n := ingress.Node{
+		ID: p.GetId(), Index: p.GetIndex(), Underlay: parseAddr(p.GetDataAddr()), Addrs: parseAddrs(p.GetAddresses()), Found: parseAddrs(p.GetFound()),
+		Attachments: Attachments(p.GetAttachments()),
+	}
+	copy(n.Key[:], p.GetWireguardKey())
+	return &peer{p, n}
 }
 
 // targets returns the ports on which a task with these published ports answers.

@@ -200,7 +200,7 @@ func (w *Worker) passOn(h *held) {
 	}
 	peers := make([]*dispatchpb.Peer, 0, len(h.peers))
 	for _, p := range h.peers {
-		peers = append(peers, p)
+		peers = append(peers, p.Peer)
 	}
 	w.cfg.Heard(h.settings, peers)
 }

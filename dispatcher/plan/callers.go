@@ -78,7 +78,7 @@ func (m *mesh) withCalled(v View, changed map[string]struct{}) map[string]struct
 		if svc, ok := v.Service(id); ok {
 			add(svc.GetSpec().GetName())
 		}
-		if old := m.services.get(id); len(old) > 0 {
+		if old := m.services.Get(id); len(old) > 0 {
 			add(old[0].GetName())
 		}
 	}

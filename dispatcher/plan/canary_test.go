@@ -60,7 +60,7 @@ func TestCanaries(t *testing.T) {
 				w.apply(tt.then(svc))
 			}
 			var got []string
-			for _, e := range owner(w.plan.mesh.ports.get("80/tcp")).GetEndpoints() {
+			for _, e := range owner(w.plan.mesh.ports.Get("80/tcp")).GetEndpoints() {
 				got = append(got, e.GetTaskId())
 			}
 			if got := strings.Join(got, " "); got != tt.want {

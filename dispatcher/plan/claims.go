@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/sharded"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/network"
@@ -22,18 +23,18 @@ type claim struct {
 
 // nextClaims returns the claims by service and by port after some services may
 // have changed. They are the same if none claims anything else.
-func (m *mesh) nextClaims(v View, changed map[string]struct{}) (byService, byPort *shared[claim]) {
+func (m *mesh) nextClaims(v View, changed map[string]struct{}) (byService, byPort sharded.Map[[]claim]) {
 	news := make(map[string][]claim)
 	ports := make(map[string][]claim)
 	at := func(c claim) string {
 		k := port.Of(c.port).String()
 		if _, open := ports[k]; !open {
-			ports[k] = slices.Clone(m.ports.get(k))
+			ports[k] = slices.Clone(m.ports.Get(k))
 		}
 		return k
 	}
 	for id := range changed {
-		old := m.claims.get(id)
+		old := m.claims.Get(id)
 		// Ports that are as they were keep their identity: only what really
 		// changed is sent.
 		now := keepPorts(old, claimsOf(v, id))
@@ -56,7 +57,7 @@ func (m *mesh) nextClaims(v View, changed map[string]struct{}) (byService, byPor
 	for _, claims := range ports {
 		slices.SortFunc(claims, compareClaims)
 	}
-	return m.claims.with(news), m.ports.with(ports)
+	return withLists(m.claims, news), withLists(m.ports, ports)
 }
 
 func keepPorts(old, next []claim) []claim {

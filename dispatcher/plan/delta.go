@@ -50,8 +50,8 @@ func (m *mesh) compare(old *mesh) *meshDelta {
 			d.gonePeers = append(d.gonePeers, id)
 		}
 	}
-	for k := range m.ports.since(old.ports) {
-		before, now := owner(old.ports.get(k)), owner(m.ports.get(k))
+	for _, k := range m.ports.Since(old.ports) {
+		before, now := owner(old.ports.Get(k)), owner(m.ports.Get(k))
 		switch now {
 		case before:
 		case nil:
@@ -60,8 +60,8 @@ func (m *mesh) compare(old *mesh) *meshDelta {
 			d.ports = append(d.ports, now)
 		}
 	}
-	for id := range m.services.since(old.services) {
-		d.compareService(old.services.get(id), m.services.get(id))
+	for _, id := range m.services.Since(old.services) {
+		d.compareService(old.services.Get(id), m.services.Get(id))
 	}
 	slices.SortFunc(d.peers, func(a, b *dispatchpb.Peer) int { return cmp.Compare(a.GetId(), b.GetId()) })
 	slices.Sort(d.gonePeers)

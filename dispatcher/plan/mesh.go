@@ -3,6 +3,7 @@ package plan
 import (
 	"sync"
 
+	"github.com/muster/muster/internal/sharded"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
@@ -18,10 +19,10 @@ type mesh struct {
 
 	// claims are the published ports by the service they come from, ports the
 	// same by the port: the first of those that claim it has it.
-	claims, ports *shared[claim]
+	claims, ports sharded.Map[[]claim]
 
 	// services are those in networks of their own, by id and once for each network.
-	services *shared[*dispatchpb.MeshService]
+	services sharded.Map[[]*dispatchpb.MeshService]
 
 	// deltas remembers comparisons by the serial of the older mesh: most nodes
 	// come from the same one.
@@ -29,13 +30,17 @@ type mesh struct {
 	deltas map[uint64]*meshDelta
 }
 
-func emptyMesh() *mesh {
-	return &mesh{
-		peers:    map[string]*dispatchpb.Peer{},
-		claims:   &shared[claim]{},
-		ports:    &shared[claim]{},
-		services: &shared[*dispatchpb.MeshService]{},
+func emptyMesh() *mesh { return &mesh{peers: map[string]*dispatchpb.Peer{}} }
+
+// withLists returns m with other lists for some keys; an empty list is none.
+func withLists[E any](m sharded.Map[[]E], lists map[string][]E) sharded.Map[[]E] {
+	var emptied []string
+	for key, list := range lists {
+		if len(list) == 0 {
+			emptied = append(emptied, key)
+		}
 	}
+	return m.With(lists, emptied...)
 }
 
 // next returns the mesh of the state v, given which nodes and services may

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/sharded"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/network"
@@ -16,20 +17,17 @@ import (
 
 // nextServices returns the services after some may have changed, which are the
 // same if none did.
-func (m *mesh) nextServices(v View, changed map[string]struct{}) *shared[*dispatchpb.MeshService] {
+func (m *mesh) nextServices(v View, changed map[string]struct{}) sharded.Map[[]*dispatchpb.MeshService] {
 	news := make(map[string][]*dispatchpb.MeshService)
 	for id := range m.withCalled(v, changed) {
-		old := m.services.get(id)
+		old := m.services.Get(id)
 		// What is as it was keeps its identity: only what really changed is sent.
 		now := keepServices(old, servicesOf(v, id))
 		if !slices.Equal(old, now) {
 			news[id] = now
 		}
 	}
-	if len(news) == 0 {
-		return m.services
-	}
-	return m.services.with(news)
+	return withLists(m.services, news)
 }
 
 func keepServices(old, next []*dispatchpb.MeshService) []*dispatchpb.MeshService {

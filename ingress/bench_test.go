@@ -35,7 +35,7 @@ func many(self Node, ports int) *Want {
 			a = a.Next()
 		}
 		w.Ports = append(w.Ports, p)
-		w.Services = append(w.Services, serviceOf(p))
+		w.put(serviceOf(p))
 	}
 	return w
 }
@@ -110,7 +110,7 @@ func TestChurn(t *testing.T) {
 	w := many(n.Node, 40)
 	for step := range 60 {
 		next := *w
-		next.Ports, next.Services = nil, nil
+		next.Ports, next.Services = nil, byVirtual()
 		for _, p := range w.Ports {
 			switch k := rng.IntN(6); {
 			case k < 4:
@@ -118,7 +118,8 @@ func TestChurn(t *testing.T) {
 			case k == 4:
 				continue
 			}
-			next.Ports, next.Services = append(next.Ports, p), append(next.Services, serviceOf(p))
+			next.Ports = append(next.Ports, p)
+			next.put(serviceOf(p))
 		}
 		n.plane.Set(&next)
 		if err := n.plane.apply(t.Context(), false); err != nil {
@@ -141,7 +142,7 @@ func BenchmarkFirstPacket(b *testing.B) {
 			called := l.service(250, server)[0]
 			w, virtual := l.want(0), netip.MustParseAddr("10.128.0.1")
 			for i := range others {
-				w.Services = append(w.Services, Service{Virtual: []netip.Addr{virtual}, Endpoints: l.services[0].Endpoints})
+				w.put(Service{Virtual: []netip.Addr{virtual}, Endpoints: l.services[0].Endpoints})
 				virtual = virtual.Next()
 				if i%10 == 0 {
 					subnet := netip.PrefixFrom(netip.AddrFrom4([4]byte{11, byte(i / 10 >> 8), byte(i / 10), 0}), 24)
@@ -185,6 +186,7 @@ func services(self Node, n int) (whole, less *Want) {
 	}}
 	attachments := []Attachment{{Network: "ingress"}, {Network: "x"}}
 	a, b, virtual := netip.MustParseAddr("10.88.0.1"), netip.MustParseAddr("10.100.0.1"), netip.MustParseAddr("10.102.0.1")
+	var all []Service
 	for range n {
 		s := Service{Network: "x", Virtual: []netip.Addr{virtual}}
 		for range 3 {
@@ -193,13 +195,14 @@ func services(self Node, n int) (whole, less *Want) {
 			attachments[1].Addrs = append(attachments[1].Addrs, b)
 			a, b = a.Next(), b.Next()
 		}
-		w.Services, virtual = append(w.Services, s), virtual.Next()
+		all, virtual = append(all, s), virtual.Next()
 	}
+	w.put(all...)
 	w.Nodes = []Node{{ID: "other", Index: 2, Underlay: netip.MustParseAddr("10.77.0.102"), Attachments: attachments}}
 
 	other, i := *w, n/2
-	other.Services = slices.Clone(w.Services)
-	other.Services[i].Endpoints = w.Services[i].Endpoints[1:]
+	all[i].Endpoints = all[i].Endpoints[1:]
+	other.put(all[i])
 	other.Nodes = slices.Clone(w.Nodes)
 	other.Nodes[0].Attachments = slices.Clone(attachments)
 	for j, a := range attachments {

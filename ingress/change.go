@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/muster/muster/ingress/ruleset"
+	"github.com/muster/muster/internal/sharded"
 )
 
 // change is what differs between two Wants: each without what is the same in
@@ -25,6 +26,9 @@ func changeOf(was, is *Want) (c change, ok bool) {
 	}
 	for i := range was.Nodes {
 		a, b := was.Nodes[i], is.Nodes[i]
+		if reflect.DeepEqual(a, b) { // which does not go through lists that both share
+			continue
+		}
 		left, come := differingAttachments(a.Attachments, b.Attachments)
 		a.Attachments, b.Attachments = nil, nil
 		if !reflect.DeepEqual(a, b) {
@@ -40,15 +44,15 @@ func changeOf(was, is *Want) (c change, ok bool) {
 	c.was.Guards, c.is.Guards = was.Guards, is.Guards
 	left, come := trimmed(was.Tasks, is.Tasks, func(a, b Task) bool { return reflect.DeepEqual(a, b) })
 	moved, here := addrsOfTasks(left, come), addrsOfTasks(was.Tasks, is.Tasks)
-	c.was.Ports, c.is.Ports = differingParts(was.Ports, is.Ports, here, moved)
-	c.was.Services, c.is.Services = differingParts(was.Services, is.Services, here, moved)
+	c.was.Ports, c.is.Ports = differingPorts(was.Ports, is.Ports, here, moved)
+	c.was.Services, c.is.Services = differingServices(was.Services, is.Services, moved)
 	return c, true
 }
 
 // base is the Want without what there may be very many of, and what names it.
 func (w *Want) base() *Want {
 	b := *w
-	b.Nodes, b.Tasks, b.Guards, b.Ports, b.Services, b.Index = nil, nil, nil, nil, nil, 0
+	b.Nodes, b.Tasks, b.Guards, b.Ports, b.Services, b.Index = nil, nil, nil, nil, sharded.Map[Service]{}, 0
 	return &b
 }
 
@@ -90,22 +94,7 @@ func byNetwork(attachments []Attachment) map[string][]netip.Addr {
 	return m
 }
 
-// part is a port or a service.
-type part[T any] interface {
-	// key is the same for parts that are one in the kernel.
-	key() partKey
-	equal(other T) bool
-	// leadsTo are the addresses of its endpoints.
-	leadsTo() []netip.Addr
-}
-
-type partKey struct {
-	portKey
-
-	virtual netip.Addr
-}
-
-func (p Port) key() partKey { return partKey{portKey: portKey{p.Protocol, p.Published}} }
+func (p Port) key() portKey { return portKey{p.Protocol, p.Published} }
 
 func (p Port) equal(o Port) bool {
 	return p.Protocol == o.Protocol && p.Published == o.Published && p.HostMode == o.HostMode && p.sameLimits(o) && slices.Equal(p.Endpoints, o.Endpoints)
@@ -118,27 +107,36 @@ func (p Port) leadsTo() (addrs []netip.Addr) {
 	return addrs
 }
 
-func (s Service) key() (k partKey) {
-	if len(s.Virtual) > 0 {
-		k.virtual = s.Virtual[0]
-	}
-	return k
-}
-
 func (s Service) equal(o Service) bool {
 	return s.Network == o.Network && slices.Equal(s.Virtual, o.Virtual) && slices.Equal(s.Endpoints, o.Endpoints)
 }
 
-func (s Service) leadsTo() []netip.Addr { return s.Endpoints }
+// differingServices returns the services that differ, and those which lead to an
+// address that has moved to this node or off it.
+func differingServices(was, is sharded.Map[Service], moved set[netip.Addr]) (left, come sharded.Map[Service]) {
+	keys := slices.DeleteFunc(is.Since(was), func(key string) bool { return was.Get(key).equal(is.Get(key)) })
+	if len(moved) > 0 {
+		for key, s := range is.All() {
+			if slices.ContainsFunc(s.Endpoints, moved.has) {
+				keys = append(keys, key)
+			}
+		}
+	}
+	before, now := make(map[string]Service), make(map[string]Service)
+	for _, key := range keys {
+		before[key], now[key] = was.Get(key), is.Get(key) // one that is not there has no addresses
+	}
+	return left.With(before), come.With(now)
+}
 
-// differingParts returns the parts that differ, and those which lead to an
+// differingPorts returns the ports that differ, and those which lead to an
 // address that has moved to this node or off it, or to one that is here and of an
 // endpoint of what differs.
-func differingParts[T part[T]](was, is []T, here, moved set[netip.Addr]) (left, come []T) {
-	keys, touched := make(set[partKey]), maps.Clone(moved)
-	before, now := trimmed(was, is, T.equal)
-	for _, lists := range [][2][]T{{before, now}, {now, before}} {
-		others := make(map[partKey]T, len(lists[1]))
+func differingPorts(was, is []Port, here, moved set[netip.Addr]) (left, come []Port) {
+	keys, touched := make(set[portKey]), maps.Clone(moved)
+	before, now := trimmed(was, is, Port.equal)
+	for _, lists := range [][2][]Port{{before, now}, {now, before}} {
+		others := make(map[portKey]Port, len(lists[1]))
 		for _, p := range lists[1] {
 			others[p.key()] = p
 		}
@@ -157,7 +155,7 @@ func differingParts[T part[T]](was, is []T, here, moved set[netip.Addr]) (left, 
 	if len(keys)+len(touched) == 0 {
 		return nil, nil
 	}
-	concerned := func(list []T) (some []T) {
+	concerned := func(list []Port) (some []Port) {
 		for _, p := range list {
 			if keys.has(p.key()) || len(touched) > 0 && slices.ContainsFunc(p.leadsTo(), touched.has) {
 				some = append(some, p)

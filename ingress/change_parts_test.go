@@ -12,6 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/ingress/ruleset"
 )
 
 // TestChange changes a Want at random: what is made of the differences alone is
@@ -28,10 +30,11 @@ func TestChange(t *testing.T) {
 		if !ok {
 			t.Fatalf("step %d: everything is made anew", step)
 		}
-		parts += len(c.was.Ports) + len(c.was.Services)
+		parts += len(c.was.Ports) + c.was.Services.Len()
 		whole := plan(next, exampleFacts())
 		want := diffTables(known, whole)
-		got := known.patch(plan(c.was, exampleFacts()), plan(c.is, exampleFacts()))
+		maps.DeleteFunc(want, func(id ruleset.ID, c ruleset.Changes) bool { return id.Name == ruleset.Zones && c.Len() == 0 })
+		got := known.patch(planElements(c.was, exampleFacts()), planElements(c.is, exampleFacts()))
 		if lines := drift(known, whole); len(lines) > 0 {
 			t.Fatalf("step %d: it differs from the whole: %q", step, lines)
 		}
@@ -40,7 +43,7 @@ func TestChange(t *testing.T) {
 		}
 		w = next
 	}
-	if most := steps * (len(w.Ports) + len(w.Services)) / 2; parts > most {
+	if most := steps * (len(w.Ports) + w.Services.Len()) / 2; parts > most {
 		t.Errorf("%d ports and services were looked at, want %d at most", parts, most)
 	}
 }
@@ -48,7 +51,7 @@ func TestChange(t *testing.T) {
 // random is a node of three with tasks in three networks.
 func random(rng *rand.Rand) *Want {
 	w := example()
-	w.Networks, w.Services, w.Ports, w.Tasks = labNetworks(), nil, nil, nil
+	w.Networks, w.Services, w.Ports, w.Tasks = labNetworks(), byVirtual(), nil, nil
 	w.Nodes[0].Attachments, w.Nodes[1].Attachments = nil, nil
 	for range 10 {
 		w = altered(rng, w)
@@ -106,13 +109,15 @@ func altered(rng *rand.Rand, old *Want) *Want {
 			}
 			w.Ports = append(w.Ports, p)
 		case 4: // a service
-			i := rng.IntN(8) // a task is of one service
-			s := Service{Network: "front", Virtual: numbered("front", 200+i)}
-			w.Services = slices.DeleteFunc(slices.Clone(w.Services), func(o Service) bool { return o.key() == s.key() })
+			i := rng.IntN(8)                                                           // a task is of one service
+			s := Service{Network: "front", Virtual: numbered("front", 100+i/2+i%2*64)} // two share their balancers
 			for _, a := range endpoints("front", 10+4*i, 14+4*i) {
 				s.Endpoints = append(s.Endpoints, a...)
 			}
-			w.Services = append(w.Services, s)
+			w.put(s)
+			if rng.IntN(6) == 0 {
+				w.Services = w.Services.With(nil, fmt.Sprint(s.Virtual))
+			}
 		}
 	}
 	return &w
@@ -147,7 +152,7 @@ func TestEverythingDependsOnIt(t *testing.T) {
 		}
 	}
 	c, ok := changeOf(example(), example())
-	if !ok || len(c.is.Ports)+len(c.is.Services)+len(c.is.Nodes) > 0 {
+	if !ok || len(c.is.Ports)+c.is.Services.Len()+len(c.is.Nodes) > 0 {
 		t.Errorf("nothing differs, and %+v, %t is looked at", c.is, ok)
 	}
 }

@@ -31,7 +31,7 @@ func confined(t Task, networks map[string]Network) (addrs []netip.Addr) {
 func (k *kernel) confine(t Task, networks []Network) error {
 	addrs := confined(t, byID(networks))
 	for _, fam := range tableFamilies(k.ipv6) {
-		table := ruleset.New(fam, ruleset.Names{})
+		table := ruleset.New(fam)
 		for _, a := range ofFamily(addrs, fam == nftables.TableFamilyIPv6) {
 			table.PutConfined(a)
 		}

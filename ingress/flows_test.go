@@ -140,9 +140,9 @@ func TestMoved(t *testing.T) {
 		"UDP is published, many":      {func(_, w *Want) { udp(w, 54, b); udp(w, 55, b); udp(w, 56, b) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP}}},
 		"UDP is published, to nobody": {func(_, w *Want) { udp(w, 54) }, nil},
 		"TCP is published":            {func(old, _ *Want) { old.Ports = old.Ports[1:] }, nil},
-		"a service's endpoint leaves": {func(_, w *Want) { w.Services[0].Endpoints = w.Services[0].Endpoints[:1] }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
-		"a service is gone":           {func(old, w *Want) { old.Services[0].Endpoints = gone; w.Services = nil }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
-		"a service is new":            {func(old, _ *Want) { old.Services = nil }, nil},
+		"a service's endpoint leaves": {func(_, w *Want) { w.put(exampleService(addr("10.88.0.10"))) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
+		"a service is gone":           {func(old, w *Want) { old.put(exampleService(gone...)); w.Services = byVirtual() }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
+		"a service is new":            {func(old, _ *Want) { old.Services = byVirtual() }, nil},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

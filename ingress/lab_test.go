@@ -153,7 +153,7 @@ func (l *lab) run(name string, args ...string) string {
 // want is what node i should hold.
 func (l *lab) want(i int) *Want {
 	w := &Want{
-		Self: l.nodes[i].Node, Tasks: l.nodes[i].tasks, Ports: l.ports, Services: l.services, Index: 1,
+		Self: l.nodes[i].Node, Tasks: l.nodes[i].tasks, Ports: l.ports, Services: byVirtual(l.services...), Index: 1,
 		Networks: l.networks, EncryptedPort: wireguardtest.Port, Guards: l.nodes[i].guards,
 	}
 	for j, n := range l.nodes {

@@ -200,7 +200,13 @@ func (w *Want) without(networks map[string]error) *Want {
 	out := func(id string) bool { return networks[id] != nil }
 	rest := *w
 	rest.Networks = slices.DeleteFunc(slices.Clone(w.Networks), func(n Network) bool { return out(n.ID) })
-	rest.Services = slices.DeleteFunc(slices.Clone(w.Services), func(s Service) bool { return out(s.Network) })
+	var services []string
+	for key, s := range w.Services.All() {
+		if out(s.Network) {
+			services = append(services, key)
+		}
+	}
+	rest.Services = w.Services.With(nil, services...)
 	rest.Nodes = slices.Clone(w.Nodes)
 	for i, n := range rest.Nodes {
 		rest.Nodes[i].Attachments = slices.DeleteFunc(slices.Clone(n.Attachments), func(a Attachment) bool { return out(a.Network) })

@@ -31,6 +31,19 @@ type facts struct {
 
 // plan returns what the kernel should hold. The want must be valid.
 func plan(w *Want, f facts) *state {
+	s := planElements(w, f)
+	for _, fam := range tableFamilies(f.ipv6) {
+		s.tables[ruleset.ID{Family: fam, Name: ruleset.Mesh}].Hook(names(w, f))
+		if f.zones {
+			s.addTable(ruleset.NewZones(fam, names(w, f)))
+		}
+	}
+	return s
+}
+
+// planElements is plan without the rules that every packet meets. They are costly
+// to make, and the same on both sides of a change.
+func planElements(w *Want, f facts) *state {
 	s := newState()
 	planForwarding(s, f)
 	for _, o := range overlays(w, f) {
@@ -38,10 +51,7 @@ func plan(w *Want, f facts) *state {
 	}
 	planRouting(s, w, f)
 	for _, fam := range tableFamilies(f.ipv6) {
-		s.addTable(planTable(fam, w, f))
-		if f.zones {
-			s.addTable(ruleset.NewZones(fam, names(w, f)))
-		}
+		s.addTable(planTable(ruleset.New(fam), w, f))
 	}
 	return s
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/ruleset"
 	"github.com/muster/muster/internal/goldentest"
+	"github.com/muster/muster/internal/sharded"
 )
 
 // render lists all of a state but the rules of tables, which nft shows.
@@ -98,11 +99,30 @@ func example() *Want {
 			{Protocol: unix.IPPROTO_TCP, Published: 8115, Endpoints: []Endpoint{{Addr4: a.Addr4}}},
 		},
 		Networks: networks("10.88.0.0/16", "10.88.4.0/24", "fd88::/64"),
-		Services: []Service{
-			{Network: "ingress", Virtual: []netip.Addr{addr("10.88.9.250"), addr("fd88::fa")}, Endpoints: []netip.Addr{addr("10.88.0.10"), addr("10.88.0.11"), addr("fd88::11")}},
-			{Network: "ingress", Virtual: []netip.Addr{addr("10.88.9.251"), addr("fd88::fb")}},
-		},
+		Services: byVirtual(
+			exampleService(addr("10.88.0.10"), addr("10.88.0.11"), addr("fd88::11")),
+			Service{Network: "ingress", Virtual: []netip.Addr{addr("10.88.9.251"), addr("fd88::fb")}},
+		),
 	}
+}
+
+func exampleService(endpoints ...netip.Addr) Service {
+	return Service{Network: "ingress", Virtual: []netip.Addr{addr("10.88.9.250"), addr("fd88::fa")}, Endpoints: endpoints}
+}
+
+// put adds services, or replaces those with the same virtual addresses.
+func (w *Want) put(services ...Service) {
+	put := make(map[string]Service)
+	for _, s := range services {
+		put[fmt.Sprint(s.Virtual)] = s
+	}
+	w.Services = w.Services.With(put)
+}
+
+func byVirtual(services ...Service) sharded.Map[Service] {
+	var w Want
+	w.put(services...)
+	return w.Services
 }
 
 // encryptedExample has two nodes, of which one has a key, with a task each in an
@@ -310,11 +330,11 @@ func TestNumbers(t *testing.T) {
 }
 
 func TestBalanced(t *testing.T) {
-	w := &Want{Services: []Service{
+	w := &Want{Services: byVirtual([]Service{
 		{Network: "x", Virtual: []netip.Addr{addr("10.0.0.9"), addr("fd00::9")}, Endpoints: []netip.Addr{addr("10.0.0.3"), addr("fd00::2"), addr("10.0.0.2"), addr("10.0.0.3")}},
 		{Network: "y", Virtual: []netip.Addr{addr("10.1.0.9")}},
 		{Network: "z", Endpoints: []netip.Addr{addr("10.2.0.1")}},
-	}}
+	}...)}
 	for v6, want := range map[bool]string{
 		false: "map[10.0.0.9:[10.0.0.2 10.0.0.3] 10.1.0.9:[]]",
 		true:  "map[fd00::9:[fd00::2]]",

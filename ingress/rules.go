@@ -9,13 +9,11 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// planTable returns the table of one family: published ports, virtual addresses
+// planTable fills the table of one family: published ports, virtual addresses
 // of services, and who may reach whom.
-func planTable(fam nftables.TableFamily, w *Want, f facts) *ruleset.Table {
-	r := rules{
-		Table: ruleset.New(fam, names(w, f)), v6: fam == nftables.TableFamilyIPv6,
-		networks: byID(w.Networks), subnets: subnets(w, fam == nftables.TableFamilyIPv6), here: make(map[netip.Addr]bool),
-	}
+func planTable(t *ruleset.Table, w *Want, f facts) *ruleset.Table {
+	v6 := t.Family == nftables.TableFamilyIPv6
+	r := rules{Table: t, v6: v6, networks: byID(w.Networks), subnets: subnets(w, v6), here: make(map[netip.Addr]bool)}
 	for _, p := range r.subnets {
 		r.PutSubnet(p)
 	}
@@ -174,7 +172,7 @@ func together(w *Want, v6 bool) (pairs [][2]netip.Prefix) {
 // of address, so that one set of endpoints always gives one state.
 func balanced(w *Want, v6 bool) map[netip.Addr][]netip.Addr {
 	m := make(map[netip.Addr][]netip.Addr)
-	for _, s := range w.Services {
+	for _, s := range w.Services.All() {
 		for _, v := range ofFamily(s.Virtual, v6) {
 			m[v] = append(m[v], ofFamily(s.Endpoints, v6)...)
 			slices.SortFunc(m[v], netip.Addr.Compare)

@@ -216,7 +216,7 @@ type step struct {
 func stepTo(ctx context.Context, p *Plane, k *kernel, w *Want, f facts, full bool) (s step, err error) {
 	if p.known != nil && !full && f == p.knew {
 		if c, ok := changeOf(p.held, w); ok {
-			s = step{have: plan(c.was, f), want: plan(c.is, f), known: p.known, was: c.was, is: c.is}
+			s = step{have: planElements(c.was, f), want: planElements(c.is, f), known: p.known, was: c.was, is: c.is}
 			s.tables = p.known.patch(s.have, s.want)
 			return s, nil
 		}

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/ingress/wireguard"
+	"github.com/muster/muster/internal/sharded"
 )
 
 // Want is everything the node's kernel should hold. It is always whole, never
@@ -28,8 +29,10 @@ type Want struct {
 	// Networks are all networks of the cluster. They do not overlap.
 	Networks []Network
 	// Services are all services of the cluster that have virtual addresses, once
-	// for each network that they are in.
-	Services []Service
+	// for each network that they are in, by any key. No two have an address in common,
+	// neither their own nor an endpoint's. What the map shares with that of the Want
+	// before is not looked at.
+	Services sharded.Map[Service]
 	// Guards are for tasks here, also such as are not attached yet.
 	Guards []Guard
 	// Port is the UDP port of VXLAN, the same on all nodes; Config.Port if zero.

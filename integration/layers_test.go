@@ -37,7 +37,7 @@ const layers = `
 	NOTHING < internal/boltfile < raftstore, worker/*;
 	NOTHING < internal/quota < dispatcher/listen, ingress/gossip;
 	NOTHING < internal/repeat < raftstore, dispatcher/listen;
-	NOTHING < internal/sharded < dispatcher/*, worker;
+	NOTHING < internal/sharded < dispatcher/*, ingress;
 	NOTHING < internal/text < proto/template < proto/spec;
 
 	# The replicated state. What it is knows nothing of how it is replicated.

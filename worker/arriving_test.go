@@ -19,7 +19,7 @@ type early struct {
 func (e *early) Change(u *names.Update) error {
 	for _, s := range u.Services {
 		for _, addr := range s.Virtual {
-			if w := e.m.plane.Want(); w == nil || len(w.Services) == 0 || w.Services[0].Virtual[0] != addr {
+			if w := e.m.plane.Want(); w == nil || w.Services.Len() == 0 || w.Services.Values()[0].Virtual[0] != addr {
 				e.told = append(e.told, addr.String())
 			}
 		}

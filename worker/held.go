@@ -7,6 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/internal/sharded"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/port"
@@ -22,7 +23,9 @@ type held struct {
 	peers    map[string]*peer
 	ports    map[port.Key]*dispatchpb.MeshPort
 	services sharded.Map[*service] // by state.ServiceKey
-	settings *dispatchpb.Settings  // nil before the first contact ever
+	// virtual are those services that have addresses of their own, as the kernel needs them.
+	virtual  sharded.Map[ingress.Service]
+	settings *dispatchpb.Settings // nil before the first contact ever
 }
 
 // remembered returns what the daemon was told before it was restarted.
@@ -37,7 +40,7 @@ func remembered(s *state.Saved) *held {
 	for _, p := range s.Ports {
 		h.ports[port.Of(p)] = p
 	}
-	h.services = withServices(h.services, s.Services, nil)
+	h.applyServices(s.Services, nil)
 	return h
 }
 
@@ -72,7 +75,7 @@ func (h *held) apply(a *dispatchpb.Assignments) (next *held, gone []string, err 
 		return nil, nil, fmt.Errorf("a difference to index %d, but this node holds %d: %w", a.GetBase(), h.index, errdefs.ErrFailedPrecondition)
 	default:
 		next.tasks, next.peers, next.ports = maps.Clone(h.tasks), maps.Clone(h.peers), maps.Clone(h.ports)
-		next.services = h.services
+		next.services, next.virtual = h.services, h.virtual
 	}
 	for _, t := range a.GetTasks() {
 		next.tasks[t.GetTask().GetId()] = t
@@ -92,7 +95,7 @@ func (h *held) apply(a *dispatchpb.Assignments) (next *held, gone []string, err 
 	for _, p := range a.GetGonePorts() {
 		delete(next.ports, port.Of(p))
 	}
-	next.services = withServices(next.services, a.GetServices(), a.GetGoneServices())
+	next.applyServices(a.GetServices(), a.GetGoneServices())
 	for id := range h.tasks {
 		if next.tasks[id] == nil {
 			gone = append(gone, id)
@@ -102,8 +105,8 @@ func (h *held) apply(a *dispatchpb.Assignments) (next *held, gone []string, err 
 	return next, gone, nil
 }
 
-// withServices returns the services after some have changed and some are gone.
-func withServices(services sharded.Map[*service], changed, gone []*dispatchpb.MeshService) sharded.Map[*service] {
+// applyServices takes in that some services have changed and some are gone.
+func (h *held) applyServices(changed, gone []*dispatchpb.MeshService) {
 	put := make(map[string]*service, len(changed))
 	for _, s := range changed {
 		put[state.ServiceKey(s)] = newService(s)
@@ -112,5 +115,5 @@ func withServices(services sharded.Map[*service], changed, gone []*dispatchpb.Me
 	for i, s := range gone {
 		remove[i] = state.ServiceKey(s)
 	}
-	return services.With(put, remove...)
+	h.services, h.virtual = h.services.With(put, remove...), withVirtual(h.virtual, put).With(nil, remove...)
 }

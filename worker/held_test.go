@@ -113,7 +113,7 @@ func TestDiskTakesAssignmentsInAsMemoryDoes(t *testing.T) {
 			t.Fatal(err)
 		}
 		if diff := cmp.Diff(h, remembered(saved), cmp.AllowUnexported(held{}, service{}, peer{}), cmpopts.IgnoreFields(held{}, "index"),
-			cmp.Transformer("plain", func(m sharded.Map[*service]) map[string]*service { return maps.Collect(m.All()) }),
+			cmp.Transformer("services", sharded.Map[*service].Values), cmp.Transformer("virtual", sharded.Map[ingress.Service].Values),
 			cmpopts.EquateComparable(netip.Addr{}), protocmp.Transform()); diff != "" {
 			t.Errorf("after message %d, held (-) and remembered (+):\n%s", i, diff)
 		}
@@ -248,7 +248,7 @@ func TestWantServices(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			if got := fmt.Sprint(wantOf(h, tt.tasks, "n1", "192.0.2.1").Services); got != tt.want {
+			if got := fmt.Sprint(wantOf(h, tt.tasks, "n1", "192.0.2.1").Services.Values()); got != tt.want {
 				t.Errorf("%s, want %s", got, tt.want)
 			}
 			if n := len(h.services.Get("web/x1").GetEndpoints()); n != 2 {

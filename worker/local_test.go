@@ -33,7 +33,7 @@ func TestLocalNetworksEndAtTheNode(t *testing.T) {
 			want = 1
 		}
 		w := wantOf(h, tasks, "n1", "192.0.2.1")
-		if got := len(w.Services[0].Endpoints); got != want {
+		if got := len(w.Services.Values()[0].Endpoints); got != want {
 			t.Errorf("local=%t: the address leads to %d tasks, want %d", local, got, want)
 		}
 		if got := len(w.Nodes[0].Attachments); got != want-1 {

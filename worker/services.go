@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/internal/sharded"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/worker/state"
 	"github.com/muster/muster/worker/task"
@@ -73,14 +74,17 @@ func servingNow(h *held, tasks map[string]task.Snapshot, nodeID string) map[stri
 	return fewer
 }
 
-// virtualServices returns the services that have addresses of their own, always
-// in one order: the data plane looks for what differs.
-func virtualServices(h *held, tasks map[string]task.Snapshot, nodeID string) []ingress.Service {
-	services := make([]ingress.Service, 0, h.services.Len())
-	for _, s := range h.services.With(servingNow(h, tasks, nodeID)).All() {
+// withVirtual returns the services that have addresses of their own after some
+// services have changed.
+func withVirtual(virtual sharded.Map[ingress.Service], changed map[string]*service) sharded.Map[ingress.Service] {
+	put := make(map[string]ingress.Service, len(changed))
+	var without []string
+	for key, s := range changed {
 		if len(s.kernel.Virtual) > 0 {
-			services = append(services, s.kernel)
+			put[key] = s.kernel
+		} else {
+			without = append(without, key)
 		}
 	}
-	return services
+	return virtual.With(put, without...)
 }

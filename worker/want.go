@@ -55,7 +55,7 @@ func wantOf(h *held, tasks map[string]task.Snapshot, nodeID, dataAddr string, ow
 		}
 	}
 	w.Ports = append(meshPorts(h, tasks, nodeID), hostPorts(tasks)...)
-	w.Services = virtualServices(h, tasks, nodeID)
+	w.Services = withVirtual(h.virtual, servingNow(h, tasks, nodeID))
 	w.Guards = guards(h, tasks)
 	return w
 }

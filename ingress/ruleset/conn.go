@@ -104,7 +104,9 @@ func Apply(changes Changes, want *Table) error {
 	if err != nil {
 		return err
 	}
-	defer c.CloseLasting() //nolint:errcheck // nothing is buffered
+	// Closing waits until the kernel has freed what was deleted, an RCU grace period
+	// of some 10 ms. The change holds before that.
+	defer func() { go c.CloseLasting() }() //nolint:errcheck // nothing is buffered
 	w := writer{c, &nftables.Table{Name: want.Name, Family: want.Family}}
 	if changes.Rebuild != "" {
 		err = w.rebuild(want, changes.Create)

@@ -70,46 +70,6 @@ func Diff(have, want *Table) Changes {
 	return c
 }
 
-// Patch makes the changes to t, and returns what of them the kernel lacks that
-// holds t. They come from Diff(_, part), of tables with a part of what t holds:
-// other elements of t may lead to the same balancers.
-func (t *Table) Patch(c Changes, part *Table) Changes {
-	for name, elements := range c.DelElements {
-		for e := range elements {
-			delete(t.Sets[name].Elements, e)
-		}
-	}
-	for name, elements := range c.AddElements {
-		maps.Copy(t.Sets[name].Elements, elements)
-	}
-	c.AddChains = slices.DeleteFunc(c.AddChains, func(name string) bool { return t.Chains[name] != nil })
-	for _, name := range c.AddChains {
-		t.Chains[name] = part.Chains[name]
-	}
-	used := t.used(c.DelChains)
-	c.DelChains = slices.DeleteFunc(c.DelChains, func(name string) bool { return used[name] })
-	for _, name := range c.DelChains {
-		delete(t.Chains, name)
-	}
-	return c
-}
-
-// used returns which of the chains an element leads to.
-func (t *Table) used(chains []string) map[string]bool {
-	used := make(map[string]bool)
-	for _, set := range t.Sets {
-		if len(chains) == 0 || !set.verdicts() {
-			continue
-		}
-		for _, chain := range set.Elements {
-			if slices.Contains(chains, chain) {
-				used[chain] = true
-			}
-		}
-	}
-	return used
-}
-
 // missing returns the elements of a that b lacks or has with another value.
 func missing(a, b map[Element]string) map[Element]string {
 	m := make(map[Element]string)

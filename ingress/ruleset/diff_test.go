@@ -12,7 +12,7 @@ import (
 
 // mesh publishes tcp ports with so many endpoints each.
 func mesh(ports map[uint16]int) *Table {
-	t := New(nftables.TableFamilyIPv4, names)
+	t := New(nftables.TableFamilyIPv4).Hook(names)
 	for port, n := range ports {
 		var endpoints []netip.AddrPort
 		for i := range n {
@@ -97,7 +97,7 @@ func TestChangesAreListedInOrder(t *testing.T) {
 	for fam, name := range map[nftables.TableFamily]string{nftables.TableFamilyIPv4: "ip", nftables.TableFamilyIPv6: "ip6"} {
 		var all []*Table
 		for _, shift := range []uint16{0, 10} {
-			table := New(fam, names)
+			table := New(fam).Hook(names)
 			for port := range uint16(5) {
 				table.PutPort(tcp, 1+port+shift, taskAddrs(fam, 1))
 			}

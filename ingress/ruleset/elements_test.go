@@ -150,7 +150,7 @@ func TestWhatIsShortOrOfAnUnknownTypeIsShownRaw(t *testing.T) {
 }
 
 func TestPublishing(t *testing.T) {
-	table := New(nftables.TableFamilyIPv4, names)
+	table := New(nftables.TableFamilyIPv4).Hook(names)
 	base := len(table.Chains)
 	two := taskAddrs(table.Family, 2)
 	table.PutPort(tcp, 1000, two)
@@ -189,7 +189,7 @@ func TestSubnets(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			table := New(nftables.TableFamilyIPv4, names)
+			table := New(nftables.TableFamilyIPv4).Hook(names)
 			for p := range strings.FieldsSeq(tt.subnets) {
 				table.PutSubnet(netip.MustParsePrefix(p))
 			}
@@ -220,7 +220,7 @@ func TestLastAddr(t *testing.T) {
 
 // The last that is said of a key counts.
 func TestPuttingAgainReplaces(t *testing.T) {
-	table := New(nftables.TableFamilyIPv4, names)
+	table := New(nftables.TableFamilyIPv4).Hook(names)
 	mac := net.HardwareAddr{2, 0, 0, 0, 0, 7}
 	table.PutOrigin(mac, 7<<16)
 	table.PutOrigin(mac, 8<<16)

@@ -73,10 +73,10 @@ func TestKernelHoldsWhatItIsTold(t *testing.T) {
 				more := node()[fam]
 				more.PutPort(tcp, 81, taskAddrs(fam, 3)) // it had none
 				more.PutPort(tcp, 443, taskAddrs(fam, 1200))
-				less := New(fam, names)
+				less := New(fam).Hook(names)
 				less.PutPort(tcp, 80, taskAddrs(fam, 1))
 				rebuilt := 0
-				for _, want := range []*Table{New(fam, names), node()[fam], more, less, more, New(fam, names)} {
+				for _, want := range []*Table{New(fam).Hook(names), node()[fam], more, less, more, New(fam).Hook(names)} {
 					changes, err := bring(want)
 					if err != nil {
 						return err
@@ -108,7 +108,7 @@ func TestKernelHoldsSubnets(t *testing.T) {
 		"10.0.0.7/32 10.0.0.9/32",
 		"0.0.0.0/8 10.0.0.8/32",
 	} {
-		table := New(nftables.TableFamilyIPv4, names)
+		table := New(nftables.TableFamilyIPv4).Hook(names)
 		for p := range strings.FieldsSeq(subnets) {
 			table.PutSubnet(netip.MustParsePrefix(p))
 		}
@@ -140,7 +140,7 @@ func TestKernelHoldsNetworks(t *testing.T) {
 	inKernel(t, func() error {
 		for fam, list := range lists {
 			for _, subnets := range list {
-				table := New(fam, names)
+				table := New(fam).Hook(names)
 				for p := range strings.FieldsSeq(subnets) {
 					table.PutTogether(netip.MustParsePrefix(p), netip.MustParsePrefix(p))
 				}

@@ -78,13 +78,18 @@ const (
 	Itself           = "itself"            // task address . the same → its service's own address
 )
 
-// New returns the table of a mesh that publishes nothing. Every packet meets its
-// rules: they ask first what is cheap to tell and true of few, and last for the
-// name of a device.
-func New(fam nftables.TableFamily, n Names) *Table {
-	f := familyOf(fam)
+// New returns the table of a mesh with empty sets, which no packet meets before
+// [Table.Hook].
+func New(fam nftables.TableFamily) *Table {
 	t := &Table{ID: ID{Family: fam, Name: Mesh}, Chains: make(map[string]*Chain), Sets: make(map[string]*Set)}
-	t.addSets(f)
+	t.addSets(familyOf(fam))
+	return t
+}
+
+// Hook adds the chains that every packet meets, and returns t. Their rules ask
+// first what is cheap to tell and true of few, and last for the name of a device.
+func (t *Table) Hook(n Names) *Table {
+	f := familyOf(t.Family)
 	hook := func(name string, typ nftables.ChainType, h *nftables.ChainHook, prio *nftables.ChainPriority, rules ...Rule) {
 		t.Chains[name] = &Chain{Type: typ, Hook: h, Priority: prio, Rules: rules}
 	}

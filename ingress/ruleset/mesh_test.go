@@ -50,7 +50,7 @@ func node() map[nftables.TableFamily]*Table {
 			return netip.MustParseAddr(ipv4)
 		}
 		a, b := addr("10.88.0.1", "fd88::1"), addr("10.88.0.2", "fd88::2")
-		t := New(fam, names)
+		t := New(fam).Hook(names)
 		t.PutPort(tcp, 80, []netip.AddrPort{netip.AddrPortFrom(a, 8080), netip.AddrPortFrom(b, 8080)})
 		t.PutPort(udp, 53, []netip.AddrPort{netip.AddrPortFrom(b, 5353)})
 		t.PutPort(tcp, 81, nil)
@@ -261,7 +261,7 @@ func TestConnectionsAreSpreadEvenly(t *testing.T) {
 			client, to = "[2001:db8:9::9]:4000", "[2001:db8::1]:80"
 		}
 		for _, endpoints := range []int{1, 2, 3, 7} {
-			table := New(fam, names)
+			table := New(fam).Hook(names)
 			table.PutPort(tcp, 80, taskAddrs(fam, endpoints))
 			m, got := newMachine(t, table), make(map[string]int)
 			for range 4 * endpoints {
@@ -328,7 +328,7 @@ func taskAddrs(fam nftables.TableFamily, n int) (list []netip.AddrPort) {
 // Ports called in turns have turns of their own, so that neither reaches every
 // second endpoint only.
 func TestNeighbouringPortsDoNotTakeEachOthersTurns(t *testing.T) {
-	table := New(nftables.TableFamilyIPv4, names)
+	table := New(nftables.TableFamilyIPv4).Hook(names)
 	for port := uint16(80); port < 80+shards; port++ {
 		table.PutPort(tcp, port, taskAddrs(table.Family, 2))
 	}

@@ -52,6 +52,8 @@ type Rule struct {
 type Set struct {
 	Spec     nftables.Set // without Table and ID
 	Elements map[Element]string
+	// values counts the elements by their value, once hasValue was asked.
+	values map[string]int
 }
 
 // Element is the key of one element.

@@ -31,7 +31,7 @@ func TestTagTellsRulesApart(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			other := base
 			tt.change(&other)
-			a, b := New(nftables.TableFamilyIPv4, base), New(nftables.TableFamilyIPv4, other)
+			a, b := New(nftables.TableFamilyIPv4).Hook(base), New(nftables.TableFamilyIPv4).Hook(other)
 			var differ []string
 			for chain := range a.Chains {
 				if chainDiffers(chain, a.Chains[chain], b.Chains[chain]) != "" {

@@ -175,7 +175,7 @@ func (k *Kernel) LeadsTo(a netip.Addr) bool {
 			}
 		}
 	}
-	return slices.ContainsFunc(k.holds.Services, func(s ingress.Service) bool { return slices.Contains(s.Endpoints, a) })
+	return slices.ContainsFunc(k.holds.Services.Values(), func(s ingress.Service) bool { return slices.Contains(s.Endpoints, a) })
 }
 
 // Behind returns where the node sends who calls an address: to the endpoints of
@@ -184,7 +184,7 @@ func (k *Kernel) Behind(a netip.Addr) []netip.Addr {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.holds != nil {
-		for _, s := range k.holds.Services {
+		for _, s := range k.holds.Services.Values() {
 			if slices.Contains(s.Virtual, a) {
 				return s.Endpoints
 			}

@@ -85,6 +85,15 @@ func (m Map[V]) All() iter.Seq2[string, V] {
 	}
 }
 
+// Values returns the values in the order of All.
+func (m Map[V]) Values() []V {
+	values := make([]V, 0, m.size)
+	for _, v := range m.All() {
+		values = append(values, v)
+	}
+	return values
+}
+
 // With returns the map with the values of put, and then without the keys of
 // remove. It returns m itself if both are empty.
 func (m Map[V]) With(put map[string]V, remove ...string) Map[V] {

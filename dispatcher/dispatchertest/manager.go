@@ -19,11 +19,15 @@ import (
 )
 
 // Manager is a leader made of memory, for tests of workers: it sends each node
-// the assignments the test sets, always in full, and keeps what nodes report.
+// the assignments the test sets, and keeps what nodes report.
 // Register it on Network.Serve for both of its services.
 type Manager struct {
 	dispatchpb.UnimplementedDispatcherServiceServer
 	logspb.UnimplementedLogsServiceServer
+
+	// OnAck, if set before nodes connect, is called with each index that one
+	// acknowledges. It must not block.
+	OnAck func(nodeID string, index uint64)
 
 	mu       sync.Mutex
 	index    uint64
@@ -131,6 +135,9 @@ func (m *Manager) handle(nodeID string, msg *dispatchpb.SessionRequest) *dispatc
 		}
 	case *dispatchpb.SessionRequest_Acknowledge:
 		m.acked[nodeID] = k.Acknowledge.GetIndex()
+		if m.OnAck != nil {
+			m.OnAck(nodeID, m.acked[nodeID])
+		}
 	case *dispatchpb.SessionRequest_Goodbye:
 		m.left[nodeID] = true
 	case *dispatchpb.SessionRequest_Statuses:
@@ -172,6 +179,16 @@ func (m *Manager) Assign(nodeID string, a *dispatchpb.Assignments) uint64 {
 	m.sets[nodeID] = a
 	m.push(nodeID, assignments(a))
 	return m.index
+}
+
+// Send sends a message as it is. A node that connects later gets the last full one.
+func (m *Manager) Send(nodeID string, a *dispatchpb.Assignments) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if a.GetFull() {
+		m.sets[nodeID] = a
+	}
+	m.push(nodeID, assignments(a))
 }
 
 // RaiseLowWaterMark tells every connected node the low-water mark, with a difference that

@@ -24,7 +24,8 @@ import (
 func BenchmarkDrain(b *testing.B) {
 	const flows, tasks, run = 100_000, 50, 20 * time.Second
 	needs.Root(b, "a network namespace")
-	netns := namespace(b)
+	netns := filepath.Join(b.TempDir(), "node")
+	newNetns(b, netns)
 	addr := func(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 88, 0, byte(10 + i)}) }
 	fill(b, netns, flows, func(i int) netip.Addr { return addr(i % tasks) })
 	for _, asking := range []int{1, tasks} {
@@ -69,22 +70,6 @@ func ask(b *testing.B, plane *ingress.Plane, tasks int, run time.Duration, addr 
 	}
 	wg.Wait()
 	return answers, longest
-}
-
-// namespace makes a network namespace that ends with the benchmark.
-func namespace(b *testing.B) (path string) {
-	b.Helper()
-	plane := ingress.New(ingress.Config{TaskDir: filepath.Join(b.TempDir(), "netns")})
-	path, err := plane.CreateNetns("node")
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(func() {
-		if err := plane.DeleteNetns("node"); err != nil {
-			b.Error(err)
-		}
-	})
-	return path
 }
 
 // fill has the kernel track so many established connections to the servers.

@@ -344,3 +344,16 @@ func TestBalanced(t *testing.T) {
 		}
 	}
 }
+
+// TestPlanOfAServiceThatMoves: with two virtual addresses of a family, one Want
+// still gives one state. Else the kernel would be found to differ, at random.
+func TestPlanOfAServiceThatMoves(t *testing.T) {
+	w := example()
+	w.Services = byVirtual(Service{Virtual: []netip.Addr{addr("10.88.9.250"), addr("10.88.9.249")}, Endpoints: w.Tasks[0].addrs()})
+	first := planElements(w, exampleFacts())
+	for range 100 {
+		if lines := drift(first, planElements(w, exampleFacts())); len(lines) > 0 {
+			t.Fatalf("two plans of one Want differ: %q", lines)
+		}
+	}
+}

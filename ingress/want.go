@@ -99,8 +99,9 @@ type Network struct {
 type Service struct {
 	// Network is its id.
 	Network string
-	// Virtual are the service's own addresses there: at most one IPv4 and one
-	// IPv6. A connection to one goes to an endpoint of the same family.
+	// Virtual are the service's own addresses there, IPv4 and IPv6, with those
+	// that it had before and is still called by. A connection to one goes to an
+	// endpoint of the same family.
 	Virtual []netip.Addr
 	// Endpoints are the addresses there of those tasks that should get new
 	// connections: IPv4 and IPv6, in any order. Without any the service refuses.

@@ -25,9 +25,13 @@ func (t *Table) PutVirtual(virtual netip.Addr, endpoints []netip.Addr) {
 }
 
 // PutItself has a task here that calls its own service see it called by the
-// service's virtual address: it would answer itself directly.
+// service's virtual address: it would answer itself directly. Of several, as a
+// service has while it moves to another, it is the lowest in whatever order they come.
 func (t *Table) PutItself(task, virtual netip.Addr) {
-	t.put(Itself, string(task.AsSlice())+string(task.AsSlice()), string(virtual.AsSlice()))
+	key, value := string(task.AsSlice())+string(task.AsSlice()), string(virtual.AsSlice())
+	if other, ok := t.Sets[Itself].Elements[Element{Key: key}]; !ok || value < other {
+		t.put(Itself, key, value)
+	}
 }
 
 // virtualName shares counters among addresses as balancerName does among ports.

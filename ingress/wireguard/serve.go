@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"runtime"
 	"runtime/debug"
 
 	"github.com/vishvananda/netlink"
@@ -38,7 +39,7 @@ func Serve(ctx context.Context, name string, port uint16, log *slog.Logger) erro
 		return fmt.Errorf("make device %s: %w", Device, err)
 	}
 	dev := device.NewDevice(packets, conn.NewDefaultBind(), &device.Logger{
-		Verbosef: device.DiscardLogf,
+		Verbosef: keepOneHandshakeWorker,
 		Errorf: func(format string, args ...any) {
 			log.WarnContext(ctx, "device has trouble", "err", fmt.Sprintf(format, args...))
 		},
@@ -70,6 +71,19 @@ func Serve(ctx context.Context, name string, port uint16, log *slog.Logger) erro
 		return fmt.Errorf("take configuration: %w", err)
 	case <-dev.Wait():
 		return fmt.Errorf("device %s was taken away", Device)
+	}
+}
+
+// keepOneHandshakeWorker is the library's verbose log, and ends each handshake worker
+// but the first as it announces itself there: the library has no setting for that.
+//
+// When two nodes begin a handshake at once, one worker may take the peer's initiation
+// while another takes its response. ConsumeMessageResponse does not check its state
+// again after it let go of the lock, so the two mix their keys: the handshake seems
+// complete, and nothing passes for the 15 s until the next.
+func keepOneHandshakeWorker(format string, args ...any) {
+	if format == "Routine: handshake worker %d - started" && args[0] != 1 {
+		runtime.Goexit()
 	}
 }
 

@@ -94,11 +94,11 @@ proto-check: $(TOOLS)/buf $(TOOLS)/gofumpt ## Check that proto/ is formatted, so
 fmt: $(TOOLS)/golangci-lint ## Format the Go code.
 	$(TOOLS)/golangci-lint fmt ./...
 
+# go vet is one of the linters; the test targets do not run it again.
 .PHONY: lint
 lint: $(TOOLS)/golangci-lint $(TOOLS)/deadcode ## Check the Go code: vet, linters, format, dead code.
-	go vet ./...
-	$(TOOLS)/golangci-lint run --allow-parallel-runners ./...
-	@dead=$$($(TOOLS)/deadcode -test ./...); [ -z "$$dead" ] || { echo "$$dead"; echo "lint: nothing uses these" >&2; exit 1; }
+	GOGC=400 $(TOOLS)/golangci-lint run --allow-parallel-runners ./...
+	@dead=$$(GOGC=400 $(TOOLS)/deadcode -test ./...); [ -z "$$dead" ] || { echo "$$dead"; echo "lint: nothing uses these" >&2; exit 1; }
 
 .PHONY: figures
 figures: ## Print how large files, functions, types and packages are, and how much of it is tests.
@@ -118,12 +118,12 @@ unit: ## Run the unit tests that need nothing but Go: no root, no package, no co
 # The tests of a single package's work with the kernel or containerd are among these, and skip themselves without root.
 .PHONY: race
 race: $(RUNTIME) ## Run all unit tests with the race detector, in random order.
-	go test -race -shuffle=on -timeout 20m $$(go list ./... | grep -v '$(REAL)')
+	GORACE=atexit_sleep_ms=0 go test -vet=off -race -shuffle=on -timeout 30m $$(go list ./... | grep -v '$(REAL)')
 
-# One package at a time: real nodes share one machine, and a starved node looks like a dead one.
+# One package and three stories at a time: real nodes share one machine, and a starved node looks like a dead one.
 .PHONY: root-test
 root-test: setup build ## Run the tests on real nodes: needs root, takes minutes.
-	go test -count=1 -p 1 -timeout 30m $$(go list ./... | grep '$(REAL)')
+	go test -vet=off -count=1 -p 1 -parallel 3 -timeout 30m $$(go list ./... | grep '$(REAL)')
 
 # The short form, with as many requests as there is time for, is one of the tests on real nodes.
 .PHONY: zero

@@ -13,6 +13,7 @@ import (
 // TestDBAllowsApp: in one network db is called by whom it allows, on two nodes. An
 // update lets another in, and the connection that app has goes on.
 func TestDBAllowsApp(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	first, second := c.Nodes[0], c.Nodes[1]
 	c.Load(pack.Redis("redis:latest"), first)

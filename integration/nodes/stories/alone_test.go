@@ -12,6 +12,7 @@ import (
 // TestOneTaskAlone: a task with its node's own network listens where the node does, one
 // without any has no way to anybody, and a running task enters a network and leaves it.
 func TestOneTaskAlone(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	first, second := c.Nodes[0], c.Nodes[1]
 	c.Load(pack.Redis("redis:latest"), first)

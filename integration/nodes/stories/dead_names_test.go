@@ -28,6 +28,7 @@ const (
 // sent there, neither by the names of tasks nor by the address of their service,
 // and names are looked up all the time.
 func TestNamesOfDeadNodes(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 3, 3)
 	last := c.Nodes[2] // the one that lives on
 	c.Load(pack.Nginx("nginx:latest"))

@@ -50,6 +50,7 @@ func emptyRunDir(t *testing.T, n *nodes.Node, mountsToo bool) {
 // tasks serve on and no request fails, the node recovers by itself and through a
 // restart, nothing runs twice, and nothing is left at the end.
 func TestEmptiedRunDirectory(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	first, other := c.Nodes[0], c.Nodes[1]
 	c.Load(pack.Nginx("nginx:latest"))
@@ -119,6 +120,7 @@ func TestEmptiedRunDirectory(t *testing.T) {
 // TestServiceWithInit: through the daemon, a first process frees what loses its
 // parent, passes the stop signal on, and leaves nothing.
 func TestServiceWithInit(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 1, 1)
 	first := c.Nodes[0]
 	c.Load(pack.Busybox("busybox:latest"))

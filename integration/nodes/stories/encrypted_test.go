@@ -20,6 +20,7 @@ import (
 // node: it is answered, also after WireGuard was killed and without a daemon, and
 // nobody on the way reads what they say.
 func TestEncrypted(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	first, second := c.Nodes[0], c.Nodes[1]
 	c.Load(pack.Nginx("nginx:latest"), first)

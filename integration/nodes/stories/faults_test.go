@@ -14,6 +14,7 @@ import (
 
 // TestPartitionsAndLeaders cuts a worker off, then the leader.
 func TestPartitionsAndLeaders(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 4, 3)
 	first, worker := c.Nodes[0], c.Nodes[3]
 	c.Load(pack.Busybox("busybox:latest"))

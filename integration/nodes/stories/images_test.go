@@ -14,6 +14,7 @@ import (
 // TestLoadedImageOutlivesItsNode: an image without a registry is loaded on one
 // node, which is lost for good; then so is the next one that held it.
 func TestLoadedImageOutlivesItsNode(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 4, 3)
 	first := c.Nodes[0]
 	c.Load(pack.Busybox("busybox:latest"), c.Nodes[2]) // a manager: workers do not decide what a name stands for

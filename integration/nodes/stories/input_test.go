@@ -12,6 +12,7 @@ import (
 // TestBadInput gives what cannot work: one line that names the value, another
 // exit status than 0, and nothing changed.
 func TestBadInput(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	manager, worker := c.Nodes[0], c.Nodes[1]
 	c.Load(pack.Busybox("busybox:latest"), manager)

@@ -13,6 +13,7 @@ import (
 // TestIPv6Alone: machines without an IPv4 address are a cluster like any other.
 // Services have ports and networks of IPv6, and names and addresses there.
 func TestIPv6Alone(t *testing.T) {
+	t.Parallel()
 	rack := nodes.Build(t, nodes.Config{Nodes: 2})
 	for _, n := range rack.Nodes {
 		if _, err := n.Output(t.Context(), "ip", "-4", "addr", "flush", "dev", "eth0"); err != nil {

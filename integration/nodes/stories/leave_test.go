@@ -10,6 +10,7 @@ import (
 // TestLeavingDropsNothing has a worker and a manager leave while others pass
 // requests on to their tasks.
 func TestLeavingDropsNothing(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 4, 3)
 	first := c.Nodes[0]
 	slow(t, c)

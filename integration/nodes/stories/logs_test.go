@@ -17,6 +17,7 @@ import (
 // TestLogsGoOn follows a task's log while the daemon of its node is killed and
 // while its containerd is: no line is lost, none comes twice.
 func TestLogsGoOn(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	first, worker := c.Nodes[0], c.Nodes[1]
 	c.Load(pack.Busybox("busybox:latest"))

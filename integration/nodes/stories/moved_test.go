@@ -30,6 +30,7 @@ func readdress(t *testing.T, node *nodes.Node, addr netip.Addr) {
 // says where it is now, and its tasks, which run on, answer again through every
 // node.
 func TestMachineGetsAnotherAddress(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 3, 3)
 	c.Load(pack.Nginx("nginx:latest"))
 	first, moved := c.Nodes[0], c.Nodes[2]

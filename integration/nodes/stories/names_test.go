@@ -87,6 +87,7 @@ func resolvers(t *testing.T, n *nodes.Node) (pids []int) {
 // node, and goes on to while the daemon and the resolver are killed, and while
 // another version of both comes.
 func TestLookUps(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 1, 1)
 	node := c.Nodes[0]
 	c.Load(pack.Busybox("busybox:latest"))
@@ -169,6 +170,7 @@ func TestLookUps(t *testing.T) {
 // nobody else does, and what it finds is who serves now, whoever of daemon and
 // resolver was killed.
 func TestServicesFindEachOther(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	first := c.Nodes[0]
 	c.Load(pack.Busybox("busybox:latest"))

@@ -16,6 +16,7 @@ import (
 // TestNetworks has the tasks of three services call the first one by its own
 // addresses: itself, one of its network on both nodes, and one of another.
 func TestNetworks(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	first := c.Nodes[0]
 	c.Load(pack.Nginx("nginx:latest"), first)

@@ -16,6 +16,7 @@ import (
 // TestPublishedPorts publishes ports in every other way than TCP on a port of
 // the user's choice.
 func TestPublishedPorts(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	first, client := c.Nodes[0], &c.Clients[0].Namespace
 	slow(t, c)

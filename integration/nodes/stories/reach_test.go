@@ -12,6 +12,7 @@ import (
 // TestWebReachesDB: web does not reach db, and what docs/networks.md says to do
 // about it helps, on two nodes and as programs in tasks see it.
 func TestWebReachesDB(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	first, second := c.Nodes[0], c.Nodes[1]
 	c.Load(pack.Redis("redis:latest"), first)

@@ -29,6 +29,7 @@ const user, password = "tester", "pa:ss word"
 // with the login of the client, and as the mirror of another with the login that
 // the nodes have for it: the other's is not for a mirror.
 func TestRegistry(t *testing.T) {
+	t.Parallel()
 	certs := t.TempDir()
 	c := fleet.Start(t, 2, 1, "--registry-dir", certs)
 	first, host := c.Nodes[0], c.Clients[0]

@@ -10,6 +10,7 @@ import (
 // TestShutdownsDropNothing reboots machines one after the other, the leader's
 // too, while others pass requests on to their tasks.
 func TestShutdownsDropNothing(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 3, 3)
 	c.Load(pack.Nginx("nginx:latest"))
 	first := c.Nodes[0]

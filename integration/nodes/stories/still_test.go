@@ -20,6 +20,7 @@ import (
 // changes nor a disk that hangs while tasks come makes a node Down, which would
 // cost it its tasks.
 func TestNodeThatStandsStill(t *testing.T) {
+	t.Parallel()
 	c := fleet.Make(nodes.Build(t, nodes.Config{Nodes: 4, Disk: 1 << 30}), t, 3)
 	first, worker := c.Nodes[0], c.Nodes[3]
 	c.Load(pack.Busybox("busybox:latest"))

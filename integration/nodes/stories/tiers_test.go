@@ -45,6 +45,7 @@ func front() pack.Image {
 // TestThreeTiers is why people want networks: nginx reaches the application, the
 // application redis and PostgreSQL, all by name, and nothing reaches past its tier.
 func TestThreeTiers(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	first, second := c.Nodes[0], c.Nodes[1]
 	for _, image := range []pack.Image{front(), application(), pack.Redis("redis:latest"), pack.Postgres("postgres:latest")} {

@@ -11,6 +11,7 @@ import (
 // TestTrace: "network trace" names what is to blame, as it is in the kernels of
 // two nodes.
 func TestTrace(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	first, second := c.Nodes[0], c.Nodes[1]
 	c.Load(pack.Busybox("busybox:latest"))

@@ -17,6 +17,7 @@ import (
 // TestUnwellNode: a node that cannot do its work says so to everybody, gets no
 // new tasks, keeps those it has, and is ready again by itself.
 func TestUnwellNode(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	first, other := c.Nodes[0], c.Nodes[1]
 	c.Load(pack.Busybox("busybox:latest"))

@@ -48,6 +48,7 @@ func answersEverywhere(c *fleet.Fleet, through []*nodes.Node, port, n int) error
 // TestThreeReplicasOnThreeNodes is one cluster that things happen to: every
 // part leaves three replicas that answer everywhere.
 func TestThreeReplicasOnThreeNodes(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 3, 3)
 	first := c.Nodes[0]
 	c.Load(pack.Nginx("nginx:latest"), first)

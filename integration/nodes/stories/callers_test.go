@@ -26,14 +26,16 @@ type caller struct {
 // connections" in ingress/DESIGN.md.
 var ports atomic.Int64
 
-// dial connects to service web, whatever address is asked for, at the first
-// address that the task finds by its name.
-func (c caller) dial(ctx context.Context, _, _ string) (conn net.Conn, err error) {
-	addr, err := c.find("web")
-	if err != nil {
-		return nil, err
+// dialer returns what connects, whatever address is asked for, to the first
+// address that the task finds by the name.
+func (c caller) dialer(name string) func(ctx context.Context, network, addr string) (net.Conn, error) {
+	return func(ctx context.Context, _, _ string) (net.Conn, error) {
+		addr, err := c.find(name)
+		if err != nil {
+			return nil, err
+		}
+		return c.connect(ctx, addr)
 	}
-	return c.connect(ctx, addr)
 }
 
 // find returns the first address that the task finds by a name.

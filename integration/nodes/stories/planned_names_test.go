@@ -27,7 +27,7 @@ func TestPlannedActionsDropNothingByName(t *testing.T) {
 			}, flags, []string{"nginx:latest"})...)
 			single, kept := clients()
 			for _, cfg := range []*load.Config{&single, &kept} {
-				cfg.URLs, cfg.Dial = []string{"http://192.0.2.1/quiet"}, from.dial
+				cfg.URLs, cfg.Dial = []string{"http://192.0.2.1/quiet"}, from.dialer("web")
 			}
 			steps := planned(t, c)
 			if flags == nil {

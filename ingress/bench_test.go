@@ -131,49 +131,62 @@ func TestChurn(t *testing.T) {
 	}
 }
 
-// BenchmarkFirstPacket calls a service each time anew, among few and among many
-// others. Look at the fastest: it says what the rules cost, and not the machine.
+// BenchmarkFirstPacket calls a service, each time by a new flow, among few and among
+// many others by turns.
 func BenchmarkFirstPacket(b *testing.B) {
-	for _, others := range []int{10, 10_000} {
-		b.Run(fmt.Sprint("services=", others), func(b *testing.B) {
-			l := newLab(b, 1, false)
-			l.apply()
-			client, server := l.task(0, "client", "front"), l.task(0, "server", "front")
-			called := l.service(250, server)[0]
-			w, virtual := l.want(0), netip.MustParseAddr("10.128.0.1")
-			for i := range others {
-				w.put(Service{Virtual: []netip.Addr{virtual}, Endpoints: l.services[0].Endpoints})
-				virtual = virtual.Next()
-				if i%10 == 0 {
-					subnet := netip.PrefixFrom(netip.AddrFrom4([4]byte{11, byte(i / 10 >> 8), byte(i / 10), 0}), 24)
-					w.Networks = append(w.Networks, Network{ID: subnet.String(), Subnets: []netip.Prefix{subnet}})
+	const rounds, calls = 50, 100
+	few, many := callAmong(b, 10), callAmong(b, 10_000)
+	var amongFew, amongMany []float64
+	for b.Loop() {
+		for range rounds {
+			amongFew, amongMany = append(amongFew, few(calls)...), append(amongMany, many(calls)...)
+		}
+	}
+	reportMedian(b, "µs-among-10", amongFew)
+	reportMedian(b, "µs-among-10000", amongMany)
+}
+
+// callAmong makes a node with a service among others, and a network for each ten of
+// them. The result calls it, and returns how long each answer took, in µs.
+func callAmong(b *testing.B, others int) func(calls int) []float64 {
+	b.Helper()
+	l := newLab(b, 1, false)
+	l.apply()
+	client, server := l.task(0, "client", "front"), l.task(0, "server", "front")
+	called := l.service(250, server)[0]
+	w, virtual := l.want(0), netip.MustParseAddr("10.128.0.1")
+	for i := range others {
+		w.put(Service{Virtual: []netip.Addr{virtual}, Endpoints: []netip.Addr{virtual.Next()}})
+		virtual = virtual.Next().Next()
+		if i%10 == 0 {
+			subnet := netip.PrefixFrom(netip.AddrFrom4([4]byte{11, byte(i / 10 >> 8), byte(i / 10), 0}), 24)
+			w.Networks = append(w.Networks, Network{ID: subnet.String(), Subnets: []netip.Prefix{subnet}})
+		}
+	}
+	l.nodes[0].plane.Set(w)
+	if err := l.nodes[0].plane.apply(b.Context(), false); err != nil {
+		b.Fatal(err)
+	}
+	return func(calls int) (took []float64) {
+		err := namespace.In(l.of(client), func() error {
+			for range calls {
+				c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(called, 80)))
+				if err != nil {
+					return err
 				}
-			}
-			l.nodes[0].plane.Set(w)
-			if err := l.nodes[0].plane.apply(b.Context(), false); err != nil {
-				b.Fatal(err)
-			}
-			fastest, at := time.Hour, net.UDPAddrFromAddrPort(netip.AddrPortFrom(called, 80))
-			err := namespace.In(l.of(client), func() error {
-				for b.Loop() {
-					c, err := net.DialUDP("udp", nil, at)
-					if err != nil {
-						return err
-					}
-					began := time.Now()
-					if _, err := l.ask(c); err != nil {
-						return err
-					}
-					fastest = min(fastest, time.Since(began))
-					c.Close()
+				began := time.Now()
+				if _, err := l.ask(c); err != nil {
+					return err
 				}
-				return nil
-			})
-			if err != nil {
-				b.Fatal(err)
+				took = append(took, time.Since(began).Seconds()*1e6)
+				c.Close()
 			}
-			b.ReportMetric(float64(fastest.Nanoseconds()), "ns/fastest")
+			return nil
 		})
+		if err != nil {
+			b.Fatal(err)
+		}
+		return took
 	}
 }
 
@@ -377,94 +390,4 @@ func BenchmarkNetworks(b *testing.B) {
 			})
 		}
 	}
-}
-
-// BenchmarkThroughput sends from a task to one on another node, by its own
-// address and by its service's, and over a plain VXLAN link between the same
-// network namespaces, by turns. It tells the fastest of each, which say what the
-// ways cost and not the machine, and what they are of the plain one.
-func BenchmarkThroughput(b *testing.B) {
-	const rounds, size = 15, 256 << 20
-	l := newLab(b, 2, false)
-	l.apply()
-	from, to := l.task(0, "from", "front"), l.task(1, "to", "front")
-	virtual := l.service(250, to)[0]
-	l.apply()
-	for i, t := range []Task{from, to} {
-		l.ip(l.nodes[i].netns, "link add plain mtu 1450 type vxlan id 99 dstport 4790 local %s remote %s", l.addr4(101+i), l.addr4(102-i))
-		l.ip(l.nodes[i].netns, "link set plain netns %s", l.of(t))
-		l.in(l.of(t), "ip", "addr", "add", fmt.Sprintf("10.9.0.%d/24", 1+i), "dev", "plain")
-		l.in(l.of(t), "ip", "link", "set", "plain", "up")
-	}
-	ways := []struct {
-		name string
-		to   netip.Addr
-	}{{"plain", netip.MustParseAddr("10.9.0.2")}, {"task", to.in("front")[0]}, {"service", virtual}}
-	swallow(b, l.of(to))
-	fastest := map[string]float64{"plain": 1e9, "task": 1e9, "service": 1e9} // s
-	for b.Loop() {
-		for range rounds {
-			for _, way := range ways {
-				took := l.send(l.of(from), netip.AddrPortFrom(way.to, 5201), size)
-				fastest[way.name] = min(fastest[way.name], took.Seconds())
-			}
-		}
-	}
-	for _, way := range ways {
-		b.ReportMetric(size*8/fastest[way.name]/1e9, way.name+"-Gbit/s")
-		b.ReportMetric(100*fastest["plain"]/fastest[way.name], way.name+"-%")
-	}
-}
-
-// swallow reads what is sent to port 5201 in a network namespace, and answers
-// with one byte once the sender is done.
-func swallow(b *testing.B, netns string) {
-	b.Helper()
-	var ln net.Listener
-	err := namespace.In(netns, func() (err error) {
-		ln, err = net.Listen("tcp", ":5201")
-		return err
-	})
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(func() { ln.Close() })
-	go func() {
-		buf := make([]byte, 256<<10)
-		for {
-			c, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			for err == nil {
-				_, err = c.Read(buf)
-			}
-			c.Write(buf[:1]) //nolint:errcheck // the sender tells
-			c.Close()
-		}
-	}()
-}
-
-// send returns how long it takes until so many bytes have arrived.
-func (l *lab) send(netns string, to netip.AddrPort, size int) time.Duration {
-	l.t.Helper()
-	c, err := l.dial(netns, "tcp", to.String())
-	if err != nil {
-		l.t.Fatal(err)
-	}
-	defer c.Close()
-	buf, began := make([]byte, 256<<10), time.Now()
-	for sent := 0; sent < size && err == nil; sent += len(buf) {
-		_, err = c.Write(buf)
-	}
-	if tcp, ok := c.(*net.TCPConn); ok && err == nil {
-		err = tcp.CloseWrite()
-	}
-	if err == nil {
-		_, err = c.Read(buf)
-	}
-	if err != nil {
-		l.t.Fatalf("send to %s: %v", to, err)
-	}
-	return time.Since(began)
 }

@@ -226,38 +226,17 @@ func TestEncryptedMesh(t *testing.T) {
 	}
 }
 
-// BenchmarkEncrypted sends from a task to one on another node over a plain and an
-// encrypted network, and from node to node by WireGuard alone, by turns. It tells the
-// fastest of each, and the memory that the receiver's process has taken.
+// BenchmarkEncrypted runs iperf3 from node to node by WireGuard alone, and from task to
+// task in an encrypted network. It also tells the memory that the receiver's process took.
 func BenchmarkEncrypted(b *testing.B) {
-	const rounds, size = 5, 16 << 20
 	l := newLab(b, 2, false)
 	processes := l.encrypt(false)
 	l.apply()
 	from, to := l.task(0, "from", "front", "safe"), l.task(1, "to", "front", "safe")
 	l.apply()
-	swallow(b, l.of(to))
-	swallow(b, l.nodes[1].netns)
-	ways := []struct {
-		name, netns string
-		to          netip.Addr
-	}{
-		{"plain", l.of(from), to.in("front")[0]},
-		{"encrypted", l.of(from), to.in("safe")[0]},
-		{"wireguard", l.nodes[0].netns, wireguard4(2)},
-	}
-	fastest := make(map[string]float64)
-	for b.Loop() {
-		for range rounds {
-			for _, way := range ways {
-				took := l.send(way.netns, netip.AddrPortFrom(way.to, 5201), size)
-				fastest[way.name] = max(fastest[way.name], size*8/took.Seconds()/1e9)
-			}
-		}
-	}
-	for _, way := range ways {
-		b.ReportMetric(fastest[way.name], way.name+"-Gbit/s")
-	}
+	compareStreams(b, l,
+		stream{"wireguard", l.nodes[0].netns, l.nodes[1].netns, wireguard4(2)},
+		stream{"encrypted", l.of(from), l.of(to), to.in("safe")[0]})
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", processes[1].PID()))
 	if err != nil {
 		b.Fatal(err)

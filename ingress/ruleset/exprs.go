@@ -154,8 +154,14 @@ func in(set string, not bool) expr.Any {
 // hasEndpoint matches what port has loaded if an endpoint is there: any port that
 // is for everybody has a slot 0.
 func hasEndpoint() []expr.Any {
-	return []expr.Any{&expr.Immediate{Register: reg(2), Data: native(0)}, pick(Endpoints)}
+	return append([]expr.Any{&expr.Immediate{Register: reg(2), Data: native(0)}}, inMap(Endpoints)...)
 }
+
+// inMap matches when what the registers hold is a key of the map, none of whose values
+// may begin with four zero bytes. Linux 5.10 does not take a map for a set, so the
+// value is loaded; and it is compared because "nft list" leaves out a lookup whose
+// value is not used, as if the rule were for all packets.
+func inMap(set string) []expr.Any { return []expr.Any{pick(set), match(expr.CmpOpNeq, native(0))} }
 
 // pick replaces what the registers hold by its value in the map.
 func pick(set string) expr.Any {

@@ -32,7 +32,7 @@ func forward(f family, n Names) []Rule {
 			[]expr.Any{f.addr(false, 0), in(Confined, true)}, accept),
 		rule(f.nft, "in one network", iif(n.Tasks), f.pair(), []expr.Any{in(Together, false)}, accept),
 		rule(f.nft, "in one network", n.fromNodes(), f.pair(), []expr.Any{in(Together, false)}, accept),
-		rule(f.nft, "tasks to another node, which decides", iif(n.Tasks), n.toNodes(), []expr.Any{f.addr(true, 0), pick(Machines)}, accept),
+		rule(f.nft, "tasks to another node, which decides", iif(n.Tasks), n.toNodes(), []expr.Any{f.addr(true, 0)}, inMap(Machines), accept),
 		rule(f.nft, "in no network together", iif(n.Tasks), f.prohibit()),
 		rule(f.nft, "in no network together", n.fromNodes(), counter(), drop),
 	})

@@ -50,8 +50,8 @@ func publishVirtual(f family, n Names) []Rule {
 	return []Rule{
 		rule(f.nft, "virtual addresses", iif(n.Tasks), []expr.Any{f.addr(true, 0), jumpTo(Virtual)}),
 		rule(f.nft, "a change overtook it", iif(n.Tasks), []expr.Any{
-			f.addr(true, 0), &expr.Immediate{Register: reg(f.portReg), Data: native(0)}, pick(VirtualEndpoints), // any has a slot 0
-		}, counter(), verdict(expr.VerdictDrop)),
+			f.addr(true, 0), &expr.Immediate{Register: reg(f.portReg), Data: native(0)}, // any has a slot 0
+		}, inMap(VirtualEndpoints), counter(), verdict(expr.VerdictDrop)),
 	}
 }
 

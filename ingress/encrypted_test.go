@@ -178,6 +178,17 @@ func TestEncryptedNetwork(t *testing.T) {
 // had sent a datagram.
 func (l *lab) forge(netns string, vni int, from, to netip.AddrPort) {
 	l.t.Helper()
+	c, err := l.dial(netns, "udp", netip.AddrPortFrom(l.addr4(102), DefaultPort).String())
+	if err == nil {
+		_, err = c.Write(forgedFrame(vni, from, to))
+	}
+	if err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+// forgedFrame is a VXLAN frame from the first node to the second, with a datagram.
+func forgedFrame(vni int, from, to netip.AddrPort) []byte {
 	src, dst := from.Addr().As4(), to.Addr().As4()
 	ip := []byte{0x45, 0, 0, 29, 0, 0, 0, 0, 64, unix.IPPROTO_UDP, 0, 0}
 	ip = append(append(ip, src[:]...), dst[:]...)
@@ -190,13 +201,7 @@ func (l *lab) forge(netns string, vni int, from, to netip.AddrPort) {
 	udp = append(binary.BigEndian.AppendUint16(udp, to.Port()), 0, 9, 0, 0, '?')
 	frame := binary.BigEndian.AppendUint32([]byte{8, 0, 0, 0}, uint32(vni)<<8)
 	frame = append(append(append(frame, nodeMAC(2).addr()...), nodeMAC(1).addr()...), 8, 0)
-	c, err := l.dial(netns, "udp", netip.AddrPortFrom(l.addr4(102), DefaultPort).String())
-	if err == nil {
-		_, err = c.Write(append(append(frame, ip...), udp...))
-	}
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	return append(append(frame, ip...), udp...)
 }
 
 // TestEncryptedMesh: where all is encrypted a client finds a task of another node,

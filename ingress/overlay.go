@@ -82,6 +82,8 @@ func (o overlay) plan(s *state, w *Want, f facts) {
 	// A process of this node calls 127.0.0.1: replies to it come from here.
 	s.sysctls.add(setting{"net/ipv4/conf/" + o.name + "/route_localnet", "1"})
 	if o.ipv6 {
+		// Or any other node could make itself this one's router.
+		s.sysctls.add(setting{"net/ipv6/conf/" + o.name + "/accept_ra", "0"})
 		s.sysctls.add(setting{"net/ipv6/conf/" + o.name + "/forwarding", "1"})
 		s.sysctls.add(setting{"net/ipv6/conf/" + o.name + "/disable_ipv6", "0"})
 	}

@@ -57,6 +57,7 @@ func TestIsolation(t *testing.T) {
 		"of the same network, not in it":  {"forward", packet{in: "mt12", out: "eth0", from: "10.99.0.7", to: "198.51.100.9", proto: tcp, state: ctNew}, "accept"},
 
 		// What other nodes send.
+		"a frame within a frame":             {"guard", packet{in: "mu0", from: "192.0.2.2", to: "192.0.2.1:4789", proto: udp, local: true}, "drop"},
 		"theirs, in one network":             {"forward", packet{in: "mu0", mac: node7, out: "mt12", from: "10.99.0.9", to: "10.99.0.7", proto: tcp, state: ctNew}, "accept"},
 		"theirs, in two networks":            {"forward", packet{in: "mu0", mac: node7, out: "mt12", from: "10.88.0.9", to: "10.99.0.7", proto: tcp, state: ctNew}, "drop"},
 		"theirs, through a published port":   {"forward", packet{in: "mu0", mac: node7, out: "mt12", from: "10.88.0.9", to: "10.88.0.1:8080", proto: tcp, state: ctNew}, "accept"},
@@ -81,6 +82,9 @@ func TestIsolation(t *testing.T) {
 		"its answer to a task's node itself": {"input", packet{in: "mu0", mac: node7, from: "10.88.0.9", to: "169.254.128.1", proto: tcp, state: ctEstablished, reply: true}, ""},
 
 		// What is from outside and another's.
+		"spoofed as a task, from outside":  {"guard", packet{in: "eth0", from: "10.99.0.9", to: "10.99.0.7", proto: udp, forged: true}, "drop"},
+		"of a LAN that overlaps":           {"guard", packet{in: "eth0", from: "10.99.0.9", to: "192.0.2.1:22", proto: tcp}, ""},
+		"a client, routed asymmetrically":  {"guard", packet{in: "eth0", from: "198.51.100.9", to: "192.0.2.1:22", proto: tcp, forged: true}, ""},
 		"as if of a network, from outside": {"forward", packet{in: "eth0", out: "mt12", from: "10.99.0.9", to: "10.99.0.7", proto: tcp, state: ctNew}, "drop"},
 		"of no task at all":                {"forward", packet{in: "docker0", out: "eth0", from: "172.17.0.2", to: "198.51.100.9", proto: tcp, state: ctNew}, ""},
 	}

@@ -148,13 +148,20 @@ func (t *Table) addSets(f family) {
 // 127.0.0.1 are not yet addressed to it here.
 //
 // It also drops what a task sends from an address that does not lead back to
-// its own device: services trust the address of their client.
+// its own device: services trust the address of their client. The same goes for a
+// task's address from outside, which conntrack would take for part of that task's
+// connections; a machine whose own network overlaps with the tasks' still hears it.
+// A frame within a frame could name any node as its sender.
 func guard(f family, n Names) []Rule {
+	noWayBack := []expr.Any{
+		&expr.Fib{Register: reg(0), FlagSADDR: true, FlagIIF: true, ResultOIF: true},
+		match(expr.CmpOpEq, native(0)),
+	}
 	rules := []Rule{
-		rule(f.nft, "tasks do not forge addresses", iif(n.Tasks), []expr.Any{
-			&expr.Fib{Register: reg(0), FlagSADDR: true, FlagIIF: true, ResultOIF: true},
-			match(expr.CmpOpEq, native(0)),
-		}, counter(), verdict(expr.VerdictDrop)),
+		rule(f.nft, "tasks do not forge addresses", iif(n.Tasks), noWayBack, counter(), verdict(expr.VerdictDrop)),
+		rule(f.nft, "tasks are not outside", n.notFromNodes(), iifNot(n.Tasks), []expr.Any{f.addr(false, 0), in(Subnets, false)},
+			noWayBack, counter(), verdict(expr.VerdictDrop)),
+		rule(f.nft, "frames do not come in frames", n.fromNodes(), toPort(n.VXLANPort), toLocal(), counter(), verdict(expr.VerdictDrop)),
 		rule(f.nft, "frames are not tracked", toPort(n.VXLANPort), toLocal(),
 			[]expr.Any{f.addr(false, 0), in(Peers, false), &expr.Notrack{}}),
 		plainText(f, n),

@@ -202,7 +202,7 @@ func checkUsable(what string, p netip.Prefix) error {
 		{"::/8", "is reserved"},
 		{"fe80::/10", "is each link's own"},
 		{"ff00::/8", "is for multicast"},
-		{"fd6d:7573:7465:7200::/64", "muster's data path uses"},
+		{"fd6d:7573:7465:7200::/62", "muster's data path uses"},
 	} {
 		if netip.MustParsePrefix(u.prefix).Overlaps(p) {
 			return invalid("%s %s overlaps %s, which %s", what, p, u.prefix, u.why)

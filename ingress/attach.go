@@ -63,10 +63,11 @@ func attach(ctx context.Context, p *Plane, t Task, ways []way) error {
 	delete(p.detached, t.ID)
 	p.mu.Unlock()
 	err = p.in(func(k *kernel) error {
-		if err := k.confine(t, p.want.Load().Networks); err != nil {
+		networks := p.want.Load().Networks
+		if err := k.confine(t, networks); err != nil {
 			return err
 		}
-		return errors.Join(k.attach(ctx, t, ways, p.netns(t.ID), mtu), leaveAddresses(k, before, t, p.netns(t.ID)))
+		return errors.Join(k.attach(ctx, t, ways, p.netns(t.ID), mtu, taskGroup(t, networks)), leaveAddresses(k, before, t, p.netns(t.ID)))
 	})
 	if err != nil {
 		return fmt.Errorf("attach task %s: %w", t.ID, err)
@@ -108,7 +109,7 @@ func (k *kernel) deleteLink(name string) error {
 
 // attach makes both ends of a task's veth as they should be, from whatever is
 // there: nothing, the whole, or what an interrupted attach left.
-func (k *kernel) attach(ctx context.Context, t Task, ways []way, netns string, mtu int) error {
+func (k *kernel) attach(ctx context.Context, t Task, ways []way, netns string, mtu, group int) error {
 	if len(t.addrs()) == 0 {
 		return fmt.Errorf("the task has no address: %w", errdefs.ErrInvalidArgument)
 	}
@@ -122,7 +123,7 @@ func (k *kernel) attach(ctx context.Context, t Task, ways []way, netns string, m
 	if err != nil {
 		return err
 	}
-	if err := k.openHostEnd(link, t); err != nil {
+	if err := k.openHostEnd(link, t, group); err != nil {
 		return err
 	}
 	inside := func() error {
@@ -233,13 +234,28 @@ func (k *kernel) setUpTask(t Task, ways []way) error {
 	}))
 }
 
-// openHostEnd sets up the host's end.
-func (k *kernel) openHostEnd(index int, t Task) error {
+// taskGroup returns the device group of the task's veth, by which the rules know
+// whether it may call its node. Unlike an address in a set, that goes with the task and
+// is never inherited by the next one.
+func taskGroup(t Task, networks []Network) int {
+	for _, n := range networks {
+		if n.HostAccess && slices.ContainsFunc(t.Attachments, func(a Attachment) bool { return a.Network == n.ID }) {
+			return hostAccessGroup
+		}
+	}
+	return 0
+}
+
+// openHostEnd sets up the host's end, in a device group: see taskGroup.
+func (k *kernel) openHostEnd(index int, t Task, group int) error {
 	name := taskLink(t.ID)
 	if err := k.taskSysctls(name); err != nil {
 		return err
 	}
 	dev := &netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Index: index, Name: name}}
+	if err := k.nl.LinkSetGroup(dev, group); err != nil {
+		return fmt.Errorf("set the group of %s: %w", name, err)
+	}
 	if err := k.nl.LinkSetUp(dev); err != nil {
 		return fmt.Errorf("set %s up: %w", name, err)
 	}

@@ -76,6 +76,33 @@ func TestIsolation(t *testing.T) {
 	}
 }
 
+// TestHostAccess: a task calls its own node, and no other, from its start and for as
+// long as it is in a network that allows it.
+func TestHostAccess(t *testing.T) {
+	l := newLab(t, 2, false)
+	l.networks[2].HostAccess = true // back
+	l.apply()
+	for _, n := range l.nodes {
+		l.serve(n.netns, n.ID)
+	}
+	calls := func(when string, from Task, node int, want [2]string) {
+		t.Helper()
+		for i, to := range []netip.Addr{l.addr4(node), l.addr6(node)} {
+			if got := l.get(l.of(from), "tcp", netip.AddrPortFrom(to, 80).String()); !strings.Contains(got, want[i]) {
+				t.Errorf("%s, to %s: %q, want %q", when, to, got, want[i])
+			}
+		}
+	}
+	a, b := l.task(0, "a", "front", "back"), l.task(0, "b", "front")
+	calls("as soon as it is attached", a, 101, [2]string{"n1 saw 10.88.0.10", "n1 saw fd88::10"})
+	l.apply()
+	calls("another node", a, 102, forbidden)
+	calls("of another network", b, 101, forbidden)
+	l.nodes[0].tasks = []Task{{ID: a.ID, Attachments: a.Attachments[:2]}, b}
+	l.apply()
+	calls("after it left the network", a, 101, forbidden)
+}
+
 // TestConfinedFromTheFirst: a task without a way out has none before the node is told of it.
 func TestConfinedFromTheFirst(t *testing.T) {
 	l := newLab(t, 1, false)

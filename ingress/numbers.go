@@ -27,6 +27,8 @@ const (
 	DefaultVNI  = 4097
 	DefaultPort = 4789
 
+	hostAccessGroup = 4790 // device group of the veths of tasks that may call their node
+
 	overlayGroup  = 4789            // device group of the VXLAN devices: rules match both by it
 	routeProtocol = 109             // marks our routes and rules, see /etc/iproute2/rt_protos
 	markTag       = 0x8000_3000     // marks a packet or connection as ours, see nodeMark

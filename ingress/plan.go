@@ -97,7 +97,7 @@ func planRouting(s *state, w *Want, f facts) {
 func names(w *Want, f facts) ruleset.Names {
 	n := ruleset.Names{
 		Overlay: Overlay, OverlayGroup: overlayGroup, Tasks: TaskLinkPrefix + "*", Wireguard: wireguard.Device,
-		MarkTag: markTag, MarkTagMask: markTagMask,
+		MarkTag: markTag, MarkTagMask: markTagMask, HostAccessGroup: hostAccessGroup,
 		VNI: uint32(f.vni), EncryptedVNI: uint32(encryptedVNI(f)), VXLANPort: uint16(f.port), NoPickup: f.noPickup,
 	}
 	if allEncrypted(w.Networks) { // the one device that there is has the first

@@ -434,7 +434,7 @@ func forwardingLost(ctx context.Context, p *Plane) (lost [2]bool, err error) {
 		}
 		err = p.in(func(k *kernel) error {
 			ipv6 = k.ipv6 && int(p.mtu.Load()) >= leastMTU6
-			return k.attach(ctx, t, ways, netns, int(p.mtu.Load()))
+			return k.attach(ctx, t, ways, netns, int(p.mtu.Load()), 0)
 		})
 		defer p.in(func(k *kernel) error { return k.deleteLink(taskLink(t.ID)) }) //nolint:errcheck // it goes with the namespace
 		if err != nil {

@@ -86,6 +86,8 @@ type Network struct {
 	Ingress bool
 	// Internal says that the network leads nowhere but to its own tasks.
 	Internal bool
+	// HostAccess says that its tasks may call all ports of their own node.
+	HostAccess bool
 	// MTU is the size of the largest packet that tasks send in the network, in
 	// bytes; what their device takes if zero or larger. That of Ingress is also for
 	// what they send outside, as their answers to clients are.

@@ -264,7 +264,9 @@ func TestWantNetworks(t *testing.T) {
 	}
 	h := &held{
 		settings: &dispatchpb.Settings{SelfIndex: 1, Networks: []*dispatchpb.Network{
-			{Id: "ingress", Subnets: []string{"10.0.0.0/16", "fd00::/64"}}, {Id: "x1", Name: "vault", Subnets: []string{"10.1.0.0/16"}, Internal: true, Encrypted: true},
+			{Id: "ingress", Subnets: []string{"10.0.0.0/16", "fd00::/64"}},
+			{Id: "x1", Name: "vault", Subnets: []string{"10.1.0.0/16"}, Internal: true, Encrypted: true},
+			{Id: "x2", Subnets: []string{"10.2.0.0/16"}, Options: map[string]string{"host-access": ""}},
 		}},
 		peers: map[string]*peer{"n2": newPeer(&dispatchpb.Peer{
 			Id: "n2", Index: 2, DataAddr: "192.0.2.2", Addresses: []string{"198.51.100.2", "2001:db8::2"}, Attachments: both, WireguardKey: []byte{31: 2},
@@ -279,6 +281,7 @@ func TestWantNetworks(t *testing.T) {
 	networks := []ingress.Network{
 		{ID: "ingress", Ingress: true, Subnets: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/16"), netip.MustParsePrefix("fd00::/64")}},
 		{ID: "x1", Name: "vault", Subnets: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}, Internal: true, Encrypted: true},
+		{ID: "x2", Subnets: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/16")}, HostAccess: true},
 	}
 	attachments := []ingress.Attachment{
 		{Network: "x1", Addrs: []netip.Addr{netip.MustParseAddr("10.1.0.1")}},

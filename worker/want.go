@@ -36,6 +36,7 @@ func wantOf(h *held, tasks map[string]task.Snapshot, nodeID, dataAddr string, ow
 		w.Networks = append(w.Networks, ingress.Network{
 			ID: n.GetId(), Name: n.GetName(), Subnets: parsePrefixes(n.GetSubnets()),
 			Ingress: n.GetId() == network.Ingress, Internal: n.GetInternal(), MTU: int(network.MTU(n.GetOptions())), Encrypted: n.GetEncrypted(),
+			HostAccess: network.HasHostAccess(n.GetOptions()),
 		})
 	}
 	local := h.localNetworks()

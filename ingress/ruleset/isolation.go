@@ -40,11 +40,12 @@ func forward(f family, n Names) []Rule {
 
 // shielded keeps tasks away from the node itself: of its ports they reach those
 // that are published, which are translated before and do not get here. Tasks of
-// other nodes are told so as well: only this node knows what it publishes.
+// other nodes are told so as well: only this node knows what it publishes. Tasks
+// here that have host access are left to the machine's own rules.
 func shielded(f family, n Names) []Rule {
 	isNew, ofTasks := ctAny(expr.CtKeySTATE, ctNew), []expr.Any{f.addr(false, 0), in(Subnets, false)}
 	return []Rule{
-		rule(f.nft, "tasks do not call nodes", iif(n.Tasks), isNew, f.prohibit()),
+		rule(f.nft, "tasks do not call nodes", iif(n.Tasks), isNew, ifgroup(expr.MetaKeyIIFGROUP, expr.CmpOpNeq, n.HostAccessGroup), f.prohibit()),
 		rule(f.nft, "tasks call from their node", n.fromNodes(), isNew, ofTasks, f.notHome(), counter(), verdict(expr.VerdictDrop)),
 		rule(f.nft, "tasks do not call nodes", n.fromNodes(), isNew, ofTasks, f.prohibit()),
 	}

@@ -20,6 +20,9 @@ type Names struct {
 	Tasks        string // the host ends of tasks' veths, with a trailing *
 	MarkTag      uint32 // what the marks of ingress nodes have in common
 	MarkTagMask  uint32 // the bits of MarkTag; the others tell the nodes apart
+	// HostAccessGroup is the device group of those tasks' veths that may call the node
+	// itself; not 0, which all others have.
+	HostAccessGroup uint32
 	// VNI is the VXLAN network identifier of plain frames, EncryptedVNI that of those
 	// within WireGuard; 24 bits.
 	VNI, EncryptedVNI uint32

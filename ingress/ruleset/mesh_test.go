@@ -26,7 +26,7 @@ const (
 
 var names = Names{
 	Overlay: "mu0", OverlayGroup: 7, Wireguard: "wg0", Tasks: "mt*", MarkTag: 0x1000, MarkTagMask: 0xff00ffff,
-	VNI: 0x010203, EncryptedVNI: 0x010204, VXLANPort: 4789,
+	VNI: 0x010203, EncryptedVNI: 0x010204, VXLANPort: 4789, HostAccessGroup: 9,
 }
 
 // mark7 is the mark of node 7.

@@ -34,11 +34,15 @@ var options = []Option{ //nolint:gochecknoglobals // a constant
 	},
 	{
 		Name: Encrypted, Does: "has nodes encrypt what they send each other of it",
-		Values: "true or false", Valid: func(v string) bool { _, ok := on(v); return ok },
+		Values: "true or false", Valid: isSwitch,
 	},
 	{
 		Name: policy, Does: "lets nobody call a service that does not allow it (--allow-from)",
 		Values: policyDeny, Valid: func(value string) bool { return value == policyDeny },
+	},
+	{
+		Name: hostAccess, Does: "lets its tasks call all ports of their own node",
+		Values: "true or false", Valid: isSwitch,
 	},
 }
 
@@ -49,6 +53,8 @@ const (
 
 	policy     = "policy"
 	policyDeny = "deny"
+
+	hostAccess = "host-access"
 )
 
 // MTU returns the size of the largest packet in a network with these options, in
@@ -63,8 +69,19 @@ const Encrypted = "encrypted"
 
 // IsEncrypted reports whether the spec asks for encryption. Where published ports are
 // encrypted every network is, see Network.encrypted.
-func IsEncrypted(n *clusterpb.NetworkSpec) bool {
-	value, asked := n.GetOptions()[Encrypted]
+func IsEncrypted(n *clusterpb.NetworkSpec) bool { return isOn(n.GetOptions(), Encrypted) }
+
+// HasHostAccess reports whether tasks in a network with these options may call all
+// ports of their own node, and not only the published ones.
+func HasHostAccess(options map[string]string) bool { return isOn(options, hostAccess) }
+
+func isSwitch(value string) bool {
+	_, ok := on(value)
+	return ok
+}
+
+func isOn(options map[string]string, name string) bool {
+	value, asked := options[name]
 	is, _ := on(value)
 	return asked && is
 }

@@ -20,3 +20,14 @@ func TestOptions(t *testing.T) {
 		t.Errorf("no name stands for %q", o.Name)
 	}
 }
+
+func TestHasHostAccess(t *testing.T) {
+	for value, want := range map[string]bool{"": true, "true": true, "false": false} {
+		if got := HasHostAccess(map[string]string{"host-access": value}); got != want {
+			t.Errorf("host-access=%q gives %t, want %t", value, got, want)
+		}
+	}
+	if HasHostAccess(nil) {
+		t.Error("a network without options has host access")
+	}
+}

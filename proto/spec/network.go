@@ -96,6 +96,7 @@ func validateIngress(n *clusterpb.NetworkSpec) error {
 		{n.GetInternal(), "internal", "clients come from outside"},
 		{n.GetLocal(), "of the driver bridge", "each node leads to the tasks of all others"},
 		{n.GetAttachable(), "attachable", "every task is in it anyway"},
+		{network.HasHostAccess(n.GetOptions()), "one with host access", "every task would have that"},
 		{network.Denies(n), "one with a policy", "who calls a published port is said where it is published (allow=)"},
 	} {
 		if not.is {

@@ -17,11 +17,11 @@ import (
 // nothing else.
 type trail struct {
 	// task connects, of a service, on a node. It is in networks, of which none leads
-	// outside where internal is set.
-	task, service, node string
-	networks            []string
-	internal            bool
-	to                  port.Destination
+	// outside where internal is set, and one to all ports of its node with hostAccess.
+	task, service, node  string
+	networks             []string
+	internal, hostAccess bool
+	to                   port.Destination
 	// unanswered says why its name could not be looked up. known is the service that
 	// has a name which is not found, nil if none has.
 	unanswered string
@@ -44,6 +44,7 @@ func newTrail(st *state.State, from *clusterpb.Task, to port.Destination) *trail
 	for _, a := range network.Own(from.GetAttachments()) {
 		n, _ := st.Network(a.GetNetworkId())
 		t.internal = n.GetSpec().GetInternal() && (t.internal || len(t.networks) == 0)
+		t.hostAccess = t.hostAccess || network.HasHostAccess(n.GetSpec().GetOptions())
 		t.networks = append(t.networks, n.GetSpec().GetName())
 	}
 	return t
@@ -195,8 +196,8 @@ func (t *trail) wall(s stop) string {
 	case nobody:
 		return fmt.Sprintf("nobody has %s in network %s: a task that had it is gone", s.addr, s.network)
 	case machine:
-		if s.own {
-			return fmt.Sprintf("no service publishes port %s, and a task reaches nothing else on its own node", t.to.Port)
+		if s.own && !t.hostAccess {
+			return fmt.Sprintf("no service publishes port %s, and a task reaches nothing else on its own node unless it is in a network with --opt host-access", t.to.Port)
 		}
 	case outside:
 		if t.internal {

@@ -102,6 +102,12 @@ func TestExplain(t *testing.T) {
 			"db:6379", nil, func(t *trail) { t.known, t.unanswered = &acquaintance{name: "db"}, "nobody answers" },
 			"web.1 on one asks for db, and is not answered", "web and db have no network in common",
 		},
+		"its node, with host access": {
+			"10.9.0.254:22",
+			[]stop{at(refused, place{kind: machine, name: "one", own: true})},
+			func(t *trail) { t.hostAccess = true },
+			"10.9.0.254:22/tcp: connection refused", "does not answer web.1: connection refused",
+		},
 		"the node's own network": {
 			"db:6379", nil, func(t *trail) { t.known = &acquaintance{name: "db", networks: []string{"host"}} }, "web.1 on one finds no db",
 			"service db has network host, where no task finds it",

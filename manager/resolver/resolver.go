@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/containerd/containerd/v2/core/images"
@@ -64,6 +65,9 @@ func (r *Resolver) Resolve(ctx context.Context, s *state.State, name, auth strin
 	case held.pulled != nil:
 		return pin(name, ref, heldContent(held.pulled))
 	}
+	if used := inUse(s, ref.Name(), held.copies); used.digest != "" {
+		return pin(name, ref, used)
+	}
 	if held.worker != "" {
 		return nil, fmt.Errorf("image %q: only worker %s holds an image of that name, and what a name stands for comes from managers: run \"muster image load\" on a manager: %w",
 			name, held.worker, errdefs.ErrFailedPrecondition)
@@ -87,6 +91,8 @@ func heldContent(i *clusterpb.NodeImage) content {
 type holders struct {
 	loaded, pulled *clusterpb.NodeImage
 	worker         string
+	// copies are the digests of all images from archives that any node holds.
+	copies map[string]bool
 }
 
 // holding looks at what managers hold: what a name stands for is run by all
@@ -94,8 +100,12 @@ type holders struct {
 // differ about the name, the one that was named last counts; the digest decides
 // a tie, so that every manager says the same.
 func holding(s *state.State, name string) (h holders) {
+	h.copies = make(map[string]bool)
 	for n := range s.Nodes() {
 		for _, i := range n.GetImages() {
+			if i.GetLoaded() {
+				h.copies[i.GetDigest()] = true
+			}
 			switch {
 			case i.GetName() != name:
 			case n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER:
@@ -109,6 +119,25 @@ func holding(s *state.State, name string) (h holders) {
 		}
 	}
 	return h
+}
+
+// inUse returns which of the copies the name stands for in services, if any. So
+// a name outlives the manager that its image was loaded on, and still no worker says
+// what it means. Services that differ about it decide nothing.
+func inUse(s *state.State, name string, copies map[string]bool) (used content) {
+	for svc := range s.Services() {
+		for _, i := range svc.GetImages() {
+			if asked, err := image.Parse(i.GetImage()); err != nil || asked.Name() != name {
+				continue
+			}
+			_, pinned, _ := strings.Cut(i.GetPinned(), "@")
+			if used.digest != "" && used.digest != pinned || !copies[pinned] {
+				return content{}
+			}
+			used = content{digest: pinned, volumes: i.GetVolumes()}
+		}
+	}
+	return used
 }
 
 func later(a, b *clusterpb.NodeImage) *clusterpb.NodeImage {

@@ -101,6 +101,17 @@ func TestResolve(t *testing.T) {
 	loaded := v1.Hash{Algorithm: "sha256", Hex: strings.Repeat("1", 64)}
 	nothing := storetest.State(t)
 	right := login(`{"username": "user", "password": "secret"}`)
+	// usedAs is a state in which a worker alone holds the image, and services have pinned it.
+	usedAs := func(digests ...v1.Hash) *state.State {
+		s := holdsAs(t, clusterpb.NodeRole_NODE_ROLE_WORKER, image, loaded, true)
+		for i, digest := range digests {
+			id := fmt.Sprint("s", i)
+			s = storetest.Apply(t, s, state.PutService(&raftpb.PutService{
+				Id: id, Spec: &clusterpb.ServiceSpec{Name: id}, Images: []*clusterpb.ResolvedImage{{Image: image, Pinned: image + "@" + digest.String()}},
+			}))
+		}
+		return s
+	}
 	tests := map[string]struct {
 		state       *state.State
 		image, auth string
@@ -117,6 +128,10 @@ func TestResolve(t *testing.T) {
 		"a worker alone holds it": {
 			holdsAs(t, clusterpb.NodeRole_NODE_ROLE_WORKER, image, loaded, true), image, "", "only worker alpha holds an image of that name", errdefs.IsFailedPrecondition,
 		},
+		"its manager is gone, and services use it": {usedAs(loaded, loaded), image, "", loaded.String(), nil},
+		"the worker holds another than they use":   {usedAs(here), image, "", "only worker alpha", errdefs.IsFailedPrecondition},
+		"they differ about it":                     {usedAs(loaded, here), image, "", "only worker alpha", errdefs.IsFailedPrecondition},
+
 		"no login":        {nothing, image, "", "wants a login", errdefs.IsFailedPrecondition},
 		"a wrong login":   {nothing, image, login(`{"username": "user", "password": "?"}`), "--with-registry-auth", errdefs.IsFailedPrecondition},
 		"no such tag":     {nothing, host + "/team/web:2", right, "does not have it", errdefs.IsNotFound},

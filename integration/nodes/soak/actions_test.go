@@ -131,6 +131,7 @@ func faults() []action {
 		{name: "interrupt a pod on", do: interruptPod},
 		{name: "wipe", do: wipe},
 		{name: "clone", do: clone},
+		{name: "churn networks and services by", do: churn},
 		{name: "freeze the disk of the leader,", on: (*soak).leader, do: freezeDisk},
 		{name: "freeze the disk of a manager that follows,", on: (*soak).follower, do: freezeDisk},
 		{name: "freeze the disk of a worker,", on: (*soak).worker, do: freezeDisk},

@@ -1,0 +1,91 @@
+package soak
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/fleet"
+)
+
+// churnChanges is how many changes one churn makes: an hour has more than a thousand.
+const churnChanges = 150
+
+// churn makes random changes without waiting for any, and has the leader's daemon die
+// in their middle. Then names have to mean what the state says, and kernels to hold it.
+// What it leaks is found at the end of the soak.
+func churn(s *soak, n *nodes.Node) {
+	by := s.manager(n)
+	for made := range churnChanges {
+		for tries := 1; !changeAnything(s, by, n); tries++ {
+			if tries == churnChanges {
+				s.t.Fatalf("%s refused %d changes in a row", by.Name, tries)
+			}
+		}
+		if made == churnChanges/2 {
+			leader := s.leader()
+			leader.KillDaemon()
+			leader.Start()
+		}
+	}
+	by.MustMuster("node", "update", "--availability", "active", n.Name)
+	s.whole()
+	for service := range strings.FieldsSeq(by.MustMuster("service", "ls", "--filter", "label=churn", "--format", "{{.Name}}")) {
+		s.Eventually("the name of "+service+" to mean its tasks", whole, func() error { return namesItsTasks(s, by, service) })
+		by.MustMuster("service", "rm", service)
+	}
+	s.Eventually("the networks to be free", whole, func() error {
+		by.MustMuster("network", "prune", "--force", "--filter", "label=churn")
+		if left := by.MustMuster("network", "ls", "--quiet", "--filter", "label=churn"); left != "" {
+			return errors.New(left)
+		}
+		return nil
+	})
+}
+
+// changeAnything tries one change, and reports whether it was made: many are of what
+// is not there, or is in use.
+func changeAnything(s *soak, by, n *nodes.Node) bool {
+	service, network := fmt.Sprint("churn", s.rand.IntN(3)), fmt.Sprint("churned", s.rand.IntN(3))
+	commands := []string{
+		"network create --label churn " + network,
+		"network create --label churn --ipv6 " + network,
+		"network rm " + network,
+		"service create -d --label churn --name " + service + " --network back --network " + network +
+			" --update-monitor 0s --update-failure-action continue --restart-delay 0s --stop-signal KILL busybox:latest sleep 3000000",
+		"service update -d --network-add " + network + " " + service,
+		"service update -d --network-rm " + network + " " + service,
+		"service update -d --endpoint-mode " + []string{"vip", "dnsrr"}[s.rand.IntN(2)] + " " + service,
+		fmt.Sprintf("service scale -d %s=%d", service, s.rand.IntN(4)),
+		"service rm " + service,
+		"node update --availability " + []string{"active", "drain"}[s.rand.IntN(2)] + " " + n.Name,
+	}
+	if s.rand.IntN(20) == 0 {
+		s.signal(s.Nodes[s.rand.IntN(len(s.Nodes))], unix.SIGKILL, "sleep 3000000")
+	}
+	command := commands[s.rand.IntN(len(commands))]
+	r := by.Muster(strings.Fields(command)...)
+	if r.Exit != 0 && r.Exit != 1 {
+		s.t.Fatalf("muster %s: exit %d: %s", command, r.Exit, r.Stderr)
+	}
+	return r.Exit == 0
+}
+
+// namesItsTasks holds when a task finds those of a service that the managers list.
+func namesItsTasks(s *soak, by *nodes.Node, service string) error {
+	want := strings.Fields(by.MustMuster("network", "inspect", "--verbose", "--format",
+		fmt.Sprintf(`{{range (index .Services %q).Tasks}}{{println .EndpointIP}}{{end}}`, service), "back"))
+	return s.fromLedger(func(from *nodes.Namespace) error {
+		found, _, err := fleet.LookUp(from, "tasks."+service)
+		slices.Sort(found)
+		slices.Sort(want)
+		if err == nil && !slices.Equal(found, want) {
+			err = fmt.Errorf("it means %v, want %v", found, want)
+		}
+		return err
+	})
+}

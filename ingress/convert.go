@@ -68,6 +68,7 @@ func (r route) netlink(link int) *netlink.Route {
 		return n
 	}
 	n.LinkIndex, n.Gw = link, r.via.AsSlice()
+	n.MTU, n.MTULock = r.mtu, r.mtu > 0 && r.dst.Addr().Is6() // else IPv6 forwards by the device's
 	n.SetFlag(netlink.FLAG_ONLINK)
 	return n
 }

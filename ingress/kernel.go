@@ -22,6 +22,9 @@ import (
 // kernel switches IPv6 off on others.
 const leastMTU6 = 1280
 
+// leastMTU4 is the size of a packet that every host of IPv4 takes, in bytes (RFC 791).
+const leastMTU4 = 576
+
 // kernel reads and writes the network state of the calling thread's network namespace.
 type kernel struct {
 	nl   *netlink.Handle
@@ -232,10 +235,22 @@ func parseRoute(data []byte) (r listedRoute, ok bool) {
 			r.table = number(a.Data)
 		case unix.RTA_OIF:
 			r.link = int(number(a.Data))
+		case unix.RTA_METRICS:
+			r.mtu = mtuOf(a.Data)
 		}
 	}
 	r.dst = netip.PrefixFrom(dst, int(data[1])) // rtm_dst_len
 	return r, r.dst.IsValid()
+}
+
+// mtuOf returns the MTU among the metrics of a route, 0 if there is none.
+func mtuOf(metrics []byte) int {
+	for a, rest, more := dump.Next(metrics); more; a, rest, more = dump.Next(rest) {
+		if a.Kind == unix.RTAX_MTU {
+			return int(number(a.Data))
+		}
+	}
+	return 0
 }
 
 func number(b []byte) uint32 {

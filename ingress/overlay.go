@@ -113,6 +113,22 @@ func looseFilter(strict bool) string {
 	return "0"
 }
 
+// mtuTo is the MTU of a route to an address behind another node, in bytes; 0 where the
+// path there carries what the device does.
+func (o overlay) mtuTo(n Node, a netip.Addr) int {
+	if n.PathMTU == 0 {
+		return 0
+	}
+	mtu, least := n.PathMTU, leastMTU4
+	if !o.leadsPorts() {
+		mtu -= encryptedOverhead
+	}
+	if a.Is6() {
+		least = leastMTU6
+	}
+	return min(max(mtu, least), o.mtu)
+}
+
 // planNode leads to another node and to its tasks.
 func (o overlay) planNode(s *state, n Node, networks map[string]Network) {
 	m := nodeMAC(n.Index)
@@ -124,7 +140,7 @@ func (o overlay) planNode(s *state, n Node, networks map[string]Network) {
 			continue
 		}
 		s.routes.add(route{dev: o.name, dst: host(t), via: t, table: unix.RT_TABLE_MAIN})
-		s.routes.add(route{dev: o.name, dst: everything(t), via: t, table: nodeTable(n.Index)})
+		s.routes.add(route{dev: o.name, dst: everything(t), via: t, table: nodeTable(n.Index), mtu: o.mtuTo(n, t)})
 		s.rules.add(policy{
 			v6: t.Is6(), priority: rulePriority + 1,
 			mark: nodeMark(n.Index), mask: markAll, table: nodeTable(n.Index),
@@ -137,9 +153,9 @@ func (o overlay) planNode(s *state, n Node, networks map[string]Network) {
 		for _, a := range at.Addrs {
 			switch a = a.Unmap(); {
 			case a.Is4():
-				s.routes.add(route{dev: o.name, dst: host(a), via: tunnels[0], table: unix.RT_TABLE_MAIN})
+				s.routes.add(route{dev: o.name, dst: host(a), via: tunnels[0], table: unix.RT_TABLE_MAIN, mtu: o.mtuTo(n, a)})
 			case o.ipv6:
-				s.routes.add(route{dev: o.name, dst: host(a), via: tunnels[1], table: unix.RT_TABLE_MAIN})
+				s.routes.add(route{dev: o.name, dst: host(a), via: tunnels[1], table: unix.RT_TABLE_MAIN, mtu: o.mtuTo(n, a)})
 			}
 		}
 	}

@@ -78,6 +78,7 @@ type Plane struct {
 	leftOut  map[string]error // networks that the kernel does not hold, and why
 	detached map[string]bool  // tasks detached that Want may still name
 	busy     map[string]*taskLock
+	pathMTUs map[netip.Addr]int // of paths narrower than the device, by the node's underlay address
 }
 
 // taskLock serialises work on one task.
@@ -122,11 +123,16 @@ func (p *Plane) Set(w *Want) {
 	for _, err := range bad {
 		p.log.Warn("the data plane leaves a node out", "err", err)
 	}
-	p.want.Store(w)
 	p.mu.Lock()
+	defer p.mu.Unlock()
+	setWant(p, w)
+}
+
+// setWant leaves a Want for Run; p.mu is held.
+func setWant(p *Plane, w *Want) {
+	p.want.Store(w.withPathMTUs(p.pathMTUs))
 	close(p.told)
 	p.told = make(chan struct{})
-	p.mu.Unlock()
 	select {
 	case p.changed <- struct{}{}:
 	default:

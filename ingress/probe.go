@@ -24,8 +24,6 @@ import (
 )
 
 const (
-	// smallEcho is the size of a packet that every path carries, in bytes.
-	smallEcho = 100
 	// dialTimeout bounds how long a task may take to accept a connection.
 	dialTimeout = 2 * time.Second
 	// refusalTime is how long it may take to hear that a datagram is refused.
@@ -77,134 +75,26 @@ func (p prober) tunnels(ctx context.Context) (lines []string, err error) {
 	if mtu == 0 {
 		return nil, nil // there is no tunnel yet
 	}
-	var fits, full []bool
-	var narrow []Node
-	var most []int // that they answer
-	err = namespace.In(p.cfg.Netns, func() (err error) {
-		if fits, err = tunnelsCarry(ctx, w, w.Nodes, smallEcho); err != nil {
-			return err
-		}
-		if full, err = tunnelsCarry(ctx, w, chosen(w.Nodes, fits), mtu); err != nil {
-			return err
-		}
-		narrow = chosen(chosen(w.Nodes, fits), not(full))
-		most, err = largest(ctx, narrow, mtu)
-		return err
-	})
+	found, err := surveyPaths(ctx, p.cfg.Netns, w, w.Nodes, mtu)
 	if err != nil {
 		return nil, err
 	}
-	for _, n := range chosen(w.Nodes, not(fits)) {
+	for _, n := range found.silent {
 		if allEncrypted(w.Networks) {
 			continue // see encrypted
 		}
 		lines = append(lines, fmt.Sprintf("node %s does not answer through the tunnel: UDP port %d is closed on the way between %s and it, or open to packets of the state NEW alone, which these are not (UNTRACKED), or its data plane does not work",
 			n.at(), vxlanPort(w, p.cfg), w.Self.Underlay.Unmap()))
 	}
-	for i, n := range narrow {
+	for i, n := range found.narrow {
 		lower := "lower"
-		if most[i] > 0 {
-			lower = fmt.Sprintf("%d at most", most[i]+overhead(w.Self.Underlay))
+		if found.most[i] > 0 {
+			lower = fmt.Sprintf("%d at most", found.most[i]+overhead(w.Self.Underlay))
 		}
 		lines = append(lines, fmt.Sprintf("node %s answers through the tunnel, but not to packets of %d bytes: the way there carries less than the %d bytes of this node's device, so its MTU has to be %s",
 			n.at(), mtu, mtu+overhead(w.Self.Underlay), lower))
 	}
 	return lines, nil
-}
-
-// largest returns the size of the largest packets below a size that each node
-// itself answers, in bytes; 0 if it answers none, as where its rules drop what is
-// for itself.
-func largest(ctx context.Context, nodes []Node, size int) ([]int, error) {
-	const parts = 16 // of what is left, each time
-	most, less, step := make([]int, len(nodes)), slices.Repeat([]int{size}, len(nodes)), make([]int, len(nodes))
-	for {
-		var echoes []echo.Request
-		var of []int // node of each echo
-		for i, n := range nodes {
-			step[i] = max(1, (less[i]-most[i])/parts)
-			for s := most[i] + step[i]; s < less[i]; s += step[i] {
-				echoes, of = append(echoes, echo.Request{To: tunnel4(n.Index), Size: s}), append(of, i)
-			}
-		}
-		if len(echoes) == 0 {
-			return most, nil
-		}
-		got, err := echo.Answered(ctx, echoes)
-		if err != nil {
-			return nil, err
-		}
-		for j, i := range of {
-			if got[j] {
-				most[i] = max(most[i], echoes[j].Size)
-			}
-		}
-		for i := range nodes {
-			if less[i] = min(less[i], most[i]+step[i]); most[i] == 0 {
-				less[i] = 0 // it answers none
-			}
-		}
-	}
-}
-
-// chosen returns those for which yes holds.
-func chosen(nodes []Node, yes []bool) (list []Node) {
-	for i, n := range nodes {
-		if yes[i] {
-			list = append(list, n)
-		}
-	}
-	return list
-}
-
-func not(list []bool) []bool {
-	inverse := make([]bool, len(list))
-	for i, v := range list {
-		inverse[i] = !v
-	}
-	return inverse
-}
-
-// tunnelsCarry reports of each node whether it answers packets of a size, in
-// bytes. Those that do not are asked once more at an address that no task has:
-// the "unreachable" of their kernels comes back by the same way, also where
-// their own rules drop what is for the node itself. That is the second choice
-// because kernels send few of these a second.
-func tunnelsCarry(ctx context.Context, w *Want, nodes []Node, size int) ([]bool, error) {
-	var echoes []echo.Request
-	for _, n := range nodes {
-		echoes = append(echoes, echo.Request{To: tunnel4(n.Index), Size: size})
-	}
-	carry, err := echo.Answered(ctx, echoes)
-	to, ok := unusedAddr(w)
-	if err != nil || !ok || !slices.Contains(carry, false) {
-		return carry, err
-	}
-	var again []echo.Request
-	var which []int
-	for i, n := range nodes {
-		if !carry[i] {
-			again, which = append(again, echo.Request{To: to, Mark: nodeMark(n.Index), Size: size}), append(which, i)
-		}
-	}
-	late, err := echo.Answered(ctx, again)
-	for i, ok := range late {
-		carry[which[i]] = ok
-	}
-	return carry, err
-}
-
-// unusedAddr returns the last IPv4 address of the first network, which no task gets.
-func unusedAddr(w *Want) (netip.Addr, bool) {
-	list := subnets(w, false)
-	if len(list) == 0 {
-		return netip.Addr{}, false
-	}
-	a := list[0].Addr().As4()
-	for bit := list[0].Bits(); bit < 32; bit++ {
-		a[bit/8] |= 0x80 >> (bit % 8)
-	}
-	return netip.AddrFrom4(a), true
 }
 
 // at names a node by the address that people know.

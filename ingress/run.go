@@ -87,6 +87,7 @@ func runBeside(ctx context.Context, p *Plane) (wait func()) {
 	wg.Go(func() { p.watcher.run(ctx) })
 	wg.Go(func() { p.encryption.Run(ctx) })
 	wg.Go(func() { sweepFlows(ctx, p) })
+	wg.Go(func() { discoverPaths(ctx, p) })
 	return wg.Wait
 }
 

@@ -89,6 +89,7 @@ type route struct {
 	dst   netip.Prefix
 	via   netip.Addr
 	table uint32
+	mtu   int // in bytes; that of the device if 0
 }
 
 // policy is a policy routing rule.
@@ -205,7 +206,11 @@ func (r route) String() string {
 	if !r.via.IsValid() {
 		return fmt.Sprintf("%s unreachable", r.dst)
 	}
-	return fmt.Sprintf("%s via %s on %s table %d", r.dst, r.via, r.dev, r.table)
+	text := fmt.Sprintf("%s via %s on %s table %d", r.dst, r.via, r.dev, r.table)
+	if r.mtu > 0 {
+		text += fmt.Sprint(" mtu ", r.mtu)
+	}
+	return text
 }
 
 func (p policy) String() string {

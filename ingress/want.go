@@ -70,6 +70,9 @@ type Node struct {
 	// Key is the public key of its WireGuard. Without one it is not reached in
 	// encrypted networks.
 	Key wireguard.Key
+	// PathMTU is the largest packet that reaches it by the device Overlay, in bytes; 0 if
+	// that is the device's MTU. The plane finds it out, and overwrites what is here.
+	PathMTU int
 	// Attachments are those of the tasks on the node.
 	Attachments []Attachment
 }

@@ -51,6 +51,7 @@ func Answered(ctx context.Context, echoes []Request) ([]bool, error) {
 		return nil, fmt.Errorf("open a socket for ICMP: %w", err)
 	}
 	defer packets.Close()
+	defer context.AfterFunc(ctx, func() { _ = packets.Close() })()
 	conn, ok := packets.(*net.IPConn)
 	if !ok {
 		return nil, fmt.Errorf("open a socket for ICMP: got a %T", packets)

@@ -1,0 +1,89 @@
+package ingress
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// TestNarrowPath: the path to one of two other nodes carries less than the devices
+// do. Tasks send smaller packets there, and only there.
+func TestNarrowPath(t *testing.T) {
+	for name, tt := range map[string]struct {
+		v6     bool
+		narrow func(l *lab)
+		mtu    int
+	}{
+		// A veth takes 4 bytes more than its MTU, for a VLAN's tag.
+		"large packets vanish": {false, func(l *lab) { l.ip(l.nodes[1].netns, "link set e0 mtu 1396") }, 1350},
+		"a router refuses them": {true, func(l *lab) {
+			l.in(l.client, "sysctl", "-qw", "net.ipv6.conf.all.forwarding=1")
+			l.ip(l.client, "addr add fe80::2/64 dev e0 nodad") // which a router looks for neighbours from
+			l.ip(l.client, "route add %s dev e0 mtu lock 1400", l.nodes[1].Underlay)
+			l.ip(l.nodes[0].netns, "route add %s via %s", l.nodes[1].Underlay, l.addr6(1))
+		}, 1330},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l := newLab(t, 3, tt.v6)
+			l.apply()
+			from, far, near := l.task(0, "from", "front"), l.task(1, "far", "front"), l.task(2, "near", "front")
+			l.apply()
+			tt.narrow(l)
+			n, lowered := l.nodes[0], fmt.Sprint("mtu ", tt.mtu)
+			runPlane(t, n.plane)
+			for !strings.Contains(l.ip(n.netns, "route show %s", far.in("front")[0]), lowered) || len(l.diff(0)) > 0 {
+				select {
+				case <-n.applied:
+				case <-time.After(time.Minute):
+					t.Fatalf("no route has %s, or the kernel differs: %q\n%s", lowered, l.diff(0), l.ip(n.netns, "route"))
+				}
+			}
+			for _, to := range slices.Concat(far.in("front"), near.in("front")) {
+				c, err := l.dial(l.of(from), "tcp", netip.AddrPortFrom(to, 80).String())
+				if err == nil {
+					_, err = c.Write(make([]byte, 8000))
+				}
+				if err == nil {
+					_, err = l.ask(c)
+				}
+				if err != nil {
+					t.Fatalf("8,000 bytes to %s: %v", to, err)
+				}
+				route := l.in(l.of(from), "ip", "route", "get", to.String())
+				if strings.Contains(route, lowered) != slices.Contains(far.addrs(), to) {
+					t.Errorf("the task's route is %q", route)
+				}
+			}
+		})
+	}
+}
+
+func TestSurveysBackOff(t *testing.T) {
+	var schedule surveySchedule
+	var got []int
+	for second := range 1200 {
+		if len(schedule.due(example().Nodes, time.Unix(int64(second), 0))) > 0 {
+			got = append(got, second)
+		}
+	}
+	if want := []int{0, 1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 812, 1112}; !slices.Equal(got, want) {
+		t.Errorf("surveyed after %v s, want %v", got, want)
+	}
+}
+
+func TestSurveyUpdatesMTUs(t *testing.T) {
+	var nodes []Node
+	before := map[netip.Addr]int{addr("192.0.2.99"): 1300} // of a node that is gone
+	for i := range 5 {
+		nodes = append(nodes, Node{Underlay: addr(fmt.Sprint("192.0.2.", i))})
+		before[nodes[i].Underlay] = 1300
+	}
+	found := survey{wide: nodes[:1], silent: nodes[1:2], narrow: nodes[2:4], most: []int{1400, 0}}
+	if got, want := fmt.Sprint(found.update(before, nodes)), "map[192.0.2.1:1300 192.0.2.2:1400 192.0.2.3:1300 192.0.2.4:1300]"; got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
+}

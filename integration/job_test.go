@@ -7,6 +7,7 @@ import (
 
 	"github.com/muster/muster/integration/cluster"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/raftstore/state"
@@ -24,7 +25,7 @@ func aJob(completions, concurrent uint32) func(*clusterpb.ServiceSpec) {
 func completedSlots(s *state.State, svc *clusterpb.Service) map[uint32]bool {
 	slots := make(map[uint32]bool)
 	for t := range s.TasksOf(svc.GetId()) {
-		if t.GetStatus().GetState() == lifecycle.Complete && t.GetSpecVersion() == svc.GetSpecVersion() {
+		if t.GetStatus().GetState() == lifecycle.Complete && t.GetRun() == job.Current(svc.GetJob()).GetNumber() {
 			slots[t.GetSlot()] = true
 		}
 	}

@@ -38,7 +38,7 @@ const layers = `
 	NOTHING < internal/quota < dispatcher/listen, ingress/gossip;
 	NOTHING < internal/repeat < raftstore, dispatcher/listen;
 	NOTHING < internal/sharded < dispatcher/*, ingress;
-	NOTHING < internal/text < proto/template < proto/spec;
+	NOTHING < internal/text < proto/schedule, proto/template < proto/spec;
 
 	# The replicated state. What it is knows nothing of how it is replicated.
 	PROTO < raftstore/state < raftstore;

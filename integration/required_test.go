@@ -46,6 +46,7 @@ var optional = map[string]string{
 	"IssueNodeCertificateRequest.token":     "the caller's certificate is renewed",
 	"MoveNodeRequest.remote_addr":           "a manager that the node knows",
 	"PullImageRequest.registry_auth":        "no login",
+	"RunServiceRequest.args":                "the job's own",
 }
 
 // requests calls f with the name of each method that is asked one request, and

@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/manager/orchestrator/reaper"
 	"github.com/muster/muster/manager/orchestrator/rebalance"
 	"github.com/muster/muster/manager/orchestrator/restart"
+	"github.com/muster/muster/manager/orchestrator/runs"
 	"github.com/muster/muster/manager/orchestrator/update"
 	"github.com/muster/muster/manager/scheduler"
 	"github.com/muster/muster/manager/volumes"
@@ -30,6 +31,7 @@ import (
 func controllers() []*control.Controller {
 	return []*control.Controller{
 		clock.Controller(),                    // sets the clock back, where the last leader's was ahead
+		runs.Controller(),                     // begins and ends the runs of jobs
 		fill.Controller(id.New),               // fills the slots of services
 		update.Controller(id.New, time.Now()), // rolls slots that are out of date
 		restart.Controller(),                  // starts replacements when their time has come

@@ -176,11 +176,13 @@ func (f *follower) look(ctx context.Context) (time.Duration, error) {
 	now := time.Now()
 	f.report = f.tracker.Look(f.seen, now)
 	f.learnNodes(ctx)
-	f.drawer.draw(f.report)
+	if !f.report.Idle {
+		f.drawer.draw(f.report)
+	}
 	if f.report.Verdict != Waiting {
 		return 0, nil
 	}
-	if f.report.Phase != f.phase || f.report.Headway > f.best || f.report.Job && f.report.Running > 0 {
+	if f.report.Phase != f.phase || f.report.Headway > f.best || f.report.Job && f.report.Running > 0 || f.report.Pending {
 		f.phase, f.best, f.bestAt = f.report.Phase, f.report.Headway, now
 	}
 	limit := patience(f.seen.GetService().GetSpec())

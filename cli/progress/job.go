@@ -1,60 +1,91 @@
 package progress
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
+	"github.com/muster/muster/cli/render"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
 )
 
-// lookAtJob judges a view of a job. It is over when each of its slots has
-// completed in the present run, or was given up.
+// lookAtJob judges a view of a job by what the managers have recorded of the run
+// that is waited for.
 func lookAtJob(goal Goal, v *controlpb.FollowServiceResponse, now time.Time) Report {
 	svc := v.GetService()
-	r := Report{Job: true}
-	bySlot, run := make(map[uint32][]*clusterpb.Task), []*clusterpb.Task(nil)
-	for _, t := range v.GetTasks() {
-		if t.GetSpecVersion() == svc.GetSpecVersion() {
-			bySlot[t.GetSlot()], run = append(bySlot[t.GetSlot()], t), append(run, t)
-		}
-	}
-	failed := 0
-	for _, number := range slices.Sorted(maps.Keys(bySlot)) {
-		tasks := bySlot[number]
-		t := slices.MinFunc(tasks, lifecycle.NewestFirst)
-		if i := slices.IndexFunc(tasks, func(t *clusterpb.Task) bool { return t.GetStatus().GetState() == lifecycle.Complete }); i >= 0 {
-			t = tasks[i]
-			r.Completed++
-		}
-		s := Slot{
-			Name: id.Short(pod.Slot(t)), TaskID: t.GetId(), NodeID: t.GetNodeId(), State: t.GetStatus().GetState(),
-			Reason: reason(t, lastFailure(tasks, t), now), Done: t.GetStatus().GetState() == lifecycle.Complete || lifecycle.GivenUp(t),
-		}
-		switch {
-		case lifecycle.GivenUp(t):
-			failed++
-		case lifecycle.Serving(t):
-			r.Running++
-		}
-		r.Slots = append(r.Slots, s)
-	}
+	tasks := slices.DeleteFunc(slices.Clone(v.GetTasks()), func(t *clusterpb.Task) bool {
+		return t.GetRun() != goal.Run || t.GetDesired() >= lifecycle.Remove
+	})
+	r, failed := reportRun(tasks, now)
 	r.Desired = int(spec.Replicas(svc.GetSpec()))
 	if spec.IsGlobal(svc.GetSpec()) {
 		r.Desired = r.Completed + int(v.GetDesired())
 	}
-	r.Headway = r.Completed + r.Running
-	if svc.GetVersion() < goal.Version || r.Completed+failed < r.Desired {
-		return r
-	}
-	r.Verdict = Converged
-	if failed > 0 {
-		r.Verdict, r.Failure = Ended, failure(svc, run)
+	switch run := job.Find(svc.GetJob(), goal.Run); {
+	case svc.GetVersion() < goal.Version:
+	case goal.Run == 0:
+		r.Idle = true
+		r.Verdict, r.Message = nextRun(svc)
+	case goal.Run > svc.GetJob().GetLastNumber(), run.GetState() == job.Queued:
+		r.Pending = true
+	case run == nil:
+		r.Verdict, r.Message = Flawed, fmt.Sprintf("run %d is no longer in its history", goal.Run)
+	case run.GetState() == job.Replaced:
+		r.Verdict, r.Message = Flawed, fmt.Sprintf("run %d was replaced by a later one", goal.Run)
+	case run.GetState() == job.Completed:
+		r.Verdict = Converged
+	case run.GetState() == job.Failed && len(failed) == 0: // their slots were removed since
+		r.Verdict, r.Message = Flawed, fmt.Sprintf("run %d failed", goal.Run)
+	case run.GetState() == job.Failed:
+		r.Verdict, r.Failure = Ended, failure(svc, failed)
 	}
 	return r
+}
+
+// nextRun says when a job runs next, once the leader has worked that out.
+func nextRun(svc *clusterpb.Service) (Verdict, string) {
+	next := svc.GetJob().GetNextAt()
+	switch {
+	case !job.IsScheduled(svc.GetSpec()):
+		return Converged, "it has no schedule; \"muster service run\" runs it"
+	case next == nil:
+		return Waiting, ""
+	}
+	return Converged, "next run at " + render.InZone(next, svc.GetSpec().GetJob().GetTimeZone())
+}
+
+// reportRun tells what each slot does with the tasks of one run. failed are those
+// that failed and were the last of their slots.
+func reportRun(run []*clusterpb.Task, now time.Time) (r Report, failed []*clusterpb.Task) {
+	bySlot := make(map[uint32][]*clusterpb.Task)
+	for _, t := range run {
+		bySlot[t.GetSlot()] = append(bySlot[t.GetSlot()], t)
+	}
+	for _, number := range slices.Sorted(maps.Keys(bySlot)) {
+		tasks := bySlot[number]
+		t := slices.MinFunc(tasks, lifecycle.NewestFirst)
+		completed := slices.IndexFunc(tasks, func(t *clusterpb.Task) bool { return t.GetStatus().GetState() == lifecycle.Complete })
+		switch {
+		case completed >= 0:
+			t = tasks[completed]
+			r.Completed++
+		case lifecycle.IsFailure(t.GetStatus().GetState()):
+			failed = append(failed, t)
+		case lifecycle.Serving(t):
+			r.Running++
+		}
+		r.Slots = append(r.Slots, Slot{
+			Name: id.Short(pod.Slot(t)), TaskID: t.GetId(), NodeID: t.GetNodeId(), State: t.GetStatus().GetState(),
+			Reason: reason(t, lastFailure(tasks, t), now), Done: completed >= 0 || lifecycle.GivenUp(t),
+		})
+	}
+	r.Job, r.Headway = true, r.Completed+r.Running
+	return r, failed
 }

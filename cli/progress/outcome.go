@@ -88,6 +88,8 @@ func (f *follower) outcome(ctx context.Context) error {
 // reached says what there is to say of a service that is as it was asked for.
 func (r Report) reached() string {
 	switch {
+	case r.Idle:
+		return r.Message
 	case r.Job:
 		return "complete"
 	case r.Desired == 0 && r.Global:

@@ -20,7 +20,8 @@ const (
 	Paused
 	// Canary: the new tasks run beside the old ones and wait for promotion.
 	Canary
-	// Flawed: the update or rollback came to its end, and slots failed in it.
+	// Flawed: the update or rollback came to its end, and slots failed in it; or
+	// the run of a job has no outcome to tell.
 	Flawed
 	// Ended: tasks ended, and the restart policy lets them be.
 	Ended
@@ -39,6 +40,11 @@ type Report struct {
 	// are at it.
 	Job       bool
 	Completed int
+	// Pending tells that the run has not begun: it waits for its time or its turn.
+	Pending bool
+	// Idle tells that no task is asked for, so there is no progress to show. Message
+	// says why.
+	Idle bool
 	// Before is how many of the others serve with a task from before the change.
 	Before int
 	// Phase is the state of the rollout, Message what it says of itself.

@@ -29,6 +29,8 @@ type Goal struct {
 	Before *clusterpb.Service
 	// Rollback tells that a completed rollback is what was asked for.
 	Rollback bool
+	// Run is the number of the run to wait for, if the service is a job; 0 is none.
+	Run uint64
 }
 
 // routeLimit is how long the nodes are waited for to route to the tasks as they

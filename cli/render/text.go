@@ -61,3 +61,16 @@ func Pairs(m map[string]string) (list []string) {
 	}
 	return list
 }
+
+// InZone is t as the clocks of an IANA time zone show it, or in UTC when the zone is
+// not known here. It is empty when t is unset.
+func InZone(t *timestamppb.Timestamp, zone string) string {
+	if t == nil {
+		return ""
+	}
+	at := t.AsTime()
+	if location, err := time.LoadLocation(zone); err == nil {
+		at = at.In(location)
+	}
+	return at.Format(time.DateTime + " MST")
+}

@@ -76,6 +76,9 @@ func listRow(env *command.Env, v *controlpb.ServiceView) render.Row {
 	case n > 0:
 		replicas += fmt.Sprintf(" (max %d per node)", n)
 	}
+	if next := svc.GetJob().GetNextAt(); next != nil {
+		replicas += ", next " + render.InZone(next, svc.GetSpec().GetJob().GetTimeZone())
+	}
 	return render.Row{
 		"ID":          render.ID(svc.GetId(), false),
 		"Name":        svc.GetSpec().GetName(),

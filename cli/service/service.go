@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/progress"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/job"
 )
 
 // New returns the service command.
@@ -30,6 +31,8 @@ func New(env *command.Env) *cobra.Command {
 		newResumeCommand(env),
 		newRemoveCommand(env),
 		newRollbackCommand(env),
+		newRunCommand(env),
+		newRunsCommand(env),
 		newScaleCommand(env),
 		newUpdateCommand(env),
 		newWaitCommand(env),
@@ -54,5 +57,17 @@ func (o waitOptions) wait(ctx context.Context, env *command.Env, svc *clusterpb.
 		return nil
 	}
 	goal.Version, goal.Rollout = svc.GetVersion(), svc.GetUpdate().GetVersion()
+	goal.Run = runToAwait(goal.Before, svc)
 	return progress.Follow(ctx, env, svc, progress.Options{Goal: goal, Quiet: o.quiet, Timeout: o.timeout})
+}
+
+// runToAwait is the number of the run that a command waits for after it changed a
+// job from before to svc; 0 is none. The runs of a schedule are not its doing.
+func runToAwait(before, svc *clusterpb.Service) uint64 {
+	run := job.Current(svc.GetJob())
+	begun := before != nil && run.GetNumber() > before.GetJob().GetLastNumber() && run.GetTrigger() == clusterpb.JobRun_TRIGGER_UPDATE
+	if begun || job.IsOpen(svc) && !job.IsScheduled(svc.GetSpec()) {
+		return run.GetNumber()
+	}
+	return 0
 }

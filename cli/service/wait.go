@@ -9,23 +9,25 @@ import (
 	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/progress"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/spec"
 )
+
+// jobExitHelp explains the exit status of the commands that wait for a run.
+const jobExitHelp = `Exit status:
+    0  all of its tasks have completed
+    N  that of the task which failed last and is not restarted; 1 if it has none
+    5  also: not ended in time; the job goes on in the background
+  130  also: interrupted; the job goes on in the background`
 
 func newWaitCommand(env *command.Env) *cobra.Command {
 	var opts progress.Options
 	cmd := &cobra.Command{
 		Use:   "wait [OPTIONS] JOB",
 		Short: "Wait until a job has ended",
-		Long: `Wait until a job has ended.
-
-Exit status:
-    0  all of its tasks have completed
-    N  that of the task which failed last and is not restarted; 1 if it has none
-    5  also: not ended in time; the job goes on in the background
-  130  also: interrupted; the job goes on in the background`,
-		Args: command.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error { return runWait(cmd.Context(), env, args[0], opts) },
+		Long:  "Wait until the current run of a job has ended. If a scheduled job has none, wait for its next run.\n\n" + jobExitHelp,
+		Args:  command.ExactArgs(1),
+		RunE:  func(cmd *cobra.Command, args []string) error { return runWait(cmd.Context(), env, args[0], opts) },
 	}
 	fs := cmd.Flags()
 	flags.On(fs, &opts.Quiet, "quiet", "q", "suppress progress output")
@@ -45,6 +47,10 @@ func runWait(ctx context.Context, env *command.Env, name string, opts progress.O
 	if !spec.IsJob(svc.GetSpec()) {
 		return command.Misusef("service %s is %s, which does not end: only jobs can be waited for", name, spec.Mode(svc.GetSpec()))
 	}
-	opts.Goal, opts.ExitStatus = progress.Goal{Version: svc.GetVersion()}, true
+	run := job.Current(svc.GetJob()).GetNumber()
+	if run == 0 && job.IsScheduled(svc.GetSpec()) {
+		run = svc.GetJob().GetLastNumber() + 1
+	}
+	opts.Goal, opts.ExitStatus = progress.Goal{Version: svc.GetVersion(), Run: run}, true
 	return progress.Follow(ctx, env, svc, opts)
 }

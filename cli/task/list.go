@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
@@ -86,6 +87,9 @@ func filters() []noun.Filter[*clusterpb.Task] {
 	return []noun.Filter[*clusterpb.Task]{
 		noun.Prefix("id", (*clusterpb.Task).GetId),
 		noun.Prefix("name", pod.ShortName),
+		{Key: "run", Match: func(f render.Filters, t *clusterpb.Task) bool {
+			return f.Match("run", strconv.FormatUint(t.GetRun(), 10))
+		}},
 		{Key: "node"}, // find asks for no others
 		noun.Labels("label", func(t *clusterpb.Task) map[string]string { return pod.Main(t.GetSpec()).GetLabels() }),
 		{Key: "desired-state", Check: checkState, Match: func(f render.Filters, t *clusterpb.Task) bool {

@@ -19,7 +19,7 @@ type Service struct {
 	Endpoint      Endpoint
 	UpdateStatus  *swarm.UpdateStatus  `json:",omitempty"`
 	ServiceStatus *swarm.ServiceStatus `json:",omitempty"`
-	JobStatus     *swarm.JobStatus     `json:",omitempty"`
+	JobStatus     *JobStatus           `json:",omitempty"`
 	// Pods is left to those who know the tasks: see [PodsOf].
 	Pods []Pod `json:",omitempty"`
 	// AnonymousVolumes are the paths of the images' own volumes, which go with each task.
@@ -39,7 +39,8 @@ type ServiceSpec struct {
 	Priority         int32   `json:",omitempty"`
 	PreemptionBudget *uint32 `json:",omitempty"`
 	// AllowFrom are who may call the service in its networks.
-	AllowFrom []string `json:",omitempty"`
+	AllowFrom []string   `json:",omitempty"`
+	JobPolicy *JobPolicy `json:",omitempty"`
 }
 
 // ServiceOf returns s in Docker's shape.
@@ -53,7 +54,7 @@ func ServiceOf(s *clusterpb.Service) Service {
 	}
 	out.AnonymousVolumes = spec.AnonymousVolumes(s)
 	if spec.IsJob(s.GetSpec()) {
-		out.JobStatus = &swarm.JobStatus{JobIteration: swarm.Version{Index: s.GetSpecVersion()}, LastExecution: s.GetRunAt().AsTime()}
+		out.JobStatus = jobStatus(s.GetJob())
 	}
 	if h := s.GetHistory(); len(h) > 0 {
 		last := h[len(h)-1]
@@ -80,7 +81,9 @@ func ServiceSpecOf(
 	if n, limited := spec.PreemptionBudget(s); limited {
 		out.PreemptionBudget = &n
 	}
-	if !spec.IsJob(s) {
+	if spec.IsJob(s) {
+		out.JobPolicy = jobPolicy(s.GetJob())
+	} else {
 		out.UpdateConfig, out.RollbackConfig = updateConfig(s.GetUpdate()), updateConfig(s.GetRollback())
 	}
 	for _, c := range s.GetAllowFrom() {

@@ -65,6 +65,7 @@ func ValidateService(s *clusterpb.ServiceSpec) error {
 		ValidatePorts(s.GetPorts()),
 		validateCallers(s),
 		validateCompanions(s),
+		validateJob(s),
 	} {
 		if check != nil {
 			return check

@@ -436,6 +436,8 @@ func hold(s *clusterpb.ServiceSpec, m protoreflect.Message) *clusterpb.ServiceSp
 		return hold(s, (&clusterpb.Mount{Source: &clusterpb.Mount_Pod{Pod: m}}).ProtoReflect())
 	case *clusterpb.ImageMount:
 		return hold(s, (&clusterpb.Mount{Source: &clusterpb.Mount_Image{Image: m}}).ProtoReflect())
+	case *clusterpb.JobPolicy:
+		s.Job = m
 	case *clusterpb.Caller:
 		s.AllowFrom = append(s.AllowFrom, m)
 	case *clusterpb.Port:

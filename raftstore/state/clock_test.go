@@ -22,7 +22,9 @@ var shown = []string{
 	"node.created_at", "node.updated_at",
 	"volume.created_at", "volume.updated_at", "node.volumes.created_at", "node.volumes.used_at", // the latter by the node's clock
 	"volume.move.started_at", // both passes must go by the same time
-	"service.created_at", "service.updated_at", "service.run_at", "service.history.created_at",
+	"service.created_at", "service.updated_at", "service.history.created_at",
+	"service.job.checked_at", "service.job.next_at", // times of the calendar, which must not fire twice
+	"service.job.skipped_at", "service.job.runs.scheduled_at", "service.job.queue.scheduled_at",
 	"service.update.started_at", "service.update.completed_at",
 	"task.status.at", "task.status.health.log.start", "task.status.health.log.end", // by the node's clock
 }

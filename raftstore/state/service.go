@@ -66,6 +66,7 @@ func setServiceBack(old *clusterpb.Service, by time.Duration) *clusterpb.Service
 		svc.Rebalance = shallow(svc.GetRebalance())
 		earlier(by, &svc.Rebalance.EndedAt)
 	}
+	svc.Job = setJobBack(svc.GetJob(), by)
 	if svc.GetUpdate() == nil {
 		return svc
 	}
@@ -170,9 +171,7 @@ func (tx *tx) putService(p *raftpb.PutService) error {
 	}
 	switch next := rollout.Respecified(old, svc.GetSpec()); {
 	case spec.IsJob(svc.GetSpec()):
-		if svc.GetSpecVersion() != old.GetSpecVersion() { // it runs anew, and nothing is rolled out
-			svc.RunAt = timestamppb.New(tx.now)
-		}
+		svc.Job = jobAfterPut(tx, old, svc, p.GetRollback())
 	case exists && svc.GetSpecVersion() != old.GetSpecVersion():
 		svc.Update = rollout.Begin(p.GetRollback(), p.GetMessage(), tx.now)
 		svc.Update.Version = tx.index
@@ -226,6 +225,9 @@ func replacesTasks(old, next *clusterpb.Service) bool {
 // deleteService removes the service. Its tasks stay until they have stopped.
 func (tx *tx) deleteService(d *raftpb.DeleteService) error {
 	svc, ok := tx.services.get(d.GetId())
+	if v := d.GetJobVersion(); v != 0 && v != svc.GetJob().GetVersion() {
+		return nil
+	}
 	if !ok {
 		return refuse(notFound, "service %s is gone", d.GetId())
 	}

@@ -19,12 +19,10 @@ func Modes() []string { return []string{"replicated", "global", "replicated-job"
 
 // mode makes a spec that asks for tasks by number one of a kind.
 var mode = flags.OneOf(Modes(), map[string]func(*Spec){
-	"replicated": func(*Spec) {},
-	"global":     func(s *Spec) { s.Mode = &clusterpb.ServiceSpec_Global{Global: new(clusterpb.GlobalMode)} },
-	"replicated-job": func(s *Spec) {
-		s.Mode = &clusterpb.ServiceSpec_ReplicatedJob{ReplicatedJob: &clusterpb.ReplicatedJobMode{Completions: spec.Replicas(s)}}
-	},
-	"global-job": func(s *Spec) { s.Mode = &clusterpb.ServiceSpec_GlobalJob{GlobalJob: new(clusterpb.GlobalJobMode)} },
+	"replicated":     func(*Spec) {},
+	"global":         func(s *Spec) { s.Mode = &clusterpb.ServiceSpec_Global{Global: new(clusterpb.GlobalMode)} },
+	"replicated-job": asReplicatedJob,
+	"global-job":     func(s *Spec) { s.Mode = &clusterpb.ServiceSpec_GlobalJob{GlobalJob: new(clusterpb.GlobalJobMode)} },
 })
 
 // service defines the flags of the service as a whole.

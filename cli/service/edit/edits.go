@@ -61,6 +61,7 @@ func newEdits(fs *pflag.FlagSet, lookup flags.Lookup, update bool) *Edits {
 		{"readiness check", func() { readiness(e) }},
 		{"pod", func() { companions(e) }},
 		{"placement", e.placement},
+		{"job", func() { jobs(e) }},
 		{"restart", e.restart},
 		{"update", e.updates},
 		{"rollback", e.rollbacks},
@@ -95,7 +96,11 @@ func (e *Edits) Missing() error {
 // Check finds flags that cannot be used together.
 func (e *Edits) Check() error {
 	if f := e.fs.Lookup("mode"); f != nil {
-		switch is := f.Value.String(); {
+		is := f.Value.String()
+		if is == "" && e.fs.Changed("schedule") {
+			is = "replicated-job"
+		}
+		switch {
 		case strings.HasPrefix(is, "global") && e.fs.Changed("replicas"):
 			return command.Misusef("--mode %s and --replicas cannot be used together: there is one task on each node", is)
 		case is != "replicated-job" && e.fs.Changed("max-concurrent"):

@@ -42,7 +42,7 @@ func Pretty(w io.Writer, s *clusterpb.Service, now time.Time) {
 		p.line(0, "Service Mode", "Global Job")
 	}
 	if v.JobStatus != nil {
-		p.line(0, "Last Run", render.Ago(s.GetRunAt(), now))
+		writeJob(p, v.Spec.JobPolicy, s.GetJob(), now)
 	}
 	p.updateStatus(s.GetUpdate(), now)
 	rebalanceStatus(p, s)

@@ -55,7 +55,7 @@ func (p planner) plan(tasks []*clusterpb.Task) (changes []*raftpb.Change) {
 	}
 	slots = slices.DeleteFunc(slots, func(s slot.Slot) bool { return left[s.Number] })
 	if spec.IsJob(p.svc.GetSpec()) {
-		return append(changes, p.run(slots, missing)...)
+		return append(changes, p.run(tasks, slots, missing)...)
 	}
 	for _, s := range slots {
 		changes = append(changes, retire(s, p.settle(s))...)

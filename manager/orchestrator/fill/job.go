@@ -1,48 +1,59 @@
 package fill
 
 import (
+	"slices"
+
 	"github.com/muster/muster/manager/orchestrator/slot"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
-// run returns the changes that bring the present run of a job on: it begins as
-// many slots as may be under way, and each comes to its end as the restart policy
-// says. What an earlier run left is stopped.
-func (p planner) run(slots []slot.Slot, missing []slot.New) (changes []*raftpb.Change) {
-	next, room := slot.Current(p.svc), slot.Room(p.svc, slots)
+// run returns the changes that advance the current run of a job: it begins as many
+// slots as may be under way, and each comes to its end as the restart policy says.
+// What an earlier run left is stopped first.
+func (p planner) run(tasks []*clusterpb.Task, slots []slot.Slot, missing []slot.New) (changes []*raftpb.Change) {
+	open := job.IsOpen(p.svc)
+	var waiting []slot.Slot
 	for _, s := range slots {
-		n, isNode := p.nodes.Node(s.Node)
 		switch {
+		case !open:
+			changes = append(changes, finish(s, "its run has ended")...)
 		case s.Completed(p.svc):
-			changes = append(changes, closed(s)...)
+			// One may be left: its predecessor was lost with its node, and completed after all.
+			changes = append(changes, finish(s, "another task has completed")...)
 		case s.Begun(p.svc):
 			changes = append(changes, retire(s, p.settle(s))...)
 		default:
-			for _, t := range s.Wanted() {
-				changes = append(changes, slot.Desire(t, lifecycle.Shutdown, "its job runs anew"))
+			changes = append(changes, finish(s, "its run was replaced")...)
+			if n, isNode := p.nodes.Node(s.Node); !isNode || !slot.Rests(p.svc, n) {
+				waiting = append(waiting, s)
 			}
-			if room == 0 || isNode && slot.Rests(p.svc, n) {
-				continue
-			}
-			room--
-			t := next.Successor(p.id(), s, s.Newest(), p.now)
-			if !slot.Stopped(s.Newest(), p.nodes.Node) {
-				slot.HoldBack(t)
-			}
-			changes = append(changes, state.CreateTask(t))
 		}
 	}
-	for _, s := range missing[:min(room, len(missing))] {
-		changes = append(changes, state.CreateTask(s.From.Task(p.id(), s.Slot, p.now)))
+	if !open || slices.ContainsFunc(tasks, p.lingers) {
+		return changes
+	}
+	for _, s := range missing {
+		waiting = append(waiting, s.Slot)
+	}
+	next := slot.Current(p.svc)
+	for _, s := range waiting[:min(slot.Room(p.svc, slots), len(waiting))] {
+		changes = append(changes, state.CreateTask(next.Task(p.id(), s, p.now)))
 	}
 	return changes
 }
 
-// closed asks no more for the tasks of a slot that has completed. One may be left
-// to run: its predecessor was given up with its node, and completed after all.
-func closed(s slot.Slot) (changes []*raftpb.Change) {
+// lingers reports whether the task is of an earlier run and may still be running.
+func (p planner) lingers(t *clusterpb.Task) bool {
+	return !slot.InRun(t, p.svc) && !slot.Stopped(t, p.nodes.Node)
+}
+
+// finish asks for no task of a job's slot any more; reason is why those stop that
+// have not ended.
+func finish(s slot.Slot, reason string) (changes []*raftpb.Change) {
 	for _, t := range s.Tasks {
 		switch {
 		case t.GetDesired() > lifecycle.Running:
@@ -51,7 +62,7 @@ func closed(s slot.Slot) (changes []*raftpb.Change) {
 		case lifecycle.Ended(t.GetStatus().GetState()):
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, ""))
 		default:
-			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, "another task has completed"))
+			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, reason))
 		}
 	}
 	return changes

@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-func job(completions, concurrent uint32) func(*clusterpb.ServiceSpec) {
+func replicatedJob(completions, concurrent uint32) func(*clusterpb.ServiceSpec) {
 	return func(s *clusterpb.ServiceSpec) {
 		s.Mode = &clusterpb.ServiceSpec_ReplicatedJob{ReplicatedJob: &clusterpb.ReplicatedJobMode{Completions: completions, MaxConcurrent: concurrent}}
 	}
@@ -86,7 +86,7 @@ func (r *runner) expect(desired, completed uint32, runs string) {
 
 func TestJobRunsToItsEnd(t *testing.T) {
 	r := newRunner(t)
-	r.Put("job", job(5, 2))
+	r.Put("job", replicatedJob(5, 2))
 	r.expect(2, 0, "map[]")
 	r.run(30)
 	r.expect(0, 5, "map[1:1 2:1 3:1 4:1 5:1]")
@@ -97,7 +97,7 @@ func TestJobRunsToItsEnd(t *testing.T) {
 	r.run(10)
 	r.expect(0, 5, "map[1:1 2:1 3:1 4:1 5:1]") // what does not concern its tasks is no reason to run again
 
-	r.Put("job", job(6, 2))
+	r.Put("job", replicatedJob(6, 2))
 	r.run(10)
 	r.expect(0, 6, "map[1:1 2:1 3:1 4:1 5:1 6:1]")
 	r.Restart("job")
@@ -126,7 +126,7 @@ func TestJobThatFails(t *testing.T) {
 				return lifecycle.Complete
 			}
 			r.Put("job", func(s *clusterpb.ServiceSpec) {
-				job(3, 1)(s)
+				replicatedJob(3, 1)(s)
 				s.Task.Restart = tt.policy
 			})
 			r.run(60)
@@ -144,7 +144,7 @@ func TestJobRunsAnew(t *testing.T) {
 		}
 		return lifecycle.Complete
 	}
-	r.Put("job", job(3, 2))
+	r.Put("job", replicatedJob(3, 2))
 	r.run(10)
 	r.runs = make(map[uint32]int)
 	r.Put("job", func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = "v2" })
@@ -164,7 +164,7 @@ func TestJobRunsAnew(t *testing.T) {
 func TestJobMovesOffItsNode(t *testing.T) {
 	r := newRunner(t)
 	r.end = func(*clusterpb.Task) clusterpb.TaskState { return lifecycle.Running }
-	r.Put("job", job(1, 0))
+	r.Put("job", replicatedJob(1, 0))
 	r.run(5)
 	for task := range r.State.Tasks() {
 		r.EditNode(task.GetNodeId(), func(n *clusterpb.NodeSpec) { n.Availability = clusterpb.NodeSpec_AVAILABILITY_DRAIN })

@@ -9,6 +9,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -150,7 +151,9 @@ func (p planner) letGo(leaving, placed []*clusterpb.Task) (changes []*raftpb.Cha
 func (p planner) refill(s slot.Slot, leaving []*clusterpb.Task) []*raftpb.Change {
 	next, last := slot.TemplateFor(p.svc, s), s.Newest()
 	changes := p.letGo(leaving, nil)
-	if lifecycle.EndedByItself(last.GetStatus().GetState()) {
+	// The task of a job that was asked to stop has not had its attempt, however it ended.
+	interrupted := spec.IsJob(p.svc.GetSpec()) && lifecycle.Asked(last)
+	if lifecycle.EndedByItself(last.GetStatus().GetState()) && !interrupted {
 		return append(changes, restart.After(next, s, p.id, p.now)...)
 	}
 	t := next.Successor(p.id(), s, last, p.now)

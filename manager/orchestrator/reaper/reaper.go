@@ -9,6 +9,7 @@ import (
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
@@ -37,8 +38,9 @@ func Controller() *control.Controller {
 					again = wait
 				}
 			}
+			svc, _ := s.Service(id)
 			for _, sl := range slot.Group(s.TasksOf(id)) {
-				changes = append(changes, r.forget(sl)...)
+				changes = append(changes, r.forget(sl, svc.GetJob())...)
 			}
 			return changes, again
 		},
@@ -107,13 +109,18 @@ func (r reaper) observe(t *clusterpb.Task, to clusterpb.TaskState, err string) *
 	return state.ObserveTask(t.GetId(), status)
 }
 
-// forget deletes the tasks of a slot that are beyond the limit and ended.
-func (r reaper) forget(s slot.Slot) (changes []*raftpb.Change) {
-	if r.limit < 0 {
-		return nil
-	}
-	for i, t := range s.Tasks {
-		if i >= r.limit && lifecycle.Ended(t.GetStatus().GetState()) {
+// forget deletes the ended tasks of a slot that are beyond the limit. In a job the
+// limit applies to each run, and tasks go with their run.
+func (r reaper) forget(s slot.Slot, status *clusterpb.JobStatus) (changes []*raftpb.Change) {
+	seen := make(map[uint64]int) // by run
+	for _, t := range s.Tasks {
+		seen[t.GetRun()]++
+		keep := r.limit < 0 || seen[t.GetRun()] <= r.limit
+		if status != nil {
+			// Without the task that completed, the slot would do its work again.
+			keep = (keep || t.GetStatus().GetState() == lifecycle.Complete) && job.Find(status, t.GetRun()) != nil
+		}
+		if !keep && lifecycle.Ended(t.GetStatus().GetState()) {
 			changes = append(changes, state.DeleteTask(t.GetId()))
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
@@ -24,6 +25,8 @@ type Template struct {
 	Files       []*clusterpb.ResolvedFile
 	Restarts    uint64
 	Ports       []*clusterpb.Port
+	// Run is the number of the current run of a job.
+	Run uint64
 }
 
 // Current is the template of the service's present spec.
@@ -32,6 +35,9 @@ func Current(svc *clusterpb.Service) Template {
 		ServiceID: svc.GetId(), ServiceName: svc.GetSpec().GetName(),
 		Spec: svc.GetSpec().GetTask(), SpecVersion: svc.GetSpecVersion(),
 		Images: svc.GetImages(), Files: svc.GetFiles(), Restarts: svc.GetRestarts(), Ports: svc.GetPorts(),
+	}
+	if run := job.Current(svc.GetJob()); run != nil {
+		t.Run, t.Spec = run.GetNumber(), spec.WithArgs(t.Spec, run.GetArgs())
 	}
 	if spec.NamesLabels(t.Spec, t.Files) {
 		t.ServiceLabels = svc.GetSpec().GetLabels()
@@ -52,6 +58,7 @@ func (t Template) Task(id string, s Slot, now time.Time) *clusterpb.Task {
 		Id: id, CreatedAt: timestamppb.New(created),
 		ServiceId: t.ServiceID, ServiceName: t.ServiceName, ServiceLabels: t.ServiceLabels, Slot: s.Number, SlotNodeId: s.Node,
 		Spec: t.Spec, SpecVersion: t.SpecVersion, Images: t.Images, Files: t.Files, Restarts: t.Restarts, Ports: t.Ports,
+		Run:     t.Run,
 		Desired: lifecycle.Running,
 		Status:  &clusterpb.TaskStatus{State: lifecycle.New, At: timestamppb.New(now), AppliedAt: timestamppb.New(now)},
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -31,6 +32,10 @@ func Preview(svc, next *clusterpb.Service, tasks []*clusterpb.Task, nodes slot.C
 	p := newPlanner(next, tasks, nodes, nil, svc.GetUpdatedAt().AsTime())
 	next.Update = nil // when all is done
 	gone, missing := slot.Differ(next, p.all, nodes)
+	runsAnew := next.GetJob().GetLastNumber() != svc.GetJob().GetLastNumber()
+	if spec.IsJob(next.GetSpec()) && !job.IsOpen(next) {
+		missing = nil // until its next run
+	}
 	left := make(map[uint32]bool, len(gone))
 	for _, s := range gone {
 		left[s.Number] = true
@@ -40,7 +45,7 @@ func Preview(svc, next *clusterpb.Service, tasks []*clusterpb.Task, nodes slot.C
 		switch {
 		case left[s.Number]:
 			action = Remove
-		case p.dirty(s), spec.IsJob(next.GetSpec()) && p.dates.OutOfDate(s.Newest()): // which runs anew
+		case runsAnew, !spec.IsJob(next.GetSpec()) && p.dirty(s):
 			action = Replace
 		}
 		t := shown(s)

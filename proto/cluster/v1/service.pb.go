@@ -652,9 +652,8 @@ type Service struct {
 	// files are the revisions that new tasks get of the secrets and configs that spec
 	// names. Set by the state machine.
 	Files []*ResolvedFile `protobuf:"bytes,13,rep,name=files,proto3" json:"files,omitempty"`
-	// run_at is when the present run of a job began: there is one for each
-	// spec_version. Set by the state machine.
-	RunAt         *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`
+	// job holds the runs of a job; unset in other services.
+	Job           *JobStatus `protobuf:"bytes,24,opt,name=job,proto3" json:"job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -787,9 +786,9 @@ func (x *Service) GetFiles() []*ResolvedFile {
 	return nil
 }
 
-func (x *Service) GetRunAt() *timestamppb.Timestamp {
+func (x *Service) GetJob() *JobStatus {
 	if x != nil {
-		return x.RunAt
+		return x.Job
 	}
 	return nil
 }
@@ -1020,7 +1019,9 @@ type ServiceSpec struct {
 	EndpointMode     ServiceSpec_EndpointMode `protobuf:"varint,8,opt,name=endpoint_mode,json=endpointMode,proto3,enum=cluster.v1.ServiceSpec_EndpointMode" json:"endpoint_mode,omitempty"`
 	// allow_from are who may call the tasks in the service's networks. Without any
 	// that is whoever shares the network, unless the network's policy is deny.
-	AllowFrom     []*Caller `protobuf:"bytes,9,rep,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
+	AllowFrom []*Caller `protobuf:"bytes,9,rep,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
+	// job is for the two job modes only; unset means its defaults.
+	Job           *JobPolicy `protobuf:"bytes,24,opt,name=job,proto3" json:"job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1164,6 +1165,13 @@ func (x *ServiceSpec) GetEndpointMode() ServiceSpec_EndpointMode {
 func (x *ServiceSpec) GetAllowFrom() []*Caller {
 	if x != nil {
 		return x.AllowFrom
+	}
+	return nil
+}
+
+func (x *ServiceSpec) GetJob() *JobPolicy {
+	if x != nil {
+		return x.Job
 	}
 	return nil
 }
@@ -3371,7 +3379,7 @@ var File_cluster_v1_service_proto protoreflect.FileDescriptor
 const file_cluster_v1_service_proto_rawDesc = "" +
 	"\n" +
 	"\x18cluster/v1/service.proto\x12\n" +
-	"cluster.v1\x1a\x15cluster/v1/file.proto\x1a\x16cluster/v1/mount.proto\x1a\x18cluster/v1/network.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa4\x05\n" +
+	"cluster.v1\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x16cluster/v1/mount.proto\x1a\x18cluster/v1/network.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa8\x05\n" +
 	"\aService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -3389,8 +3397,8 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	" \x03(\v2\x19.cluster.v1.ResolvedImageR\x06images\x12\x1a\n" +
 	"\brestarts\x18\v \x01(\x04R\brestarts\x120\n" +
 	"\avirtual\x18\f \x03(\v2\x16.cluster.v1.AttachmentR\avirtual\x12.\n" +
-	"\x05files\x18\r \x03(\v2\x18.cluster.v1.ResolvedFileR\x05files\x121\n" +
-	"\x06run_at\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\x05runAt\"\x8b\x01\n" +
+	"\x05files\x18\r \x03(\v2\x18.cluster.v1.ResolvedFileR\x05files\x12'\n" +
+	"\x03job\x18\x18 \x01(\v2\x15.cluster.v1.JobStatusR\x03jobJ\x04\b\x0e\x10\x0fR\x06run_at\"\x8b\x01\n" +
 	"\rResolvedImage\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06pinned\x18\x02 \x01(\tR\x06pinned\x122\n" +
@@ -3416,7 +3424,7 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x1aOUTCOME_ROLLBACK_COMPLETED\x10\x02\x12\x17\n" +
 	"\x13OUTCOME_INTERRUPTED\x10\x03\x12\x17\n" +
 	"\x13OUTCOME_ROLLED_BACK\x10\x04\x12\x12\n" +
-	"\x0eOUTCOME_FAILED\x10\x05\"\x90\a\n" +
+	"\x0eOUTCOME_FAILED\x10\x05\"\xb9\a\n" +
 	"\vServiceSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12;\n" +
 	"\x06labels\x18\x02 \x03(\v2#.cluster.v1.ServiceSpec.LabelsEntryR\x06labels\x12(\n" +
@@ -3436,7 +3444,8 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x11preemption_budget\x18= \x01(\rH\x01R\x10preemptionBudget\x88\x01\x01\x12I\n" +
 	"\rendpoint_mode\x18\b \x01(\x0e2$.cluster.v1.ServiceSpec.EndpointModeR\fendpointMode\x121\n" +
 	"\n" +
-	"allow_from\x18\t \x03(\v2\x12.cluster.v1.CallerR\tallowFrom\x1a9\n" +
+	"allow_from\x18\t \x03(\v2\x12.cluster.v1.CallerR\tallowFrom\x12'\n" +
+	"\x03job\x18\x18 \x01(\v2\x15.cluster.v1.JobPolicyR\x03job\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"]\n" +
@@ -3767,10 +3776,12 @@ var (
 		(*timestamppb.Timestamp)(nil), // 42: google.protobuf.Timestamp
 		(*Attachment)(nil),            // 43: cluster.v1.Attachment
 		(*ResolvedFile)(nil),          // 44: cluster.v1.ResolvedFile
-		(*AttachmentSpec)(nil),        // 45: cluster.v1.AttachmentSpec
-		(*durationpb.Duration)(nil),   // 46: google.protobuf.Duration
-		(*FileReference)(nil),         // 47: cluster.v1.FileReference
-		(*Mount)(nil),                 // 48: cluster.v1.Mount
+		(*JobStatus)(nil),             // 45: cluster.v1.JobStatus
+		(*JobPolicy)(nil),             // 46: cluster.v1.JobPolicy
+		(*AttachmentSpec)(nil),        // 47: cluster.v1.AttachmentSpec
+		(*durationpb.Duration)(nil),   // 48: google.protobuf.Duration
+		(*FileReference)(nil),         // 49: cluster.v1.FileReference
+		(*Mount)(nil),                 // 50: cluster.v1.Mount
 	}
 )
 
@@ -3785,7 +3796,7 @@ var file_cluster_v1_service_proto_depIdxs = []int32{
 	12, // 7: cluster.v1.Service.images:type_name -> cluster.v1.ResolvedImage
 	43, // 8: cluster.v1.Service.virtual:type_name -> cluster.v1.Attachment
 	44, // 9: cluster.v1.Service.files:type_name -> cluster.v1.ResolvedFile
-	42, // 10: cluster.v1.Service.run_at:type_name -> google.protobuf.Timestamp
+	45, // 10: cluster.v1.Service.job:type_name -> cluster.v1.JobStatus
 	32, // 11: cluster.v1.ResolvedImage.platforms:type_name -> cluster.v1.Platform
 	14, // 12: cluster.v1.SpecRecord.spec:type_name -> cluster.v1.ServiceSpec
 	42, // 13: cluster.v1.SpecRecord.created_at:type_name -> google.protobuf.Timestamp
@@ -3804,66 +3815,67 @@ var file_cluster_v1_service_proto_depIdxs = []int32{
 	33, // 26: cluster.v1.ServiceSpec.ports:type_name -> cluster.v1.Port
 	2,  // 27: cluster.v1.ServiceSpec.endpoint_mode:type_name -> cluster.v1.ServiceSpec.EndpointMode
 	15, // 28: cluster.v1.ServiceSpec.allow_from:type_name -> cluster.v1.Caller
-	5,  // 29: cluster.v1.Caller.protocol:type_name -> cluster.v1.Port.Protocol
-	22, // 30: cluster.v1.TaskSpec.containers:type_name -> cluster.v1.ContainerSpec
-	27, // 31: cluster.v1.TaskSpec.limits:type_name -> cluster.v1.Resources
-	27, // 32: cluster.v1.TaskSpec.reservations:type_name -> cluster.v1.Resources
-	30, // 33: cluster.v1.TaskSpec.restart:type_name -> cluster.v1.RestartPolicy
-	31, // 34: cluster.v1.TaskSpec.placement:type_name -> cluster.v1.Placement
-	24, // 35: cluster.v1.TaskSpec.dns:type_name -> cluster.v1.DNSConfig
-	39, // 36: cluster.v1.TaskSpec.sysctls:type_name -> cluster.v1.TaskSpec.SysctlsEntry
-	45, // 37: cluster.v1.TaskSpec.networks:type_name -> cluster.v1.AttachmentSpec
-	21, // 38: cluster.v1.TaskSpec.log:type_name -> cluster.v1.LogDriver
-	0,  // 39: cluster.v1.TaskSpec.pid:type_name -> cluster.v1.NamespaceMode
-	0,  // 40: cluster.v1.TaskSpec.ipc:type_name -> cluster.v1.NamespaceMode
-	0,  // 41: cluster.v1.TaskSpec.uts:type_name -> cluster.v1.NamespaceMode
-	0,  // 42: cluster.v1.TaskSpec.cgroupns:type_name -> cluster.v1.NamespaceMode
-	40, // 43: cluster.v1.LogDriver.options:type_name -> cluster.v1.LogDriver.OptionsEntry
-	3,  // 44: cluster.v1.ContainerSpec.role:type_name -> cluster.v1.ContainerSpec.Role
-	27, // 45: cluster.v1.ContainerSpec.limits:type_name -> cluster.v1.Resources
-	27, // 46: cluster.v1.ContainerSpec.reservations:type_name -> cluster.v1.Resources
-	41, // 47: cluster.v1.ContainerSpec.labels:type_name -> cluster.v1.ContainerSpec.LabelsEntry
-	46, // 48: cluster.v1.ContainerSpec.stop_grace_period:type_name -> google.protobuf.Duration
-	46, // 49: cluster.v1.ContainerSpec.drain_timeout:type_name -> google.protobuf.Duration
-	26, // 50: cluster.v1.ContainerSpec.health:type_name -> cluster.v1.HealthCheck
-	26, // 51: cluster.v1.ContainerSpec.readiness:type_name -> cluster.v1.HealthCheck
-	25, // 52: cluster.v1.ContainerSpec.ulimits:type_name -> cluster.v1.Ulimit
-	47, // 53: cluster.v1.ContainerSpec.files:type_name -> cluster.v1.FileReference
-	48, // 54: cluster.v1.ContainerSpec.mounts:type_name -> cluster.v1.Mount
-	23, // 55: cluster.v1.ContainerSpec.devices:type_name -> cluster.v1.Device
-	46, // 56: cluster.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
-	46, // 57: cluster.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	46, // 58: cluster.v1.HealthCheck.start_period:type_name -> google.protobuf.Duration
-	46, // 59: cluster.v1.HealthCheck.start_interval:type_name -> google.protobuf.Duration
-	28, // 60: cluster.v1.Resources.blocks:type_name -> cluster.v1.BlockLimit
-	29, // 61: cluster.v1.Resources.generic:type_name -> cluster.v1.GenericResource
-	4,  // 62: cluster.v1.RestartPolicy.condition:type_name -> cluster.v1.RestartPolicy.Condition
-	46, // 63: cluster.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
-	46, // 64: cluster.v1.RestartPolicy.max_delay:type_name -> google.protobuf.Duration
-	46, // 65: cluster.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
-	5,  // 66: cluster.v1.Port.protocol:type_name -> cluster.v1.Port.Protocol
-	6,  // 67: cluster.v1.Port.mode:type_name -> cluster.v1.Port.Mode
-	46, // 68: cluster.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
-	7,  // 69: cluster.v1.UpdateConfig.failure_action:type_name -> cluster.v1.UpdateConfig.FailureAction
-	46, // 70: cluster.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
-	8,  // 71: cluster.v1.UpdateConfig.order:type_name -> cluster.v1.UpdateConfig.Order
-	46, // 72: cluster.v1.UpdateConfig.progress_deadline:type_name -> google.protobuf.Duration
-	9,  // 73: cluster.v1.UpdateConfig.promote:type_name -> cluster.v1.UpdateConfig.Promote
-	10, // 74: cluster.v1.UpdateStatus.state:type_name -> cluster.v1.UpdateStatus.State
-	42, // 75: cluster.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
-	42, // 76: cluster.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
-	37, // 77: cluster.v1.UpdateStatus.progress:type_name -> cluster.v1.SlotUpdate
-	10, // 78: cluster.v1.UpdateStatus.paused_from:type_name -> cluster.v1.UpdateStatus.State
-	42, // 79: cluster.v1.UpdateStatus.resumed_at:type_name -> google.protobuf.Timestamp
-	42, // 80: cluster.v1.RebalanceStatus.ended_at:type_name -> google.protobuf.Timestamp
-	42, // 81: cluster.v1.SlotUpdate.started_at:type_name -> google.protobuf.Timestamp
-	42, // 82: cluster.v1.SlotUpdate.running_at:type_name -> google.protobuf.Timestamp
-	42, // 83: cluster.v1.SlotUpdate.done_at:type_name -> google.protobuf.Timestamp
-	84, // [84:84] is the sub-list for method output_type
-	84, // [84:84] is the sub-list for method input_type
-	84, // [84:84] is the sub-list for extension type_name
-	84, // [84:84] is the sub-list for extension extendee
-	0,  // [0:84] is the sub-list for field type_name
+	46, // 29: cluster.v1.ServiceSpec.job:type_name -> cluster.v1.JobPolicy
+	5,  // 30: cluster.v1.Caller.protocol:type_name -> cluster.v1.Port.Protocol
+	22, // 31: cluster.v1.TaskSpec.containers:type_name -> cluster.v1.ContainerSpec
+	27, // 32: cluster.v1.TaskSpec.limits:type_name -> cluster.v1.Resources
+	27, // 33: cluster.v1.TaskSpec.reservations:type_name -> cluster.v1.Resources
+	30, // 34: cluster.v1.TaskSpec.restart:type_name -> cluster.v1.RestartPolicy
+	31, // 35: cluster.v1.TaskSpec.placement:type_name -> cluster.v1.Placement
+	24, // 36: cluster.v1.TaskSpec.dns:type_name -> cluster.v1.DNSConfig
+	39, // 37: cluster.v1.TaskSpec.sysctls:type_name -> cluster.v1.TaskSpec.SysctlsEntry
+	47, // 38: cluster.v1.TaskSpec.networks:type_name -> cluster.v1.AttachmentSpec
+	21, // 39: cluster.v1.TaskSpec.log:type_name -> cluster.v1.LogDriver
+	0,  // 40: cluster.v1.TaskSpec.pid:type_name -> cluster.v1.NamespaceMode
+	0,  // 41: cluster.v1.TaskSpec.ipc:type_name -> cluster.v1.NamespaceMode
+	0,  // 42: cluster.v1.TaskSpec.uts:type_name -> cluster.v1.NamespaceMode
+	0,  // 43: cluster.v1.TaskSpec.cgroupns:type_name -> cluster.v1.NamespaceMode
+	40, // 44: cluster.v1.LogDriver.options:type_name -> cluster.v1.LogDriver.OptionsEntry
+	3,  // 45: cluster.v1.ContainerSpec.role:type_name -> cluster.v1.ContainerSpec.Role
+	27, // 46: cluster.v1.ContainerSpec.limits:type_name -> cluster.v1.Resources
+	27, // 47: cluster.v1.ContainerSpec.reservations:type_name -> cluster.v1.Resources
+	41, // 48: cluster.v1.ContainerSpec.labels:type_name -> cluster.v1.ContainerSpec.LabelsEntry
+	48, // 49: cluster.v1.ContainerSpec.stop_grace_period:type_name -> google.protobuf.Duration
+	48, // 50: cluster.v1.ContainerSpec.drain_timeout:type_name -> google.protobuf.Duration
+	26, // 51: cluster.v1.ContainerSpec.health:type_name -> cluster.v1.HealthCheck
+	26, // 52: cluster.v1.ContainerSpec.readiness:type_name -> cluster.v1.HealthCheck
+	25, // 53: cluster.v1.ContainerSpec.ulimits:type_name -> cluster.v1.Ulimit
+	49, // 54: cluster.v1.ContainerSpec.files:type_name -> cluster.v1.FileReference
+	50, // 55: cluster.v1.ContainerSpec.mounts:type_name -> cluster.v1.Mount
+	23, // 56: cluster.v1.ContainerSpec.devices:type_name -> cluster.v1.Device
+	48, // 57: cluster.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
+	48, // 58: cluster.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	48, // 59: cluster.v1.HealthCheck.start_period:type_name -> google.protobuf.Duration
+	48, // 60: cluster.v1.HealthCheck.start_interval:type_name -> google.protobuf.Duration
+	28, // 61: cluster.v1.Resources.blocks:type_name -> cluster.v1.BlockLimit
+	29, // 62: cluster.v1.Resources.generic:type_name -> cluster.v1.GenericResource
+	4,  // 63: cluster.v1.RestartPolicy.condition:type_name -> cluster.v1.RestartPolicy.Condition
+	48, // 64: cluster.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
+	48, // 65: cluster.v1.RestartPolicy.max_delay:type_name -> google.protobuf.Duration
+	48, // 66: cluster.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
+	5,  // 67: cluster.v1.Port.protocol:type_name -> cluster.v1.Port.Protocol
+	6,  // 68: cluster.v1.Port.mode:type_name -> cluster.v1.Port.Mode
+	48, // 69: cluster.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
+	7,  // 70: cluster.v1.UpdateConfig.failure_action:type_name -> cluster.v1.UpdateConfig.FailureAction
+	48, // 71: cluster.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
+	8,  // 72: cluster.v1.UpdateConfig.order:type_name -> cluster.v1.UpdateConfig.Order
+	48, // 73: cluster.v1.UpdateConfig.progress_deadline:type_name -> google.protobuf.Duration
+	9,  // 74: cluster.v1.UpdateConfig.promote:type_name -> cluster.v1.UpdateConfig.Promote
+	10, // 75: cluster.v1.UpdateStatus.state:type_name -> cluster.v1.UpdateStatus.State
+	42, // 76: cluster.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
+	42, // 77: cluster.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
+	37, // 78: cluster.v1.UpdateStatus.progress:type_name -> cluster.v1.SlotUpdate
+	10, // 79: cluster.v1.UpdateStatus.paused_from:type_name -> cluster.v1.UpdateStatus.State
+	42, // 80: cluster.v1.UpdateStatus.resumed_at:type_name -> google.protobuf.Timestamp
+	42, // 81: cluster.v1.RebalanceStatus.ended_at:type_name -> google.protobuf.Timestamp
+	42, // 82: cluster.v1.SlotUpdate.started_at:type_name -> google.protobuf.Timestamp
+	42, // 83: cluster.v1.SlotUpdate.running_at:type_name -> google.protobuf.Timestamp
+	42, // 84: cluster.v1.SlotUpdate.done_at:type_name -> google.protobuf.Timestamp
+	85, // [85:85] is the sub-list for method output_type
+	85, // [85:85] is the sub-list for method input_type
+	85, // [85:85] is the sub-list for extension type_name
+	85, // [85:85] is the sub-list for extension extendee
+	0,  // [0:85] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_service_proto_init() }
@@ -3872,6 +3884,7 @@ func file_cluster_v1_service_proto_init() {
 		return
 	}
 	file_cluster_v1_file_proto_init()
+	file_cluster_v1_job_proto_init()
 	file_cluster_v1_mount_proto_init()
 	file_cluster_v1_network_proto_init()
 	file_cluster_v1_service_proto_msgTypes[3].OneofWrappers = []any{

@@ -265,6 +265,8 @@ type Task struct {
 	Files []*ResolvedFile `protobuf:"bytes,27,rep,name=files,proto3" json:"files,omitempty"`
 	// restarts is Service.restarts at creation.
 	Restarts uint64 `protobuf:"varint,24,opt,name=restarts,proto3" json:"restarts,omitempty"`
+	// run is the number of the job's run that it belongs to; 0 in other services.
+	Run uint64 `protobuf:"varint,35,opt,name=run,proto3" json:"run,omitempty"`
 	// ports are the service's published ports at creation.
 	Ports []*Port `protobuf:"bytes,10,rep,name=ports,proto3" json:"ports,omitempty"`
 	// attachments are the task's networks, with its addresses there; set by
@@ -437,6 +439,13 @@ func (x *Task) GetFiles() []*ResolvedFile {
 func (x *Task) GetRestarts() uint64 {
 	if x != nil {
 		return x.Restarts
+	}
+	return 0
+}
+
+func (x *Task) GetRun() uint64 {
+	if x != nil {
+		return x.Run
 	}
 	return 0
 }
@@ -943,7 +952,7 @@ var File_cluster_v1_task_proto protoreflect.FileDescriptor
 const file_cluster_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"\x15cluster/v1/task.proto\x12\n" +
-	"cluster.v1\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x18cluster/v1/service.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x91\n" +
+	"cluster.v1\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x18cluster/v1/service.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa3\n" +
 	"\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -962,7 +971,8 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\fspec_version\x18\t \x01(\x04R\vspecVersion\x121\n" +
 	"\x06images\x18\x17 \x03(\v2\x19.cluster.v1.ResolvedImageR\x06images\x12.\n" +
 	"\x05files\x18\x1b \x03(\v2\x18.cluster.v1.ResolvedFileR\x05files\x12\x1a\n" +
-	"\brestarts\x18\x18 \x01(\x04R\brestarts\x12&\n" +
+	"\brestarts\x18\x18 \x01(\x04R\brestarts\x12\x10\n" +
+	"\x03run\x18# \x01(\x04R\x03run\x12&\n" +
 	"\x05ports\x18\n" +
 	" \x03(\v2\x10.cluster.v1.PortR\x05ports\x128\n" +
 	"\vattachments\x18\v \x03(\v2\x16.cluster.v1.AttachmentR\vattachments\x125\n" +

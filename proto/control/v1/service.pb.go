@@ -1507,6 +1507,113 @@ func (x *ControlRolloutResponse) GetService() *v1.Service {
 	return nil
 }
 
+type RunServiceRequest struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Service string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	// args, if there are any, replace those of the main container in this run; at
+	// most 4 KiB.
+	Args          []string `protobuf:"bytes,2,rep,name=args,proto3" json:"args,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunServiceRequest) Reset() {
+	*x = RunServiceRequest{}
+	mi := &file_control_v1_service_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunServiceRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunServiceRequest) ProtoMessage() {}
+
+func (x *RunServiceRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_service_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunServiceRequest.ProtoReflect.Descriptor instead.
+func (*RunServiceRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_service_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *RunServiceRequest) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *RunServiceRequest) GetArgs() []string {
+	if x != nil {
+		return x.Args
+	}
+	return nil
+}
+
+type RunServiceResponse struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Service *v1.Service            `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	// run is the number of the run.
+	Run           uint64 `protobuf:"varint,2,opt,name=run,proto3" json:"run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunServiceResponse) Reset() {
+	*x = RunServiceResponse{}
+	mi := &file_control_v1_service_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunServiceResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunServiceResponse) ProtoMessage() {}
+
+func (x *RunServiceResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_service_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunServiceResponse.ProtoReflect.Descriptor instead.
+func (*RunServiceResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_service_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *RunServiceResponse) GetService() *v1.Service {
+	if x != nil {
+		return x.Service
+	}
+	return nil
+}
+
+func (x *RunServiceResponse) GetRun() uint64 {
+	if x != nil {
+		return x.Run
+	}
+	return 0
+}
+
 type RemoveServiceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
@@ -1516,7 +1623,7 @@ type RemoveServiceRequest struct {
 
 func (x *RemoveServiceRequest) Reset() {
 	*x = RemoveServiceRequest{}
-	mi := &file_control_v1_service_proto_msgTypes[23]
+	mi := &file_control_v1_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1528,7 +1635,7 @@ func (x *RemoveServiceRequest) String() string {
 func (*RemoveServiceRequest) ProtoMessage() {}
 
 func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[23]
+	mi := &file_control_v1_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1541,7 +1648,7 @@ func (x *RemoveServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServiceRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{23}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RemoveServiceRequest) GetService() string {
@@ -1560,7 +1667,7 @@ type RemoveServiceResponse struct {
 
 func (x *RemoveServiceResponse) Reset() {
 	*x = RemoveServiceResponse{}
-	mi := &file_control_v1_service_proto_msgTypes[24]
+	mi := &file_control_v1_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1572,7 +1679,7 @@ func (x *RemoveServiceResponse) String() string {
 func (*RemoveServiceResponse) ProtoMessage() {}
 
 func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[24]
+	mi := &file_control_v1_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1585,7 +1692,7 @@ func (x *RemoveServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServiceResponse.ProtoReflect.Descriptor instead.
 func (*RemoveServiceResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{24}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RemoveServiceResponse) GetId() string {
@@ -1604,7 +1711,7 @@ type FollowServiceRequest struct {
 
 func (x *FollowServiceRequest) Reset() {
 	*x = FollowServiceRequest{}
-	mi := &file_control_v1_service_proto_msgTypes[25]
+	mi := &file_control_v1_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1616,7 +1723,7 @@ func (x *FollowServiceRequest) String() string {
 func (*FollowServiceRequest) ProtoMessage() {}
 
 func (x *FollowServiceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[25]
+	mi := &file_control_v1_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1629,7 +1736,7 @@ func (x *FollowServiceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowServiceRequest.ProtoReflect.Descriptor instead.
 func (*FollowServiceRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{25}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FollowServiceRequest) GetService() string {
@@ -1668,7 +1775,7 @@ type FollowServiceResponse struct {
 
 func (x *FollowServiceResponse) Reset() {
 	*x = FollowServiceResponse{}
-	mi := &file_control_v1_service_proto_msgTypes[26]
+	mi := &file_control_v1_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1680,7 +1787,7 @@ func (x *FollowServiceResponse) String() string {
 func (*FollowServiceResponse) ProtoMessage() {}
 
 func (x *FollowServiceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_service_proto_msgTypes[26]
+	mi := &file_control_v1_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1693,7 +1800,7 @@ func (x *FollowServiceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowServiceResponse.ProtoReflect.Descriptor instead.
 func (*FollowServiceResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_service_proto_rawDescGZIP(), []int{26}
+	return file_control_v1_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FollowServiceResponse) GetService() *v1.Service {
@@ -1851,7 +1958,13 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\x0eACTION_PROMOTE\x10\x03\x12\x12\n" +
 	"\x0eACTION_RESTART\x10\x04\"G\n" +
 	"\x16ControlRolloutResponse\x12-\n" +
-	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\"6\n" +
+	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\"G\n" +
+	"\x11RunServiceRequest\x12\x1e\n" +
+	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\x12\x12\n" +
+	"\x04args\x18\x02 \x03(\tR\x04args\"U\n" +
+	"\x12RunServiceResponse\x12-\n" +
+	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12\x10\n" +
+	"\x03run\x18\x02 \x01(\x04R\x03run\"6\n" +
 	"\x14RemoveServiceRequest\x12\x1e\n" +
 	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\"'\n" +
 	"\x15RemoveServiceResponse\x12\x0e\n" +
@@ -1871,7 +1984,7 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\x1aRESOLVE_IMAGES_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16RESOLVE_IMAGES_CHANGED\x10\x01\x12\x19\n" +
 	"\x15RESOLVE_IMAGES_ALWAYS\x10\x02\x12\x18\n" +
-	"\x14RESOLVE_IMAGES_NEVER\x10\x032\xfa\b\n" +
+	"\x14RESOLVE_IMAGES_NEVER\x10\x032\xd7\t\n" +
 	"\x0eServiceService\x12a\n" +
 	"\fListServices\x12\x1f.control.v1.ListServicesRequest\x1a .control.v1.ListServicesResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12[\n" +
 	"\n" +
@@ -1882,7 +1995,9 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\rUpdateService\x12 .control.v1.UpdateServiceRequest\x1a!.control.v1.UpdateServiceResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12a\n" +
 	"\fScaleService\x12\x1f.control.v1.ScaleServiceRequest\x1a .control.v1.ScaleServiceResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12j\n" +
 	"\x0fRollbackService\x12\".control.v1.RollbackServiceRequest\x1a#.control.v1.RollbackServiceResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12g\n" +
-	"\x0eControlRollout\x12!.control.v1.ControlRolloutRequest\x1a\".control.v1.ControlRolloutResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12d\n" +
+	"\x0eControlRollout\x12!.control.v1.ControlRolloutRequest\x1a\".control.v1.ControlRolloutResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12[\n" +
+	"\n" +
+	"RunService\x12\x1d.control.v1.RunServiceRequest\x1a\x1e.control.v1.RunServiceResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12d\n" +
 	"\rRemoveService\x12 .control.v1.RemoveServiceRequest\x1a!.control.v1.RemoveServiceResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12f\n" +
 	"\rFollowService\x12 .control.v1.FollowServiceRequest\x1a!.control.v1.FollowServiceResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x040\x01B\x9c\x01\n" +
 	"\x0ecom.control.v1B\fServiceProtoP\x01Z3github.com/muster/muster/proto/control/v1;controlv1\xa2\x02\x03CXX\xaa\x02\n" +
@@ -1903,7 +2018,7 @@ func file_control_v1_service_proto_rawDescGZIP() []byte {
 
 var (
 	file_control_v1_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-	file_control_v1_service_proto_msgTypes  = make([]protoimpl.MessageInfo, 27)
+	file_control_v1_service_proto_msgTypes  = make([]protoimpl.MessageInfo, 29)
 	file_control_v1_service_proto_goTypes   = []any{
 		ResolveImages(0),                 // 0: control.v1.ResolveImages
 		ControlRolloutRequest_Action(0),  // 1: control.v1.ControlRolloutRequest.Action
@@ -1930,66 +2045,71 @@ var (
 		(*RollbackServiceResponse)(nil),  // 22: control.v1.RollbackServiceResponse
 		(*ControlRolloutRequest)(nil),    // 23: control.v1.ControlRolloutRequest
 		(*ControlRolloutResponse)(nil),   // 24: control.v1.ControlRolloutResponse
-		(*RemoveServiceRequest)(nil),     // 25: control.v1.RemoveServiceRequest
-		(*RemoveServiceResponse)(nil),    // 26: control.v1.RemoveServiceResponse
-		(*FollowServiceRequest)(nil),     // 27: control.v1.FollowServiceRequest
-		(*FollowServiceResponse)(nil),    // 28: control.v1.FollowServiceResponse
-		(*v1.Service)(nil),               // 29: cluster.v1.Service
-		(*v1.ServiceSpec)(nil),           // 30: cluster.v1.ServiceSpec
-		(*v1.Task)(nil),                  // 31: cluster.v1.Task
-		(*v1.SlotUpdate)(nil),            // 32: cluster.v1.SlotUpdate
+		(*RunServiceRequest)(nil),        // 25: control.v1.RunServiceRequest
+		(*RunServiceResponse)(nil),       // 26: control.v1.RunServiceResponse
+		(*RemoveServiceRequest)(nil),     // 27: control.v1.RemoveServiceRequest
+		(*RemoveServiceResponse)(nil),    // 28: control.v1.RemoveServiceResponse
+		(*FollowServiceRequest)(nil),     // 29: control.v1.FollowServiceRequest
+		(*FollowServiceResponse)(nil),    // 30: control.v1.FollowServiceResponse
+		(*v1.Service)(nil),               // 31: cluster.v1.Service
+		(*v1.ServiceSpec)(nil),           // 32: cluster.v1.ServiceSpec
+		(*v1.Task)(nil),                  // 33: cluster.v1.Task
+		(*v1.SlotUpdate)(nil),            // 34: cluster.v1.SlotUpdate
 	}
 )
 
 var file_control_v1_service_proto_depIdxs = []int32{
 	4,  // 0: control.v1.ListServicesResponse.services:type_name -> control.v1.ServiceView
-	29, // 1: control.v1.ServiceView.service:type_name -> cluster.v1.Service
-	29, // 2: control.v1.GetServiceResponse.service:type_name -> cluster.v1.Service
+	31, // 1: control.v1.ServiceView.service:type_name -> cluster.v1.Service
+	31, // 2: control.v1.GetServiceResponse.service:type_name -> cluster.v1.Service
 	9,  // 3: control.v1.ExplainServiceResponse.waiting:type_name -> control.v1.WaitingTask
 	10, // 4: control.v1.ExplainServiceResponse.nodes:type_name -> control.v1.NodeVerdict
-	29, // 5: control.v1.RebalanceServiceResponse.service:type_name -> cluster.v1.Service
+	31, // 5: control.v1.RebalanceServiceResponse.service:type_name -> cluster.v1.Service
 	13, // 6: control.v1.RebalanceServiceResponse.plan:type_name -> control.v1.PlannedMove
-	30, // 7: control.v1.CreateServiceRequest.spec:type_name -> cluster.v1.ServiceSpec
+	32, // 7: control.v1.CreateServiceRequest.spec:type_name -> cluster.v1.ServiceSpec
 	0,  // 8: control.v1.CreateServiceRequest.resolve:type_name -> control.v1.ResolveImages
-	29, // 9: control.v1.CreateServiceResponse.service:type_name -> cluster.v1.Service
-	30, // 10: control.v1.UpdateServiceRequest.spec:type_name -> cluster.v1.ServiceSpec
+	31, // 9: control.v1.CreateServiceResponse.service:type_name -> cluster.v1.Service
+	32, // 10: control.v1.UpdateServiceRequest.spec:type_name -> cluster.v1.ServiceSpec
 	0,  // 11: control.v1.UpdateServiceRequest.resolve:type_name -> control.v1.ResolveImages
-	29, // 12: control.v1.UpdateServiceResponse.service:type_name -> cluster.v1.Service
+	31, // 12: control.v1.UpdateServiceResponse.service:type_name -> cluster.v1.Service
 	18, // 13: control.v1.UpdateServiceResponse.plan:type_name -> control.v1.PlannedSlot
-	29, // 14: control.v1.ScaleServiceResponse.service:type_name -> cluster.v1.Service
-	29, // 15: control.v1.RollbackServiceResponse.service:type_name -> cluster.v1.Service
+	31, // 14: control.v1.ScaleServiceResponse.service:type_name -> cluster.v1.Service
+	31, // 15: control.v1.RollbackServiceResponse.service:type_name -> cluster.v1.Service
 	1,  // 16: control.v1.ControlRolloutRequest.action:type_name -> control.v1.ControlRolloutRequest.Action
-	29, // 17: control.v1.ControlRolloutResponse.service:type_name -> cluster.v1.Service
-	29, // 18: control.v1.FollowServiceResponse.service:type_name -> cluster.v1.Service
-	31, // 19: control.v1.FollowServiceResponse.tasks:type_name -> cluster.v1.Task
-	32, // 20: control.v1.FollowServiceResponse.progress:type_name -> cluster.v1.SlotUpdate
-	2,  // 21: control.v1.ServiceService.ListServices:input_type -> control.v1.ListServicesRequest
-	5,  // 22: control.v1.ServiceService.GetService:input_type -> control.v1.GetServiceRequest
-	7,  // 23: control.v1.ServiceService.ExplainService:input_type -> control.v1.ExplainServiceRequest
-	11, // 24: control.v1.ServiceService.RebalanceService:input_type -> control.v1.RebalanceServiceRequest
-	14, // 25: control.v1.ServiceService.CreateService:input_type -> control.v1.CreateServiceRequest
-	16, // 26: control.v1.ServiceService.UpdateService:input_type -> control.v1.UpdateServiceRequest
-	19, // 27: control.v1.ServiceService.ScaleService:input_type -> control.v1.ScaleServiceRequest
-	21, // 28: control.v1.ServiceService.RollbackService:input_type -> control.v1.RollbackServiceRequest
-	23, // 29: control.v1.ServiceService.ControlRollout:input_type -> control.v1.ControlRolloutRequest
-	25, // 30: control.v1.ServiceService.RemoveService:input_type -> control.v1.RemoveServiceRequest
-	27, // 31: control.v1.ServiceService.FollowService:input_type -> control.v1.FollowServiceRequest
-	3,  // 32: control.v1.ServiceService.ListServices:output_type -> control.v1.ListServicesResponse
-	6,  // 33: control.v1.ServiceService.GetService:output_type -> control.v1.GetServiceResponse
-	8,  // 34: control.v1.ServiceService.ExplainService:output_type -> control.v1.ExplainServiceResponse
-	12, // 35: control.v1.ServiceService.RebalanceService:output_type -> control.v1.RebalanceServiceResponse
-	15, // 36: control.v1.ServiceService.CreateService:output_type -> control.v1.CreateServiceResponse
-	17, // 37: control.v1.ServiceService.UpdateService:output_type -> control.v1.UpdateServiceResponse
-	20, // 38: control.v1.ServiceService.ScaleService:output_type -> control.v1.ScaleServiceResponse
-	22, // 39: control.v1.ServiceService.RollbackService:output_type -> control.v1.RollbackServiceResponse
-	24, // 40: control.v1.ServiceService.ControlRollout:output_type -> control.v1.ControlRolloutResponse
-	26, // 41: control.v1.ServiceService.RemoveService:output_type -> control.v1.RemoveServiceResponse
-	28, // 42: control.v1.ServiceService.FollowService:output_type -> control.v1.FollowServiceResponse
-	32, // [32:43] is the sub-list for method output_type
-	21, // [21:32] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	31, // 17: control.v1.ControlRolloutResponse.service:type_name -> cluster.v1.Service
+	31, // 18: control.v1.RunServiceResponse.service:type_name -> cluster.v1.Service
+	31, // 19: control.v1.FollowServiceResponse.service:type_name -> cluster.v1.Service
+	33, // 20: control.v1.FollowServiceResponse.tasks:type_name -> cluster.v1.Task
+	34, // 21: control.v1.FollowServiceResponse.progress:type_name -> cluster.v1.SlotUpdate
+	2,  // 22: control.v1.ServiceService.ListServices:input_type -> control.v1.ListServicesRequest
+	5,  // 23: control.v1.ServiceService.GetService:input_type -> control.v1.GetServiceRequest
+	7,  // 24: control.v1.ServiceService.ExplainService:input_type -> control.v1.ExplainServiceRequest
+	11, // 25: control.v1.ServiceService.RebalanceService:input_type -> control.v1.RebalanceServiceRequest
+	14, // 26: control.v1.ServiceService.CreateService:input_type -> control.v1.CreateServiceRequest
+	16, // 27: control.v1.ServiceService.UpdateService:input_type -> control.v1.UpdateServiceRequest
+	19, // 28: control.v1.ServiceService.ScaleService:input_type -> control.v1.ScaleServiceRequest
+	21, // 29: control.v1.ServiceService.RollbackService:input_type -> control.v1.RollbackServiceRequest
+	23, // 30: control.v1.ServiceService.ControlRollout:input_type -> control.v1.ControlRolloutRequest
+	25, // 31: control.v1.ServiceService.RunService:input_type -> control.v1.RunServiceRequest
+	27, // 32: control.v1.ServiceService.RemoveService:input_type -> control.v1.RemoveServiceRequest
+	29, // 33: control.v1.ServiceService.FollowService:input_type -> control.v1.FollowServiceRequest
+	3,  // 34: control.v1.ServiceService.ListServices:output_type -> control.v1.ListServicesResponse
+	6,  // 35: control.v1.ServiceService.GetService:output_type -> control.v1.GetServiceResponse
+	8,  // 36: control.v1.ServiceService.ExplainService:output_type -> control.v1.ExplainServiceResponse
+	12, // 37: control.v1.ServiceService.RebalanceService:output_type -> control.v1.RebalanceServiceResponse
+	15, // 38: control.v1.ServiceService.CreateService:output_type -> control.v1.CreateServiceResponse
+	17, // 39: control.v1.ServiceService.UpdateService:output_type -> control.v1.UpdateServiceResponse
+	20, // 40: control.v1.ServiceService.ScaleService:output_type -> control.v1.ScaleServiceResponse
+	22, // 41: control.v1.ServiceService.RollbackService:output_type -> control.v1.RollbackServiceResponse
+	24, // 42: control.v1.ServiceService.ControlRollout:output_type -> control.v1.ControlRolloutResponse
+	26, // 43: control.v1.ServiceService.RunService:output_type -> control.v1.RunServiceResponse
+	28, // 44: control.v1.ServiceService.RemoveService:output_type -> control.v1.RemoveServiceResponse
+	30, // 45: control.v1.ServiceService.FollowService:output_type -> control.v1.FollowServiceResponse
+	34, // [34:46] is the sub-list for method output_type
+	22, // [22:34] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_service_proto_init() }
@@ -2003,7 +2123,7 @@ func file_control_v1_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_control_v1_service_proto_rawDesc), len(file_control_v1_service_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   27,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -29,6 +29,7 @@ const (
 	ServiceService_ScaleService_FullMethodName     = "/control.v1.ServiceService/ScaleService"
 	ServiceService_RollbackService_FullMethodName  = "/control.v1.ServiceService/RollbackService"
 	ServiceService_ControlRollout_FullMethodName   = "/control.v1.ServiceService/ControlRollout"
+	ServiceService_RunService_FullMethodName       = "/control.v1.ServiceService/RunService"
 	ServiceService_RemoveService_FullMethodName    = "/control.v1.ServiceService/RemoveService"
 	ServiceService_FollowService_FullMethodName    = "/control.v1.ServiceService/FollowService"
 )
@@ -54,6 +55,9 @@ type ServiceServiceClient interface {
 	RollbackService(ctx context.Context, in *RollbackServiceRequest, opts ...grpc.CallOption) (*RollbackServiceResponse, error)
 	// ControlRollout pauses, resumes or promotes a rollout.
 	ControlRollout(ctx context.Context, in *ControlRolloutRequest, opts ...grpc.CallOption) (*ControlRolloutResponse, error)
+	// RunService runs a job now. While a run is under way the job's overlap policy
+	// applies, and a run that it would skip is refused as FailedPrecondition.
+	RunService(ctx context.Context, in *RunServiceRequest, opts ...grpc.CallOption) (*RunServiceResponse, error)
 	RemoveService(ctx context.Context, in *RemoveServiceRequest, opts ...grpc.CallOption) (*RemoveServiceResponse, error)
 	// FollowService sends the service, its tasks and the slots of its rollout now,
 	// then what changes of them, and once every node routes to the tasks.
@@ -158,6 +162,16 @@ func (c *serviceServiceClient) ControlRollout(ctx context.Context, in *ControlRo
 	return out, nil
 }
 
+func (c *serviceServiceClient) RunService(ctx context.Context, in *RunServiceRequest, opts ...grpc.CallOption) (*RunServiceResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RunServiceResponse)
+	err := c.cc.Invoke(ctx, ServiceService_RunService_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *serviceServiceClient) RemoveService(ctx context.Context, in *RemoveServiceRequest, opts ...grpc.CallOption) (*RemoveServiceResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RemoveServiceResponse)
@@ -208,6 +222,9 @@ type ServiceServiceServer interface {
 	RollbackService(context.Context, *RollbackServiceRequest) (*RollbackServiceResponse, error)
 	// ControlRollout pauses, resumes or promotes a rollout.
 	ControlRollout(context.Context, *ControlRolloutRequest) (*ControlRolloutResponse, error)
+	// RunService runs a job now. While a run is under way the job's overlap policy
+	// applies, and a run that it would skip is refused as FailedPrecondition.
+	RunService(context.Context, *RunServiceRequest) (*RunServiceResponse, error)
 	RemoveService(context.Context, *RemoveServiceRequest) (*RemoveServiceResponse, error)
 	// FollowService sends the service, its tasks and the slots of its rollout now,
 	// then what changes of them, and once every node routes to the tasks.
@@ -256,6 +273,10 @@ func (UnimplementedServiceServiceServer) RollbackService(context.Context, *Rollb
 
 func (UnimplementedServiceServiceServer) ControlRollout(context.Context, *ControlRolloutRequest) (*ControlRolloutResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ControlRollout not implemented")
+}
+
+func (UnimplementedServiceServiceServer) RunService(context.Context, *RunServiceRequest) (*RunServiceResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RunService not implemented")
 }
 
 func (UnimplementedServiceServiceServer) RemoveService(context.Context, *RemoveServiceRequest) (*RemoveServiceResponse, error) {
@@ -448,6 +469,24 @@ func _ServiceService_ControlRollout_Handler(srv interface{}, ctx context.Context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ServiceService_RunService_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RunServiceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ServiceServiceServer).RunService(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ServiceService_RunService_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ServiceServiceServer).RunService(ctx, req.(*RunServiceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _ServiceService_RemoveService_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RemoveServiceRequest)
 	if err := dec(in); err != nil {
@@ -519,6 +558,10 @@ var ServiceService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ControlRollout",
 			Handler:    _ServiceService_ControlRollout_Handler,
+		},
+		{
+			MethodName: "RunService",
+			Handler:    _ServiceService_RunService_Handler,
 		},
 		{
 			MethodName: "RemoveService",

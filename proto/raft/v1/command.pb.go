@@ -118,6 +118,7 @@ type Change struct {
 	//	*Change_DeleteService
 	//	*Change_SetUpdateStatus
 	//	*Change_SetRebalanceStatus
+	//	*Change_SetJobStatus
 	//	*Change_CreateTask
 	//	*Change_AssignTask
 	//	*Change_SetDesired
@@ -271,6 +272,15 @@ func (x *Change) GetSetRebalanceStatus() *SetRebalanceStatus {
 	if x != nil {
 		if x, ok := x.Kind.(*Change_SetRebalanceStatus); ok {
 			return x.SetRebalanceStatus
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetSetJobStatus() *SetJobStatus {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_SetJobStatus); ok {
+			return x.SetJobStatus
 		}
 	}
 	return nil
@@ -477,6 +487,10 @@ type Change_SetRebalanceStatus struct {
 	SetRebalanceStatus *SetRebalanceStatus `protobuf:"bytes,60,opt,name=set_rebalance_status,json=setRebalanceStatus,proto3,oneof"`
 }
 
+type Change_SetJobStatus struct {
+	SetJobStatus *SetJobStatus `protobuf:"bytes,35,opt,name=set_job_status,json=setJobStatus,proto3,oneof"`
+}
+
 type Change_CreateTask struct {
 	CreateTask *CreateTask `protobuf:"bytes,11,opt,name=create_task,json=createTask,proto3,oneof"`
 }
@@ -566,6 +580,8 @@ func (*Change_DeleteService) isChange_Kind() {}
 func (*Change_SetUpdateStatus) isChange_Kind() {}
 
 func (*Change_SetRebalanceStatus) isChange_Kind() {}
+
+func (*Change_SetJobStatus) isChange_Kind() {}
 
 func (*Change_CreateTask) isChange_Kind() {}
 
@@ -1882,8 +1898,11 @@ func (x *PutService) GetFiles() []*v1.ResolvedFile {
 
 // DeleteService removes the service; its tasks stay until they have stopped.
 type DeleteService struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// job_version is set when a job has expired: the change is skipped unless the
+	// service is there and its job status has this version.
+	JobVersion    uint64 `protobuf:"varint,2,opt,name=job_version,json=jobVersion,proto3" json:"job_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1925,6 +1944,67 @@ func (x *DeleteService) GetId() string {
 	return ""
 }
 
+func (x *DeleteService) GetJobVersion() uint64 {
+	if x != nil {
+		return x.JobVersion
+	}
+	return 0
+}
+
+// SetJobStatus replaces the status of a job. Skipped when the service is gone or
+// status.version is not the present one, so no run begins twice.
+type SetJobStatus struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ServiceId     string                 `protobuf:"bytes,1,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
+	Status        *v1.JobStatus          `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetJobStatus) Reset() {
+	*x = SetJobStatus{}
+	mi := &file_raft_v1_command_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetJobStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetJobStatus) ProtoMessage() {}
+
+func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetJobStatus.ProtoReflect.Descriptor instead.
+func (*SetJobStatus) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *SetJobStatus) GetServiceId() string {
+	if x != nil {
+		return x.ServiceId
+	}
+	return ""
+}
+
+func (x *SetJobStatus) GetStatus() *v1.JobStatus {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
 // SetUpdateStatus records a rollout's progress. Skipped when spec_version is
 // no longer the service's; a conflict when status.version is set and not the
 // present one.
@@ -1952,7 +2032,7 @@ type SetUpdateStatus struct {
 
 func (x *SetUpdateStatus) Reset() {
 	*x = SetUpdateStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1964,7 +2044,7 @@ func (x *SetUpdateStatus) String() string {
 func (*SetUpdateStatus) ProtoMessage() {}
 
 func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1977,7 +2057,7 @@ func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUpdateStatus.ProtoReflect.Descriptor instead.
 func (*SetUpdateStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SetUpdateStatus) GetServiceId() string {
@@ -2048,7 +2128,7 @@ type SetRebalanceStatus struct {
 
 func (x *SetRebalanceStatus) Reset() {
 	*x = SetRebalanceStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2060,7 +2140,7 @@ func (x *SetRebalanceStatus) String() string {
 func (*SetRebalanceStatus) ProtoMessage() {}
 
 func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2073,7 +2153,7 @@ func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalanceStatus.ProtoReflect.Descriptor instead.
 func (*SetRebalanceStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SetRebalanceStatus) GetServiceId() string {
@@ -2100,7 +2180,7 @@ type CreateTask struct {
 
 func (x *CreateTask) Reset() {
 	*x = CreateTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2112,7 +2192,7 @@ func (x *CreateTask) String() string {
 func (*CreateTask) ProtoMessage() {}
 
 func (x *CreateTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2125,7 +2205,7 @@ func (x *CreateTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTask.ProtoReflect.Descriptor instead.
 func (*CreateTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CreateTask) GetTask() *v1.Task {
@@ -2151,7 +2231,7 @@ type AssignTask struct {
 
 func (x *AssignTask) Reset() {
 	*x = AssignTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2163,7 +2243,7 @@ func (x *AssignTask) String() string {
 func (*AssignTask) ProtoMessage() {}
 
 func (x *AssignTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2176,7 +2256,7 @@ func (x *AssignTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignTask.ProtoReflect.Descriptor instead.
 func (*AssignTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AssignTask) GetId() string {
@@ -2221,7 +2301,7 @@ type ConnectTask struct {
 
 func (x *ConnectTask) Reset() {
 	*x = ConnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2233,7 +2313,7 @@ func (x *ConnectTask) String() string {
 func (*ConnectTask) ProtoMessage() {}
 
 func (x *ConnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2246,7 +2326,7 @@ func (x *ConnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectTask.ProtoReflect.Descriptor instead.
 func (*ConnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ConnectTask) GetId() string {
@@ -2288,7 +2368,7 @@ type DisconnectTask struct {
 
 func (x *DisconnectTask) Reset() {
 	*x = DisconnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2300,7 +2380,7 @@ func (x *DisconnectTask) String() string {
 func (*DisconnectTask) ProtoMessage() {}
 
 func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2313,7 +2393,7 @@ func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectTask.ProtoReflect.Descriptor instead.
 func (*DisconnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DisconnectTask) GetId() string {
@@ -2345,7 +2425,7 @@ type SetDesired struct {
 
 func (x *SetDesired) Reset() {
 	*x = SetDesired{}
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2357,7 +2437,7 @@ func (x *SetDesired) String() string {
 func (*SetDesired) ProtoMessage() {}
 
 func (x *SetDesired) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2370,7 +2450,7 @@ func (x *SetDesired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDesired.ProtoReflect.Descriptor instead.
 func (*SetDesired) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SetDesired) GetId() string {
@@ -2413,7 +2493,7 @@ type ObserveTask struct {
 
 func (x *ObserveTask) Reset() {
 	*x = ObserveTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2425,7 +2505,7 @@ func (x *ObserveTask) String() string {
 func (*ObserveTask) ProtoMessage() {}
 
 func (x *ObserveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2438,7 +2518,7 @@ func (x *ObserveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveTask.ProtoReflect.Descriptor instead.
 func (*ObserveTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ObserveTask) GetId() string {
@@ -2465,7 +2545,7 @@ type DeleteTask struct {
 
 func (x *DeleteTask) Reset() {
 	*x = DeleteTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2477,7 +2557,7 @@ func (x *DeleteTask) String() string {
 func (*DeleteTask) ProtoMessage() {}
 
 func (x *DeleteTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2490,7 +2570,7 @@ func (x *DeleteTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTask.ProtoReflect.Descriptor instead.
 func (*DeleteTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DeleteTask) GetId() string {
@@ -2510,7 +2590,7 @@ type SetClock struct {
 
 func (x *SetClock) Reset() {
 	*x = SetClock{}
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2522,7 +2602,7 @@ func (x *SetClock) String() string {
 func (*SetClock) ProtoMessage() {}
 
 func (x *SetClock) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2535,14 +2615,14 @@ func (x *SetClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClock.ProtoReflect.Descriptor instead.
 func (*SetClock) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 var File_raft_v1_command_proto protoreflect.FileDescriptor
 
 const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xaf\x01\n" +
+	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xaf\x01\n" +
 	"\aCommand\x12;\n" +
 	"\vproposed_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"proposedAt\x12)\n" +
@@ -2550,7 +2630,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12\x1d\n" +
 	"\n" +
-	"request_of\x18\x04 \x01(\tR\trequestOf\"\xe5\r\n" +
+	"request_of\x18\x04 \x01(\tR\trequestOf\"\xa4\x0e\n" +
 	"\x06Change\x12?\n" +
 	"\x0ecreate_cluster\x18\x01 \x01(\v2\x16.raft.v1.CreateClusterH\x00R\rcreateCluster\x12C\n" +
 	"\x10put_cluster_spec\x18\x02 \x01(\v2\x17.raft.v1.PutClusterSpecH\x00R\x0eputClusterSpec\x12I\n" +
@@ -2565,7 +2645,8 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x0edelete_service\x18\t \x01(\v2\x16.raft.v1.DeleteServiceH\x00R\rdeleteService\x12F\n" +
 	"\x11set_update_status\x18\n" +
 	" \x01(\v2\x18.raft.v1.SetUpdateStatusH\x00R\x0fsetUpdateStatus\x12O\n" +
-	"\x14set_rebalance_status\x18< \x01(\v2\x1b.raft.v1.SetRebalanceStatusH\x00R\x12setRebalanceStatus\x126\n" +
+	"\x14set_rebalance_status\x18< \x01(\v2\x1b.raft.v1.SetRebalanceStatusH\x00R\x12setRebalanceStatus\x12=\n" +
+	"\x0eset_job_status\x18# \x01(\v2\x15.raft.v1.SetJobStatusH\x00R\fsetJobStatus\x126\n" +
 	"\vcreate_task\x18\v \x01(\v2\x13.raft.v1.CreateTaskH\x00R\n" +
 	"createTask\x126\n" +
 	"\vassign_task\x18\f \x01(\v2\x13.raft.v1.AssignTaskH\x00R\n" +
@@ -2682,9 +2763,15 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\amessage\x18\x06 \x01(\tR\amessage\x121\n" +
 	"\x06images\x18\a \x03(\v2\x19.cluster.v1.ResolvedImageR\x06images\x12\x1a\n" +
 	"\brestarts\x18\b \x01(\x04R\brestarts\x12.\n" +
-	"\x05files\x18\t \x03(\v2\x18.cluster.v1.ResolvedFileR\x05files\"\x1f\n" +
+	"\x05files\x18\t \x03(\v2\x18.cluster.v1.ResolvedFileR\x05files\"@\n" +
 	"\rDeleteService\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\xcb\x02\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
+	"\vjob_version\x18\x02 \x01(\x04R\n" +
+	"jobVersion\"\\\n" +
+	"\fSetJobStatus\x12\x1d\n" +
+	"\n" +
+	"service_id\x18\x01 \x01(\tR\tserviceId\x12-\n" +
+	"\x06status\x18\x02 \x01(\v2\x15.cluster.v1.JobStatusR\x06status\"\xcb\x02\n" +
 	"\x0fSetUpdateStatus\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x12!\n" +
@@ -2748,7 +2835,7 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 	file_raft_v1_command_proto_goTypes  = []any{
 		(*Command)(nil),                 // 0: raft.v1.Command
 		(*Change)(nil),                  // 1: raft.v1.Change
@@ -2773,49 +2860,51 @@ var (
 		(*DeleteNode)(nil),              // 20: raft.v1.DeleteNode
 		(*PutService)(nil),              // 21: raft.v1.PutService
 		(*DeleteService)(nil),           // 22: raft.v1.DeleteService
-		(*SetUpdateStatus)(nil),         // 23: raft.v1.SetUpdateStatus
-		(*SetRebalanceStatus)(nil),      // 24: raft.v1.SetRebalanceStatus
-		(*CreateTask)(nil),              // 25: raft.v1.CreateTask
-		(*AssignTask)(nil),              // 26: raft.v1.AssignTask
-		(*ConnectTask)(nil),             // 27: raft.v1.ConnectTask
-		(*DisconnectTask)(nil),          // 28: raft.v1.DisconnectTask
-		(*SetDesired)(nil),              // 29: raft.v1.SetDesired
-		(*ObserveTask)(nil),             // 30: raft.v1.ObserveTask
-		(*DeleteTask)(nil),              // 31: raft.v1.DeleteTask
-		(*SetClock)(nil),                // 32: raft.v1.SetClock
-		nil,                             // 33: raft.v1.UpdateVolume.LabelsEntry
-		(*timestamppb.Timestamp)(nil),   // 34: google.protobuf.Timestamp
-		(*v1.ClusterSpec)(nil),          // 35: cluster.v1.ClusterSpec
-		(*v1.AddrPool)(nil),             // 36: cluster.v1.AddrPool
-		v1.NodeRole(0),                  // 37: cluster.v1.NodeRole
-		(*v1.NetworkSpec)(nil),          // 38: cluster.v1.NetworkSpec
-		(*v1.FileSpec)(nil),             // 39: cluster.v1.FileSpec
-		(*v1.VolumeSpec)(nil),           // 40: cluster.v1.VolumeSpec
-		(*v1.VolumePolicy)(nil),         // 41: cluster.v1.VolumePolicy
-		v1.VolumePolicy_Availability(0), // 42: cluster.v1.VolumePolicy.Availability
-		(*v1.VolumeMove)(nil),           // 43: cluster.v1.VolumeMove
-		v1.VolumeMove_Phase(0),          // 44: cluster.v1.VolumeMove.Phase
-		(*v1.NodeSpec)(nil),             // 45: cluster.v1.NodeSpec
-		(*v1.NodeDescription)(nil),      // 46: cluster.v1.NodeDescription
-		(*v1.NodeStatus)(nil),           // 47: cluster.v1.NodeStatus
-		(*v1.NodeImage)(nil),            // 48: cluster.v1.NodeImage
-		(*v1.NodeVolume)(nil),           // 49: cluster.v1.NodeVolume
-		(*v1.ServiceSpec)(nil),          // 50: cluster.v1.ServiceSpec
-		(*v1.Port)(nil),                 // 51: cluster.v1.Port
-		(*v1.ResolvedImage)(nil),        // 52: cluster.v1.ResolvedImage
-		(*v1.ResolvedFile)(nil),         // 53: cluster.v1.ResolvedFile
-		(*v1.UpdateStatus)(nil),         // 54: cluster.v1.UpdateStatus
-		(*v1.RebalanceStatus)(nil),      // 55: cluster.v1.RebalanceStatus
-		(*v1.Task)(nil),                 // 56: cluster.v1.Task
-		(*v1.Attachment)(nil),           // 57: cluster.v1.Attachment
-		(*v1.GenericResource)(nil),      // 58: cluster.v1.GenericResource
-		v1.TaskState(0),                 // 59: cluster.v1.TaskState
-		(*v1.TaskStatus)(nil),           // 60: cluster.v1.TaskStatus
+		(*SetJobStatus)(nil),            // 23: raft.v1.SetJobStatus
+		(*SetUpdateStatus)(nil),         // 24: raft.v1.SetUpdateStatus
+		(*SetRebalanceStatus)(nil),      // 25: raft.v1.SetRebalanceStatus
+		(*CreateTask)(nil),              // 26: raft.v1.CreateTask
+		(*AssignTask)(nil),              // 27: raft.v1.AssignTask
+		(*ConnectTask)(nil),             // 28: raft.v1.ConnectTask
+		(*DisconnectTask)(nil),          // 29: raft.v1.DisconnectTask
+		(*SetDesired)(nil),              // 30: raft.v1.SetDesired
+		(*ObserveTask)(nil),             // 31: raft.v1.ObserveTask
+		(*DeleteTask)(nil),              // 32: raft.v1.DeleteTask
+		(*SetClock)(nil),                // 33: raft.v1.SetClock
+		nil,                             // 34: raft.v1.UpdateVolume.LabelsEntry
+		(*timestamppb.Timestamp)(nil),   // 35: google.protobuf.Timestamp
+		(*v1.ClusterSpec)(nil),          // 36: cluster.v1.ClusterSpec
+		(*v1.AddrPool)(nil),             // 37: cluster.v1.AddrPool
+		v1.NodeRole(0),                  // 38: cluster.v1.NodeRole
+		(*v1.NetworkSpec)(nil),          // 39: cluster.v1.NetworkSpec
+		(*v1.FileSpec)(nil),             // 40: cluster.v1.FileSpec
+		(*v1.VolumeSpec)(nil),           // 41: cluster.v1.VolumeSpec
+		(*v1.VolumePolicy)(nil),         // 42: cluster.v1.VolumePolicy
+		v1.VolumePolicy_Availability(0), // 43: cluster.v1.VolumePolicy.Availability
+		(*v1.VolumeMove)(nil),           // 44: cluster.v1.VolumeMove
+		v1.VolumeMove_Phase(0),          // 45: cluster.v1.VolumeMove.Phase
+		(*v1.NodeSpec)(nil),             // 46: cluster.v1.NodeSpec
+		(*v1.NodeDescription)(nil),      // 47: cluster.v1.NodeDescription
+		(*v1.NodeStatus)(nil),           // 48: cluster.v1.NodeStatus
+		(*v1.NodeImage)(nil),            // 49: cluster.v1.NodeImage
+		(*v1.NodeVolume)(nil),           // 50: cluster.v1.NodeVolume
+		(*v1.ServiceSpec)(nil),          // 51: cluster.v1.ServiceSpec
+		(*v1.Port)(nil),                 // 52: cluster.v1.Port
+		(*v1.ResolvedImage)(nil),        // 53: cluster.v1.ResolvedImage
+		(*v1.ResolvedFile)(nil),         // 54: cluster.v1.ResolvedFile
+		(*v1.JobStatus)(nil),            // 55: cluster.v1.JobStatus
+		(*v1.UpdateStatus)(nil),         // 56: cluster.v1.UpdateStatus
+		(*v1.RebalanceStatus)(nil),      // 57: cluster.v1.RebalanceStatus
+		(*v1.Task)(nil),                 // 58: cluster.v1.Task
+		(*v1.Attachment)(nil),           // 59: cluster.v1.Attachment
+		(*v1.GenericResource)(nil),      // 60: cluster.v1.GenericResource
+		v1.TaskState(0),                 // 61: cluster.v1.TaskState
+		(*v1.TaskStatus)(nil),           // 62: cluster.v1.TaskStatus
 	}
 )
 
 var file_raft_v1_command_proto_depIdxs = []int32{
-	34, // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
+	35, // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
 	1,  // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
 	2,  // 2: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
 	3,  // 3: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
@@ -2826,67 +2915,69 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	20, // 8: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
 	21, // 9: raft.v1.Change.put_service:type_name -> raft.v1.PutService
 	22, // 10: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
-	23, // 11: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
-	24, // 12: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
-	25, // 13: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
-	26, // 14: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
-	29, // 15: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
-	30, // 16: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
-	31, // 17: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
-	6,  // 18: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
-	32, // 19: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
-	7,  // 20: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
-	8,  // 21: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
-	9,  // 22: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
-	27, // 23: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
-	28, // 24: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
-	10, // 25: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
-	14, // 26: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
-	11, // 27: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
-	12, // 28: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
-	13, // 29: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
-	35, // 30: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	36, // 31: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	35, // 32: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	37, // 33: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	38, // 34: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	39, // 35: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	40, // 36: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	41, // 37: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	33, // 38: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	42, // 39: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	43, // 40: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	44, // 41: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	44, // 42: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	45, // 43: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	37, // 44: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	46, // 45: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	47, // 46: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	18, // 47: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	17, // 48: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	19, // 49: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	48, // 50: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	49, // 51: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	34, // 52: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	50, // 53: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	51, // 54: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	52, // 55: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	53, // 56: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	54, // 57: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	50, // 58: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	52, // 59: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	53, // 60: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	55, // 61: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	56, // 62: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	57, // 63: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	58, // 64: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	59, // 65: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	60, // 66: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	67, // [67:67] is the sub-list for method output_type
-	67, // [67:67] is the sub-list for method input_type
-	67, // [67:67] is the sub-list for extension type_name
-	67, // [67:67] is the sub-list for extension extendee
-	0,  // [0:67] is the sub-list for field type_name
+	24, // 11: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
+	25, // 12: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
+	23, // 13: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
+	26, // 14: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
+	27, // 15: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
+	30, // 16: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
+	31, // 17: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
+	32, // 18: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
+	6,  // 19: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
+	33, // 20: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
+	7,  // 21: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
+	8,  // 22: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
+	9,  // 23: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
+	28, // 24: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
+	29, // 25: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
+	10, // 26: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
+	14, // 27: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
+	11, // 28: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
+	12, // 29: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
+	13, // 30: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
+	36, // 31: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	37, // 32: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	36, // 33: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	38, // 34: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	39, // 35: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	40, // 36: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	41, // 37: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	42, // 38: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	34, // 39: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	43, // 40: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	44, // 41: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	45, // 42: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	45, // 43: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	46, // 44: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	38, // 45: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	47, // 46: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	48, // 47: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	18, // 48: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	17, // 49: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	19, // 50: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	49, // 51: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	50, // 52: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	35, // 53: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	51, // 54: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	52, // 55: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	53, // 56: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	54, // 57: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	55, // 58: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	56, // 59: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	51, // 60: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	53, // 61: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	54, // 62: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	57, // 63: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	58, // 64: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	59, // 65: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	60, // 66: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	61, // 67: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	62, // 68: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	69, // [69:69] is the sub-list for method output_type
+	69, // [69:69] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	69, // [69:69] is the sub-list for extension extendee
+	0,  // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -2906,6 +2997,7 @@ func file_raft_v1_command_proto_init() {
 		(*Change_DeleteService)(nil),
 		(*Change_SetUpdateStatus)(nil),
 		(*Change_SetRebalanceStatus)(nil),
+		(*Change_SetJobStatus)(nil),
 		(*Change_CreateTask)(nil),
 		(*Change_AssignTask)(nil),
 		(*Change_SetDesired)(nil),
@@ -2930,7 +3022,7 @@ func file_raft_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_command_proto_rawDesc), len(file_raft_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   34,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,95 @@
+package integration_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/job"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/worker/executor/executortest"
+)
+
+// scheduled makes a service a job of one task that runs at these times.
+func scheduled(times string) func(*clusterpb.ServiceSpec) {
+	return func(s *clusterpb.ServiceSpec) {
+		aJob(1, 0)(s)
+		pod.Main(s.Task).Image = "tick"
+		s.Job = &clusterpb.JobPolicy{Schedule: times, Overlap: clusterpb.JobPolicy_OVERLAP_QUEUE, History: spec.MaxRunHistory}
+	}
+}
+
+// TestScheduleSurvivesLosingLeaders: each time gets one run and one container,
+// wherever around it the leader dies. The run begins within a second of its time or,
+// if nobody leads then, of the election.
+func TestScheduleSurvivesLosingLeaders(t *testing.T) {
+	const period = 30 * time.Second
+	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
+		c.Script("tick", executortest.Behaviour{ExitAfter: time.Second})
+		due := c.CreateService("tick", 0, scheduled("@every 30s")).GetCreatedAt().AsTime().Truncate(period)
+		deaths := []time.Duration{-10 * time.Second, -time.Millisecond, 0, time.Millisecond, 500 * time.Millisecond}
+		for i, death := range deaths {
+			due = due.Add(period)
+			time.Sleep(time.Until(due.Add(death)))
+			leader := c.Leader()
+			c.Crash(leader)
+			c.Leader()
+			allowed := max(0, time.Since(due)) + time.Second
+			c.Restart(leader)
+			var run *clusterpb.JobRun
+			c.Eventually("the run to complete", func() bool {
+				run = job.Find(c.Service("tick").GetJob(), uint64(i+1))
+				return run.GetState() == job.Completed
+			})
+			late := run.GetStartedAt().AsTime().Sub(due)
+			t.Logf("leader died at %v: the run began %v late", death, late)
+			if !run.GetScheduledAt().AsTime().Equal(due) || late < 0 || late > allowed {
+				t.Errorf("run %v, want one for %v, at most %v late", run, due, allowed)
+			}
+		}
+		if n := started(c); n != len(deaths) {
+			t.Errorf("%d containers were started for %d times", n, len(deaths))
+		}
+	})
+}
+
+// TestManualRun: a request that is repeated to another leader is the same run, and
+// its arguments are that run's alone.
+func TestManualRun(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		c.Script("tick", executortest.Behaviour{ExitAfter: time.Second})
+		c.CreateService("tick", 0, scheduled("@yearly"), func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Args = []string{"usual"} })
+		run := func(request string, args ...string) (uint64, error) {
+			r, err := services(c.Control()).RunService(call.WithRequestID(ctx, request), &controlpb.RunServiceRequest{Service: "tick", Args: args})
+			return r.GetRun(), err
+		}
+		first, err1 := run("a", "special")
+		second, err2 := run("b")
+		c.Crash(c.Leader())
+		again, err3 := run("a", "special")
+		if err := errors.Join(err1, err2, err3); err != nil || first != 1 || second != 2 || again != 1 {
+			t.Fatalf("runs %d, %d and %d, want 1, 2 and 1: %v", first, second, again, err)
+		}
+		if _, err := run("c", strings.Repeat("x", 5000)); !errdefs.IsInvalidArgument(err) {
+			t.Errorf("5000 bytes of arguments: %v", err)
+		}
+		c.Eventually("both to complete", func() bool { return job.Find(c.Service("tick").GetJob(), 2).GetState() == job.Completed })
+		args := make(map[uint64][]string)
+		for _, task := range c.Tasks("tick") {
+			args[task.GetRun()] = pod.Main(task.GetSpec()).GetArgs()
+		}
+		if got, want := fmt.Sprint(args), "map[1:[special] 2:[usual]]"; got != want {
+			t.Errorf("arguments by run are %s, want %s", got, want)
+		}
+	})
+}

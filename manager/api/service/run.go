@@ -1,0 +1,52 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/job"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// RunService runs a job now or, while a run is under way, as its overlap policy says.
+func (s *Server) RunService(ctx context.Context, r *controlpb.RunServiceRequest) (*controlpb.RunServiceResponse, error) {
+	request := call.RequestID(ctx)
+	svc, err := s.write(ctx, false, func(st *state.State) (*raftpb.Change, error) {
+		svc, err := find(st, r.GetService(), 0)
+		if err != nil {
+			return nil, err
+		}
+		return submit(svc, &clusterpb.JobRun{Trigger: clusterpb.JobRun_TRIGGER_MANUAL, Args: r.GetArgs(), RequestId: request}, time.Now())
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, run := range slices.Backward(job.All(svc.GetJob())) {
+		if run.GetRequestId() == request {
+			return &controlpb.RunServiceResponse{Service: svc, Run: run.GetNumber()}, nil
+		}
+	}
+	return nil, fmt.Errorf("job %s was run, but that run is no longer in its history: %w", svc.GetSpec().GetName(), errdefs.ErrNotFound)
+}
+
+// submit returns the change that begins or queues a run.
+func submit(svc *clusterpb.Service, run *clusterpb.JobRun, now time.Time) (*raftpb.Change, error) {
+	if err := spec.ValidateRun(svc.GetSpec(), run.GetArgs()); err != nil {
+		return nil, err
+	}
+	name, status := svc.GetSpec().GetName(), job.Clone(svc.GetJob())
+	busy := job.Current(status).GetState() == job.Running
+	if why := job.Submit(status, run, svc.GetSpec().GetJob().GetOverlap(), busy, now); why != "" {
+		return nil, fmt.Errorf("job %s: %s; wait, or change its --overlap policy: %w", name, why, errdefs.ErrFailedPrecondition)
+	}
+	return state.SetJobStatus(svc.GetId(), status), nil
+}

@@ -1,0 +1,90 @@
+package runs
+
+import (
+	"cmp"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/manager/control"
+	"github.com/muster/muster/manager/orchestrator/slot"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/job"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Controller returns the controller of runs. Its keys are services.
+func Controller() *control.Controller {
+	return &control.Controller{Name: "runs", Keys: control.ServiceKeys, KeysOf: control.ServicesOf, Plan: plan}
+}
+
+// planner makes the next status of one job.
+type planner struct {
+	svc    *clusterpb.Service
+	policy *clusterpb.JobPolicy
+	now    time.Time
+
+	// status starts as the service's and becomes what it should be.
+	status *clusterpb.JobStatus
+	again  time.Duration
+}
+
+func plan(s *state.State, key string, now time.Time) ([]*raftpb.Change, time.Duration) {
+	svc, _ := s.Service(key)
+	if svc.GetJob() == nil {
+		return nil, 0
+	}
+	p := &planner{svc: svc, policy: svc.GetSpec().GetJob(), now: now, status: job.Clone(svc.GetJob())}
+	busy := p.judge(s) || job.Dequeue(p.status, now)
+	if job.IsScheduled(svc.GetSpec()) {
+		p.followSchedule(busy)
+	}
+	p.forget()
+	switch {
+	case proto.Equal(p.status, svc.GetJob()):
+		return nil, p.again
+	case len(p.status.GetRuns()) == 0 && !job.IsScheduled(svc.GetSpec()):
+		return []*raftpb.Change{state.ExpireJob(svc)}, 0
+	}
+	return []*raftpb.Change{state.SetJobStatus(key, p.status)}, p.again
+}
+
+// judge records the state of the current run, and reports whether it is at work.
+// One that only waits for nodes that are down is not: a dead node must not keep
+// the next run from all the others.
+func (p *planner) judge(s *state.State) (busy bool) {
+	if !job.IsOpen(p.svc) {
+		return false
+	}
+	slots, to := slot.ProgressOf(p.svc, s.TasksOf(p.svc.GetId()), s), job.Completed
+	switch {
+	case slots.Active+slots.Unreachable > 0:
+		to = job.Running
+	case slots.Failed > 0:
+		to = job.Failed
+	}
+	job.SetState(job.Current(p.status), to, p.now)
+	return slots.Active > 0
+}
+
+// forget drops the ended runs that are beyond the history limit or the TTL.
+func (p *planner) forget() {
+	all, ttl := p.status.GetRuns(), p.policy.GetTtl().AsDuration()
+	ended := len(all)
+	if job.Current(p.status).GetState() == job.Running {
+		ended--
+	}
+	drop := max(0, ended-int(spec.RunHistory(p.policy)))
+	for ; ttl > 0 && drop < ended; drop++ {
+		if left := all[drop].GetEndedAt().AsTime().Add(ttl).Sub(p.now); left > 0 {
+			p.wake(left)
+			break
+		}
+	}
+	p.status.Runs = all[drop:]
+}
+
+// wake asks to be called again after d at the latest.
+func (p *planner) wake(d time.Duration) { p.again = min(cmp.Or(p.again, d), d) }

@@ -1,0 +1,83 @@
+package runs
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+func TestOldRunsAreForgotten(t *testing.T) {
+	for name, p := range map[string]*policy{
+		"by number": {Schedule: "@every 10s", History: 2},
+		"by age":    {Schedule: "@every 10s", Ttl: durationpb.New(20 * time.Second)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, p, time.Second)
+			w.ends = lifecycle.Failed
+			w.pass(35)
+			w.ends = lifecycle.Complete
+			w.pass(15)
+			w.expect("3 failed 00:30, 4 completed 00:40, 5 running 00:50", 3)
+		})
+	}
+}
+
+func TestTTLRemovesOnlyAJobWithoutSchedule(t *testing.T) {
+	ttl := durationpb.New(10 * time.Second)
+	w := newWorld(t, &policy{Ttl: ttl}, 20*time.Second)
+	w.pass(29)
+	w.expect("1 completed 00:00", 1)
+	if due, _ := w.Due(); due.Sub(w.Now) != time.Second {
+		t.Errorf("looks again in %v, want 1s", due.Sub(w.Now))
+	}
+	w.pass(1)
+	if _, ok := w.State.Service("job"); ok {
+		t.Error("the job has outlived its TTL")
+	}
+
+	w = newWorld(t, &policy{Schedule: eachMinute, Ttl: ttl}, time.Second)
+	w.pass(80)
+	w.expect("", 0)
+}
+
+// TestRestartedTwice: the third run waits for the task of the first to stop.
+func TestRestartedTwice(t *testing.T) {
+	w := newWorld(t, nil, time.Minute)
+	w.Restart("job")
+	w.pass(1)
+	w.Restart("job")
+	w.pass(10)
+	w.expect("1 replaced 00:00, 2 replaced 00:00, 3 running 00:01", 2)
+}
+
+// TestLateCompletionIsKept: a task that completes on a node which was thought lost
+// settles its slot, however short the task history is.
+func TestLateCompletionIsKept(t *testing.T) {
+	w := newWorld(t, nil, time.Minute)
+	w.Apply(state.CreateCluster(&raftpb.CreateCluster{Id: "c", Spec: &clusterpb.ClusterSpec{TaskHistoryLimit: new(int32(1))}}))
+	first := slices.Collect(w.State.Tasks())[0]
+	w.SetNode(first.GetNodeId(), clusterpb.NodeStatus_STATE_DOWN)
+	w.pass(1)
+	w.Observe(first, lifecycle.Complete)
+	w.pass(10)
+	w.expect("1 completed 00:00", 2)
+}
+
+// TestInterruptedTaskIsRunAgain: one that fails after it was asked to stop has not
+// used up its attempt.
+func TestInterruptedTaskIsRunAgain(t *testing.T) {
+	w := newWorld(t, nil, 10*time.Second, global)
+	w.EditNode("a", func(n *clusterpb.NodeSpec) { n.Availability = clusterpb.NodeSpec_AVAILABILITY_DRAIN })
+	w.pass(2)
+	w.Observe(slices.Collect(w.State.TasksOn("a"))[0], lifecycle.Failed)
+	w.EditNode("a", func(n *clusterpb.NodeSpec) { n.Availability = clusterpb.NodeSpec_AVAILABILITY_ACTIVE })
+	w.pass(15)
+	w.expect("1 completed 00:00", 3)
+}

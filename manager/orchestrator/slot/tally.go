@@ -1,0 +1,88 @@
+package slot
+
+import (
+	"iter"
+	"slices"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/job"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/spec"
+)
+
+// Progress counts the slots of a job by how far they are in its current run.
+type Progress struct {
+	Completed, Failed uint32
+	// Active slots are at work, or have yet to begin.
+	Active uint32
+	// Unreachable slots are nodes of a global job that went down while at work.
+	Unreachable uint32
+}
+
+// ProgressOf counts the slots of a job. A global job does not wait for nodes that
+// take no tasks.
+func ProgressOf(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes Cluster) (p Progress) {
+	var slots []Slot
+	slots, p.Active = remaining(svc, tasks, nodes)
+	for _, s := range slots {
+		n, isNode := nodes.Node(s.Node)
+		last := s.Newest()
+		switch {
+		case s.Completed(svc):
+			p.Completed++
+		case s.Begun(svc) && lifecycle.GivenUp(last):
+			p.Failed++
+		case !isNode || !Rests(svc, n):
+			p.Active++
+		case !s.Begun(svc):
+		case lifecycle.IsFailure(last.GetStatus().GetState()): // it cannot be tried again there
+			p.Failed++
+		case lifecycle.Wanted(last) && lifecycle.Down(n):
+			p.Unreachable++
+		case lifecycle.Wanted(last):
+			p.Active++
+		}
+	}
+	return p
+}
+
+// Tally is how many tasks of a service should run as things are, and how many have
+// completed in the current run of a job.
+func Tally(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes Cluster) (desired, completed uint32) {
+	switch {
+	case spec.IsJob(svc.GetSpec()):
+		return tallyJob(svc, ProgressOf(svc, tasks, nodes))
+	case !spec.IsGlobal(svc.GetSpec()):
+		return spec.Replicas(svc.GetSpec()), 0
+	}
+	slots, desired := remaining(svc, tasks, nodes)
+	for _, s := range slots {
+		if n, _ := nodes.Node(s.Node); len(s.Wanted()) > 0 || lifecycle.GivenUp(s.Newest()) && Emptied(n) == "" {
+			desired++
+		}
+	}
+	return desired, 0
+}
+
+// tallyJob counts failed slots as desired, so that a list shows what is lacking.
+func tallyJob(svc *clusterpb.Service, p Progress) (desired, completed uint32) {
+	desired = p.Failed
+	if job.IsOpen(svc) {
+		desired += p.Active + p.Unreachable
+	}
+	if limit := svc.GetSpec().GetReplicatedJob().GetMaxConcurrent(); limit > 0 {
+		desired = min(desired, limit)
+	}
+	return desired, p.Completed
+}
+
+// remaining returns the slots that a service keeps, and how many it lacks.
+func remaining(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes Cluster) (kept []Slot, lacking uint32) {
+	slots := Group(tasks)
+	gone, missing := Differ(svc, slots, nodes)
+	left := make(map[uint32]bool, len(gone))
+	for _, s := range gone {
+		left[s.Number] = true
+	}
+	return slices.DeleteFunc(slots, func(s Slot) bool { return left[s.Number] }), uint32(len(missing))
+}

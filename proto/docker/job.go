@@ -1,0 +1,59 @@
+package docker
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/job"
+	"github.com/muster/muster/proto/spec"
+)
+
+// JobPolicy says when a job runs and how long its runs are kept. Docker has none.
+type JobPolicy struct {
+	Schedule   string `json:",omitempty"`
+	TimeZone   string `json:",omitempty"`
+	MissedRuns string `json:",omitempty"`
+	Overlap    string
+	RunHistory uint32
+	TTL        time.Duration `json:",omitempty"`
+}
+
+// JobStatus is Docker's, whose JobIteration is the number of the current run, and
+// how the schedule stands.
+type JobStatus struct {
+	swarm.JobStatus
+	// State is that of the current run.
+	State         string     `json:",omitempty"`
+	NextExecution *time.Time `json:",omitempty"`
+	LastSkipped   *time.Time `json:",omitempty"`
+	SkippedReason string     `json:",omitempty"`
+}
+
+// RunState is the state of a run in a word; empty for nil.
+func RunState(r *clusterpb.JobRun) string { return word[string](r.GetState(), "STATE_") }
+
+// RunTrigger says in a word what caused a run.
+func RunTrigger(r *clusterpb.JobRun) string { return word[string](r.GetTrigger(), "TRIGGER_") }
+
+func jobPolicy(p *clusterpb.JobPolicy) *JobPolicy {
+	out := &JobPolicy{
+		Schedule: p.GetSchedule(), Overlap: cmp.Or(word[string](p.GetOverlap(), "OVERLAP_"), "skip"),
+		RunHistory: spec.RunHistory(p), TTL: p.GetTtl().AsDuration(),
+	}
+	if out.Schedule != "" {
+		out.TimeZone, out.MissedRuns = cmp.Or(p.GetTimeZone(), "UTC"), cmp.Or(word[string](p.GetMissed(), "MISSED_"), "once")
+	}
+	return out
+}
+
+func jobStatus(s *clusterpb.JobStatus) *JobStatus {
+	run := job.Current(s)
+	out := &JobStatus{State: RunState(run), NextExecution: at(s.GetNextAt()), LastSkipped: at(s.GetSkippedAt()), SkippedReason: s.GetSkippedReason()}
+	if run != nil {
+		out.JobIteration.Index, out.LastExecution = run.GetNumber(), run.GetStartedAt().AsTime()
+	}
+	return out
+}

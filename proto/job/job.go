@@ -1,0 +1,51 @@
+// Package job holds the rules about the runs of a job: which one is current, and
+// how one begins, waits for its turn and ends. They are pure; the orchestrators,
+// the API, the state machine and the client all follow them.
+package job
+
+import (
+	"slices"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// Short names of the states of a run.
+const (
+	Queued    = clusterpb.JobRun_STATE_QUEUED
+	Running   = clusterpb.JobRun_STATE_RUNNING
+	Completed = clusterpb.JobRun_STATE_COMPLETED
+	Failed    = clusterpb.JobRun_STATE_FAILED
+	Replaced  = clusterpb.JobRun_STATE_REPLACED
+)
+
+// IsScheduled reports whether the spec is that of a job with a schedule.
+func IsScheduled(s *clusterpb.ServiceSpec) bool { return s.GetJob().GetSchedule() != "" }
+
+// Current returns the run that began last, or nil when none is kept.
+func Current(s *clusterpb.JobStatus) *clusterpb.JobRun {
+	if n := len(s.GetRuns()); n > 0 {
+		return s.GetRuns()[n-1]
+	}
+	return nil
+}
+
+// All returns the runs that are kept, oldest first, then the queued ones.
+func All(s *clusterpb.JobStatus) []*clusterpb.JobRun { return slices.Concat(s.GetRuns(), s.GetQueue()) }
+
+// Find returns the run with that number, or nil when it is not kept.
+func Find(s *clusterpb.JobStatus, number uint64) *clusterpb.JobRun {
+	for _, r := range All(s) {
+		if r.GetNumber() == number {
+			return r
+		}
+	}
+	return nil
+}
+
+// IsOpen reports whether the current run may get further tasks. A job without a
+// schedule takes up an ended run again when it is scaled up or, if it is global,
+// when a node joins. A scheduled job leaves that to its next run.
+func IsOpen(svc *clusterpb.Service) bool {
+	r := Current(svc.GetJob())
+	return r.GetState() == Running || r != nil && r.GetScheduledAt() == nil && !IsScheduled(svc.GetSpec())
+}

@@ -1,0 +1,115 @@
+// Package schedule says when a cron expression fires in a time zone.
+//
+// Changes to and from daylight saving time are handled much as cron(8) does. A
+// time of day that the clocks skip fires at the moment they jump, and one that
+// they repeat fires the first time only. An expression that fires in every hour
+// keeps its pace, so it also fires in the repeated hour.
+package schedule
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+	_ "time/tzdata" // for managers and clients on machines without a zone database
+
+	"github.com/containerd/errdefs"
+	"github.com/robfig/cron/v3"
+
+	"github.com/muster/muster/internal/text"
+)
+
+// Schedule is a parsed cron expression with its time zone.
+type Schedule struct {
+	// Either every or fields is set.
+	every  time.Duration
+	fields *cron.SpecSchedule
+	zone   *time.Location
+}
+
+const (
+	forms = `use "MINUTE HOUR DAY MONTH WEEKDAY" as in crontab, @hourly, @daily, @weekly, @monthly, @yearly or "@every DURATION"`
+	// maxLength is enough to list every value of every field.
+	maxLength = 512
+	// allHours is the set of the hours 0 to 23.
+	allHours = 1<<24 - 1
+)
+
+// Parse reads an expression and the IANA name of a time zone, which is UTC when
+// empty. Its errors are errdefs.ErrInvalidArgument.
+func Parse(expression, zone string) (Schedule, error) {
+	s, err := parse(strings.TrimSpace(expression))
+	if err != nil {
+		return Schedule{}, fmt.Errorf("schedule %s: %w: %w", text.Quote(expression), err, errdefs.ErrInvalidArgument)
+	}
+	// The machine's own zone would change with the leader.
+	if s.zone, err = time.LoadLocation(zone); err != nil || zone == "Local" || zone == "localtime" {
+		return Schedule{}, fmt.Errorf("time zone %s: use an IANA name such as Europe/Berlin or UTC: %w", text.Quote(zone), errdefs.ErrInvalidArgument)
+	}
+	return s, nil
+}
+
+func parse(expression string) (Schedule, error) {
+	interval, isInterval := strings.CutPrefix(expression, "@every ")
+	switch {
+	case len(expression) > maxLength:
+		return Schedule{}, fmt.Errorf("use at most %d characters", maxLength)
+	case strings.Contains(expression, "TZ="):
+		return Schedule{}, errors.New("give the time zone with --time-zone")
+	case isInterval:
+		every, err := time.ParseDuration(interval)
+		if err != nil || every < time.Second || every%time.Second != 0 {
+			return Schedule{}, errors.New("use an interval of whole seconds, such as 30s or 1h30m")
+		}
+		return Schedule{every: every}, nil
+	}
+	parsed, err := cron.ParseStandard(expression)
+	fields, ok := parsed.(*cron.SpecSchedule)
+	if !ok {
+		return Schedule{}, fmt.Errorf("%w; %s", err, forms)
+	}
+	// The library looks five years ahead, which from here includes a leap day.
+	if fields.Minute == 0 || fields.Next(time.Unix(0, 0).UTC()).IsZero() {
+		return Schedule{}, errors.New("there is no such date")
+	}
+	return Schedule{fields: fields}, nil
+}
+
+// Next returns the first time after t at which the schedule fires, or the zero
+// time if it does not within five years. An interval fires at its multiples in
+// UTC, whenever it is asked.
+func (s Schedule) Next(t time.Time) time.Time {
+	switch {
+	case s.every > 0:
+		return t.Truncate(s.every).Add(s.every)
+	case s.fields.Hour&allHours == allHours:
+		return s.fields.Next(t.In(s.zone))
+	}
+	// In the zone itself the library would drop skipped times and fire repeated ones
+	// twice. So it is given readings of the wall clock, written as UTC.
+	for wall := s.fields.Next(t.UTC().Add(s.offset(t))); !wall.IsZero(); wall = s.fields.Next(wall) {
+		if at := s.reached(wall); at.After(t) {
+			return at
+		}
+	}
+	return time.Time{}
+}
+
+// reached returns when the zone's clocks first show wall, or jump past it.
+func (s Schedule) reached(wall time.Time) time.Time {
+	const day = 24 * time.Hour
+	before, after := s.offset(wall.Add(-day)), s.offset(wall.Add(day))
+	for _, offset := range []time.Duration{before, after} {
+		if at := wall.Add(-offset); s.offset(at) == offset {
+			return at.In(s.zone)
+		}
+	}
+	jump, _ := wall.Add(-before).In(s.zone).ZoneBounds()
+	return jump
+}
+
+// offset is how far the zone is ahead of UTC at t.
+func (s Schedule) offset(t time.Time) time.Duration {
+	_, seconds := t.In(s.zone).Zone()
+	return time.Duration(seconds) * time.Second
+}

@@ -1,0 +1,70 @@
+package state
+
+import (
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/job"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
+)
+
+// SetJobStatus replaces the status of a job, unless that has changed since status
+// was cloned from it.
+func SetJobStatus(serviceID string, status *clusterpb.JobStatus) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_SetJobStatus{SetJobStatus: &raftpb.SetJobStatus{ServiceId: serviceID, Status: status}}}
+}
+
+// ExpireJob removes a job, unless it was changed or run since svc was read.
+func ExpireJob(svc *clusterpb.Service) *raftpb.Change {
+	c := DeleteService(svc.GetId())
+	c.GetDeleteService().JobVersion = svc.GetJob().GetVersion()
+	return c
+}
+
+func setJobStatus(tx *tx, c *raftpb.SetJobStatus) error {
+	old, ok := tx.services.get(c.GetServiceId())
+	if !ok || old.GetJob().GetVersion() != c.GetStatus().GetVersion() {
+		return nil
+	}
+	svc := shallow(old)
+	svc.Job = shallow(c.GetStatus())
+	svc.Job.Version = tx.index
+	set(tx, &tx.services, svc)
+	return nil
+}
+
+// jobAfterPut returns the status of a job that was old and becomes svc. A job with
+// a schedule waits for its time, unless it is restarted; one without runs whenever
+// its tasks change.
+func jobAfterPut(tx *tx, old, svc *clusterpb.Service, rollback bool) *clusterpb.JobStatus {
+	status := job.Clone(old.GetJob())
+	status.Version = tx.index
+	if was, is := old.GetSpec().GetJob(), svc.GetSpec().GetJob(); was.GetSchedule() != is.GetSchedule() || was.GetTimeZone() != is.GetTimeZone() {
+		job.Reschedule(status, tx.now)
+	}
+	restarted := svc.GetRestarts() != old.GetRestarts() && !rollback
+	switch {
+	case job.IsScheduled(svc.GetSpec()) && !restarted:
+	case old.GetSpec() == nil:
+		job.Begin(status, &clusterpb.JobRun{Trigger: clusterpb.JobRun_TRIGGER_CREATE}, tx.now)
+	case svc.GetSpecVersion() != old.GetSpecVersion():
+		job.Begin(status, &clusterpb.JobRun{Trigger: clusterpb.JobRun_TRIGGER_UPDATE}, tx.now)
+	case job.IsOpen(svc) && spec.Replicas(svc.GetSpec()) != spec.Replicas(old.GetSpec()):
+		// In the same write, so that nobody takes the old outcome for the new one.
+		job.SetState(job.Current(status), job.Running, tx.now)
+	}
+	return status
+}
+
+// setJobBack moves the times of runs, which their TTL counts from. Those of the
+// schedule stay: a time that has fired must not fire again.
+func setJobBack(old *clusterpb.JobStatus, by time.Duration) *clusterpb.JobStatus {
+	status := proto.CloneOf(old)
+	for _, r := range job.All(status) {
+		earlier(by, &r.StartedAt, &r.EndedAt)
+	}
+	return status
+}

@@ -30,7 +30,7 @@ const layers = `
 	# The contract: what is said on a wire, then the rules about it.
 	proto/call/v1 < proto/logs/v1;
 	proto/cluster/v1, proto/logs/v1 < proto/*/v1 < WIRE;
-	WIRE < proto/id < proto/* < proto/rollout, proto/spec < proto/docker < PROTO;
+	WIRE < proto/id < proto/* < proto/dependency, proto/rollout, proto/spec < proto/docker < PROTO;
 	WIRE < proto/docker/dockertest;
 
 	# What is about no part of a cluster.

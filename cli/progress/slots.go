@@ -13,6 +13,9 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
+// waitsForTurn is the reason of a slot that the rollout has not taken yet.
+const waitsForTurn = "waits for its turn"
+
 // slots tells what each slot of svc does, then what its canaries do.
 func slots(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(*clusterpb.Task) bool, now time.Time) []Slot {
 	bySlot := make(map[uint32][]*clusterpb.Task)
@@ -26,7 +29,11 @@ func slots(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(*cluste
 	}
 	var list []Slot
 	for _, number := range numbers(int(svc.GetSpec().GetReplicated().GetReplicas()), bySlot) {
-		list = append(list, slot(number, bySlot[number], current, now))
+		s := slot(number, bySlot[number], current, now)
+		if s.Reason == waitsForTurn {
+			s.Reason = cmp.Or(svc.GetUpdate().GetBlocked(), s.Reason)
+		}
+		list = append(list, s)
 	}
 	slices.SortFunc(canaries, func(a, b *clusterpb.Task) int { return cmp.Compare(a.GetSlot(), b.GetSlot()) })
 	for _, t := range canaries {
@@ -83,7 +90,7 @@ func slot(number uint32, tasks []*clusterpb.Task, current func(*clusterpb.Task) 
 	case s.State == lifecycle.Running && t.GetDesired() > lifecycle.Running:
 		s.Reason = "is asked to stop"
 	case !current(t):
-		s.Reason = "waits for its turn"
+		s.Reason = waitsForTurn
 	case lifecycle.Serving(t):
 		s.Done, s.Reason = true, ""
 	default:

@@ -14,7 +14,8 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 	return noun.Remove[controlpb.ServiceServiceClient]{
 		Connect: command.Client(env, controlpb.NewServiceServiceClient),
 		Remove: func(ctx context.Context, services controlpb.ServiceServiceClient, name string) ([]string, error) {
-			_, err := services.RemoveService(ctx, &controlpb.RemoveServiceRequest{Service: name})
+			response, err := services.RemoveService(ctx, &controlpb.RemoveServiceRequest{Service: name})
+			warn(env, response.GetWarnings())
 			return []string{name}, err
 		},
 	}.Command(env, &cobra.Command{

@@ -41,7 +41,7 @@ func Controller() *control.Controller {
 func keysOf(s *state.State, ref state.Ref) []string {
 	if ref.Kind == state.KindTask {
 		t, ok := s.Task(ref.ID)
-		if ok && t.GetNodeId() != "" && lifecycle.Wanted(t) && !restoresBudget(s, t) {
+		if ok && t.GetNodeId() != "" && lifecycle.Wanted(t) && !restoresBudget(s, t) && !mayUnblock(s, t) {
 			return nil
 		}
 	}
@@ -53,9 +53,9 @@ func keysOf(s *state.State, ref state.Ref) []string {
 
 // plan places every task that waits for a node, one priority after the other.
 func plan(s *state.State, addresses *allocator.Allocator, now time.Time) (changes []*raftpb.Change, again time.Duration) {
-	groups := waiting(s)
+	groups, changes, again := unblocked(s, waiting(s), now)
 	if len(groups) == 0 {
-		return nil, 0
+		return changes, again
 	}
 	c, free := survey(s, groups, now), addresses.On(s)
 	p := newPreemption(s, c)

@@ -6,6 +6,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -38,6 +39,8 @@ type ServiceSpec struct {
 	// many replicas preemption may leave unavailable; nil is no limit.
 	Priority         int32   `json:",omitempty"`
 	PreemptionBudget *uint32 `json:",omitempty"`
+	// DependsOn are the services that its tasks wait for, as NAME:CONDITION.
+	DependsOn []string `json:",omitempty"`
 	// AllowFrom are who may call the service in its networks.
 	AllowFrom []string   `json:",omitempty"`
 	JobPolicy *JobPolicy `json:",omitempty"`
@@ -85,6 +88,9 @@ func ServiceSpecOf(
 		out.JobPolicy = jobPolicy(s.GetJob())
 	} else {
 		out.UpdateConfig, out.RollbackConfig = updateConfig(s.GetUpdate()), updateConfig(s.GetRollback())
+	}
+	for _, d := range s.GetDependsOn() {
+		out.DependsOn = append(out.DependsOn, dependency.Text(d))
 	}
 	for _, c := range s.GetAllowFrom() {
 		out.AllowFrom = append(out.AllowFrom, spec.CallerText(c))

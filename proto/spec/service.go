@@ -66,6 +66,7 @@ func ValidateService(s *clusterpb.ServiceSpec) error {
 		validateCallers(s),
 		validateCompanions(s),
 		validateJob(s),
+		validateDependencies(s.GetDependsOn()),
 	} {
 		if check != nil {
 			return check

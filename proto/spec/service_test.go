@@ -438,6 +438,8 @@ func hold(s *clusterpb.ServiceSpec, m protoreflect.Message) *clusterpb.ServiceSp
 		return hold(s, (&clusterpb.Mount{Source: &clusterpb.Mount_Image{Image: m}}).ProtoReflect())
 	case *clusterpb.JobPolicy:
 		s.Job = m
+	case *clusterpb.Dependency:
+		s.DependsOn = append(s.DependsOn, m)
 	case *clusterpb.Caller:
 		s.AllowFrom = append(s.AllowFrom, m)
 	case *clusterpb.Port:

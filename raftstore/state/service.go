@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/file"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
@@ -24,6 +25,7 @@ const (
 	serviceByAddress
 	serviceByFile // also of its history
 	serviceByCaller
+	serviceByDependency
 	serviceGlobal
 )
 
@@ -35,13 +37,14 @@ func serviceKind() *kind[*clusterpb.Service] {
 		name: KindService,
 		key:  (*clusterpb.Service).GetId,
 		indexes: []func(*clusterpb.Service) []string{
-			serviceByName:    func(s *clusterpb.Service) []string { return []string{nameKey(s.GetSpec().GetName())} },
-			serviceByPort:    portIndex,
-			serviceByNetwork: networkIndex,
-			serviceByAlias:   aliasIndex,
-			serviceByAddress: virtualIndex,
-			serviceByFile:    fileIndex,
-			serviceByCaller:  callerIndex,
+			serviceByName:       func(s *clusterpb.Service) []string { return []string{nameKey(s.GetSpec().GetName())} },
+			serviceByPort:       portIndex,
+			serviceByNetwork:    networkIndex,
+			serviceByAlias:      aliasIndex,
+			serviceByAddress:    virtualIndex,
+			serviceByFile:       fileIndex,
+			serviceByCaller:     callerIndex,
+			serviceByDependency: dependencyIndex,
 			serviceGlobal: func(s *clusterpb.Service) []string {
 				if !spec.IsGlobal(s.GetSpec()) {
 					return nil
@@ -90,8 +93,8 @@ func nameKey(name string) string { return strings.ToLower(name) }
 func (s *State) Service(id string) (*clusterpb.Service, bool) { return s.services.get(id) }
 
 // ServiceByName returns the service with that name, however it is capitalised.
-func (s *State) ServiceByName(name string) (*clusterpb.Service, bool) {
-	for svc := range s.services.with(serviceByName, nameKey(name)) {
+func (o *objects) ServiceByName(name string) (*clusterpb.Service, bool) {
+	for svc := range o.services.with(serviceByName, nameKey(name)) {
 		return svc, true
 	}
 	return nil, false
@@ -114,6 +117,19 @@ func callerIndex(s *clusterpb.Service) (keys []string) {
 		if key := nameKey(c.GetFrom()); !slices.Contains(keys, key) {
 			keys = append(keys, key)
 		}
+	}
+	return keys
+}
+
+// Dependents returns the services that depend on the one named so, ordered by id.
+func (s *State) Dependents(name string) []*clusterpb.Service {
+	return slices.Collect(s.services.with(serviceByDependency, nameKey(name)))
+}
+
+// dependencyIndex returns the names of the services that s depends on.
+func dependencyIndex(s *clusterpb.Service) (keys []string) {
+	for _, d := range s.GetSpec().GetDependsOn() {
+		keys = append(keys, nameKey(d.GetService()))
 	}
 	return keys
 }
@@ -187,6 +203,9 @@ func (tx *tx) putService(p *raftpb.PutService) error {
 // the old one goes into history, and spec_version moves when tasks must be
 // replaced.
 func (tx *tx) respec(old *clusterpb.Service, next *raftpb.PutService) (*clusterpb.Service, error) {
+	if cycle := dependency.Cycle(next.GetSpec(), tx.ServiceByName); cycle != nil {
+		return nil, refuse(invalid, "the dependencies would form a cycle: %s", strings.Join(cycle, " -> "))
+	}
 	ports, err := tx.publishPorts(old, next.GetSpec(), next.GetPorts())
 	if err != nil {
 		return nil, err

@@ -50,6 +50,7 @@ func newEdits(fs *pflag.FlagSet, lookup flags.Lookup, update bool) *Edits {
 		define  func()
 	}{
 		{"", e.service},
+		{"", func() { dependencies(e) }},
 		{"container", e.process},
 		{"container", e.environment},
 		{"container", e.files},

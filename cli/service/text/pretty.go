@@ -44,6 +44,7 @@ func Pretty(w io.Writer, s *clusterpb.Service, now time.Time) {
 	if v.JobStatus != nil {
 		writeJob(p, v.Spec.JobPolicy, s.GetJob(), now)
 	}
+	p.line(0, "Depends On", strings.Join(v.Spec.DependsOn, " "))
 	p.updateStatus(s.GetUpdate(), now)
 	rebalanceStatus(p, s)
 	priority(p, v.Spec)
@@ -132,6 +133,7 @@ func (p layout) updateStatus(u *clusterpb.UpdateStatus, now time.Time) {
 	p.when("Started", u.GetStartedAt(), now)
 	p.when("Completed", u.GetCompletedAt(), now)
 	p.line(1, "Message", u.GetMessage())
+	p.line(1, "Blocked", u.GetBlocked())
 	for _, s := range u.GetProgress() {
 		switch {
 		case !s.GetFailed():

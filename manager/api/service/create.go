@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -35,5 +36,8 @@ func (s *Server) CreateService(ctx context.Context, r *controlpb.CreateServiceRe
 	if err != nil {
 		return nil, err
 	}
-	return &controlpb.CreateServiceResponse{Service: svc, Warnings: append(warnings(r.GetSpec()), volumeWarnings(nil, svc)...)}, nil
+	return &controlpb.CreateServiceResponse{
+		Service:  svc,
+		Warnings: slices.Concat(warnings(r.GetSpec()), volumeWarnings(nil, svc), missingDependencies(s.Store.State(), r.GetSpec())),
+	}, nil
 }

@@ -85,12 +85,14 @@ func (s *Server) GetService(_ context.Context, r *controlpb.GetServiceRequest) (
 
 // RemoveService deletes the service; its tasks stop in their own time.
 func (s *Server) RemoveService(ctx context.Context, r *controlpb.RemoveServiceRequest) (*controlpb.RemoveServiceResponse, error) {
+	var stranded []string
 	id, err := once.Write[string]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {
 			svc, err := lookup.Service(st, r.GetService())
 			if err != nil {
 				return nil, err
 			}
+			stranded = strandedDependents(st, svc.GetSpec().GetName())
 			return state.DeleteService(svc.GetId()), nil
 		},
 		Answer: once.ID,
@@ -98,7 +100,7 @@ func (s *Server) RemoveService(ctx context.Context, r *controlpb.RemoveServiceRe
 	if err != nil {
 		return nil, err
 	}
-	return &controlpb.RemoveServiceResponse{Id: id}, nil
+	return &controlpb.RemoveServiceResponse{Id: id, Warnings: stranded}, nil
 }
 
 // write makes a write that is answered with the service.

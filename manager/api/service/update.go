@@ -22,7 +22,7 @@ import (
 // UpdateService replaces a service's spec; tasks that differ are rolled. As a
 // plan it tells what that would do, and does nothing.
 func (s *Server) UpdateService(ctx context.Context, r *controlpb.UpdateServiceRequest) (*controlpb.UpdateServiceResponse, error) {
-	resp := &controlpb.UpdateServiceResponse{Warnings: warnings(r.GetSpec())}
+	resp := &controlpb.UpdateServiceResponse{Warnings: append(warnings(r.GetSpec()), missingDependencies(s.Store.State(), r.GetSpec())...)}
 	before, _ := lookup.Service(s.Store.State(), r.GetService()) // the write says if there is none
 	var err error
 	if r.GetPlan() {
@@ -93,6 +93,9 @@ func settle(st *state.State, svc *clusterpb.Service, want *clusterpb.ServiceSpec
 		return err
 	}
 	if err := spec.ValidateService(want); err != nil {
+		return err
+	}
+	if err := checkDependencies(st, want); err != nil {
 		return err
 	}
 	return checkFiles(st, svc.GetFiles(), want)

@@ -41,7 +41,7 @@ func plan(s *state.State, key string, now time.Time) ([]*raftpb.Change, time.Dur
 	if job.IsScheduled(svc.GetSpec()) {
 		p.followSchedule(busy)
 	}
-	p.forget()
+	p.forget(s)
 	switch {
 	case proto.Equal(p.status, svc.GetJob()):
 		return nil, p.again
@@ -69,8 +69,9 @@ func (p *planner) judge(s *state.State) (busy bool) {
 	return slots.Active > 0
 }
 
-// forget drops the ended runs that are beyond the history limit or the TTL.
-func (p *planner) forget() {
+// forget drops the ended runs that are beyond the history limit or the TTL. The last
+// run stays while other services depend on the job, since they go by its outcome.
+func (p *planner) forget(s *state.State) {
 	all, ttl := p.status.GetRuns(), p.policy.GetTtl().AsDuration()
 	ended := len(all)
 	if job.Current(p.status).GetState() == job.Running {
@@ -82,6 +83,10 @@ func (p *planner) forget() {
 			p.wake(left)
 			break
 		}
+	}
+	if drop > 0 && drop == len(all) && len(s.Dependents(p.svc.GetSpec().GetName())) > 0 {
+		drop--
+		p.wake(recheck) // their removal is no change of this service
 	}
 	p.status.Runs = all[drop:]
 }

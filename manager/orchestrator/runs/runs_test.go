@@ -8,8 +8,10 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -80,4 +82,19 @@ func TestInterruptedTaskIsRunAgain(t *testing.T) {
 	w.EditNode("a", func(n *clusterpb.NodeSpec) { n.Availability = clusterpb.NodeSpec_AVAILABILITY_ACTIVE })
 	w.pass(15)
 	w.expect("1 completed 00:00", 3)
+}
+
+func TestTTLWaitsForDependents(t *testing.T) {
+	w := newWorld(t, &policy{Ttl: durationpb.New(time.Second)}, time.Second)
+	w.Put("app", func(s *clusterpb.ServiceSpec) {
+		spec.SetReplicas(s, 0)
+		s.DependsOn = []*clusterpb.Dependency{{Service: "job", Condition: dependency.Completed}}
+	})
+	w.pass(10)
+	w.expect("1 completed 00:00", 1)
+	w.Apply(state.DeleteService("app"))
+	w.pass(1)
+	if _, ok := w.State.Service("job"); ok {
+		t.Error("the job has outlived its TTL and its dependents")
+	}
 }

@@ -19,6 +19,10 @@ import (
 // begin takes as many further slots as may be changed at a time.
 func (p *planner) begin() {
 	waiting := p.waiting()
+	if len(waiting) > 0 && p.unmet != "" {
+		p.status.Blocked = p.unmet // old tasks would be stopped for new ones that cannot start
+		return
+	}
 	room := p.room(len(waiting))
 	for _, s := range waiting[:min(room, len(waiting))] {
 		p.status.Progress = append(p.status.GetProgress(), &clusterpb.SlotUpdate{Slot: s.Number, NodeId: s.Node, StartedAt: timestamppb.New(p.now)})

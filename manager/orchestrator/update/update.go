@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/dependency"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
@@ -35,18 +36,33 @@ func Controller(id func() string, since time.Time) *control.Controller {
 	return &control.Controller{
 		Name:   "update",
 		Keys:   control.ServiceKeys,
-		KeysOf: control.ServicesOf,
+		KeysOf: keysOf,
 		Plan: func(s *state.State, key string, now time.Time) ([]*raftpb.Change, time.Duration) {
 			svc, ok := s.Service(key)
 			if !ok || svc.GetUpdate() == nil {
 				return nil, 0
 			}
 			p := newPlanner(svc, slices.Collect(s.TasksOf(key)), s, id, now)
-			p.since = since
+			p.since, p.unmet = since, dependency.Unmet(svc.GetSpec(), s)
 			p.plan()
 			return p.result()
 		},
 	}
+}
+
+// keysOf maps a changed object to its services, and to those whose updates may be
+// waiting for them.
+func keysOf(s *state.State, ref state.Ref) (keys []string) {
+	for _, id := range control.ServicesOf(s, ref) {
+		keys = append(keys, id)
+		svc, _ := s.Service(id)
+		for _, other := range s.Dependents(svc.GetSpec().GetName()) {
+			if rollout.TakesSlots(other.GetUpdate().GetState()) {
+				keys = append(keys, other.GetId())
+			}
+		}
+	}
+	return keys
 }
 
 // planner makes the next step of one service's rollout.
@@ -58,6 +74,8 @@ type planner struct {
 	now   time.Time
 	// since is when the leader took over; the zero time is long ago.
 	since time.Time
+	// unmet says which dependency of the service is not met, if any.
+	unmet string
 
 	// all are the service's slots, and slots those that can be changed now.
 	all, slots []slot.Slot
@@ -91,6 +109,7 @@ func newPlanner(svc *clusterpb.Service, tasks []*clusterpb.Task, nodes slot.Clus
 // plan is the rollout in order of its steps. Each looks at the state only, so
 // it does not matter in which of them the last leader stopped.
 func (p *planner) plan() {
+	p.status.Blocked = "" // unless begin finds that it still is
 	p.dismiss()
 	switch is := p.status.GetState(); {
 	case rollout.IsPaused(is):

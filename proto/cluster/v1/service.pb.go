@@ -192,6 +192,62 @@ func (ServiceSpec_EndpointMode) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_service_proto_rawDescGZIP(), []int{3, 0}
 }
 
+type Dependency_Condition int32
+
+const (
+	Dependency_CONDITION_UNSPECIFIED Dependency_Condition = 0 // started
+	// STARTED: the process of one of its tasks runs.
+	Dependency_CONDITION_STARTED Dependency_Condition = 1
+	// HEALTHY: one of its tasks takes connections.
+	Dependency_CONDITION_HEALTHY Dependency_Condition = 2
+	// COMPLETED: it is a job whose current run has completed, which also meets the
+	// other conditions.
+	Dependency_CONDITION_COMPLETED Dependency_Condition = 3
+)
+
+// Enum value maps for Dependency_Condition.
+var (
+	Dependency_Condition_name = map[int32]string{
+		0: "CONDITION_UNSPECIFIED",
+		1: "CONDITION_STARTED",
+		2: "CONDITION_HEALTHY",
+		3: "CONDITION_COMPLETED",
+	}
+	Dependency_Condition_value = map[string]int32{
+		"CONDITION_UNSPECIFIED": 0,
+		"CONDITION_STARTED":     1,
+		"CONDITION_HEALTHY":     2,
+		"CONDITION_COMPLETED":   3,
+	}
+)
+
+func (x Dependency_Condition) Enum() *Dependency_Condition {
+	p := new(Dependency_Condition)
+	*p = x
+	return p
+}
+
+func (x Dependency_Condition) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Dependency_Condition) Descriptor() protoreflect.EnumDescriptor {
+	return file_cluster_v1_service_proto_enumTypes[3].Descriptor()
+}
+
+func (Dependency_Condition) Type() protoreflect.EnumType {
+	return &file_cluster_v1_service_proto_enumTypes[3]
+}
+
+func (x Dependency_Condition) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Dependency_Condition.Descriptor instead.
+func (Dependency_Condition) EnumDescriptor() ([]byte, []int) {
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{4, 0}
+}
+
 type ContainerSpec_Role int32
 
 const (
@@ -227,11 +283,11 @@ func (x ContainerSpec_Role) String() string {
 }
 
 func (ContainerSpec_Role) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[3].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[4].Descriptor()
 }
 
 func (ContainerSpec_Role) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[3]
+	return &file_cluster_v1_service_proto_enumTypes[4]
 }
 
 func (x ContainerSpec_Role) Number() protoreflect.EnumNumber {
@@ -240,7 +296,7 @@ func (x ContainerSpec_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ContainerSpec_Role.Descriptor instead.
 func (ContainerSpec_Role) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{11, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{12, 0}
 }
 
 type RestartPolicy_Condition int32
@@ -279,11 +335,11 @@ func (x RestartPolicy_Condition) String() string {
 }
 
 func (RestartPolicy_Condition) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[4].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[5].Descriptor()
 }
 
 func (RestartPolicy_Condition) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[4]
+	return &file_cluster_v1_service_proto_enumTypes[5]
 }
 
 func (x RestartPolicy_Condition) Number() protoreflect.EnumNumber {
@@ -292,7 +348,7 @@ func (x RestartPolicy_Condition) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RestartPolicy_Condition.Descriptor instead.
 func (RestartPolicy_Condition) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{19, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{20, 0}
 }
 
 type Port_Protocol int32
@@ -331,11 +387,11 @@ func (x Port_Protocol) String() string {
 }
 
 func (Port_Protocol) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[5].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[6].Descriptor()
 }
 
 func (Port_Protocol) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[5]
+	return &file_cluster_v1_service_proto_enumTypes[6]
 }
 
 func (x Port_Protocol) Number() protoreflect.EnumNumber {
@@ -344,7 +400,7 @@ func (x Port_Protocol) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Port_Protocol.Descriptor instead.
 func (Port_Protocol) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{22, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{23, 0}
 }
 
 type Port_Mode int32
@@ -382,11 +438,11 @@ func (x Port_Mode) String() string {
 }
 
 func (Port_Mode) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[6].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[7].Descriptor()
 }
 
 func (Port_Mode) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[6]
+	return &file_cluster_v1_service_proto_enumTypes[7]
 }
 
 func (x Port_Mode) Number() protoreflect.EnumNumber {
@@ -395,7 +451,7 @@ func (x Port_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Port_Mode.Descriptor instead.
 func (Port_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{22, 1}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{23, 1}
 }
 
 type UpdateConfig_FailureAction int32
@@ -434,11 +490,11 @@ func (x UpdateConfig_FailureAction) String() string {
 }
 
 func (UpdateConfig_FailureAction) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[7].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[8].Descriptor()
 }
 
 func (UpdateConfig_FailureAction) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[7]
+	return &file_cluster_v1_service_proto_enumTypes[8]
 }
 
 func (x UpdateConfig_FailureAction) Number() protoreflect.EnumNumber {
@@ -447,7 +503,7 @@ func (x UpdateConfig_FailureAction) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use UpdateConfig_FailureAction.Descriptor instead.
 func (UpdateConfig_FailureAction) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{23, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{24, 0}
 }
 
 type UpdateConfig_Order int32
@@ -483,11 +539,11 @@ func (x UpdateConfig_Order) String() string {
 }
 
 func (UpdateConfig_Order) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[8].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[9].Descriptor()
 }
 
 func (UpdateConfig_Order) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[8]
+	return &file_cluster_v1_service_proto_enumTypes[9]
 }
 
 func (x UpdateConfig_Order) Number() protoreflect.EnumNumber {
@@ -496,7 +552,7 @@ func (x UpdateConfig_Order) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use UpdateConfig_Order.Descriptor instead.
 func (UpdateConfig_Order) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{23, 1}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{24, 1}
 }
 
 type UpdateConfig_Promote int32
@@ -532,11 +588,11 @@ func (x UpdateConfig_Promote) String() string {
 }
 
 func (UpdateConfig_Promote) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[9].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[10].Descriptor()
 }
 
 func (UpdateConfig_Promote) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[9]
+	return &file_cluster_v1_service_proto_enumTypes[10]
 }
 
 func (x UpdateConfig_Promote) Number() protoreflect.EnumNumber {
@@ -545,7 +601,7 @@ func (x UpdateConfig_Promote) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use UpdateConfig_Promote.Descriptor instead.
 func (UpdateConfig_Promote) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{23, 2}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{24, 2}
 }
 
 type UpdateStatus_State int32
@@ -597,11 +653,11 @@ func (x UpdateStatus_State) String() string {
 }
 
 func (UpdateStatus_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_service_proto_enumTypes[10].Descriptor()
+	return file_cluster_v1_service_proto_enumTypes[11].Descriptor()
 }
 
 func (UpdateStatus_State) Type() protoreflect.EnumType {
-	return &file_cluster_v1_service_proto_enumTypes[10]
+	return &file_cluster_v1_service_proto_enumTypes[11]
 }
 
 func (x UpdateStatus_State) Number() protoreflect.EnumNumber {
@@ -610,7 +666,7 @@ func (x UpdateStatus_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use UpdateStatus_State.Descriptor instead.
 func (UpdateStatus_State) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{24, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{25, 0}
 }
 
 // Service is a workload the user asked for: a template and how many copies.
@@ -1021,7 +1077,10 @@ type ServiceSpec struct {
 	// that is whoever shares the network, unless the network's policy is deny.
 	AllowFrom []*Caller `protobuf:"bytes,9,rep,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
 	// job is for the two job modes only; unset means its defaults.
-	Job           *JobPolicy `protobuf:"bytes,24,opt,name=job,proto3" json:"job,omitempty"`
+	Job *JobPolicy `protobuf:"bytes,24,opt,name=job,proto3" json:"job,omitempty"`
+	// depends_on are the services that its tasks wait for before they get a node.
+	// Changing them replaces no task.
+	DependsOn     []*Dependency `protobuf:"bytes,25,rep,name=depends_on,json=dependsOn,proto3" json:"depends_on,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1176,6 +1235,13 @@ func (x *ServiceSpec) GetJob() *JobPolicy {
 	return nil
 }
 
+func (x *ServiceSpec) GetDependsOn() []*Dependency {
+	if x != nil {
+		return x.DependsOn
+	}
+	return nil
+}
+
 type isServiceSpec_Mode interface {
 	isServiceSpec_Mode()
 }
@@ -1204,6 +1270,60 @@ func (*ServiceSpec_ReplicatedJob) isServiceSpec_Mode() {}
 
 func (*ServiceSpec_GlobalJob) isServiceSpec_Mode() {}
 
+// Dependency is another service, and what it must have reached.
+type Dependency struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// service is a name. The service need not exist yet.
+	Service       string               `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	Condition     Dependency_Condition `protobuf:"varint,2,opt,name=condition,proto3,enum=cluster.v1.Dependency_Condition" json:"condition,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Dependency) Reset() {
+	*x = Dependency{}
+	mi := &file_cluster_v1_service_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Dependency) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Dependency) ProtoMessage() {}
+
+func (x *Dependency) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_service_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
+func (*Dependency) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Dependency) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *Dependency) GetCondition() Dependency_Condition {
+	if x != nil {
+		return x.Condition
+	}
+	return Dependency_CONDITION_UNSPECIFIED
+}
+
 // Caller is who may call a service.
 type Caller struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1219,7 +1339,7 @@ type Caller struct {
 
 func (x *Caller) Reset() {
 	*x = Caller{}
-	mi := &file_cluster_v1_service_proto_msgTypes[4]
+	mi := &file_cluster_v1_service_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1231,7 +1351,7 @@ func (x *Caller) String() string {
 func (*Caller) ProtoMessage() {}
 
 func (x *Caller) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[4]
+	mi := &file_cluster_v1_service_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1244,7 +1364,7 @@ func (x *Caller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Caller.ProtoReflect.Descriptor instead.
 func (*Caller) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{4}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Caller) GetFrom() string {
@@ -1278,7 +1398,7 @@ type ReplicatedMode struct {
 
 func (x *ReplicatedMode) Reset() {
 	*x = ReplicatedMode{}
-	mi := &file_cluster_v1_service_proto_msgTypes[5]
+	mi := &file_cluster_v1_service_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1290,7 +1410,7 @@ func (x *ReplicatedMode) String() string {
 func (*ReplicatedMode) ProtoMessage() {}
 
 func (x *ReplicatedMode) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[5]
+	mi := &file_cluster_v1_service_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1303,7 +1423,7 @@ func (x *ReplicatedMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicatedMode.ProtoReflect.Descriptor instead.
 func (*ReplicatedMode) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{5}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ReplicatedMode) GetReplicas() uint32 {
@@ -1322,7 +1442,7 @@ type GlobalMode struct {
 
 func (x *GlobalMode) Reset() {
 	*x = GlobalMode{}
-	mi := &file_cluster_v1_service_proto_msgTypes[6]
+	mi := &file_cluster_v1_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1334,7 +1454,7 @@ func (x *GlobalMode) String() string {
 func (*GlobalMode) ProtoMessage() {}
 
 func (x *GlobalMode) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[6]
+	mi := &file_cluster_v1_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1347,7 +1467,7 @@ func (x *GlobalMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GlobalMode.ProtoReflect.Descriptor instead.
 func (*GlobalMode) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{6}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{7}
 }
 
 // ReplicatedJobMode runs tasks until a number of them has completed.
@@ -1362,7 +1482,7 @@ type ReplicatedJobMode struct {
 
 func (x *ReplicatedJobMode) Reset() {
 	*x = ReplicatedJobMode{}
-	mi := &file_cluster_v1_service_proto_msgTypes[7]
+	mi := &file_cluster_v1_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1374,7 +1494,7 @@ func (x *ReplicatedJobMode) String() string {
 func (*ReplicatedJobMode) ProtoMessage() {}
 
 func (x *ReplicatedJobMode) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[7]
+	mi := &file_cluster_v1_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1387,7 +1507,7 @@ func (x *ReplicatedJobMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicatedJobMode.ProtoReflect.Descriptor instead.
 func (*ReplicatedJobMode) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{7}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ReplicatedJobMode) GetCompletions() uint32 {
@@ -1414,7 +1534,7 @@ type GlobalJobMode struct {
 
 func (x *GlobalJobMode) Reset() {
 	*x = GlobalJobMode{}
-	mi := &file_cluster_v1_service_proto_msgTypes[8]
+	mi := &file_cluster_v1_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1426,7 +1546,7 @@ func (x *GlobalJobMode) String() string {
 func (*GlobalJobMode) ProtoMessage() {}
 
 func (x *GlobalJobMode) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[8]
+	mi := &file_cluster_v1_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1439,7 +1559,7 @@ func (x *GlobalJobMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GlobalJobMode.ProtoReflect.Descriptor instead.
 func (*GlobalJobMode) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{8}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{9}
 }
 
 // TaskSpec is the template of a task. Any change to it makes tasks out of date.
@@ -1486,7 +1606,7 @@ type TaskSpec struct {
 
 func (x *TaskSpec) Reset() {
 	*x = TaskSpec{}
-	mi := &file_cluster_v1_service_proto_msgTypes[9]
+	mi := &file_cluster_v1_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1498,7 +1618,7 @@ func (x *TaskSpec) String() string {
 func (*TaskSpec) ProtoMessage() {}
 
 func (x *TaskSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[9]
+	mi := &file_cluster_v1_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1511,7 +1631,7 @@ func (x *TaskSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskSpec.ProtoReflect.Descriptor instead.
 func (*TaskSpec) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{9}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TaskSpec) GetContainers() []*ContainerSpec {
@@ -1648,7 +1768,7 @@ type LogDriver struct {
 
 func (x *LogDriver) Reset() {
 	*x = LogDriver{}
-	mi := &file_cluster_v1_service_proto_msgTypes[10]
+	mi := &file_cluster_v1_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1660,7 +1780,7 @@ func (x *LogDriver) String() string {
 func (*LogDriver) ProtoMessage() {}
 
 func (x *LogDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[10]
+	mi := &file_cluster_v1_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1673,7 +1793,7 @@ func (x *LogDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogDriver.ProtoReflect.Descriptor instead.
 func (*LogDriver) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{10}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LogDriver) GetName() string {
@@ -1767,7 +1887,7 @@ type ContainerSpec struct {
 
 func (x *ContainerSpec) Reset() {
 	*x = ContainerSpec{}
-	mi := &file_cluster_v1_service_proto_msgTypes[11]
+	mi := &file_cluster_v1_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1779,7 +1899,7 @@ func (x *ContainerSpec) String() string {
 func (*ContainerSpec) ProtoMessage() {}
 
 func (x *ContainerSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[11]
+	mi := &file_cluster_v1_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1792,7 +1912,7 @@ func (x *ContainerSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerSpec.ProtoReflect.Descriptor instead.
 func (*ContainerSpec) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ContainerSpec) GetRole() ContainerSpec_Role {
@@ -2056,7 +2176,7 @@ type Device struct {
 
 func (x *Device) Reset() {
 	*x = Device{}
-	mi := &file_cluster_v1_service_proto_msgTypes[12]
+	mi := &file_cluster_v1_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2068,7 +2188,7 @@ func (x *Device) String() string {
 func (*Device) ProtoMessage() {}
 
 func (x *Device) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[12]
+	mi := &file_cluster_v1_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2081,7 +2201,7 @@ func (x *Device) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Device.ProtoReflect.Descriptor instead.
 func (*Device) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Device) GetPath() string {
@@ -2117,7 +2237,7 @@ type DNSConfig struct {
 
 func (x *DNSConfig) Reset() {
 	*x = DNSConfig{}
-	mi := &file_cluster_v1_service_proto_msgTypes[13]
+	mi := &file_cluster_v1_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2129,7 +2249,7 @@ func (x *DNSConfig) String() string {
 func (*DNSConfig) ProtoMessage() {}
 
 func (x *DNSConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[13]
+	mi := &file_cluster_v1_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2142,7 +2262,7 @@ func (x *DNSConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DNSConfig.ProtoReflect.Descriptor instead.
 func (*DNSConfig) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DNSConfig) GetServers() []string {
@@ -2178,7 +2298,7 @@ type Ulimit struct {
 
 func (x *Ulimit) Reset() {
 	*x = Ulimit{}
-	mi := &file_cluster_v1_service_proto_msgTypes[14]
+	mi := &file_cluster_v1_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2190,7 +2310,7 @@ func (x *Ulimit) String() string {
 func (*Ulimit) ProtoMessage() {}
 
 func (x *Ulimit) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[14]
+	mi := &file_cluster_v1_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2203,7 +2323,7 @@ func (x *Ulimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ulimit.ProtoReflect.Descriptor instead.
 func (*Ulimit) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Ulimit) GetName() string {
@@ -2249,7 +2369,7 @@ type HealthCheck struct {
 
 func (x *HealthCheck) Reset() {
 	*x = HealthCheck{}
-	mi := &file_cluster_v1_service_proto_msgTypes[15]
+	mi := &file_cluster_v1_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2261,7 +2381,7 @@ func (x *HealthCheck) String() string {
 func (*HealthCheck) ProtoMessage() {}
 
 func (x *HealthCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[15]
+	mi := &file_cluster_v1_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2274,7 +2394,7 @@ func (x *HealthCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthCheck.ProtoReflect.Descriptor instead.
 func (*HealthCheck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *HealthCheck) GetTest() []string {
@@ -2365,7 +2485,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_cluster_v1_service_proto_msgTypes[16]
+	mi := &file_cluster_v1_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2377,7 +2497,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[16]
+	mi := &file_cluster_v1_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2390,7 +2510,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{16}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Resources) GetNanoCpus() int64 {
@@ -2493,7 +2613,7 @@ type BlockLimit struct {
 
 func (x *BlockLimit) Reset() {
 	*x = BlockLimit{}
-	mi := &file_cluster_v1_service_proto_msgTypes[17]
+	mi := &file_cluster_v1_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2505,7 +2625,7 @@ func (x *BlockLimit) String() string {
 func (*BlockLimit) ProtoMessage() {}
 
 func (x *BlockLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[17]
+	mi := &file_cluster_v1_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2518,7 +2638,7 @@ func (x *BlockLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockLimit.ProtoReflect.Descriptor instead.
 func (*BlockLimit) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{17}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *BlockLimit) GetPath() string {
@@ -2572,7 +2692,7 @@ type GenericResource struct {
 
 func (x *GenericResource) Reset() {
 	*x = GenericResource{}
-	mi := &file_cluster_v1_service_proto_msgTypes[18]
+	mi := &file_cluster_v1_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2584,7 +2704,7 @@ func (x *GenericResource) String() string {
 func (*GenericResource) ProtoMessage() {}
 
 func (x *GenericResource) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[18]
+	mi := &file_cluster_v1_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2597,7 +2717,7 @@ func (x *GenericResource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GenericResource.ProtoReflect.Descriptor instead.
 func (*GenericResource) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{18}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GenericResource) GetKind() string {
@@ -2641,7 +2761,7 @@ type RestartPolicy struct {
 
 func (x *RestartPolicy) Reset() {
 	*x = RestartPolicy{}
-	mi := &file_cluster_v1_service_proto_msgTypes[19]
+	mi := &file_cluster_v1_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2653,7 +2773,7 @@ func (x *RestartPolicy) String() string {
 func (*RestartPolicy) ProtoMessage() {}
 
 func (x *RestartPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[19]
+	mi := &file_cluster_v1_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2666,7 +2786,7 @@ func (x *RestartPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartPolicy.ProtoReflect.Descriptor instead.
 func (*RestartPolicy) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{19}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RestartPolicy) GetCondition() RestartPolicy_Condition {
@@ -2725,7 +2845,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_cluster_v1_service_proto_msgTypes[20]
+	mi := &file_cluster_v1_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2737,7 +2857,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[20]
+	mi := &file_cluster_v1_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2750,7 +2870,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{20}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Placement) GetConstraints() []string {
@@ -2799,7 +2919,7 @@ type Platform struct {
 
 func (x *Platform) Reset() {
 	*x = Platform{}
-	mi := &file_cluster_v1_service_proto_msgTypes[21]
+	mi := &file_cluster_v1_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2811,7 +2931,7 @@ func (x *Platform) String() string {
 func (*Platform) ProtoMessage() {}
 
 func (x *Platform) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[21]
+	mi := &file_cluster_v1_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2824,7 +2944,7 @@ func (x *Platform) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Platform.ProtoReflect.Descriptor instead.
 func (*Platform) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{21}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Platform) GetOs() string {
@@ -2863,7 +2983,7 @@ type Port struct {
 
 func (x *Port) Reset() {
 	*x = Port{}
-	mi := &file_cluster_v1_service_proto_msgTypes[22]
+	mi := &file_cluster_v1_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2875,7 +2995,7 @@ func (x *Port) String() string {
 func (*Port) ProtoMessage() {}
 
 func (x *Port) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[22]
+	mi := &file_cluster_v1_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2888,7 +3008,7 @@ func (x *Port) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Port.ProtoReflect.Descriptor instead.
 func (*Port) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{22}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Port) GetProtocol() Port_Protocol {
@@ -2957,7 +3077,7 @@ type UpdateConfig struct {
 
 func (x *UpdateConfig) Reset() {
 	*x = UpdateConfig{}
-	mi := &file_cluster_v1_service_proto_msgTypes[23]
+	mi := &file_cluster_v1_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2969,7 +3089,7 @@ func (x *UpdateConfig) String() string {
 func (*UpdateConfig) ProtoMessage() {}
 
 func (x *UpdateConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[23]
+	mi := &file_cluster_v1_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2982,7 +3102,7 @@ func (x *UpdateConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateConfig.ProtoReflect.Descriptor instead.
 func (*UpdateConfig) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{23}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *UpdateConfig) GetParallelism() uint32 {
@@ -3071,14 +3191,16 @@ type UpdateStatus struct {
 	Version uint64 `protobuf:"varint,9,opt,name=version,proto3" json:"version,omitempty"`
 	// resumed_at is when the user last let the rollout go on: slots that were begun
 	// before count as begun then.
-	ResumedAt     *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=resumed_at,json=resumedAt,proto3" json:"resumed_at,omitempty"`
+	ResumedAt *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=resumed_at,json=resumedAt,proto3" json:"resumed_at,omitempty"`
+	// blocked says which dependency keeps the update from taking further slots.
+	Blocked       string `protobuf:"bytes,15,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateStatus) Reset() {
 	*x = UpdateStatus{}
-	mi := &file_cluster_v1_service_proto_msgTypes[24]
+	mi := &file_cluster_v1_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3090,7 +3212,7 @@ func (x *UpdateStatus) String() string {
 func (*UpdateStatus) ProtoMessage() {}
 
 func (x *UpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[24]
+	mi := &file_cluster_v1_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3103,7 +3225,7 @@ func (x *UpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateStatus.ProtoReflect.Descriptor instead.
 func (*UpdateStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{24}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *UpdateStatus) GetState() UpdateStatus_State {
@@ -3176,6 +3298,13 @@ func (x *UpdateStatus) GetResumedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *UpdateStatus) GetBlocked() string {
+	if x != nil {
+		return x.Blocked
+	}
+	return ""
+}
+
 // RebalanceStatus is the replicated progress of a rebalance, which moves the tasks
 // of a service to less loaded nodes, one at a time.
 type RebalanceStatus struct {
@@ -3197,7 +3326,7 @@ type RebalanceStatus struct {
 
 func (x *RebalanceStatus) Reset() {
 	*x = RebalanceStatus{}
-	mi := &file_cluster_v1_service_proto_msgTypes[25]
+	mi := &file_cluster_v1_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3209,7 +3338,7 @@ func (x *RebalanceStatus) String() string {
 func (*RebalanceStatus) ProtoMessage() {}
 
 func (x *RebalanceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[25]
+	mi := &file_cluster_v1_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3222,7 +3351,7 @@ func (x *RebalanceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceStatus.ProtoReflect.Descriptor instead.
 func (*RebalanceStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{25}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RebalanceStatus) GetVersion() uint64 {
@@ -3290,7 +3419,7 @@ type SlotUpdate struct {
 
 func (x *SlotUpdate) Reset() {
 	*x = SlotUpdate{}
-	mi := &file_cluster_v1_service_proto_msgTypes[26]
+	mi := &file_cluster_v1_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3302,7 +3431,7 @@ func (x *SlotUpdate) String() string {
 func (*SlotUpdate) ProtoMessage() {}
 
 func (x *SlotUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[26]
+	mi := &file_cluster_v1_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3315,7 +3444,7 @@ func (x *SlotUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotUpdate.ProtoReflect.Descriptor instead.
 func (*SlotUpdate) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{26}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SlotUpdate) GetSlot() uint32 {
@@ -3424,7 +3553,7 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x1aOUTCOME_ROLLBACK_COMPLETED\x10\x02\x12\x17\n" +
 	"\x13OUTCOME_INTERRUPTED\x10\x03\x12\x17\n" +
 	"\x13OUTCOME_ROLLED_BACK\x10\x04\x12\x12\n" +
-	"\x0eOUTCOME_FAILED\x10\x05\"\xb9\a\n" +
+	"\x0eOUTCOME_FAILED\x10\x05\"\xf0\a\n" +
 	"\vServiceSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12;\n" +
 	"\x06labels\x18\x02 \x03(\v2#.cluster.v1.ServiceSpec.LabelsEntryR\x06labels\x12(\n" +
@@ -3445,7 +3574,9 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\rendpoint_mode\x18\b \x01(\x0e2$.cluster.v1.ServiceSpec.EndpointModeR\fendpointMode\x121\n" +
 	"\n" +
 	"allow_from\x18\t \x03(\v2\x12.cluster.v1.CallerR\tallowFrom\x12'\n" +
-	"\x03job\x18\x18 \x01(\v2\x15.cluster.v1.JobPolicyR\x03job\x1a9\n" +
+	"\x03job\x18\x18 \x01(\v2\x15.cluster.v1.JobPolicyR\x03job\x125\n" +
+	"\n" +
+	"depends_on\x18\x19 \x03(\v2\x16.cluster.v1.DependencyR\tdependsOn\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"]\n" +
@@ -3454,7 +3585,16 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x11ENDPOINT_MODE_VIP\x10\x01\x12\x17\n" +
 	"\x13ENDPOINT_MODE_DNSRR\x10\x02B\x06\n" +
 	"\x04modeB\x14\n" +
-	"\x12_preemption_budget\"g\n" +
+	"\x12_preemption_budget\"\xd5\x01\n" +
+	"\n" +
+	"Dependency\x12\x18\n" +
+	"\aservice\x18\x01 \x01(\tR\aservice\x12>\n" +
+	"\tcondition\x18\x02 \x01(\x0e2 .cluster.v1.Dependency.ConditionR\tcondition\"m\n" +
+	"\tCondition\x12\x19\n" +
+	"\x15CONDITION_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11CONDITION_STARTED\x10\x01\x12\x15\n" +
+	"\x11CONDITION_HEALTHY\x10\x02\x12\x17\n" +
+	"\x13CONDITION_COMPLETED\x10\x03\"g\n" +
 	"\x06Caller\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x125\n" +
@@ -3662,7 +3802,7 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x13PROMOTE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0ePROMOTE_MANUAL\x10\x01\x12\x10\n" +
 	"\fPROMOTE_AUTO\x10\x02B\x0e\n" +
-	"\f_parallelism\"\x97\x05\n" +
+	"\f_parallelism\"\xb1\x05\n" +
 	"\fUpdateStatus\x124\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1e.cluster.v1.UpdateStatus.StateR\x05state\x129\n" +
 	"\n" +
@@ -3677,7 +3817,8 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\aversion\x18\t \x01(\x04R\aversion\x129\n" +
 	"\n" +
 	"resumed_at\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampR\tresumedAt\"\xc0\x01\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\tresumedAt\x12\x18\n" +
+	"\ablocked\x18\x0f \x01(\tR\ablocked\"\xc0\x01\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eSTATE_UPDATING\x10\x01\x12\x10\n" +
@@ -3728,154 +3869,158 @@ func file_cluster_v1_service_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_service_proto_enumTypes = make([]protoimpl.EnumInfo, 11)
-	file_cluster_v1_service_proto_msgTypes  = make([]protoimpl.MessageInfo, 31)
+	file_cluster_v1_service_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
+	file_cluster_v1_service_proto_msgTypes  = make([]protoimpl.MessageInfo, 32)
 	file_cluster_v1_service_proto_goTypes   = []any{
 		NamespaceMode(0),              // 0: cluster.v1.NamespaceMode
 		SpecRecord_Outcome(0),         // 1: cluster.v1.SpecRecord.Outcome
 		ServiceSpec_EndpointMode(0),   // 2: cluster.v1.ServiceSpec.EndpointMode
-		ContainerSpec_Role(0),         // 3: cluster.v1.ContainerSpec.Role
-		RestartPolicy_Condition(0),    // 4: cluster.v1.RestartPolicy.Condition
-		Port_Protocol(0),              // 5: cluster.v1.Port.Protocol
-		Port_Mode(0),                  // 6: cluster.v1.Port.Mode
-		UpdateConfig_FailureAction(0), // 7: cluster.v1.UpdateConfig.FailureAction
-		UpdateConfig_Order(0),         // 8: cluster.v1.UpdateConfig.Order
-		UpdateConfig_Promote(0),       // 9: cluster.v1.UpdateConfig.Promote
-		UpdateStatus_State(0),         // 10: cluster.v1.UpdateStatus.State
-		(*Service)(nil),               // 11: cluster.v1.Service
-		(*ResolvedImage)(nil),         // 12: cluster.v1.ResolvedImage
-		(*SpecRecord)(nil),            // 13: cluster.v1.SpecRecord
-		(*ServiceSpec)(nil),           // 14: cluster.v1.ServiceSpec
-		(*Caller)(nil),                // 15: cluster.v1.Caller
-		(*ReplicatedMode)(nil),        // 16: cluster.v1.ReplicatedMode
-		(*GlobalMode)(nil),            // 17: cluster.v1.GlobalMode
-		(*ReplicatedJobMode)(nil),     // 18: cluster.v1.ReplicatedJobMode
-		(*GlobalJobMode)(nil),         // 19: cluster.v1.GlobalJobMode
-		(*TaskSpec)(nil),              // 20: cluster.v1.TaskSpec
-		(*LogDriver)(nil),             // 21: cluster.v1.LogDriver
-		(*ContainerSpec)(nil),         // 22: cluster.v1.ContainerSpec
-		(*Device)(nil),                // 23: cluster.v1.Device
-		(*DNSConfig)(nil),             // 24: cluster.v1.DNSConfig
-		(*Ulimit)(nil),                // 25: cluster.v1.Ulimit
-		(*HealthCheck)(nil),           // 26: cluster.v1.HealthCheck
-		(*Resources)(nil),             // 27: cluster.v1.Resources
-		(*BlockLimit)(nil),            // 28: cluster.v1.BlockLimit
-		(*GenericResource)(nil),       // 29: cluster.v1.GenericResource
-		(*RestartPolicy)(nil),         // 30: cluster.v1.RestartPolicy
-		(*Placement)(nil),             // 31: cluster.v1.Placement
-		(*Platform)(nil),              // 32: cluster.v1.Platform
-		(*Port)(nil),                  // 33: cluster.v1.Port
-		(*UpdateConfig)(nil),          // 34: cluster.v1.UpdateConfig
-		(*UpdateStatus)(nil),          // 35: cluster.v1.UpdateStatus
-		(*RebalanceStatus)(nil),       // 36: cluster.v1.RebalanceStatus
-		(*SlotUpdate)(nil),            // 37: cluster.v1.SlotUpdate
-		nil,                           // 38: cluster.v1.ServiceSpec.LabelsEntry
-		nil,                           // 39: cluster.v1.TaskSpec.SysctlsEntry
-		nil,                           // 40: cluster.v1.LogDriver.OptionsEntry
-		nil,                           // 41: cluster.v1.ContainerSpec.LabelsEntry
-		(*timestamppb.Timestamp)(nil), // 42: google.protobuf.Timestamp
-		(*Attachment)(nil),            // 43: cluster.v1.Attachment
-		(*ResolvedFile)(nil),          // 44: cluster.v1.ResolvedFile
-		(*JobStatus)(nil),             // 45: cluster.v1.JobStatus
-		(*JobPolicy)(nil),             // 46: cluster.v1.JobPolicy
-		(*AttachmentSpec)(nil),        // 47: cluster.v1.AttachmentSpec
-		(*durationpb.Duration)(nil),   // 48: google.protobuf.Duration
-		(*FileReference)(nil),         // 49: cluster.v1.FileReference
-		(*Mount)(nil),                 // 50: cluster.v1.Mount
+		Dependency_Condition(0),       // 3: cluster.v1.Dependency.Condition
+		ContainerSpec_Role(0),         // 4: cluster.v1.ContainerSpec.Role
+		RestartPolicy_Condition(0),    // 5: cluster.v1.RestartPolicy.Condition
+		Port_Protocol(0),              // 6: cluster.v1.Port.Protocol
+		Port_Mode(0),                  // 7: cluster.v1.Port.Mode
+		UpdateConfig_FailureAction(0), // 8: cluster.v1.UpdateConfig.FailureAction
+		UpdateConfig_Order(0),         // 9: cluster.v1.UpdateConfig.Order
+		UpdateConfig_Promote(0),       // 10: cluster.v1.UpdateConfig.Promote
+		UpdateStatus_State(0),         // 11: cluster.v1.UpdateStatus.State
+		(*Service)(nil),               // 12: cluster.v1.Service
+		(*ResolvedImage)(nil),         // 13: cluster.v1.ResolvedImage
+		(*SpecRecord)(nil),            // 14: cluster.v1.SpecRecord
+		(*ServiceSpec)(nil),           // 15: cluster.v1.ServiceSpec
+		(*Dependency)(nil),            // 16: cluster.v1.Dependency
+		(*Caller)(nil),                // 17: cluster.v1.Caller
+		(*ReplicatedMode)(nil),        // 18: cluster.v1.ReplicatedMode
+		(*GlobalMode)(nil),            // 19: cluster.v1.GlobalMode
+		(*ReplicatedJobMode)(nil),     // 20: cluster.v1.ReplicatedJobMode
+		(*GlobalJobMode)(nil),         // 21: cluster.v1.GlobalJobMode
+		(*TaskSpec)(nil),              // 22: cluster.v1.TaskSpec
+		(*LogDriver)(nil),             // 23: cluster.v1.LogDriver
+		(*ContainerSpec)(nil),         // 24: cluster.v1.ContainerSpec
+		(*Device)(nil),                // 25: cluster.v1.Device
+		(*DNSConfig)(nil),             // 26: cluster.v1.DNSConfig
+		(*Ulimit)(nil),                // 27: cluster.v1.Ulimit
+		(*HealthCheck)(nil),           // 28: cluster.v1.HealthCheck
+		(*Resources)(nil),             // 29: cluster.v1.Resources
+		(*BlockLimit)(nil),            // 30: cluster.v1.BlockLimit
+		(*GenericResource)(nil),       // 31: cluster.v1.GenericResource
+		(*RestartPolicy)(nil),         // 32: cluster.v1.RestartPolicy
+		(*Placement)(nil),             // 33: cluster.v1.Placement
+		(*Platform)(nil),              // 34: cluster.v1.Platform
+		(*Port)(nil),                  // 35: cluster.v1.Port
+		(*UpdateConfig)(nil),          // 36: cluster.v1.UpdateConfig
+		(*UpdateStatus)(nil),          // 37: cluster.v1.UpdateStatus
+		(*RebalanceStatus)(nil),       // 38: cluster.v1.RebalanceStatus
+		(*SlotUpdate)(nil),            // 39: cluster.v1.SlotUpdate
+		nil,                           // 40: cluster.v1.ServiceSpec.LabelsEntry
+		nil,                           // 41: cluster.v1.TaskSpec.SysctlsEntry
+		nil,                           // 42: cluster.v1.LogDriver.OptionsEntry
+		nil,                           // 43: cluster.v1.ContainerSpec.LabelsEntry
+		(*timestamppb.Timestamp)(nil), // 44: google.protobuf.Timestamp
+		(*Attachment)(nil),            // 45: cluster.v1.Attachment
+		(*ResolvedFile)(nil),          // 46: cluster.v1.ResolvedFile
+		(*JobStatus)(nil),             // 47: cluster.v1.JobStatus
+		(*JobPolicy)(nil),             // 48: cluster.v1.JobPolicy
+		(*AttachmentSpec)(nil),        // 49: cluster.v1.AttachmentSpec
+		(*durationpb.Duration)(nil),   // 50: google.protobuf.Duration
+		(*FileReference)(nil),         // 51: cluster.v1.FileReference
+		(*Mount)(nil),                 // 52: cluster.v1.Mount
 	}
 )
 
 var file_cluster_v1_service_proto_depIdxs = []int32{
-	42, // 0: cluster.v1.Service.created_at:type_name -> google.protobuf.Timestamp
-	42, // 1: cluster.v1.Service.updated_at:type_name -> google.protobuf.Timestamp
-	14, // 2: cluster.v1.Service.spec:type_name -> cluster.v1.ServiceSpec
-	33, // 3: cluster.v1.Service.ports:type_name -> cluster.v1.Port
-	35, // 4: cluster.v1.Service.update:type_name -> cluster.v1.UpdateStatus
-	36, // 5: cluster.v1.Service.rebalance:type_name -> cluster.v1.RebalanceStatus
-	13, // 6: cluster.v1.Service.history:type_name -> cluster.v1.SpecRecord
-	12, // 7: cluster.v1.Service.images:type_name -> cluster.v1.ResolvedImage
-	43, // 8: cluster.v1.Service.virtual:type_name -> cluster.v1.Attachment
-	44, // 9: cluster.v1.Service.files:type_name -> cluster.v1.ResolvedFile
-	45, // 10: cluster.v1.Service.job:type_name -> cluster.v1.JobStatus
-	32, // 11: cluster.v1.ResolvedImage.platforms:type_name -> cluster.v1.Platform
-	14, // 12: cluster.v1.SpecRecord.spec:type_name -> cluster.v1.ServiceSpec
-	42, // 13: cluster.v1.SpecRecord.created_at:type_name -> google.protobuf.Timestamp
+	44, // 0: cluster.v1.Service.created_at:type_name -> google.protobuf.Timestamp
+	44, // 1: cluster.v1.Service.updated_at:type_name -> google.protobuf.Timestamp
+	15, // 2: cluster.v1.Service.spec:type_name -> cluster.v1.ServiceSpec
+	35, // 3: cluster.v1.Service.ports:type_name -> cluster.v1.Port
+	37, // 4: cluster.v1.Service.update:type_name -> cluster.v1.UpdateStatus
+	38, // 5: cluster.v1.Service.rebalance:type_name -> cluster.v1.RebalanceStatus
+	14, // 6: cluster.v1.Service.history:type_name -> cluster.v1.SpecRecord
+	13, // 7: cluster.v1.Service.images:type_name -> cluster.v1.ResolvedImage
+	45, // 8: cluster.v1.Service.virtual:type_name -> cluster.v1.Attachment
+	46, // 9: cluster.v1.Service.files:type_name -> cluster.v1.ResolvedFile
+	47, // 10: cluster.v1.Service.job:type_name -> cluster.v1.JobStatus
+	34, // 11: cluster.v1.ResolvedImage.platforms:type_name -> cluster.v1.Platform
+	15, // 12: cluster.v1.SpecRecord.spec:type_name -> cluster.v1.ServiceSpec
+	44, // 13: cluster.v1.SpecRecord.created_at:type_name -> google.protobuf.Timestamp
 	1,  // 14: cluster.v1.SpecRecord.outcome:type_name -> cluster.v1.SpecRecord.Outcome
-	12, // 15: cluster.v1.SpecRecord.images:type_name -> cluster.v1.ResolvedImage
-	33, // 16: cluster.v1.SpecRecord.ports:type_name -> cluster.v1.Port
-	44, // 17: cluster.v1.SpecRecord.files:type_name -> cluster.v1.ResolvedFile
-	38, // 18: cluster.v1.ServiceSpec.labels:type_name -> cluster.v1.ServiceSpec.LabelsEntry
-	20, // 19: cluster.v1.ServiceSpec.task:type_name -> cluster.v1.TaskSpec
-	16, // 20: cluster.v1.ServiceSpec.replicated:type_name -> cluster.v1.ReplicatedMode
-	17, // 21: cluster.v1.ServiceSpec.global:type_name -> cluster.v1.GlobalMode
-	18, // 22: cluster.v1.ServiceSpec.replicated_job:type_name -> cluster.v1.ReplicatedJobMode
-	19, // 23: cluster.v1.ServiceSpec.global_job:type_name -> cluster.v1.GlobalJobMode
-	34, // 24: cluster.v1.ServiceSpec.update:type_name -> cluster.v1.UpdateConfig
-	34, // 25: cluster.v1.ServiceSpec.rollback:type_name -> cluster.v1.UpdateConfig
-	33, // 26: cluster.v1.ServiceSpec.ports:type_name -> cluster.v1.Port
+	13, // 15: cluster.v1.SpecRecord.images:type_name -> cluster.v1.ResolvedImage
+	35, // 16: cluster.v1.SpecRecord.ports:type_name -> cluster.v1.Port
+	46, // 17: cluster.v1.SpecRecord.files:type_name -> cluster.v1.ResolvedFile
+	40, // 18: cluster.v1.ServiceSpec.labels:type_name -> cluster.v1.ServiceSpec.LabelsEntry
+	22, // 19: cluster.v1.ServiceSpec.task:type_name -> cluster.v1.TaskSpec
+	18, // 20: cluster.v1.ServiceSpec.replicated:type_name -> cluster.v1.ReplicatedMode
+	19, // 21: cluster.v1.ServiceSpec.global:type_name -> cluster.v1.GlobalMode
+	20, // 22: cluster.v1.ServiceSpec.replicated_job:type_name -> cluster.v1.ReplicatedJobMode
+	21, // 23: cluster.v1.ServiceSpec.global_job:type_name -> cluster.v1.GlobalJobMode
+	36, // 24: cluster.v1.ServiceSpec.update:type_name -> cluster.v1.UpdateConfig
+	36, // 25: cluster.v1.ServiceSpec.rollback:type_name -> cluster.v1.UpdateConfig
+	35, // 26: cluster.v1.ServiceSpec.ports:type_name -> cluster.v1.Port
 	2,  // 27: cluster.v1.ServiceSpec.endpoint_mode:type_name -> cluster.v1.ServiceSpec.EndpointMode
-	15, // 28: cluster.v1.ServiceSpec.allow_from:type_name -> cluster.v1.Caller
-	46, // 29: cluster.v1.ServiceSpec.job:type_name -> cluster.v1.JobPolicy
-	5,  // 30: cluster.v1.Caller.protocol:type_name -> cluster.v1.Port.Protocol
-	22, // 31: cluster.v1.TaskSpec.containers:type_name -> cluster.v1.ContainerSpec
-	27, // 32: cluster.v1.TaskSpec.limits:type_name -> cluster.v1.Resources
-	27, // 33: cluster.v1.TaskSpec.reservations:type_name -> cluster.v1.Resources
-	30, // 34: cluster.v1.TaskSpec.restart:type_name -> cluster.v1.RestartPolicy
-	31, // 35: cluster.v1.TaskSpec.placement:type_name -> cluster.v1.Placement
-	24, // 36: cluster.v1.TaskSpec.dns:type_name -> cluster.v1.DNSConfig
-	39, // 37: cluster.v1.TaskSpec.sysctls:type_name -> cluster.v1.TaskSpec.SysctlsEntry
-	47, // 38: cluster.v1.TaskSpec.networks:type_name -> cluster.v1.AttachmentSpec
-	21, // 39: cluster.v1.TaskSpec.log:type_name -> cluster.v1.LogDriver
-	0,  // 40: cluster.v1.TaskSpec.pid:type_name -> cluster.v1.NamespaceMode
-	0,  // 41: cluster.v1.TaskSpec.ipc:type_name -> cluster.v1.NamespaceMode
-	0,  // 42: cluster.v1.TaskSpec.uts:type_name -> cluster.v1.NamespaceMode
-	0,  // 43: cluster.v1.TaskSpec.cgroupns:type_name -> cluster.v1.NamespaceMode
-	40, // 44: cluster.v1.LogDriver.options:type_name -> cluster.v1.LogDriver.OptionsEntry
-	3,  // 45: cluster.v1.ContainerSpec.role:type_name -> cluster.v1.ContainerSpec.Role
-	27, // 46: cluster.v1.ContainerSpec.limits:type_name -> cluster.v1.Resources
-	27, // 47: cluster.v1.ContainerSpec.reservations:type_name -> cluster.v1.Resources
-	41, // 48: cluster.v1.ContainerSpec.labels:type_name -> cluster.v1.ContainerSpec.LabelsEntry
-	48, // 49: cluster.v1.ContainerSpec.stop_grace_period:type_name -> google.protobuf.Duration
-	48, // 50: cluster.v1.ContainerSpec.drain_timeout:type_name -> google.protobuf.Duration
-	26, // 51: cluster.v1.ContainerSpec.health:type_name -> cluster.v1.HealthCheck
-	26, // 52: cluster.v1.ContainerSpec.readiness:type_name -> cluster.v1.HealthCheck
-	25, // 53: cluster.v1.ContainerSpec.ulimits:type_name -> cluster.v1.Ulimit
-	49, // 54: cluster.v1.ContainerSpec.files:type_name -> cluster.v1.FileReference
-	50, // 55: cluster.v1.ContainerSpec.mounts:type_name -> cluster.v1.Mount
-	23, // 56: cluster.v1.ContainerSpec.devices:type_name -> cluster.v1.Device
-	48, // 57: cluster.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
-	48, // 58: cluster.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	48, // 59: cluster.v1.HealthCheck.start_period:type_name -> google.protobuf.Duration
-	48, // 60: cluster.v1.HealthCheck.start_interval:type_name -> google.protobuf.Duration
-	28, // 61: cluster.v1.Resources.blocks:type_name -> cluster.v1.BlockLimit
-	29, // 62: cluster.v1.Resources.generic:type_name -> cluster.v1.GenericResource
-	4,  // 63: cluster.v1.RestartPolicy.condition:type_name -> cluster.v1.RestartPolicy.Condition
-	48, // 64: cluster.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
-	48, // 65: cluster.v1.RestartPolicy.max_delay:type_name -> google.protobuf.Duration
-	48, // 66: cluster.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
-	5,  // 67: cluster.v1.Port.protocol:type_name -> cluster.v1.Port.Protocol
-	6,  // 68: cluster.v1.Port.mode:type_name -> cluster.v1.Port.Mode
-	48, // 69: cluster.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
-	7,  // 70: cluster.v1.UpdateConfig.failure_action:type_name -> cluster.v1.UpdateConfig.FailureAction
-	48, // 71: cluster.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
-	8,  // 72: cluster.v1.UpdateConfig.order:type_name -> cluster.v1.UpdateConfig.Order
-	48, // 73: cluster.v1.UpdateConfig.progress_deadline:type_name -> google.protobuf.Duration
-	9,  // 74: cluster.v1.UpdateConfig.promote:type_name -> cluster.v1.UpdateConfig.Promote
-	10, // 75: cluster.v1.UpdateStatus.state:type_name -> cluster.v1.UpdateStatus.State
-	42, // 76: cluster.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
-	42, // 77: cluster.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
-	37, // 78: cluster.v1.UpdateStatus.progress:type_name -> cluster.v1.SlotUpdate
-	10, // 79: cluster.v1.UpdateStatus.paused_from:type_name -> cluster.v1.UpdateStatus.State
-	42, // 80: cluster.v1.UpdateStatus.resumed_at:type_name -> google.protobuf.Timestamp
-	42, // 81: cluster.v1.RebalanceStatus.ended_at:type_name -> google.protobuf.Timestamp
-	42, // 82: cluster.v1.SlotUpdate.started_at:type_name -> google.protobuf.Timestamp
-	42, // 83: cluster.v1.SlotUpdate.running_at:type_name -> google.protobuf.Timestamp
-	42, // 84: cluster.v1.SlotUpdate.done_at:type_name -> google.protobuf.Timestamp
-	85, // [85:85] is the sub-list for method output_type
-	85, // [85:85] is the sub-list for method input_type
-	85, // [85:85] is the sub-list for extension type_name
-	85, // [85:85] is the sub-list for extension extendee
-	0,  // [0:85] is the sub-list for field type_name
+	17, // 28: cluster.v1.ServiceSpec.allow_from:type_name -> cluster.v1.Caller
+	48, // 29: cluster.v1.ServiceSpec.job:type_name -> cluster.v1.JobPolicy
+	16, // 30: cluster.v1.ServiceSpec.depends_on:type_name -> cluster.v1.Dependency
+	3,  // 31: cluster.v1.Dependency.condition:type_name -> cluster.v1.Dependency.Condition
+	6,  // 32: cluster.v1.Caller.protocol:type_name -> cluster.v1.Port.Protocol
+	24, // 33: cluster.v1.TaskSpec.containers:type_name -> cluster.v1.ContainerSpec
+	29, // 34: cluster.v1.TaskSpec.limits:type_name -> cluster.v1.Resources
+	29, // 35: cluster.v1.TaskSpec.reservations:type_name -> cluster.v1.Resources
+	32, // 36: cluster.v1.TaskSpec.restart:type_name -> cluster.v1.RestartPolicy
+	33, // 37: cluster.v1.TaskSpec.placement:type_name -> cluster.v1.Placement
+	26, // 38: cluster.v1.TaskSpec.dns:type_name -> cluster.v1.DNSConfig
+	41, // 39: cluster.v1.TaskSpec.sysctls:type_name -> cluster.v1.TaskSpec.SysctlsEntry
+	49, // 40: cluster.v1.TaskSpec.networks:type_name -> cluster.v1.AttachmentSpec
+	23, // 41: cluster.v1.TaskSpec.log:type_name -> cluster.v1.LogDriver
+	0,  // 42: cluster.v1.TaskSpec.pid:type_name -> cluster.v1.NamespaceMode
+	0,  // 43: cluster.v1.TaskSpec.ipc:type_name -> cluster.v1.NamespaceMode
+	0,  // 44: cluster.v1.TaskSpec.uts:type_name -> cluster.v1.NamespaceMode
+	0,  // 45: cluster.v1.TaskSpec.cgroupns:type_name -> cluster.v1.NamespaceMode
+	42, // 46: cluster.v1.LogDriver.options:type_name -> cluster.v1.LogDriver.OptionsEntry
+	4,  // 47: cluster.v1.ContainerSpec.role:type_name -> cluster.v1.ContainerSpec.Role
+	29, // 48: cluster.v1.ContainerSpec.limits:type_name -> cluster.v1.Resources
+	29, // 49: cluster.v1.ContainerSpec.reservations:type_name -> cluster.v1.Resources
+	43, // 50: cluster.v1.ContainerSpec.labels:type_name -> cluster.v1.ContainerSpec.LabelsEntry
+	50, // 51: cluster.v1.ContainerSpec.stop_grace_period:type_name -> google.protobuf.Duration
+	50, // 52: cluster.v1.ContainerSpec.drain_timeout:type_name -> google.protobuf.Duration
+	28, // 53: cluster.v1.ContainerSpec.health:type_name -> cluster.v1.HealthCheck
+	28, // 54: cluster.v1.ContainerSpec.readiness:type_name -> cluster.v1.HealthCheck
+	27, // 55: cluster.v1.ContainerSpec.ulimits:type_name -> cluster.v1.Ulimit
+	51, // 56: cluster.v1.ContainerSpec.files:type_name -> cluster.v1.FileReference
+	52, // 57: cluster.v1.ContainerSpec.mounts:type_name -> cluster.v1.Mount
+	25, // 58: cluster.v1.ContainerSpec.devices:type_name -> cluster.v1.Device
+	50, // 59: cluster.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
+	50, // 60: cluster.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	50, // 61: cluster.v1.HealthCheck.start_period:type_name -> google.protobuf.Duration
+	50, // 62: cluster.v1.HealthCheck.start_interval:type_name -> google.protobuf.Duration
+	30, // 63: cluster.v1.Resources.blocks:type_name -> cluster.v1.BlockLimit
+	31, // 64: cluster.v1.Resources.generic:type_name -> cluster.v1.GenericResource
+	5,  // 65: cluster.v1.RestartPolicy.condition:type_name -> cluster.v1.RestartPolicy.Condition
+	50, // 66: cluster.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
+	50, // 67: cluster.v1.RestartPolicy.max_delay:type_name -> google.protobuf.Duration
+	50, // 68: cluster.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
+	6,  // 69: cluster.v1.Port.protocol:type_name -> cluster.v1.Port.Protocol
+	7,  // 70: cluster.v1.Port.mode:type_name -> cluster.v1.Port.Mode
+	50, // 71: cluster.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
+	8,  // 72: cluster.v1.UpdateConfig.failure_action:type_name -> cluster.v1.UpdateConfig.FailureAction
+	50, // 73: cluster.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
+	9,  // 74: cluster.v1.UpdateConfig.order:type_name -> cluster.v1.UpdateConfig.Order
+	50, // 75: cluster.v1.UpdateConfig.progress_deadline:type_name -> google.protobuf.Duration
+	10, // 76: cluster.v1.UpdateConfig.promote:type_name -> cluster.v1.UpdateConfig.Promote
+	11, // 77: cluster.v1.UpdateStatus.state:type_name -> cluster.v1.UpdateStatus.State
+	44, // 78: cluster.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
+	44, // 79: cluster.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
+	39, // 80: cluster.v1.UpdateStatus.progress:type_name -> cluster.v1.SlotUpdate
+	11, // 81: cluster.v1.UpdateStatus.paused_from:type_name -> cluster.v1.UpdateStatus.State
+	44, // 82: cluster.v1.UpdateStatus.resumed_at:type_name -> google.protobuf.Timestamp
+	44, // 83: cluster.v1.RebalanceStatus.ended_at:type_name -> google.protobuf.Timestamp
+	44, // 84: cluster.v1.SlotUpdate.started_at:type_name -> google.protobuf.Timestamp
+	44, // 85: cluster.v1.SlotUpdate.running_at:type_name -> google.protobuf.Timestamp
+	44, // 86: cluster.v1.SlotUpdate.done_at:type_name -> google.protobuf.Timestamp
+	87, // [87:87] is the sub-list for method output_type
+	87, // [87:87] is the sub-list for method input_type
+	87, // [87:87] is the sub-list for extension type_name
+	87, // [87:87] is the sub-list for extension extendee
+	0,  // [0:87] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_service_proto_init() }
@@ -3893,16 +4038,16 @@ func file_cluster_v1_service_proto_init() {
 		(*ServiceSpec_ReplicatedJob)(nil),
 		(*ServiceSpec_GlobalJob)(nil),
 	}
-	file_cluster_v1_service_proto_msgTypes[11].OneofWrappers = []any{}
-	file_cluster_v1_service_proto_msgTypes[16].OneofWrappers = []any{}
-	file_cluster_v1_service_proto_msgTypes[23].OneofWrappers = []any{}
+	file_cluster_v1_service_proto_msgTypes[12].OneofWrappers = []any{}
+	file_cluster_v1_service_proto_msgTypes[17].OneofWrappers = []any{}
+	file_cluster_v1_service_proto_msgTypes[24].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_service_proto_rawDesc), len(file_cluster_v1_service_proto_rawDesc)),
-			NumEnums:      11,
-			NumMessages:   31,
+			NumEnums:      12,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1661,6 +1661,7 @@ func (x *RemoveServiceRequest) GetService() string {
 type RemoveServiceResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Warnings      []string               `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1700,6 +1701,13 @@ func (x *RemoveServiceResponse) GetId() string {
 		return x.Id
 	}
 	return ""
+}
+
+func (x *RemoveServiceResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type FollowServiceRequest struct {
@@ -1966,9 +1974,10 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12\x10\n" +
 	"\x03run\x18\x02 \x01(\x04R\x03run\"6\n" +
 	"\x14RemoveServiceRequest\x12\x1e\n" +
-	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\"'\n" +
+	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\"C\n" +
 	"\x15RemoveServiceResponse\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"6\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"6\n" +
 	"\x14FollowServiceRequest\x12\x1e\n" +
 	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\"\x9c\x02\n" +
 	"\x15FollowServiceResponse\x12-\n" +

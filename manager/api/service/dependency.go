@@ -1,0 +1,47 @@
+package service
+
+import (
+	"fmt"
+
+	"github.com/containerd/errdefs"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/dependency"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// checkDependencies refuses to wait for the completion of what is not a job. Cycles
+// are refused by the state machine, where no other write can come between.
+func checkDependencies(st *state.State, s *clusterpb.ServiceSpec) error {
+	for _, d := range s.GetDependsOn() {
+		if other, ok := st.ServiceByName(d.GetService()); ok && d.GetCondition() == dependency.Completed && !spec.IsJob(other.GetSpec()) {
+			return fmt.Errorf("dependency %s: %s is %s, and only jobs complete; use started or healthy: %w",
+				dependency.Text(d), d.GetService(), spec.Mode(other.GetSpec()), errdefs.ErrInvalidArgument)
+		}
+	}
+	return nil
+}
+
+// missingDependencies warns of names that may be mistyped. They are not refused, so
+// that services can be created in any order.
+func missingDependencies(st *state.State, s *clusterpb.ServiceSpec) (warnings []string) {
+	for _, d := range s.GetDependsOn() {
+		if _, ok := st.ServiceByName(d.GetService()); !ok {
+			warnings = append(warnings, missingDependency(s.GetName(), d.GetService()))
+		}
+	}
+	return warnings
+}
+
+// strandedDependents warns of the services that depend on one which is removed.
+func strandedDependents(st *state.State, removed string) (warnings []string) {
+	for _, svc := range st.Dependents(removed) {
+		warnings = append(warnings, missingDependency(svc.GetSpec().GetName(), removed))
+	}
+	return warnings
+}
+
+func missingDependency(service, needs string) string {
+	return fmt.Sprintf("service %s depends on %s: its new tasks will wait until there is a service of that name", service, needs)
+}

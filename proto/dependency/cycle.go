@@ -1,0 +1,30 @@
+package dependency
+
+import (
+	"slices"
+	"strings"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// Cycle returns the names along a chain of dependencies that leads from s back to s,
+// both ends included, or nil when there is none. byName finds the other services.
+func Cycle(s *clusterpb.ServiceSpec, byName func(string) (*clusterpb.Service, bool)) []string {
+	seen := make(map[string]bool)
+	var back func(from *clusterpb.ServiceSpec) []string
+	back = func(from *clusterpb.ServiceSpec) []string {
+		seen[from.GetName()] = true
+		for _, d := range from.GetDependsOn() {
+			if strings.EqualFold(d.GetService(), s.GetName()) {
+				return []string{from.GetName(), s.GetName()}
+			}
+			if next, ok := byName(d.GetService()); ok && !seen[next.GetSpec().GetName()] {
+				if rest := back(next.GetSpec()); rest != nil {
+					return slices.Insert(rest, 0, from.GetName())
+				}
+			}
+		}
+		return nil
+	}
+	return back(s)
+}

@@ -1,0 +1,28 @@
+package spec
+
+import (
+	"strings"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// maxDependencies is how many services one may depend on.
+const maxDependencies = 64
+
+func validateDependencies(list []*clusterpb.Dependency) error {
+	if len(list) > maxDependencies {
+		return invalid("%d dependencies: at most %d", len(list), maxDependencies)
+	}
+	seen := make(map[string]bool)
+	for _, d := range list {
+		if err := validateName("dependency", d.GetService()); err != nil {
+			return err
+		}
+		name := strings.ToLower(d.GetService())
+		if seen[name] {
+			return invalid("dependency %s is named twice", d.GetService())
+		}
+		seen[name] = true
+	}
+	return nil
+}

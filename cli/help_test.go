@@ -88,7 +88,7 @@ func TestHelpOfWhoWaits(t *testing.T) {
 func TestHelpOfRolloutVerbs(t *testing.T) {
 	for verb, waits := range map[string]bool{"pause": false, "resume": true, "promote": true, "restart": true} {
 		r := clitest.Nobody().Run(t, "service", verb, "--help")
-		if strings.Contains(r.Out, "Exit status:") != waits || strings.Contains(r.Out, verb+" [OPTIONS] SERVICE") != waits {
+		if strings.Contains(r.Out, "rolled back") != waits || !strings.Contains(r.Out, verb+" [OPTIONS] SERVICE") {
 			t.Errorf("%s --help:\n%s", verb, r.Out)
 		}
 	}

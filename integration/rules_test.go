@@ -23,7 +23,7 @@ var larger = map[string]exception{
 	"ingress.kernel":                      {27, "has a method for each kind of thing that the kernel holds"},
 	"integration/cluster.Cluster":         {38, "is the vocabulary that stories are written in"},
 	"integration/nodes.Node":              {34, "is the vocabulary that stories are written in"},
-	"manager/orchestrator/update.planner": {37, "asks one question of a rollout in each method; none changes it"},
+	"manager/orchestrator/update.planner": {36, "asks one question of a rollout in each method; none changes it"},
 	"raftstore.Store":                     {27, "is the door of the replicated state"},
 	"raftstore/state.tx":                  {41, "has a method for each command of the log"},
 	"worker/executor/containerd.Executor": {37, "has a method for each step that containerd takes a container through"},

@@ -46,6 +46,9 @@ func lookAtJob(goal Goal, v *controlpb.FollowServiceResponse, now time.Time) Rep
 	case run.GetState() == job.Failed:
 		r.Verdict, r.Failure = Ended, failure(svc, failed)
 	}
+	if r.Verdict == Waiting && svc.GetPausedToZero() && svc.GetVersion() >= goal.Version {
+		r.Verdict, r.Message = Flawed, fmt.Sprintf("it is paused, and run %d has not ended", goal.Run)
+	}
 	return r
 }
 

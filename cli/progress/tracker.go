@@ -59,6 +59,9 @@ func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report
 	if svc == nil {
 		return Report{Verdict: Removed}
 	}
+	if svc.GetPausedToZero() && t.goal.Run == 0 {
+		return lookAtPaused(t.goal, v)
+	}
 	if spec.IsJob(svc.GetSpec()) {
 		return lookAtJob(t.goal, v, now)
 	}

@@ -33,7 +33,7 @@ func (w *whole) take(r *controlpb.FollowServiceResponse) *controlpb.FollowServic
 	if r.GetMore() {
 		return nil
 	}
-	view := &controlpb.FollowServiceResponse{Service: r.GetService(), Routed: r.GetRouted(), Desired: r.GetDesired()}
+	view := &controlpb.FollowServiceResponse{Service: r.GetService(), Routed: r.GetRouted(), Desired: r.GetDesired(), Stopping: r.GetStopping()}
 	for _, id := range slices.Sorted(maps.Keys(w.tasks)) {
 		view.Tasks = append(view.Tasks, w.tasks[id])
 	}

@@ -69,6 +69,10 @@ func listRow(env *command.Env, v *controlpb.ServiceView) render.Row {
 	svc := v.GetService()
 	replicas := fmt.Sprintf("%d/%d", v.GetRunning(), v.GetDesired())
 	switch n := svc.GetSpec().GetTask().GetPlacement().GetMaxPerNode(); {
+	case svc.GetPausedToZero() && svc.GetSpec().GetReplicated() != nil:
+		replicas += fmt.Sprintf(" (paused from %d)", spec.Replicas(svc.GetSpec()))
+	case svc.GetPausedToZero():
+		replicas += " (paused)"
 	case svc.GetSpec().GetReplicatedJob() != nil:
 		replicas += fmt.Sprintf(" (%d/%d completed)", v.GetCompleted(), spec.Replicas(svc.GetSpec()))
 	case svc.GetSpec().GetGlobalJob() != nil:

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/progress"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
@@ -18,16 +19,37 @@ type rolloutOptions struct {
 }
 
 func newPauseCommand(env *command.Env) *cobra.Command {
-	opts := rolloutOptions{action: controlpb.ControlRolloutRequest_ACTION_PAUSE}
-	opts.detach = true // a paused rollout does not converge
-	cmd := newRolloutCommand(env, &opts, "pause SERVICE", "Pause the rollout of a service")
-	cmd.Long = "" // nor has it the exit statuses of a wait
+	var opts rolloutOptions
+	var toZero bool
+	cmd := &cobra.Command{
+		Use:   "pause [OPTIONS] SERVICE",
+		Short: "Pause the rollout of a service, or stop all of its tasks",
+		Long: `Pause the rollout of a service or, with --to-zero, stop all of its tasks and wait until they have ended.
+
+Exit status:
+    0  paused
+    5  the tasks have not ended in time; they go on stopping
+  130  interrupted; they go on stopping`,
+		Args: command.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			opts.service, opts.action = args[0], controlpb.ControlRolloutRequest_ACTION_PAUSE_TO_ZERO
+			if !toZero {
+				if opts.waitOptions != (waitOptions{}) {
+					return command.Misusef("--detach, --quiet and --timeout need --to-zero: pausing a rollout waits for nothing")
+				}
+				opts.action, opts.detach = controlpb.ControlRolloutRequest_ACTION_PAUSE, true
+			}
+			return runRollout(cmd.Context(), env, opts)
+		},
+	}
+	flags.On(cmd.Flags(), &toZero, "to-zero", "", `stop all tasks, and the schedule of a job, until "service resume"; the number of replicas is kept`)
+	opts.addFlags(cmd.Flags())
 	return cmd
 }
 
 func newResumeCommand(env *command.Env) *cobra.Command {
 	opts := rolloutOptions{action: controlpb.ControlRolloutRequest_ACTION_RESUME}
-	cmd := newRolloutCommand(env, &opts, "resume [OPTIONS] SERVICE", "Resume the paused rollout of a service")
+	cmd := newRolloutCommand(env, &opts, "resume [OPTIONS] SERVICE", "Resume a service that is paused to zero, or its paused rollout")
 	opts.addFlags(cmd.Flags())
 	return cmd
 }
@@ -66,11 +88,14 @@ func runRollout(ctx context.Context, env *command.Env, opts rolloutOptions) erro
 	}
 	services := controlpb.NewServiceServiceClient(conn)
 	var goal progress.Goal
-	if opts.action == controlpb.ControlRolloutRequest_ACTION_RESTART {
-		// A restart begins a rollout of its own; the others are about the one
-		// that is there.
-		if goal.Before, err = getService(ctx, services, opts.service, 0); err != nil {
+	if opts.action == controlpb.ControlRolloutRequest_ACTION_RESTART || opts.action == controlpb.ControlRolloutRequest_ACTION_RESUME {
+		before, err := getService(ctx, services, opts.service, 0)
+		if err != nil {
 			return err
+		}
+		// A restart, or a start from zero, is not about how the last rollout ended.
+		if opts.action == controlpb.ControlRolloutRequest_ACTION_RESTART || before.GetPausedToZero() {
+			goal.Before = before
 		}
 	}
 	response, err := services.ControlRollout(ctx, &controlpb.ControlRolloutRequest{Service: opts.service, Action: opts.action})

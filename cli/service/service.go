@@ -64,6 +64,9 @@ func (o waitOptions) wait(ctx context.Context, env *command.Env, svc *clusterpb.
 // runToAwait is the number of the run that a command waits for after it changed a
 // job from before to svc; 0 is none. The runs of a schedule are not its doing.
 func runToAwait(before, svc *clusterpb.Service) uint64 {
+	if svc.GetPausedToZero() {
+		return 0
+	}
 	run := job.Current(svc.GetJob())
 	begun := before != nil && run.GetNumber() > before.GetJob().GetLastNumber() && run.GetTrigger() == clusterpb.JobRun_TRIGGER_UPDATE
 	if begun || job.IsOpen(svc) && !job.IsScheduled(svc.GetSpec()) {

@@ -37,7 +37,7 @@ func Controller() *control.Controller {
 
 // keysOf wakes the scheduler when tasks wait and the change may matter to
 // them: a new task, one that gave back what it held or restored a preemption
-// budget, a service or a node.
+// budget or may meet a dependency, a service or a node.
 func keysOf(s *state.State, ref state.Ref) []string {
 	if ref.Kind == state.KindTask {
 		t, ok := s.Task(ref.ID)

@@ -68,6 +68,8 @@ func obstacle(d *clusterpb.Dependency, svc *clusterpb.Service) string {
 		return ": there is no such service"
 	case d.GetCondition() == Completed && svc.GetJob() == nil:
 		return ": it is not a job"
+	case svc.GetPausedToZero():
+		return ": it is paused"
 	case run.GetState() == job.Failed:
 		return fmt.Sprintf(": its run %d failed", run.GetNumber())
 	}

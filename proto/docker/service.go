@@ -25,6 +25,8 @@ type Service struct {
 	Pods []Pod `json:",omitempty"`
 	// AnonymousVolumes are the paths of the images' own volumes, which go with each task.
 	AnonymousVolumes []string `json:",omitempty"`
+	// PausedToZero tells that no task runs until the service is resumed.
+	PausedToZero bool `json:",omitempty"`
 }
 
 // ServiceSpec is what the user asked for.
@@ -54,6 +56,7 @@ func ServiceOf(s *clusterpb.Service) Service {
 		Spec:         ServiceSpecOf(s.GetSpec(), s.GetImages(), s.GetFiles(), s.GetRestarts()),
 		Endpoint:     Endpoint{Spec: endpointSpec(s.GetSpec()), Ports: PortsOf(s.GetPorts()), VirtualIPs: virtualIPs(s)},
 		UpdateStatus: updateStatus(s.GetUpdate()),
+		PausedToZero: s.GetPausedToZero(),
 	}
 	out.AnonymousVolumes = spec.AnonymousVolumes(s)
 	if spec.IsJob(s.GetSpec()) {

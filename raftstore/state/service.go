@@ -12,6 +12,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/job"
+	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
@@ -190,6 +192,9 @@ func (tx *tx) putService(p *raftpb.PutService) error {
 		svc.Job = jobAfterPut(tx, old, svc, p.GetRollback())
 	case exists && svc.GetSpecVersion() != old.GetSpecVersion():
 		svc.Update = rollout.Begin(p.GetRollback(), p.GetMessage(), tx.now)
+		if isStopped(tx, svc) { // nothing is there to replace: it resumes with this spec
+			svc.Update = rollout.Complete(svc.GetUpdate(), tx.now)
+		}
 		svc.Update.Version = tx.index
 	case next != old.GetUpdate():
 		svc.Update = next
@@ -277,4 +282,43 @@ func setRebalanceStatus(tx *tx, c *raftpb.SetRebalanceStatus) error {
 	svc.Rebalance.Version = tx.index
 	set(tx, &tx.services, svc)
 	return nil
+}
+
+// PauseService pauses svc to zero tasks, or resumes it. It is a conflict when the
+// service has changed since it was read.
+func PauseService(svc *clusterpb.Service, paused bool) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_PauseService{
+		PauseService: &raftpb.PauseService{Id: svc.GetId(), Version: svc.GetVersion(), Paused: paused},
+	}}
+}
+
+// pauseService also sees to it that the time of the pause counts neither towards
+// the deadlines of a rollout nor as missed by a schedule.
+func pauseService(tx *tx, p *raftpb.PauseService) error {
+	old, ok := tx.services.get(p.GetId())
+	if !ok {
+		return refuse(notFound, "service %s is gone", p.GetId())
+	}
+	if err := checkVersion("service "+old.GetSpec().GetName(), old.GetVersion(), p.GetVersion()); err != nil {
+		return err
+	}
+	svc := shallow(old)
+	svc.PausedToZero, svc.Version = p.GetPaused(), tx.index
+	if rollout.IsUnderWay(svc.GetUpdate().GetState()) {
+		svc.Update = shallow(svc.GetUpdate())
+		svc.Update.ResumedAt, svc.Update.Version = timestamppb.New(tx.now), tx.index
+	}
+	if svc.GetJob() != nil {
+		svc.Job = job.Clone(svc.GetJob())
+		svc.Job.Version = tx.index
+		job.Reschedule(svc.Job, tx.now)
+	}
+	set(tx, &tx.services, svc)
+	return nil
+}
+
+// isStopped reports whether the service is paused to zero, and all of its tasks
+// have been asked to stop.
+func isStopped(tx *tx, svc *clusterpb.Service) bool {
+	return svc.GetPausedToZero() && !slices.ContainsFunc(slices.Collect(tx.tasks.with(taskByService, svc.GetId())), lifecycle.Wanted)
 }

@@ -41,6 +41,9 @@ func Pretty(w io.Writer, s *clusterpb.Service, now time.Time) {
 	if v.Spec.Mode.GlobalJob != nil {
 		p.line(0, "Service Mode", "Global Job")
 	}
+	if v.PausedToZero {
+		p.line(0, "Paused", "to zero tasks")
+	}
 	if v.JobStatus != nil {
 		writeJob(p, v.Spec.JobPolicy, s.GetJob(), now)
 	}

@@ -12,6 +12,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/credential"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/page"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
@@ -103,10 +104,24 @@ func (f *following) tell(st *state.State, changed map[string]struct{}) (routed b
 	}
 	f.message.Service = followed(svc)
 	f.message.Desired, _ = f.server.Tally(st, svc)
+	f.message.Stopping = stopping(st, svc)
 	f.at = max(f.at, svc.GetVersion(), svc.GetUpdate().GetVersion())
 	mark, _ := f.server.LowWaterMark()
 	f.message.Routed = mark >= f.at
 	return f.message.GetRouted(), f.stream.Send(f.message)
+}
+
+// stopping counts the tasks that a pause to zero still waits for.
+func stopping(st *state.State, svc *clusterpb.Service) (count uint32) {
+	if !svc.GetPausedToZero() {
+		return 0
+	}
+	for t := range st.TasksOf(svc.GetId()) {
+		if n, ok := st.Node(t.GetNodeId()); !lifecycle.Ended(t.GetStatus().GetState()) && (!ok || !lifecycle.Down(n)) {
+			count++
+		}
+	}
+	return count
 }
 
 // sendFull sends the message if nothing more fits it.
@@ -167,12 +182,12 @@ func (f *following) wait(routed bool) (changed map[string]struct{}, gone bool) {
 
 // concerned returns the tasks of the service among refs, and whether they or
 // the service itself are among them, or a node, which may be one more for a global
-// service.
+// service, or one less for a paused service to wait for.
 func (f *following) concerned(st *state.State, refs map[state.Ref]struct{}) (tasks map[string]struct{}, news bool) {
 	svc, _ := st.Service(f.id)
 	tasks = make(map[string]struct{})
 	for ref := range refs {
-		news = news || ref.Kind == state.KindNode && spec.IsGlobal(svc.GetSpec())
+		news = news || ref.Kind == state.KindNode && (spec.IsGlobal(svc.GetSpec()) || svc.GetPausedToZero())
 		if ref.Owner == f.id {
 			tasks[ref.ID] = struct{}{}
 		}

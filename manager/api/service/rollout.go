@@ -11,6 +11,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -37,12 +38,20 @@ func (s *Server) restart(ctx context.Context, ref string) (*clusterpb.Service, e
 	})
 }
 
-// steer changes where a rollout stands.
+// steer changes where a rollout stands, or whether the service is paused to zero.
 func (s *Server) steer(ctx context.Context, ref string, action controlpb.ControlRolloutRequest_Action) (*clusterpb.Service, error) {
 	return s.write(ctx, false, func(st *state.State) (*raftpb.Change, error) {
 		svc, err := find(st, ref, 0)
 		if err != nil {
 			return nil, err
+		}
+		switch {
+		case action == controlpb.ControlRolloutRequest_ACTION_PAUSE_TO_ZERO:
+			return state.PauseService(svc, true), nil
+		case action == controlpb.ControlRolloutRequest_ACTION_RESUME && svc.GetPausedToZero():
+			return state.PauseService(svc, false), nil
+		case action == controlpb.ControlRolloutRequest_ACTION_PAUSE && spec.IsJob(svc.GetSpec()):
+			return nil, fmt.Errorf("job %s has no rollout to pause; --to-zero stops its tasks and its schedule: %w", svc.GetSpec().GetName(), errdefs.ErrFailedPrecondition)
 		}
 		status, err := steered(svc, action, time.Now())
 		if err != nil {

@@ -44,6 +44,9 @@ func submit(svc *clusterpb.Service, run *clusterpb.JobRun, now time.Time) (*raft
 		return nil, err
 	}
 	name, status := svc.GetSpec().GetName(), job.Clone(svc.GetJob())
+	if svc.GetPausedToZero() {
+		return nil, fmt.Errorf("job %s is paused: resume it first: %w", name, errdefs.ErrFailedPrecondition)
+	}
 	busy := job.Current(status).GetState() == job.Running
 	if why := job.Submit(status, run, svc.GetSpec().GetJob().GetOverlap(), busy, now); why != "" {
 		return nil, fmt.Errorf("job %s: %s; wait, or change its --overlap policy: %w", name, why, errdefs.ErrFailedPrecondition)

@@ -54,6 +54,9 @@ func (p planner) plan(tasks []*clusterpb.Task) (changes []*raftpb.Change) {
 		changes = append(changes, removeAll(s.Tasks, why)...)
 	}
 	slots = slices.DeleteFunc(slots, func(s slot.Slot) bool { return left[s.Number] })
+	if p.svc.GetPausedToZero() {
+		return append(changes, p.pause(slots)...)
+	}
 	if spec.IsJob(p.svc.GetSpec()) {
 		return append(changes, p.run(tasks, slots, missing)...)
 	}

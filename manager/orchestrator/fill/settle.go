@@ -157,7 +157,8 @@ func (p planner) refill(s slot.Slot, leaving []*clusterpb.Task) []*raftpb.Change
 		return append(changes, restart.After(next, s, p.id, p.now)...)
 	}
 	t := next.Successor(p.id(), s, last, p.now)
-	if stays := lifecycle.Serving(last) && slot.Overlaps(p.svc); !stays && !slot.Stopped(last, p.nodes.Node) {
+	if old := s.LastToStop(p.nodes.Node); old != nil && (!lifecycle.Serving(old) || !slot.Overlaps(p.svc)) {
+		t.Predecessor = old.GetId()
 		slot.HoldBack(t)
 	}
 	return append(changes, state.CreateTask(t))

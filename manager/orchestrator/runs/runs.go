@@ -33,7 +33,7 @@ type planner struct {
 
 func plan(s *state.State, key string, now time.Time) ([]*raftpb.Change, time.Duration) {
 	svc, _ := s.Service(key)
-	if svc.GetJob() == nil {
+	if svc.GetJob() == nil || svc.GetPausedToZero() {
 		return nil, 0
 	}
 	p := &planner{svc: svc, policy: svc.GetSpec().GetJob(), now: now, status: job.Clone(svc.GetJob())}

@@ -106,3 +106,15 @@ func TestDeadNodeHoldsUpNoGlobalRun(t *testing.T) {
 	w.pass(1)
 	w.expect("1 replaced 01:00, 2 completed 02:00", 3)
 }
+
+// TestPause: the run goes on after it, and the times in between get none.
+func TestPause(t *testing.T) {
+	w := newWorld(t, &policy{Schedule: eachMinute, Overlap: clusterpb.JobPolicy_OVERLAP_QUEUE}, 10*time.Second)
+	w.pass(62)
+	w.Apply(state.PauseService(w.Service("job"), true))
+	w.pass(120)
+	w.expect("1 running 01:00", 1)
+	w.Apply(state.PauseService(w.Service("job"), false))
+	w.pass(60)
+	w.expect("1 completed 01:00, 2 running 04:00", 3)
+}

@@ -72,6 +72,17 @@ func (s Slot) Serving() *clusterpb.Task {
 	return nil
 }
 
+// LastToStop returns the task that the slot's next one has to wait for: of those
+// that may still be running, the one that got furthest; nil when there is none.
+func (s Slot) LastToStop(nodes Nodes) (last *clusterpb.Task) {
+	for _, t := range s.Tasks {
+		if !Stopped(t, nodes) && (last == nil || t.GetStatus().GetState() > last.GetStatus().GetState()) {
+			last = t
+		}
+	}
+	return last
+}
+
 // Find returns the slot's task with that id, or nil.
 func (s Slot) Find(id string) *clusterpb.Task {
 	for _, t := range s.Tasks {

@@ -52,6 +52,8 @@ func Tally(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes Cluste
 	switch {
 	case spec.IsJob(svc.GetSpec()):
 		return tallyJob(svc, ProgressOf(svc, tasks, nodes))
+	case svc.GetPausedToZero():
+		return 0, 0
 	case !spec.IsGlobal(svc.GetSpec()):
 		return spec.Replicas(svc.GetSpec()), 0
 	}
@@ -67,7 +69,7 @@ func Tally(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes Cluste
 // tallyJob counts failed slots as desired, so that a list shows what is lacking.
 func tallyJob(svc *clusterpb.Service, p Progress) (desired, completed uint32) {
 	desired = p.Failed
-	if job.IsOpen(svc) {
+	if job.IsOpen(svc) && !svc.GetPausedToZero() {
 		desired += p.Active + p.Unreachable
 	}
 	if limit := svc.GetSpec().GetReplicatedJob().GetMaxConcurrent(); limit > 0 {

@@ -1,7 +1,6 @@
 package update
 
 import (
-	"cmp"
 	"slices"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -74,7 +73,7 @@ func (p *planner) replace(s slot.Slot) []*raftpb.Change {
 		return append(shutDown(without(old, longestServing(old))), state.CreateTask(t))
 	}
 	t := next.Successor(p.id(), s, s.Newest(), p.now)
-	if last := p.lastToStop(s); last != nil {
+	if last := s.LastToStop(p.nodes.Node); last != nil {
 		t.Predecessor = last.GetId()
 		slot.HoldBack(t)
 	}
@@ -85,17 +84,6 @@ func (p *planner) replace(s slot.Slot) []*raftpb.Change {
 // that bind the same port of a node never may.
 func (p *planner) startFirst() bool {
 	return p.cfg.GetOrder() == clusterpb.UpdateConfig_ORDER_START_FIRST && !slot.HostPorts(p.svc.GetPorts())
-}
-
-// lastToStop returns the task that the slot's next one has to wait for: of
-// those that may still be running, the one that got furthest.
-func (p *planner) lastToStop(s slot.Slot) (last *clusterpb.Task) {
-	for _, t := range s.Tasks {
-		if !slot.Stopped(t, p.nodes.Node) && (last == nil || cmp.Compare(t.GetStatus().GetState(), last.GetStatus().GetState()) > 0) {
-			last = t
-		}
-	}
-	return last
 }
 
 // shutDown asks tasks that are out of date to stop.

@@ -39,7 +39,7 @@ func Controller(id func() string, since time.Time) *control.Controller {
 		KeysOf: keysOf,
 		Plan: func(s *state.State, key string, now time.Time) ([]*raftpb.Change, time.Duration) {
 			svc, ok := s.Service(key)
-			if !ok || svc.GetUpdate() == nil {
+			if !ok || svc.GetUpdate() == nil || svc.GetPausedToZero() {
 				return nil, 0
 			}
 			p := newPlanner(svc, slices.Collect(s.TasksOf(key)), s, id, now)

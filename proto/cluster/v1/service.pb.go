@@ -709,7 +709,10 @@ type Service struct {
 	// names. Set by the state machine.
 	Files []*ResolvedFile `protobuf:"bytes,13,rep,name=files,proto3" json:"files,omitempty"`
 	// job holds the runs of a job; unset in other services.
-	Job           *JobStatus `protobuf:"bytes,24,opt,name=job,proto3" json:"job,omitempty"`
+	Job *JobStatus `protobuf:"bytes,24,opt,name=job,proto3" json:"job,omitempty"`
+	// paused_to_zero: no task of the service runs, and its rollout and schedule stand
+	// still. It keeps its spec and its slots for when it is resumed.
+	PausedToZero  bool `protobuf:"varint,25,opt,name=paused_to_zero,json=pausedToZero,proto3" json:"paused_to_zero,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -847,6 +850,13 @@ func (x *Service) GetJob() *JobStatus {
 		return x.Job
 	}
 	return nil
+}
+
+func (x *Service) GetPausedToZero() bool {
+	if x != nil {
+		return x.PausedToZero
+	}
+	return false
 }
 
 // ResolvedImage is what an image of a spec stood for when the cluster asked.
@@ -3508,7 +3518,7 @@ var File_cluster_v1_service_proto protoreflect.FileDescriptor
 const file_cluster_v1_service_proto_rawDesc = "" +
 	"\n" +
 	"\x18cluster/v1/service.proto\x12\n" +
-	"cluster.v1\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x16cluster/v1/mount.proto\x1a\x18cluster/v1/network.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa8\x05\n" +
+	"cluster.v1\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x16cluster/v1/mount.proto\x1a\x18cluster/v1/network.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xce\x05\n" +
 	"\aService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -3527,7 +3537,8 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\brestarts\x18\v \x01(\x04R\brestarts\x120\n" +
 	"\avirtual\x18\f \x03(\v2\x16.cluster.v1.AttachmentR\avirtual\x12.\n" +
 	"\x05files\x18\r \x03(\v2\x18.cluster.v1.ResolvedFileR\x05files\x12'\n" +
-	"\x03job\x18\x18 \x01(\v2\x15.cluster.v1.JobStatusR\x03jobJ\x04\b\x0e\x10\x0fR\x06run_at\"\x8b\x01\n" +
+	"\x03job\x18\x18 \x01(\v2\x15.cluster.v1.JobStatusR\x03job\x12$\n" +
+	"\x0epaused_to_zero\x18\x19 \x01(\bR\fpausedToZeroJ\x04\b\x0e\x10\x0fR\x06run_at\"\x8b\x01\n" +
 	"\rResolvedImage\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06pinned\x18\x02 \x01(\tR\x06pinned\x122\n" +

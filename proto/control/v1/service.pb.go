@@ -90,6 +90,8 @@ const (
 	ControlRolloutRequest_ACTION_RESUME      ControlRolloutRequest_Action = 2
 	ControlRolloutRequest_ACTION_PROMOTE     ControlRolloutRequest_Action = 3
 	ControlRolloutRequest_ACTION_RESTART     ControlRolloutRequest_Action = 4
+	// PAUSE_TO_ZERO stops all tasks of the service until RESUME.
+	ControlRolloutRequest_ACTION_PAUSE_TO_ZERO ControlRolloutRequest_Action = 5
 )
 
 // Enum value maps for ControlRolloutRequest_Action.
@@ -100,13 +102,15 @@ var (
 		2: "ACTION_RESUME",
 		3: "ACTION_PROMOTE",
 		4: "ACTION_RESTART",
+		5: "ACTION_PAUSE_TO_ZERO",
 	}
 	ControlRolloutRequest_Action_value = map[string]int32{
-		"ACTION_UNSPECIFIED": 0,
-		"ACTION_PAUSE":       1,
-		"ACTION_RESUME":      2,
-		"ACTION_PROMOTE":     3,
-		"ACTION_RESTART":     4,
+		"ACTION_UNSPECIFIED":   0,
+		"ACTION_PAUSE":         1,
+		"ACTION_RESUME":        2,
+		"ACTION_PROMOTE":       3,
+		"ACTION_RESTART":       4,
+		"ACTION_PAUSE_TO_ZERO": 5,
 	}
 )
 
@@ -1776,7 +1780,10 @@ type FollowServiceResponse struct {
 	// dropped are the slots that have no progress any more.
 	Dropped []uint32 `protobuf:"varint,7,rep,packed,name=dropped,proto3" json:"dropped,omitempty"`
 	// desired is how many tasks should run, as in ServiceView.
-	Desired       uint32 `protobuf:"varint,8,opt,name=desired,proto3" json:"desired,omitempty"`
+	Desired uint32 `protobuf:"varint,8,opt,name=desired,proto3" json:"desired,omitempty"`
+	// stopping is how many tasks of a service that is paused to zero have yet to end
+	// on nodes that are up.
+	Stopping      uint32 `protobuf:"varint,12,opt,name=stopping,proto3" json:"stopping,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1863,6 +1870,13 @@ func (x *FollowServiceResponse) GetDropped() []uint32 {
 func (x *FollowServiceResponse) GetDesired() uint32 {
 	if x != nil {
 		return x.Desired
+	}
+	return 0
+}
+
+func (x *FollowServiceResponse) GetStopping() uint32 {
+	if x != nil {
+		return x.Stopping
 	}
 	return 0
 }
@@ -1955,16 +1969,17 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\"X\n" +
 	"\x17RollbackServiceResponse\x12-\n" +
 	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12\x0e\n" +
-	"\x02to\x18\x02 \x01(\x04R\x02to\"\xee\x01\n" +
+	"\x02to\x18\x02 \x01(\x04R\x02to\"\x89\x02\n" +
 	"\x15ControlRolloutRequest\x12\x1e\n" +
 	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\x12F\n" +
-	"\x06action\x18\x02 \x01(\x0e2(.control.v1.ControlRolloutRequest.ActionB\x04\xe0\xf3\x18\x01R\x06action\"m\n" +
+	"\x06action\x18\x02 \x01(\x0e2(.control.v1.ControlRolloutRequest.ActionB\x04\xe0\xf3\x18\x01R\x06action\"\x87\x01\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fACTION_PAUSE\x10\x01\x12\x11\n" +
 	"\rACTION_RESUME\x10\x02\x12\x12\n" +
 	"\x0eACTION_PROMOTE\x10\x03\x12\x12\n" +
-	"\x0eACTION_RESTART\x10\x04\"G\n" +
+	"\x0eACTION_RESTART\x10\x04\x12\x18\n" +
+	"\x14ACTION_PAUSE_TO_ZERO\x10\x05\"G\n" +
 	"\x16ControlRolloutResponse\x12-\n" +
 	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\"G\n" +
 	"\x11RunServiceRequest\x12\x1e\n" +
@@ -1979,7 +1994,7 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"6\n" +
 	"\x14FollowServiceRequest\x12\x1e\n" +
-	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\"\x9c\x02\n" +
+	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\"\xb8\x02\n" +
 	"\x15FollowServiceResponse\x12-\n" +
 	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12&\n" +
 	"\x05tasks\x18\x02 \x03(\v2\x10.cluster.v1.TaskR\x05tasks\x12\x16\n" +
@@ -1988,7 +2003,8 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\x04more\x18\x05 \x01(\bR\x04more\x122\n" +
 	"\bprogress\x18\x06 \x03(\v2\x16.cluster.v1.SlotUpdateR\bprogress\x12\x18\n" +
 	"\adropped\x18\a \x03(\rR\adropped\x12\x18\n" +
-	"\adesired\x18\b \x01(\rR\adesired*\x80\x01\n" +
+	"\adesired\x18\b \x01(\rR\adesired\x12\x1a\n" +
+	"\bstopping\x18\f \x01(\rR\bstopping*\x80\x01\n" +
 	"\rResolveImages\x12\x1e\n" +
 	"\x1aRESOLVE_IMAGES_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16RESOLVE_IMAGES_CHANGED\x10\x01\x12\x19\n" +

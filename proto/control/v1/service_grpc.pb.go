@@ -53,7 +53,8 @@ type ServiceServiceClient interface {
 	UpdateService(ctx context.Context, in *UpdateServiceRequest, opts ...grpc.CallOption) (*UpdateServiceResponse, error)
 	ScaleService(ctx context.Context, in *ScaleServiceRequest, opts ...grpc.CallOption) (*ScaleServiceResponse, error)
 	RollbackService(ctx context.Context, in *RollbackServiceRequest, opts ...grpc.CallOption) (*RollbackServiceResponse, error)
-	// ControlRollout pauses, resumes or promotes a rollout.
+	// ControlRollout pauses, resumes or promotes a rollout, or restarts, pauses or
+	// resumes the service as a whole.
 	ControlRollout(ctx context.Context, in *ControlRolloutRequest, opts ...grpc.CallOption) (*ControlRolloutResponse, error)
 	// RunService runs a job now. While a run is under way the job's overlap policy
 	// applies, and a run that it would skip is refused as FailedPrecondition.
@@ -220,7 +221,8 @@ type ServiceServiceServer interface {
 	UpdateService(context.Context, *UpdateServiceRequest) (*UpdateServiceResponse, error)
 	ScaleService(context.Context, *ScaleServiceRequest) (*ScaleServiceResponse, error)
 	RollbackService(context.Context, *RollbackServiceRequest) (*RollbackServiceResponse, error)
-	// ControlRollout pauses, resumes or promotes a rollout.
+	// ControlRollout pauses, resumes or promotes a rollout, or restarts, pauses or
+	// resumes the service as a whole.
 	ControlRollout(context.Context, *ControlRolloutRequest) (*ControlRolloutResponse, error)
 	// RunService runs a job now. While a run is under way the job's overlap policy
 	// applies, and a run that it would skip is refused as FailedPrecondition.

@@ -119,6 +119,7 @@ type Change struct {
 	//	*Change_SetUpdateStatus
 	//	*Change_SetRebalanceStatus
 	//	*Change_SetJobStatus
+	//	*Change_PauseService
 	//	*Change_CreateTask
 	//	*Change_AssignTask
 	//	*Change_SetDesired
@@ -281,6 +282,15 @@ func (x *Change) GetSetJobStatus() *SetJobStatus {
 	if x != nil {
 		if x, ok := x.Kind.(*Change_SetJobStatus); ok {
 			return x.SetJobStatus
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetPauseService() *PauseService {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_PauseService); ok {
+			return x.PauseService
 		}
 	}
 	return nil
@@ -491,6 +501,10 @@ type Change_SetJobStatus struct {
 	SetJobStatus *SetJobStatus `protobuf:"bytes,35,opt,name=set_job_status,json=setJobStatus,proto3,oneof"`
 }
 
+type Change_PauseService struct {
+	PauseService *PauseService `protobuf:"bytes,36,opt,name=pause_service,json=pauseService,proto3,oneof"`
+}
+
 type Change_CreateTask struct {
 	CreateTask *CreateTask `protobuf:"bytes,11,opt,name=create_task,json=createTask,proto3,oneof"`
 }
@@ -582,6 +596,8 @@ func (*Change_SetUpdateStatus) isChange_Kind() {}
 func (*Change_SetRebalanceStatus) isChange_Kind() {}
 
 func (*Change_SetJobStatus) isChange_Kind() {}
+
+func (*Change_PauseService) isChange_Kind() {}
 
 func (*Change_CreateTask) isChange_Kind() {}
 
@@ -1951,6 +1967,67 @@ func (x *DeleteService) GetJobVersion() uint64 {
 	return 0
 }
 
+// PauseService pauses a service to zero tasks, or resumes it, at the version named.
+type PauseService struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	Paused        bool                   `protobuf:"varint,3,opt,name=paused,proto3" json:"paused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PauseService) Reset() {
+	*x = PauseService{}
+	mi := &file_raft_v1_command_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PauseService) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PauseService) ProtoMessage() {}
+
+func (x *PauseService) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PauseService.ProtoReflect.Descriptor instead.
+func (*PauseService) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *PauseService) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *PauseService) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *PauseService) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
 // SetJobStatus replaces the status of a job. Skipped when the service is gone or
 // status.version is not the present one, so no run begins twice.
 type SetJobStatus struct {
@@ -1963,7 +2040,7 @@ type SetJobStatus struct {
 
 func (x *SetJobStatus) Reset() {
 	*x = SetJobStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1975,7 +2052,7 @@ func (x *SetJobStatus) String() string {
 func (*SetJobStatus) ProtoMessage() {}
 
 func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1988,7 +2065,7 @@ func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetJobStatus.ProtoReflect.Descriptor instead.
 func (*SetJobStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SetJobStatus) GetServiceId() string {
@@ -2032,7 +2109,7 @@ type SetUpdateStatus struct {
 
 func (x *SetUpdateStatus) Reset() {
 	*x = SetUpdateStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2044,7 +2121,7 @@ func (x *SetUpdateStatus) String() string {
 func (*SetUpdateStatus) ProtoMessage() {}
 
 func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2057,7 +2134,7 @@ func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUpdateStatus.ProtoReflect.Descriptor instead.
 func (*SetUpdateStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SetUpdateStatus) GetServiceId() string {
@@ -2128,7 +2205,7 @@ type SetRebalanceStatus struct {
 
 func (x *SetRebalanceStatus) Reset() {
 	*x = SetRebalanceStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2140,7 +2217,7 @@ func (x *SetRebalanceStatus) String() string {
 func (*SetRebalanceStatus) ProtoMessage() {}
 
 func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2153,7 +2230,7 @@ func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalanceStatus.ProtoReflect.Descriptor instead.
 func (*SetRebalanceStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SetRebalanceStatus) GetServiceId() string {
@@ -2180,7 +2257,7 @@ type CreateTask struct {
 
 func (x *CreateTask) Reset() {
 	*x = CreateTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2192,7 +2269,7 @@ func (x *CreateTask) String() string {
 func (*CreateTask) ProtoMessage() {}
 
 func (x *CreateTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2205,7 +2282,7 @@ func (x *CreateTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTask.ProtoReflect.Descriptor instead.
 func (*CreateTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CreateTask) GetTask() *v1.Task {
@@ -2231,7 +2308,7 @@ type AssignTask struct {
 
 func (x *AssignTask) Reset() {
 	*x = AssignTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2243,7 +2320,7 @@ func (x *AssignTask) String() string {
 func (*AssignTask) ProtoMessage() {}
 
 func (x *AssignTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2256,7 +2333,7 @@ func (x *AssignTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignTask.ProtoReflect.Descriptor instead.
 func (*AssignTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AssignTask) GetId() string {
@@ -2301,7 +2378,7 @@ type ConnectTask struct {
 
 func (x *ConnectTask) Reset() {
 	*x = ConnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2313,7 +2390,7 @@ func (x *ConnectTask) String() string {
 func (*ConnectTask) ProtoMessage() {}
 
 func (x *ConnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2326,7 +2403,7 @@ func (x *ConnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectTask.ProtoReflect.Descriptor instead.
 func (*ConnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ConnectTask) GetId() string {
@@ -2368,7 +2445,7 @@ type DisconnectTask struct {
 
 func (x *DisconnectTask) Reset() {
 	*x = DisconnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2380,7 +2457,7 @@ func (x *DisconnectTask) String() string {
 func (*DisconnectTask) ProtoMessage() {}
 
 func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2393,7 +2470,7 @@ func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectTask.ProtoReflect.Descriptor instead.
 func (*DisconnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DisconnectTask) GetId() string {
@@ -2425,7 +2502,7 @@ type SetDesired struct {
 
 func (x *SetDesired) Reset() {
 	*x = SetDesired{}
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2437,7 +2514,7 @@ func (x *SetDesired) String() string {
 func (*SetDesired) ProtoMessage() {}
 
 func (x *SetDesired) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2450,7 +2527,7 @@ func (x *SetDesired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDesired.ProtoReflect.Descriptor instead.
 func (*SetDesired) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetDesired) GetId() string {
@@ -2493,7 +2570,7 @@ type ObserveTask struct {
 
 func (x *ObserveTask) Reset() {
 	*x = ObserveTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2505,7 +2582,7 @@ func (x *ObserveTask) String() string {
 func (*ObserveTask) ProtoMessage() {}
 
 func (x *ObserveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2518,7 +2595,7 @@ func (x *ObserveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveTask.ProtoReflect.Descriptor instead.
 func (*ObserveTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ObserveTask) GetId() string {
@@ -2545,7 +2622,7 @@ type DeleteTask struct {
 
 func (x *DeleteTask) Reset() {
 	*x = DeleteTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2557,7 +2634,7 @@ func (x *DeleteTask) String() string {
 func (*DeleteTask) ProtoMessage() {}
 
 func (x *DeleteTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2570,7 +2647,7 @@ func (x *DeleteTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTask.ProtoReflect.Descriptor instead.
 func (*DeleteTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DeleteTask) GetId() string {
@@ -2590,7 +2667,7 @@ type SetClock struct {
 
 func (x *SetClock) Reset() {
 	*x = SetClock{}
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2602,7 +2679,7 @@ func (x *SetClock) String() string {
 func (*SetClock) ProtoMessage() {}
 
 func (x *SetClock) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2615,7 +2692,7 @@ func (x *SetClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClock.ProtoReflect.Descriptor instead.
 func (*SetClock) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 var File_raft_v1_command_proto protoreflect.FileDescriptor
@@ -2630,7 +2707,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12\x1d\n" +
 	"\n" +
-	"request_of\x18\x04 \x01(\tR\trequestOf\"\xa4\x0e\n" +
+	"request_of\x18\x04 \x01(\tR\trequestOf\"\xe2\x0e\n" +
 	"\x06Change\x12?\n" +
 	"\x0ecreate_cluster\x18\x01 \x01(\v2\x16.raft.v1.CreateClusterH\x00R\rcreateCluster\x12C\n" +
 	"\x10put_cluster_spec\x18\x02 \x01(\v2\x17.raft.v1.PutClusterSpecH\x00R\x0eputClusterSpec\x12I\n" +
@@ -2646,7 +2723,8 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x11set_update_status\x18\n" +
 	" \x01(\v2\x18.raft.v1.SetUpdateStatusH\x00R\x0fsetUpdateStatus\x12O\n" +
 	"\x14set_rebalance_status\x18< \x01(\v2\x1b.raft.v1.SetRebalanceStatusH\x00R\x12setRebalanceStatus\x12=\n" +
-	"\x0eset_job_status\x18# \x01(\v2\x15.raft.v1.SetJobStatusH\x00R\fsetJobStatus\x126\n" +
+	"\x0eset_job_status\x18# \x01(\v2\x15.raft.v1.SetJobStatusH\x00R\fsetJobStatus\x12<\n" +
+	"\rpause_service\x18$ \x01(\v2\x15.raft.v1.PauseServiceH\x00R\fpauseService\x126\n" +
 	"\vcreate_task\x18\v \x01(\v2\x13.raft.v1.CreateTaskH\x00R\n" +
 	"createTask\x126\n" +
 	"\vassign_task\x18\f \x01(\v2\x13.raft.v1.AssignTaskH\x00R\n" +
@@ -2767,7 +2845,11 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\rDeleteService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vjob_version\x18\x02 \x01(\x04R\n" +
-	"jobVersion\"\\\n" +
+	"jobVersion\"P\n" +
+	"\fPauseService\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x16\n" +
+	"\x06paused\x18\x03 \x01(\bR\x06paused\"\\\n" +
 	"\fSetJobStatus\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x12-\n" +
@@ -2835,7 +2917,7 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 	file_raft_v1_command_proto_goTypes  = []any{
 		(*Command)(nil),                 // 0: raft.v1.Command
 		(*Change)(nil),                  // 1: raft.v1.Change
@@ -2860,51 +2942,52 @@ var (
 		(*DeleteNode)(nil),              // 20: raft.v1.DeleteNode
 		(*PutService)(nil),              // 21: raft.v1.PutService
 		(*DeleteService)(nil),           // 22: raft.v1.DeleteService
-		(*SetJobStatus)(nil),            // 23: raft.v1.SetJobStatus
-		(*SetUpdateStatus)(nil),         // 24: raft.v1.SetUpdateStatus
-		(*SetRebalanceStatus)(nil),      // 25: raft.v1.SetRebalanceStatus
-		(*CreateTask)(nil),              // 26: raft.v1.CreateTask
-		(*AssignTask)(nil),              // 27: raft.v1.AssignTask
-		(*ConnectTask)(nil),             // 28: raft.v1.ConnectTask
-		(*DisconnectTask)(nil),          // 29: raft.v1.DisconnectTask
-		(*SetDesired)(nil),              // 30: raft.v1.SetDesired
-		(*ObserveTask)(nil),             // 31: raft.v1.ObserveTask
-		(*DeleteTask)(nil),              // 32: raft.v1.DeleteTask
-		(*SetClock)(nil),                // 33: raft.v1.SetClock
-		nil,                             // 34: raft.v1.UpdateVolume.LabelsEntry
-		(*timestamppb.Timestamp)(nil),   // 35: google.protobuf.Timestamp
-		(*v1.ClusterSpec)(nil),          // 36: cluster.v1.ClusterSpec
-		(*v1.AddrPool)(nil),             // 37: cluster.v1.AddrPool
-		v1.NodeRole(0),                  // 38: cluster.v1.NodeRole
-		(*v1.NetworkSpec)(nil),          // 39: cluster.v1.NetworkSpec
-		(*v1.FileSpec)(nil),             // 40: cluster.v1.FileSpec
-		(*v1.VolumeSpec)(nil),           // 41: cluster.v1.VolumeSpec
-		(*v1.VolumePolicy)(nil),         // 42: cluster.v1.VolumePolicy
-		v1.VolumePolicy_Availability(0), // 43: cluster.v1.VolumePolicy.Availability
-		(*v1.VolumeMove)(nil),           // 44: cluster.v1.VolumeMove
-		v1.VolumeMove_Phase(0),          // 45: cluster.v1.VolumeMove.Phase
-		(*v1.NodeSpec)(nil),             // 46: cluster.v1.NodeSpec
-		(*v1.NodeDescription)(nil),      // 47: cluster.v1.NodeDescription
-		(*v1.NodeStatus)(nil),           // 48: cluster.v1.NodeStatus
-		(*v1.NodeImage)(nil),            // 49: cluster.v1.NodeImage
-		(*v1.NodeVolume)(nil),           // 50: cluster.v1.NodeVolume
-		(*v1.ServiceSpec)(nil),          // 51: cluster.v1.ServiceSpec
-		(*v1.Port)(nil),                 // 52: cluster.v1.Port
-		(*v1.ResolvedImage)(nil),        // 53: cluster.v1.ResolvedImage
-		(*v1.ResolvedFile)(nil),         // 54: cluster.v1.ResolvedFile
-		(*v1.JobStatus)(nil),            // 55: cluster.v1.JobStatus
-		(*v1.UpdateStatus)(nil),         // 56: cluster.v1.UpdateStatus
-		(*v1.RebalanceStatus)(nil),      // 57: cluster.v1.RebalanceStatus
-		(*v1.Task)(nil),                 // 58: cluster.v1.Task
-		(*v1.Attachment)(nil),           // 59: cluster.v1.Attachment
-		(*v1.GenericResource)(nil),      // 60: cluster.v1.GenericResource
-		v1.TaskState(0),                 // 61: cluster.v1.TaskState
-		(*v1.TaskStatus)(nil),           // 62: cluster.v1.TaskStatus
+		(*PauseService)(nil),            // 23: raft.v1.PauseService
+		(*SetJobStatus)(nil),            // 24: raft.v1.SetJobStatus
+		(*SetUpdateStatus)(nil),         // 25: raft.v1.SetUpdateStatus
+		(*SetRebalanceStatus)(nil),      // 26: raft.v1.SetRebalanceStatus
+		(*CreateTask)(nil),              // 27: raft.v1.CreateTask
+		(*AssignTask)(nil),              // 28: raft.v1.AssignTask
+		(*ConnectTask)(nil),             // 29: raft.v1.ConnectTask
+		(*DisconnectTask)(nil),          // 30: raft.v1.DisconnectTask
+		(*SetDesired)(nil),              // 31: raft.v1.SetDesired
+		(*ObserveTask)(nil),             // 32: raft.v1.ObserveTask
+		(*DeleteTask)(nil),              // 33: raft.v1.DeleteTask
+		(*SetClock)(nil),                // 34: raft.v1.SetClock
+		nil,                             // 35: raft.v1.UpdateVolume.LabelsEntry
+		(*timestamppb.Timestamp)(nil),   // 36: google.protobuf.Timestamp
+		(*v1.ClusterSpec)(nil),          // 37: cluster.v1.ClusterSpec
+		(*v1.AddrPool)(nil),             // 38: cluster.v1.AddrPool
+		v1.NodeRole(0),                  // 39: cluster.v1.NodeRole
+		(*v1.NetworkSpec)(nil),          // 40: cluster.v1.NetworkSpec
+		(*v1.FileSpec)(nil),             // 41: cluster.v1.FileSpec
+		(*v1.VolumeSpec)(nil),           // 42: cluster.v1.VolumeSpec
+		(*v1.VolumePolicy)(nil),         // 43: cluster.v1.VolumePolicy
+		v1.VolumePolicy_Availability(0), // 44: cluster.v1.VolumePolicy.Availability
+		(*v1.VolumeMove)(nil),           // 45: cluster.v1.VolumeMove
+		v1.VolumeMove_Phase(0),          // 46: cluster.v1.VolumeMove.Phase
+		(*v1.NodeSpec)(nil),             // 47: cluster.v1.NodeSpec
+		(*v1.NodeDescription)(nil),      // 48: cluster.v1.NodeDescription
+		(*v1.NodeStatus)(nil),           // 49: cluster.v1.NodeStatus
+		(*v1.NodeImage)(nil),            // 50: cluster.v1.NodeImage
+		(*v1.NodeVolume)(nil),           // 51: cluster.v1.NodeVolume
+		(*v1.ServiceSpec)(nil),          // 52: cluster.v1.ServiceSpec
+		(*v1.Port)(nil),                 // 53: cluster.v1.Port
+		(*v1.ResolvedImage)(nil),        // 54: cluster.v1.ResolvedImage
+		(*v1.ResolvedFile)(nil),         // 55: cluster.v1.ResolvedFile
+		(*v1.JobStatus)(nil),            // 56: cluster.v1.JobStatus
+		(*v1.UpdateStatus)(nil),         // 57: cluster.v1.UpdateStatus
+		(*v1.RebalanceStatus)(nil),      // 58: cluster.v1.RebalanceStatus
+		(*v1.Task)(nil),                 // 59: cluster.v1.Task
+		(*v1.Attachment)(nil),           // 60: cluster.v1.Attachment
+		(*v1.GenericResource)(nil),      // 61: cluster.v1.GenericResource
+		v1.TaskState(0),                 // 62: cluster.v1.TaskState
+		(*v1.TaskStatus)(nil),           // 63: cluster.v1.TaskStatus
 	}
 )
 
 var file_raft_v1_command_proto_depIdxs = []int32{
-	35, // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
+	36, // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
 	1,  // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
 	2,  // 2: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
 	3,  // 3: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
@@ -2915,69 +2998,70 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	20, // 8: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
 	21, // 9: raft.v1.Change.put_service:type_name -> raft.v1.PutService
 	22, // 10: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
-	24, // 11: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
-	25, // 12: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
-	23, // 13: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
-	26, // 14: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
-	27, // 15: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
-	30, // 16: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
-	31, // 17: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
-	32, // 18: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
-	6,  // 19: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
-	33, // 20: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
-	7,  // 21: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
-	8,  // 22: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
-	9,  // 23: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
-	28, // 24: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
-	29, // 25: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
-	10, // 26: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
-	14, // 27: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
-	11, // 28: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
-	12, // 29: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
-	13, // 30: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
-	36, // 31: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	37, // 32: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	36, // 33: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	38, // 34: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	39, // 35: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	40, // 36: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	41, // 37: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	42, // 38: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	34, // 39: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	43, // 40: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	44, // 41: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	45, // 42: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	45, // 43: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	46, // 44: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	38, // 45: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	47, // 46: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	48, // 47: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	18, // 48: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	17, // 49: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	19, // 50: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	49, // 51: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	50, // 52: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	35, // 53: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	51, // 54: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	52, // 55: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	53, // 56: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	54, // 57: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	55, // 58: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	56, // 59: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	51, // 60: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	53, // 61: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	54, // 62: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	57, // 63: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	58, // 64: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	59, // 65: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	60, // 66: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	61, // 67: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	62, // 68: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	69, // [69:69] is the sub-list for method output_type
-	69, // [69:69] is the sub-list for method input_type
-	69, // [69:69] is the sub-list for extension type_name
-	69, // [69:69] is the sub-list for extension extendee
-	0,  // [0:69] is the sub-list for field type_name
+	25, // 11: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
+	26, // 12: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
+	24, // 13: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
+	23, // 14: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
+	27, // 15: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
+	28, // 16: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
+	31, // 17: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
+	32, // 18: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
+	33, // 19: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
+	6,  // 20: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
+	34, // 21: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
+	7,  // 22: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
+	8,  // 23: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
+	9,  // 24: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
+	29, // 25: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
+	30, // 26: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
+	10, // 27: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
+	14, // 28: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
+	11, // 29: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
+	12, // 30: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
+	13, // 31: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
+	37, // 32: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	38, // 33: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	37, // 34: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	39, // 35: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	40, // 36: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	41, // 37: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	42, // 38: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	43, // 39: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	35, // 40: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	44, // 41: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	45, // 42: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	46, // 43: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	46, // 44: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	47, // 45: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	39, // 46: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	48, // 47: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	49, // 48: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	18, // 49: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	17, // 50: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	19, // 51: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	50, // 52: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	51, // 53: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	36, // 54: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	52, // 55: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	53, // 56: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	54, // 57: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	55, // 58: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	56, // 59: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	57, // 60: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	52, // 61: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	54, // 62: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	55, // 63: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	58, // 64: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	59, // 65: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	60, // 66: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	61, // 67: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	62, // 68: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	63, // 69: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	70, // [70:70] is the sub-list for method output_type
+	70, // [70:70] is the sub-list for method input_type
+	70, // [70:70] is the sub-list for extension type_name
+	70, // [70:70] is the sub-list for extension extendee
+	0,  // [0:70] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -2998,6 +3082,7 @@ func file_raft_v1_command_proto_init() {
 		(*Change_SetUpdateStatus)(nil),
 		(*Change_SetRebalanceStatus)(nil),
 		(*Change_SetJobStatus)(nil),
+		(*Change_PauseService)(nil),
 		(*Change_CreateTask)(nil),
 		(*Change_AssignTask)(nil),
 		(*Change_SetDesired)(nil),
@@ -3022,7 +3107,7 @@ func file_raft_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_command_proto_rawDesc), len(file_raft_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   35,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

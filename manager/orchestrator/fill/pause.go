@@ -1,0 +1,28 @@
+package fill
+
+import (
+	"github.com/muster/muster/manager/orchestrator/slot"
+	"github.com/muster/muster/proto/lifecycle"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// pause stops all tasks and keeps their slots, so that the service resumes with the
+// same numbers, which the names of its volumes may be made of.
+func (p planner) pause(slots []slot.Slot) (changes []*raftpb.Change) {
+	const reason = "its service is paused"
+	for _, s := range slots {
+		for _, t := range s.Wanted() {
+			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, reason))
+		}
+		if !spec.IsJob(p.svc.GetSpec()) && lifecycle.EndedByItself(s.Newest().GetStatus().GetState()) {
+			// The restart policy goes by the newest task, and might leave the slot empty
+			// after the pause. A task that never starts gives it a clean record.
+			t := slot.TemplateFor(p.svc, s).Task(p.id(), s, p.now)
+			t.Desired, t.DesiredReason = lifecycle.Shutdown, reason
+			changes = append(changes, state.CreateTask(t))
+		}
+	}
+	return changes
+}

@@ -42,6 +42,7 @@ func TestModel(t *testing.T) {
 					c.Script(fmt.Sprint("job", i+1), executortest.Behaviour{ExitAfter: time.Duration(i+1) * time.Second})
 				}
 				m := &model{Cluster: c, t: t, ctx: ctx, r: random(seed, 1), services: make(map[string]want), networks: make(map[string]bool)}
+				jobModel{m}.schedule()
 				for range steps {
 					m.step()
 					if t.Failed() {
@@ -77,17 +78,20 @@ type want struct {
 	global   bool   // one on each node, of which all are well in the end
 	job      bool   // replicas are completions
 	pod      bool   // with an init container and a sidecar
+	paused   bool   // to zero
 }
 
 // step does one thing.
 func (m *model) step() {
 	m.t.Helper()
+	jobs := jobModel{m}
 	things := []func() string{
 		m.create, m.create, m.scale, m.scale, m.update, m.update, m.remove, m.restart,
 		func() string { return crowd(m) }, func() string { return rebalance(m) },
 		m.drain, m.activate, m.activate, m.crash, m.powerOff, m.isolate, m.repair, m.repair, m.repair,
 		m.leaderAway, m.leaderAway, m.endTask, m.addNetwork, m.removeNetwork, m.connect,
 		m.togglePod, m.togglePod, m.unready,
+		jobs.run, jobs.pause, jobs.depend,
 	}
 	what := things[m.r.IntN(len(things))]()
 	if what != "" {
@@ -314,6 +318,7 @@ func (m *model) converge() {
 			availability(m.ctx, m.t, m.Cluster, n.Name, clusterpb.NodeSpec_AVAILABILITY_ACTIVE)
 		}
 	}
+	jobModel{m}.end()
 	var diff string
 	m.Within(30*time.Minute, "the cluster to be what it should be", func() bool {
 		diff = cmp.Diff(m.services, m.seen(), cmp.AllowUnexported(want{}))

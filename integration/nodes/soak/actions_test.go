@@ -51,6 +51,7 @@ func plannedActions() []action {
 			by.MustMuster("node", "update", "--availability", "active", n.Name)
 		}},
 		{name: "make and remove a network by", planned: true, do: network},
+		{name: "run a job that waits for a paused service by", planned: true, do: dependentJob},
 		{name: "restart the daemon of", planned: true, do: func(s *soak, n *nodes.Node) {
 			n.Stop()
 			s.pause(0, 5*time.Second)

@@ -15,6 +15,8 @@ func (s *soak) whole() {
 	for what, holds := range map[string]func() error{
 		"every node to be ready":                   s.ready,
 		"the replicas to answer through all nodes": s.answers,
+		"the global service to be on each node":    jobs{s}.everywhere,
+		"the scheduled job to run once a time":     jobs{s}.ticks,
 		"each task to run once":                    s.once,
 		"the replicas to be found by name":         s.found,
 		"every node to find nothing wrong":         s.well,

@@ -98,6 +98,7 @@ func (s *soak) serve() {
 		"--health-http", "80", "--health-start-interval", "200ms", "--health-start-period", "10s",
 		"--restart-delay", "0s", "--update-monitor", "0s", "--drain-timeout", "2s", "nginx:latest")
 	first.MustMuster("service", "create", "-q", "--name", "ledger", "--network", "back", "--update-monitor", "0s", "--stop-grace-period", "1s", "--restart-delay", "0s", "busybox:latest", "sleep", "1000000")
+	jobs{s}.create()
 	for i := range 2 {
 		s.writes = append(s.writes, &writer{key: fmt.Sprintf("writer%d", i)})
 	}
@@ -133,7 +134,7 @@ func (s *soak) try(a action) {
 // leaveNothing removes the services and their network, and looks for what is left.
 func (s *soak) leaveNothing() {
 	s.t.Helper()
-	s.Nodes[0].MustMuster("service", "rm", "web", "ledger")
+	s.Nodes[0].MustMuster("service", "rm", "web", "ledger", "agent", "tick")
 	s.Eventually("the network to be free", whole, func() error {
 		if r := s.Nodes[0].Muster("network", "rm", "back"); r.Exit != 0 {
 			return errors.New(r.Stderr)

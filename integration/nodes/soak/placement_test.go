@@ -34,8 +34,17 @@ func rebalance(s *soak, n *nodes.Node) {
 	by := s.manager(n)
 	by.MustMuster("node", "update", "--availability", "drain", "--wait", n.Name)
 	by.MustMuster("node", "update", "--availability", "active", n.Name)
+	s.whole() // only tasks that serve are moved
 	by.MustMuster("service", "rebalance", "-q", "web")
-	if left := by.MustMuster("service", "rebalance", "--plan", "web"); left != "No task would move.\n" {
-		s.t.Errorf("not balanced:\n%s", left)
+	copies := make(map[string]int)
+	for _, t := range s.Running(by, "web") {
+		copies[t.Node]++
+	}
+	// Between nodes that are one task apart, other services' tasks decide, and those come and go.
+	left := by.MustMuster("service", "rebalance", "--plan", "web")
+	for line := range strings.Lines(left) {
+		if move := strings.Fields(line); copies[move[2]] > copies[move[3]]+1 {
+			s.t.Errorf("not balanced: %v\n%s", copies, left)
+		}
 	}
 }

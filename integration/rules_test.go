@@ -27,7 +27,7 @@ var larger = map[string]exception{
 	"raftstore.Store":                     {27, "is the door of the replicated state"},
 	"raftstore/state.tx":                  {41, "has a method for each command of the log"},
 	"worker/executor/containerd.Executor": {37, "has a method for each step that containerd takes a container through"},
-	"worker/task.Controller":              {31, "has a method for each state of a task"},
+	"worker/task.Controller":              {28, "has a method for each state of a task"},
 }
 
 type exception struct {

@@ -55,13 +55,9 @@ func Missing(t *clusterpb.TaskSpec, n *clusterpb.Node) []string {
 // mayHave looks a device up in NodeDescription.devices. What the list leaves open,
 // the node finds out when it prepares the task.
 func mayHave(listed []string, name string) bool {
-	i, found := slices.BinarySearch(listed, name)
-	if found || len(listed) == 0 {
-		return true
-	}
-	if i > 0 && strings.HasSuffix(listed[i-1], "/") && strings.HasPrefix(name, listed[i-1]) {
-		return true // in a directory whose content is not listed
-	}
-	i, _ = slices.BinarySearch(listed, name+"/")
-	return i < len(listed) && strings.HasPrefix(listed[i], name+"/") // a directory of devices
+	return len(listed) == 0 || slices.ContainsFunc(listed, func(have string) bool {
+		rest, begins := strings.CutPrefix(have, name)
+		found := begins && (rest == "" || strings.HasPrefix(rest, "/")) // the device, or a directory of some
+		return found || strings.HasSuffix(have, "/") && strings.HasPrefix(name, have)
+	})
 }

@@ -52,7 +52,7 @@ func survey(s *state.State, groups []*group, now time.Time) *cluster {
 	c := &cluster{
 		byID: make(map[string]*host), copies: make(map[string]map[*host]int), task: s.Task, service: s.Service, volume: s.Volume, failureLimit: failureLimit,
 	}
-	c.uses = volumeUses{state: s, hosts: c.byID}
+	c.uses = volumeUses{state: s, hosts: c.byID, last: make(map[string]map[string]*clusterpb.Task)}
 	if kept := int(spec.HistoryLimit(s.Cluster().GetSpec())); kept > 0 {
 		c.failureLimit = max(1, min(c.failureLimit, kept-1))
 	}

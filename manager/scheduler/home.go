@@ -33,7 +33,7 @@ func (c *cluster) home(t *clusterpb.Task) (at *host, why string) {
 		if (global || !slices.Contains(own, name)) && !volume.SingleNode(v) && !volume.Moving(v.GetMove()) {
 			continue
 		}
-		h := c.locate(name, v)
+		h := c.locate(t, name, v)
 		switch {
 		case h == nil || h == at:
 		case global && h.node != node:
@@ -47,11 +47,17 @@ func (c *cluster) home(t *clusterpb.Task) (at *host, why string) {
 	return at, ""
 }
 
-// locate returns the node that a volume ties a task to, or nil: the one on whose disk it
-// was used last, the one that is about to make it, or for a file server's volume of scope
-// single the one where it is in use.
-func (c *cluster) locate(name string, v *clusterpb.Volume) *host {
+// locate returns the node that a volume ties a task to, or nil: the one on whose disk
+// the task's service used it last, or else anybody did; the one that is about to make it;
+// or for a file server's volume of scope single the one where it is in use.
+func (c *cluster) locate(t *clusterpb.Task, name string, v *clusterpb.Volume) *host {
 	holders := state.VolumeHolders(c.uses.state, name)
+	if len(holders) > 1 {
+		// A namesake on another node may be newer, but does not have the service's data.
+		if n, _ := c.uses.state.Node(c.uses.lastBy(t.GetServiceId(), name).GetNodeId()); slices.Contains(holders, n) {
+			holders = slices.Insert(holders, 0, n)
+		}
+	}
 	for _, n := range holders {
 		if !volume.IsExternal(volume.On(n, name).GetSpec()) {
 			return c.byID[n.GetId()]

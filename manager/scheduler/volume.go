@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/volume"
@@ -52,6 +54,7 @@ type volumeUses struct {
 	state  *state.State
 	hosts  map[string]*host
 	byName map[string][]volumeUse
+	last   map[string]map[string]*clusterpb.Task // by service and volume
 }
 
 func (u *volumeUses) of(name string) []volumeUse {
@@ -71,6 +74,25 @@ func (u *volumeUses) add(t *clusterpb.Task, h *host) {
 		before := u.of(name)
 		u.byName[name] = append(before, volumeUse{t, h})
 	}
+}
+
+// lastBy returns the newest task of a service that was placed with a volume, or nil. Those
+// of slots that are being removed do not count.
+func (u *volumeUses) lastBy(serviceID, name string) *clusterpb.Task {
+	if last, ok := u.last[serviceID]; ok {
+		return last[name]
+	}
+	last := make(map[string]*clusterpb.Task)
+	for _, t := range slices.SortedFunc(u.state.TasksOf(serviceID), lifecycle.NewestFirst) {
+		if t.GetNodeId() == "" || t.GetDesired() >= lifecycle.Remove {
+			continue
+		}
+		for _, mounted := range spec.VolumesOf(t, nil) {
+			last[mounted] = cmp.Or(last[mounted], t)
+		}
+	}
+	u.last[serviceID] = last
+	return last[name]
 }
 
 // handsOver reports whether next inherits a volume on a node's disk from the task: there it

@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/volume"
@@ -116,7 +117,7 @@ func validateTopologies(list []*clusterpb.Topology) error {
 
 // NextTasks yields stand-ins for the next tasks of a service, with what the names of their
 // volumes depend on: one for each slot, also while none runs, and one in the place of each of its tasks.
-func NextTasks(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task]) iter.Seq[*clusterpb.Task] {
+func NextTasks(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes iter.Seq[*clusterpb.Node]) iter.Seq[*clusterpb.Task] {
 	after := func(t *clusterpb.Task) *clusterpb.Task {
 		return &clusterpb.Task{
 			ServiceId: svc.GetId(), ServiceName: svc.GetSpec().GetName(), ServiceLabels: svc.GetSpec().GetLabels(), Spec: svc.GetSpec().GetTask(),
@@ -127,17 +128,26 @@ func NextTasks(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task]) iter.Seq
 		if !yield(after(&clusterpb.Task{Slot: 1})) || !hasTemplates(svc.GetSpec().GetTask()) {
 			return
 		}
-		for slot := uint32(2); slot <= svc.GetSpec().GetReplicated().GetReplicas(); slot++ {
-			if !yield(after(&clusterpb.Task{Slot: slot})) {
-				return
-			}
-		}
-		for t := range tasks {
+		for _, t := range slices.AppendSeq(furtherSlots(svc.GetSpec(), nodes), tasks) {
 			if t.GetDesired() < lifecycle.Remove && !yield(after(t)) {
 				return
 			}
 		}
 	}
+}
+
+// furtherSlots returns a bare task for each slot after the first. A scheduled job may keep
+// no task between its runs, so if it is global, each node counts as a slot.
+func furtherSlots(s *clusterpb.ServiceSpec, nodes iter.Seq[*clusterpb.Node]) (slots []*clusterpb.Task) {
+	for slot := uint32(2); slot <= Replicas(s); slot++ {
+		slots = append(slots, &clusterpb.Task{Slot: slot})
+	}
+	if IsGlobal(s) && job.IsScheduled(s) {
+		for n := range nodes {
+			slots = append(slots, &clusterpb.Task{SlotNodeId: n.GetId()})
+		}
+	}
+	return slots
 }
 
 // Covers reports whether one of the mounts is at a clean path or above it. An image's own

@@ -97,7 +97,7 @@ func (o *objects) VolumeUsers() map[string][]string {
 		}
 	}
 	for svc := range o.services.all() {
-		for t := range spec.NextTasks(svc, o.tasks.with(taskByService, svc.GetId())) {
+		for t := range spec.NextTasks(svc, o.tasks.with(taskByService, svc.GetId()), o.nodes.all()) {
 			note(t)
 		}
 	}

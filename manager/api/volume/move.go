@@ -105,7 +105,7 @@ func (m *move) checkHolder(v *controlpb.VolumeView) error {
 func (s *Server) checkServices(m *move) error {
 	for svc := range m.state.Services() {
 		concerned := false
-		for t := range spec.NextTasks(svc, m.state.TasksOf(svc.GetId())) {
+		for t := range spec.NextTasks(svc, m.state.TasksOf(svc.GetId()), m.state.Nodes()) {
 			if !slices.ContainsFunc(spec.VolumesOf(t, m.source), m.has) {
 				continue
 			}

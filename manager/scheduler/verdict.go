@@ -13,6 +13,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/device"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
@@ -41,6 +42,10 @@ func Explain(s *state.State, svc *clusterpb.Service, now time.Time) []*controlpb
 	}
 	g.judge(c)
 	home, waits := c.home(next)
+	waits = cmp.Or(dependency.Unmet(svc.GetSpec(), s), waits)
+	if svc.GetPausedToZero() {
+		waits = "the service is paused"
+	}
 	first := g.tree.best()
 	for place := uint32(1); ; g.tree.drop() {
 		s := g.tree.best()

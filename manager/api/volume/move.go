@@ -15,8 +15,10 @@ import (
 	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/volume"
@@ -44,7 +46,7 @@ func (s *Server) MoveVolumes(ctx context.Context, r *controlpb.MoveVolumesReques
 			}
 			return state.StartVolumeMove(names, &clusterpb.VolumeMove{
 				Id: id.New(), Source: m.source.GetId(), SourceAddr: m.source.GetDescription().GetControlAddr(), Target: m.target.GetId(), MaxDowntime: downtime,
-			}), s.checkServices(m)
+			}), cmp.Or(s.checkServices(m), m.checkRestarts())
 		},
 		Answer: func(st *state.State, name string) (*controlpb.MoveVolumesResponse, error) {
 			v, _ := st.Volume(name)
@@ -119,6 +121,26 @@ func (s *Server) checkServices(m *move) error {
 		}
 		if why := s.Objections(m.state, svc, m.target, time.Now()); len(why) > 0 {
 			return refuse("service %s could not run on node %s: %s", svc.GetSpec().GetName(), hostname(m.state, m.target.GetId()), strings.Join(why, "; "))
+		}
+	}
+	return nil
+}
+
+// checkRestarts refuses to stop a task whose successor would have to wait on any node.
+func (m *move) checkRestarts() error {
+	for t := range m.state.TasksOn(m.source.GetId()) {
+		names := spec.VolumesOf(t, m.source)
+		if !lifecycle.Wanted(t) || !slices.ContainsFunc(names, m.has) {
+			continue
+		}
+		svc, _ := m.state.Service(t.GetServiceId())
+		if why := dependency.Unmet(svc.GetSpec(), m.state); why != "" {
+			return refuse("task %s could not start again after the move: it would be %s", pod.ShortName(t), why)
+		}
+		for _, name := range names {
+			if v, _ := m.state.Volume(name); volume.Availability(v) == volume.Pause {
+				return refuse("task %s could not start again after the move: its volume %s is paused", pod.ShortName(t), name)
+			}
 		}
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/manager/orchestrator/slot"
 	"github.com/muster/muster/manager/scheduler"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -38,6 +39,9 @@ func (p planner) next() []*raftpb.Change {
 	}
 	if !rollout.IsOver(p.svc.GetUpdate().GetState()) {
 		return p.end(overtaken)
+	}
+	if why := dependency.Unmet(p.svc.GetSpec(), p.state); why != "" {
+		return p.end("a new task would be " + why)
 	}
 	moves := scheduler.Moves(p.state, p.svc, 1, p.now)
 	if len(moves) == 0 {

@@ -139,7 +139,7 @@ func (s Server) ImportVolume(stream nodepb.VolumeDataService_ImportVolumeServer)
 		return err
 	}
 	defer os.RemoveAll(string(next)) // in the end, the old content
-	if err := archive.Extract(volume.Receive(stream.Recv), next.data(), ""); err != nil {
+	if err := archive.Extract(stream.Context(), volume.Receive(stream.Recv), next.data(), ""); err != nil {
 		return err
 	}
 	if err := s.Store.Kernel.Sync(string(next)); err != nil {

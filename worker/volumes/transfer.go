@@ -179,7 +179,7 @@ func (t *transfer) fetch(ctx context.Context, pass nodepb.FetchVolumeRequest_Pas
 	if err != nil {
 		return err
 	}
-	if err := archive.Extract(io.TeeReader(volume.Receive(stream.Recv), t), partial, base); err != nil {
+	if err := archive.Extract(ctx, io.TeeReader(volume.Receive(stream.Recv), t), partial, base); err != nil {
 		return err
 	}
 	if err := t.agent.store.Kernel.Sync(partial); err != nil {

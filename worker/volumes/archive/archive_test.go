@@ -3,6 +3,7 @@ package archive
 import (
 	"archive/tar"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -87,7 +88,7 @@ func TestEverythingIsKept(t *testing.T) {
 		unix.Mkfifo(at("fifo"), 0o640), unix.Mknod(at("null"), unix.S_IFCHR|0o600, int(unix.Mkdev(1, 3))),
 		os.Chown(from, 900, 900), os.Chmod(from, 0o710),
 	)
-	must(t, Extract(written(t, Write, from, time.Time{}), to, ""))
+	must(t, Extract(t.Context(), written(t, Write, from, time.Time{}), to, ""))
 	same(t, to, from)
 	var sparse unix.Stat_t
 	if must(t, unix.Stat(filepath.Join(to, "sparse"), &sparse)); sparse.Blocks*512 >= 1<<19 {
@@ -100,7 +101,7 @@ func TestEverythingIsKept(t *testing.T) {
 	unpack.Stdin = written(t, Write, from, time.Time{})
 	must(t, unpack.Run())
 	packed, err := exec.Command("tar", "-c", "--sparse", "--xattrs", "-C", theirs, ".").Output()
-	must(t, err, Extract(bytes.NewReader(packed), back, ""))
+	must(t, err, Extract(t.Context(), bytes.NewReader(packed), back, ""))
 	same(t, back, from)
 }
 
@@ -146,7 +147,7 @@ func TestHostileArchivesStayInside(t *testing.T) {
 			dir, base, outside := filepath.Join(top, "in"), filepath.Join(top, "base"), filepath.Join(top, "outside")
 			must(t, os.Mkdir(dir, 0o700), os.Mkdir(base, 0o700), put(outside, "secret", "s"), os.Symlink("../outside/secret", filepath.Join(base, "link")))
 			before := listing(t, outside)
-			if err := Extract(archiveOf(t, tt.entries...), dir, base); (err == nil) != (tt.want == "") || !strings.Contains(fmt.Sprint(err), tt.want) {
+			if err := Extract(t.Context(), archiveOf(t, tt.entries...), dir, base); (err == nil) != (tt.want == "") || !strings.Contains(fmt.Sprint(err), tt.want) {
 				t.Errorf("%v, want %q", err, tt.want)
 			}
 			if after := listing(t, outside); after != before {
@@ -156,13 +157,25 @@ func TestHostileArchivesStayInside(t *testing.T) {
 	}
 }
 
+func TestEndlessHoleCanBeCancelled(t *testing.T) {
+	// Package tar does not write the records of sparse files under their own names.
+	disguised := archiveOf(t, tar.Header{Name: "hole", PAXRecords: map[string]string{
+		"XXX.sparse.size": "1000000000000000000", "XXX.sparse.numblocks": "1", "XXX.sparse.map": "0,0",
+	}})
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := Extract(ctx, strings.NewReader(strings.ReplaceAll(disguised.String(), "XXX", "GNU")), t.TempDir(), ""); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v, want it cancelled", err)
+	}
+}
+
 // TestTornArchivesAreRefused, also those that end between two entries.
 func TestTornArchivesAreRefused(t *testing.T) {
 	from := t.TempDir()
 	must(t, put(from, "a", "1"), put(from, "b", strings.Repeat("2", 1024)))
 	whole := written(t, Write, from, time.Time{}).Bytes()
 	for n := 0; n < len(whole); n += 256 {
-		if Extract(bytes.NewReader(whole[:n]), t.TempDir(), "") == nil {
+		if Extract(t.Context(), bytes.NewReader(whole[:n]), t.TempDir(), "") == nil {
 			t.Errorf("%d of %d bytes pass for an archive", n, len(whole))
 		}
 	}
@@ -189,19 +202,19 @@ func TestTwoPasses(t *testing.T) {
 	must(t, put(from, "a/f", "unchanged a"), put(from, "b/f", "unchanged b"), os.Link(at("a/f"), at("hard")),
 		put(from, "gone", "x"), put(from, "sly", "before"), os.Chtimes(at("sly"), long, long))
 	since := tick(t)
-	must(t, Extract(written(t, WriteBase, from, since), base, ""))
+	must(t, Extract(t.Context(), written(t, WriteBase, from, since), base, ""))
 
 	// Directories change places, and a file keeps its size and modification time.
 	must(t, os.Rename(at("a"), at("c")), os.Rename(at("b"), at("a")), os.Remove(at("gone")), put(from, "new", "new"),
 		put(from, "sly", "after!"), os.Chtimes(at("sly"), long, long))
-	if err := Extract(written(t, Write, from, since.Add(time.Hour)), t.TempDir(), t.TempDir()); !errors.Is(err, ErrNoBase) {
+	if err := Extract(t.Context(), written(t, Write, from, since.Add(time.Hour)), t.TempDir(), t.TempDir()); !errors.Is(err, ErrNoBase) {
 		t.Errorf("without a first pass: %v", err)
 	}
 	delta := written(t, Write, from, since)
 	if strings.Contains(delta.String(), "unchanged") {
 		t.Error("the second pass has content that the first one had")
 	}
-	must(t, Extract(delta, to, base), os.RemoveAll(base))
+	must(t, Extract(t.Context(), delta, to, base), os.RemoveAll(base))
 	same(t, to, from)
 }
 
@@ -232,7 +245,7 @@ func BenchmarkSecondPass(b *testing.B) {
 		r, w := io.Pipe()
 		defer r.Close()
 		go func() { w.CloseWithError(write(w, from, since)) }()
-		return Extract(r, to, base)
+		return Extract(b.Context(), r, to, base)
 	}
 	must(b, pass(WriteBase, since, base))
 	for name, since := range map[string]time.Time{"delta": since, "full": {}} {

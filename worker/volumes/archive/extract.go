@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -38,7 +39,7 @@ const (
 //
 // Nothing outside of dir is touched: entries are only made in directories that this call
 // has made, and no directory is ever replaced, so no path leads through a link.
-func Extract(r io.Reader, dir, base string) error {
+func Extract(ctx context.Context, r io.Reader, dir, base string) error {
 	x := &extractor{root: dir, base: base, dirs: map[string]*tar.Header{".": nil}, buf: make([]byte, holeSize)}
 	in := tar.NewReader(unending{r})
 	for count := 0; ; count++ {
@@ -56,7 +57,7 @@ func Extract(r io.Reader, dir, base string) error {
 		case h.Typeflag == tar.TypeXGlobalHeader:
 			continue
 		}
-		if err := x.add(h, in); err != nil {
+		if err := x.add(ctx, h, in); err != nil {
 			return entryError(h.Name, err)
 		}
 	}
@@ -81,7 +82,7 @@ type extractor struct {
 	buf        []byte
 }
 
-func (x *extractor) add(h *tar.Header, content io.Reader) error {
+func (x *extractor) add(ctx context.Context, h *tar.Header, content io.Reader) error {
 	name := path.Clean(h.Name)
 	switch {
 	case !filepath.IsLocal(name):
@@ -105,7 +106,7 @@ func (x *extractor) add(h *tar.Header, content io.Reader) error {
 	if h.Typeflag == tar.TypeLink {
 		return x.link(path.Clean(h.Linkname), at)
 	}
-	if err := x.create(at, h, content); err != nil {
+	if err := x.create(ctx, at, h, content); err != nil {
 		return err
 	}
 	return setAttributes(at, h)
@@ -150,14 +151,14 @@ func (x *extractor) link(first, at string) error {
 	return unix.Link(filepath.Join(x.root, first), at) // which does not follow a symbolic link
 }
 
-func (x *extractor) create(at string, h *tar.Header, content io.Reader) error {
+func (x *extractor) create(ctx context.Context, at string, h *tar.Header, content io.Reader) error {
 	device := int(unix.Mkdev(uint32(h.Devmajor), uint32(h.Devminor)))
 	switch h.Typeflag {
 	case tar.TypeReg, tar.TypeGNUSparse:
 		if stamp, ok := h.PAXRecords[stampRecord]; ok {
 			return x.takeFromBase(stamp, at)
 		}
-		return x.writeFile(at, h.Size, content)
+		return x.writeFile(ctx, at, h.Size, content)
 	case tar.TypeSymlink:
 		return unix.Symlink(h.Linkname, at)
 	case tar.TypeFifo:
@@ -182,13 +183,17 @@ func (x *extractor) takeFromBase(stamp, at string) error {
 	return unix.Link(from, at)
 }
 
-func (x *extractor) writeFile(at string, size int64, content io.Reader) (err error) {
+func (x *extractor) writeFile(ctx context.Context, at string, size int64, content io.Reader) (err error) {
 	f, err := os.OpenFile(at, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
 	defer func() { err = cmp.Or(err, f.Close()) }()
 	for offset := int64(0); offset < size; offset += holeSize {
+		// A sparse entry can yield exabytes of zeros without a read from the archive.
+		if err := ctx.Err(); err != nil {
+			return err
+		}
 		block := x.buf[:min(holeSize, size-offset)]
 		if _, err := io.ReadFull(content, block); err != nil {
 			return err

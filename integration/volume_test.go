@@ -228,3 +228,19 @@ func TestVolumeBackupAndRestore(t *testing.T) {
 		}
 	})
 }
+
+// TestRestoreDropsNoData: without its first entries, an archive would still pass for one.
+func TestRestoreDropsNoData(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		stream, err := controlpb.NewVolumeServiceClient(c.On(c.Leader())).RestoreVolume(ctx)
+		if err == nil {
+			err = stream.Send(&controlpb.RestoreVolumeRequest{Name: "data", Node: "m1", Data: []byte("early")})
+		}
+		if err == nil {
+			_, err = stream.CloseAndRecv()
+		}
+		if !errdefs.IsInvalidArgument(err) {
+			c.T().Errorf("data in the first message: %v", err)
+		}
+	})
+}

@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"time"
+
+	"github.com/containerd/errdefs"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -61,6 +64,9 @@ func (s *Server) RestoreVolume(in controlpb.VolumeService_RestoreVolumeServer) e
 
 // restoreTarget returns how the volume is made and on which node, if it may be restored.
 func restoreTarget(st *state.State, r *controlpb.RestoreVolumeRequest) (*clusterpb.Volume, *clusterpb.Node, error) {
+	if len(r.GetData()) > 0 {
+		return nil, nil, fmt.Errorf("the first message of a restore has data: send the archive in those that follow: %w", errdefs.ErrInvalidArgument)
+	}
 	name := r.GetName()
 	plain := &clusterpb.Volume{Id: name, Spec: &clusterpb.VolumeSpec{Name: name}}
 	if err := spec.ValidateVolume(plain.GetSpec()); err != nil {

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -30,10 +31,34 @@ type Server struct {
 // ExportVolume streams a volume as an archive. Unless the request is live, it fails if a
 // task had the volume at any time during the call.
 func (s Server) ExportVolume(r *nodepb.ExportVolumeRequest, stream nodepb.VolumeDataService_ExportVolumeServer) error {
+	if !r.GetLive() {
+		s.awaitRelease(stream.Context(), r.GetName())
+	}
 	send := func(data []byte) error { return stream.Send(&nodepb.ExportVolumeResponse{Data: data}) }
 	return volume.Send(send, func(w io.Writer) error {
 		return s.read(r.GetName(), r.GetLive(), func(dir string) error { return archive.Write(w, dir, time.Time{}) })
 	})
+}
+
+// A task that has ended gets releaseTimeout to give a volume back, which is checked every
+// releasePeriod.
+const (
+	releaseTimeout = 30 * time.Second
+	releasePeriod  = 100 * time.Millisecond
+)
+
+// awaitRelease waits a while until no task has a volume. Managers hear of a task's end
+// before its containers are removed, so a call right after a drain may come too early.
+func (s Server) awaitRelease(ctx context.Context, name string) {
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
+	defer cancel()
+	for s.Store.isClaimed(name) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(releasePeriod):
+		}
+	}
 }
 
 // timeResolution is more than that of the timestamps of any file system that is copied
@@ -134,6 +159,7 @@ func (s Server) ImportVolume(stream nodepb.VolumeDataService_ImportVolumeServer)
 	if made, err := s.Store.named(want.GetName()).spec(); err == nil {
 		made.Name, want = want.GetName(), made
 	}
+	s.awaitRelease(stream.Context(), want.GetName())
 	next, err := s.Store.draft(want, r.GetVolume().GetPolicy())
 	if err != nil {
 		return err

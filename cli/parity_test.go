@@ -135,10 +135,31 @@ func readTests(t *testing.T) (all []source) {
 			case "parity.md", "parity_test.go", "misuse_test.go", "gaps_test.go":
 				continue // they use what there is not, too
 			}
-			all = append(all, source{path, strings.Split(readText(t, path), "\n")})
+			all = append(all, source{path, executed(path, readText(t, path))})
 		}
 	}
 	return all
+}
+
+var (
+	pageCommand   = regexp.MustCompile(`^[#$] `)
+	scriptCommand = regexp.MustCompile(`^muster (@\w+ )?[^2@]`) // status 2 is a refusal
+)
+
+// executed returns the lines of a file that a test runs. Prose, comments of scripts and
+// examples that need real machines prove nothing.
+func executed(path, content string) (lines []string) {
+	inExample := false
+	for line := range strings.SplitSeq(content, "\n") {
+		if kind, isFence := strings.CutPrefix(line, "```"); isFence {
+			inExample = strings.HasPrefix(kind, "console") && kind != "console real"
+		}
+		ext := filepath.Ext(path)
+		if ext == ".go" || ext == ".txtar" && scriptCommand.MatchString(line) || inExample && pageCommand.MatchString(line) {
+			lines = append(lines, line)
+		}
+	}
+	return lines
 }
 
 var testFunc = regexp.MustCompile(`^func (Test\w+)`)

@@ -81,3 +81,24 @@ func TestSecretsAreForNodesWithTheirTasks(t *testing.T) {
 		told(w1, 2, "")
 	})
 }
+
+// TestVolumeSecretIsForItsNodeAlone, and only while a task there has the volume.
+func TestVolumeSecretIsForItsNodeAlone(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
+		d := &database{Cluster: c, ctx: ctx}
+		d.muster(0, "s3cret", "secret create key -")
+		d.muster(0, "", "volume create --secret password=key -o type=cifs -o device=//nas/x share")
+		d.muster(0, "", "service create -q --constraint node.hostname==w1 --mount source=share,target=/srv nginx")
+		key, _ := c.State().FileByName(file.Secret, "key")
+		told := func(node, want string) {
+			r, err := c.Nodes[node].FetchFile(ctx, &dispatchpb.FetchFileRequest{FileId: key.GetId()})
+			if string(r.GetContent()) != want || want == "" && !errdefs.IsPermissionDenied(err) {
+				t.Errorf("%s is told %q, %v, want %q", node, r.GetContent(), err, want)
+			}
+		}
+		told("w1", "s3cret")
+		told("w2", "")
+		d.muster(0, "", "volume update --availability drain share")
+		told("w1", "")
+	})
+}

@@ -17,6 +17,7 @@ import (
 // TestDatabasesKeepTheirData: what PostgreSQL and redis have acknowledged is there after
 // an update, a power failure of their node and a move to another one.
 func TestDatabasesKeepTheirData(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	manager, worker := c.Nodes[0], c.Nodes[1]
 	muster := func(line string) { t.Helper(); manager.MustMuster(strings.Fields(line)...) }

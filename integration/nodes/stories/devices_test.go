@@ -25,6 +25,7 @@ devices:
 
 // TestDevices has tasks open the devices that they were given.
 func TestDevices(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "gpus.yaml"), []byte(ordinaryGPUs), 0o600); err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 // network, each has its own secrets, limits and logs, and the daemon and containerd are
 // killed while the pod starts, runs and stops. Readiness closes and opens its port.
 func TestPod(t *testing.T) {
+	t.Parallel()
 	c := fleet.Start(t, 1, 1)
 	n := c.Nodes[0]
 	c.Load(pack.Busybox("busybox:latest"))

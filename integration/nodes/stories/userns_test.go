@@ -19,6 +19,7 @@ import (
 // TestUserNamespaces has two tasks look at who they are. Each has ids of its own,
 // which its sidecar shares, and all else works as without them.
 func TestUserNamespaces(t *testing.T) {
+	t.Parallel()
 	f := fleet.Make(nodes.Build(t, nodes.Config{Nodes: 1}), t, 1)
 	n := f.Nodes[0]
 	f.Load(pack.Busybox("busybox:latest"), n)

@@ -18,6 +18,12 @@ func Serving(t *clusterpb.Task) bool {
 	return t.GetDesired() == Running && t.GetStatus().GetState() == Running && !t.GetStatus().GetUnready()
 }
 
+// Unready reports whether the task has served and is to run on, but takes no
+// connections for now.
+func Unready(t *clusterpb.Task) bool {
+	return t.GetDesired() == Running && t.GetStatus().GetState() == Running && t.GetStatus().GetUnready()
+}
+
 // TakesConnections reports whether a task serves on its node n, which is nil when
 // there is none. One that turned unhealthy says so before it is stopped and failed.
 func TakesConnections(t *clusterpb.Task, n *clusterpb.Node) bool {

@@ -217,6 +217,12 @@ func (w *World) Observe(t *clusterpb.Task, to clusterpb.TaskState) {
 	w.Apply(state.ObserveTask(t.GetId(), status))
 }
 
+// Unready reports that a running task fails its readiness check.
+func (w *World) Unready(t *clusterpb.Task) {
+	w.t.Helper()
+	w.Apply(state.ObserveTask(t.GetId(), &clusterpb.TaskStatus{State: lifecycle.Running, At: timestamppb.New(w.Now), Unready: true, Message: "not ready: busy"}))
+}
+
 // Next is the state that a perfect worker reports for a task, in one step.
 func Next(t *clusterpb.Task, nodes func(string) (*clusterpb.Node, bool)) clusterpb.TaskState {
 	observed := t.GetStatus().GetState()

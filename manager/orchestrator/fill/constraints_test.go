@@ -96,6 +96,20 @@ func TestConstraints(t *testing.T) {
 		serve()
 		expect("1@a! 1@b")
 	})
+	t.Run("what is not ready stays until its replacement has a node", func(t *testing.T) {
+		w, settle := setup(t)
+		w.Unready(slices.Collect(w.State.TasksOf("web"))[0])
+		relabel(w, "a", "z")
+		settle()
+		if got := whereabouts(w); got != "1@a 1@" {
+			t.Fatalf("tasks %s, want it kept", got)
+		}
+		relabel(w, "b", "x")
+		settle()
+		if got := whereabouts(w); got != "1@a! 1@b" {
+			t.Errorf("tasks %s, want it moved to b", got)
+		}
+	})
 	t.Run("a paused node keeps it", func(t *testing.T) {
 		w, settle := setup(t)
 		w.EditNode("a", func(n *clusterpb.NodeSpec) {

@@ -73,6 +73,21 @@ func TestPlanOfAGlobalService(t *testing.T) {
 	}
 }
 
+// TestUnreadyTaskOutlastsAPartition, which may well be why it is not ready.
+func TestUnreadyTaskOutlastsAPartition(t *testing.T) {
+	w := controltest.New(t)
+	w.AddNode("a")
+	w.Put("web", controltest.Global)
+	w.Settle(Controller(w.ID), scheduler.Controller())
+	for task := range w.State.Tasks() {
+		w.Unready(task)
+	}
+	w.SetNode("a", clusterpb.NodeStatus_STATE_DOWN)
+	if changes, _ := Controller(w.ID).Plan(w.State, "web", w.Now); changes != nil {
+		t.Errorf("planned %q, want nothing", format(changes))
+	}
+}
+
 // BenchmarkGlobalService takes a new service to a task on each of its nodes: a
 // plan that makes them, the scheduler's that places them, and the state machine.
 func BenchmarkGlobalService(b *testing.B) {

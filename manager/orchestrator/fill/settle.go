@@ -73,7 +73,7 @@ func rest(s slot.Slot, n *clusterpb.Node) (changes []*raftpb.Change) {
 		switch {
 		case why != "":
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, why))
-		case lifecycle.Down(n) && !lifecycle.Serving(t):
+		case lifecycle.Down(n) && !lifecycle.Serving(t) && !lifecycle.Unready(t):
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, "its node is down"))
 		}
 	}
@@ -133,13 +133,15 @@ func (p planner) version(t *clusterpb.Task) uint64 {
 }
 
 // letGo stops the tasks on nodes that they have to leave once another one serves, or if they
-// serve nothing themselves. A machine that shuts down does not wait for one that
-// has no place.
+// serve nothing themselves. One that is not ready may serve again, so it stays until another
+// one has a node. A machine that shuts down does not wait for one that has no place.
 func (p planner) letGo(leaving, placed []*clusterpb.Task) (changes []*raftpb.Change) {
 	serves := slices.ContainsFunc(placed, lifecycle.Serving)
 	noPlace := len(placed) > 0 && !slices.ContainsFunc(placed, func(t *clusterpb.Task) bool { return !slot.Unplaceable(t) })
+	assigned := slices.ContainsFunc(placed, func(t *clusterpb.Task) bool { return t.GetNodeId() != "" })
 	for _, t := range leaving {
-		if serves || !lifecycle.Serving(t) || !slot.Overlaps(p.svc) || noPlace && slot.Stopping(t, p.nodes.Node) {
+		needed := lifecycle.Serving(t) || lifecycle.Unready(t) && !assigned
+		if serves || !needed || !slot.Overlaps(p.svc) || noPlace && slot.Stopping(t, p.nodes.Node) {
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, p.leaves(t)))
 		}
 	}
@@ -157,7 +159,7 @@ func (p planner) refill(s slot.Slot, leaving []*clusterpb.Task) []*raftpb.Change
 		return append(changes, restart.After(next, s, p.id, p.now)...)
 	}
 	t := next.Successor(p.id(), s, last, p.now)
-	if old := s.LastToStop(p.nodes.Node); old != nil && (!lifecycle.Serving(old) || !slot.Overlaps(p.svc)) {
+	if old := s.LastToStop(p.nodes.Node); old != nil && (!lifecycle.Serving(old) && !lifecycle.Unready(old) || !slot.Overlaps(p.svc)) {
 		t.Predecessor = old.GetId()
 		slot.HoldBack(t)
 	}

@@ -90,6 +90,8 @@ func (p planner) trial(t *clusterpb.Task) (wait time.Duration, failure string) {
 		return 0, slot.Cause(t)
 	case !lifecycle.Wanted(t):
 		return 0, cmp.Or(t.GetDesiredReason(), slot.Cause(t))
+	case lifecycle.Unready(t):
+		return 0, cmp.Or(t.GetStatus().GetMessage(), "not ready")
 	}
 	if n, _ := p.state.Node(t.GetNodeId()); lifecycle.TakesConnections(t, n) {
 		return spec.Monitor(cfg) - slot.Uptime(t, p.now), ""

@@ -39,6 +39,16 @@ func TestStartFirstKeepsTheOldTaskOnTrial(t *testing.T) {
 	}
 }
 
+// TestUnreadyOnTrial: a task has to stay ready for its whole monitor period.
+func TestUnreadyOnTrial(t *testing.T) {
+	s := start(t, 1, &clusterpb.UpdateConfig{Order: startFirst, Monitor: seconds(30), FailureAction: rollBack})
+	s.image("v2")
+	s.until(s.Now.Add(10*time.Second), func() bool { return false })
+	s.Unready(slot.Group(s.State.TasksOf("web"))[0].Newest())
+	s.until(s.Now.Add(time.Minute), func() bool { return s.status().GetState() == rollbackCompleted })
+	s.expect(rollbackCompleted, "1 v1", "")
+}
+
 // TestOvertakenOnTrial: a slot has no more than two tasks, however often a
 // rollout is overtaken.
 func TestOvertakenOnTrial(t *testing.T) {

@@ -67,6 +67,8 @@ func (p *planner) failure(e *clusterpb.SlotUpdate, s slot.Slot) (*clusterpb.Task
 			return t, slot.Cause(t)
 		case lifecycle.Serving(t) && t.GetStatus().GetHealth().GetState() == clusterpb.HealthStatus_STATE_UNHEALTHY:
 			return t, "unhealthy"
+		case lifecycle.Unready(t) && slot.Uptime(t, p.now) < spec.Monitor(p.cfg):
+			return t, t.GetStatus().GetMessage()
 		}
 	}
 	return nil, ""

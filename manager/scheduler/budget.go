@@ -7,6 +7,7 @@ import (
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -44,10 +45,14 @@ func budgetLeft(s *state.State, service string) int {
 	case budget == 0:
 		return exempt
 	}
+	available := func(t *clusterpb.Task) bool {
+		n, _ := s.Node(t.GetNodeId())
+		return lifecycle.TakesConnections(t, n) && !rollout.IsOnTrial(svc, t)
+	}
 	left := int(budget)
 	for _, sl := range slot.Group(s.TasksOf(service)) {
 		awaited := len(sl.Wanted()) > 0 || sl.Newest().GetPreemptedBy() != "" // or about to be replaced
-		if awaited && sl.Serving() == nil {
+		if awaited && !slices.ContainsFunc(sl.Tasks, available) {
 			left--
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/muster/muster/manager/control/controltest"
 	"github.com/muster/muster/manager/orchestrator/fill"
 	"github.com/muster/muster/manager/orchestrator/restart"
@@ -177,5 +179,24 @@ func TestNoVictimForATaskWithoutAnAddress(t *testing.T) {
 	w.Settle(Controller())
 	if got := preempted(w); got != "" {
 		t.Errorf("preempted %q for a task that is %q", got, placement(w, "high"))
+	}
+}
+
+// TestBudgetCountsWhatClientsReach, which is not all that is said to run.
+func TestBudgetCountsWhatClientsReach(t *testing.T) {
+	w := controltest.New(t)
+	addNodes(t, w, "a b")
+	w.Put("low", func(s *clusterpb.ServiceSpec) { controltest.Global(s); s.PreemptionBudget = new(uint32(3)) })
+	converge(w)
+	w.SetNode("b", clusterpb.NodeStatus_STATE_DOWN)
+	if left := budgetLeft(w.State, "low"); left != 2 {
+		t.Errorf("%d left with a node down, want 2", left)
+	}
+	victim := slices.Collect(w.State.TasksOn("a"))[0]
+	hidden := proto.CloneOf(victim)
+	hidden.Id, hidden.Canary, hidden.SpecVersion, hidden.Attachments = w.ID(), true, victim.GetSpecVersion()+1, nil
+	w.Apply(state.CreateTask(hidden), state.PreemptTask(victim.GetId(), "high", ""))
+	if left := budgetLeft(w.State, "low"); left != 1 {
+		t.Errorf("%d left with a canary that gets no connections beside a victim, want 1", left)
 	}
 }

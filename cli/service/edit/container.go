@@ -100,10 +100,10 @@ func (e *Edits) process() {
 // environment defines --env and --env-file.
 func (e *Edits) environment() {
 	set := func(s *Spec, entry string) {
+		env := &container(s).Env
 		if entry == "" {
 			return // the client has no such variable
 		}
-		env := &container(s).Env
 		if i := slices.IndexFunc(*env, func(old string) bool { return keyOf(old) == keyOf(entry) }); i >= 0 {
 			(*env)[i] = entry
 			return

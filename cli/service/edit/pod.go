@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/spf13/pflag"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/cli/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -44,6 +43,7 @@ func companion(e *Edits, role clusterpb.ContainerSpec_Role, l list) {
 				s.Task.Containers[i] = c // it keeps its place in the order
 				return
 			}
+			container(s) // the main one comes first
 			s.Task.Containers = append(s.Task.Containers, c)
 		},
 		func(s *Spec, name string) {
@@ -68,20 +68,21 @@ func parseCompanion(text string, role clusterpb.ContainerSpec_Role, lookup flags
 	one(e, "name", "", "", flags.Name, func(s *Spec, v string) { container(s).Name = v })
 	one(e, "image", "", "", flags.Image, func(s *Spec, v string) { container(s).Image = v })
 	one(e, "args", "", "", flags.Words, func(s *Spec, v []string) { container(s).Args = v })
-	var c *clusterpb.ContainerSpec
 	for _, field := range lines[0] {
 		if err := setKey(e.fs, field); err != nil {
 			return nil, err
 		}
-		var alone bool
-		if c, alone = containerOf(e); !alone {
+		if slices.ContainsFunc(slices.Concat(e.first, e.set), concernsTask) {
 			return nil, fmt.Errorf("%s cannot be set for one container: use --%[1]s for the whole service", keyOf(field))
 		}
 	}
+	s := &Spec{}
+	e.Apply(s)
+	c := container(s)
 	if c.GetName() == "" || c.GetImage() == "" {
 		return nil, errors.New("needs a name and an image: must be " + companionForm)
 	}
-	c.Role = role
+	c.Role, c.Limits, c.Reservations = role, s.GetTask().GetLimits(), s.GetTask().GetReservations()
 	return c, e.Check()
 }
 
@@ -107,13 +108,11 @@ func setKey(fs *pflag.FlagSet, field string) error {
 	return nil
 }
 
-// containerOf returns the container that the edits make of nothing, with its resources,
-// and whether that is all they make.
-func containerOf(e *Edits) (c *clusterpb.ContainerSpec, alone bool) {
+// concernsTask reports whether an edit is about more than one container. It looks at which
+// parts of a spec the edit makes, since a value such as pid=private leaves no other trace.
+func concernsTask(edit func(*Spec)) bool {
 	s := &Spec{}
-	t, c := task(s), container(s)
-	e.Apply(s)
-	c.Limits, c.Reservations = t.GetLimits(), t.GetReservations()
-	s.Task, t.Containers, t.Limits, t.Reservations = nil, t.GetContainers()[1:], nil, nil
-	return c, proto.Size(s)+proto.Size(t) == 0
+	edit(s)
+	t := s.GetTask()
+	return len(t.GetContainers()) != 1 && t.GetLimits() == nil && t.GetReservations() == nil
 }

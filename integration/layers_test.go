@@ -77,8 +77,8 @@ const layers = `
 	dispatcher/agent, ingress, ingress/dns/names < worker;
 	NOTHING < worker/init;
 	internal/text < worker/volumes/archive < worker/*;
-	NOTHING < worker/executor/program, worker/executor/userns < worker/executor/containerd;
-	PROTO < worker/executor/confinement < worker/executor/containerd;
+	NOTHING < worker/executor/program < worker/executor/containerd;
+	PROTO < worker/executor/confinement, worker/executor/userns < worker/executor/containerd;
 
 	# What people and tools say. Every noun is told apart from every other; what
 	# they share stands above the pattern.

@@ -7,6 +7,7 @@ import (
 	"path"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/moby/profiles/seccomp"
@@ -81,6 +82,9 @@ func validateNamespaces(t *clusterpb.TaskSpec) error {
 	return nil
 }
 
+// UsernsIDs is how many users, and how many groups, a user namespace has.
+const UsernsIDs = 1 << 16
+
 // validateUserns refuses what only the node's root could have.
 func validateUserns(t *clusterpb.TaskSpec) error {
 	if !t.GetUserns() {
@@ -93,6 +97,9 @@ func validateUserns(t *clusterpb.TaskSpec) error {
 		if c.GetPrivileged() {
 			return invalid("userns auto: a privileged container needs userns host")
 		}
+		if id := highestID(c); id >= UsernsIDs {
+			return invalid("userns auto: user or group %d: use 0 to %d", id, UsernsIDs-1)
+		}
 		for _, d := range c.GetDevices() {
 			if DeviceTarget(d) != d.GetPath() { // runc binds it from the same path of the node
 				return invalid("userns auto: device %s must keep its path in the container", d.GetPath())
@@ -100,6 +107,20 @@ func validateUserns(t *clusterpb.TaskSpec) error {
 		}
 	}
 	return nil
+}
+
+// highestID returns the highest number that a container's spec gives for a user or group,
+// of its process or of its files. Only the image knows what names stand for.
+func highestID(c *clusterpb.ContainerSpec) (highest uint32) {
+	for _, name := range slices.Concat(strings.Split(c.GetUser(), ":"), c.GetGroups()) {
+		if id, err := strconv.ParseUint(name, 10, 32); err == nil {
+			highest = max(highest, uint32(id))
+		}
+	}
+	for _, ref := range c.GetFiles() {
+		highest = max(highest, ref.GetUid(), ref.GetGid())
+	}
+	return highest
 }
 
 // HostNamespaces names the namespaces that a task shares with its node, as their

@@ -19,11 +19,13 @@ import (
 
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/proto/spec"
 )
 
 const (
 	// size is how many users, and how many groups, a task has.
-	size = 1 << 16
+	size = spec.UsernsIDs
 	// The ranges lie in a block that neither useradd nor systemd hands out:
 	// https://systemd.io/UIDS-GIDS/.
 	firstID, endID = 0x7000_0000, 0x7ffe_0000

@@ -11,14 +11,22 @@ import (
 
 // warnings are what a user should know of a spec that is taken all the same.
 func warnings(s *clusterpb.ServiceSpec) []string {
-	return append(hostPortWarnings(s), monitorWarnings(s)...)
+	all := hostPortWarnings(s)
+	for _, c := range s.GetTask().GetContainers() {
+		for _, warning := range monitorWarnings(s, c.GetHealth()) {
+			if c.GetRole() == pod.Sidecar {
+				warning = pod.Describe(c) + ": " + warning
+			}
+			all = append(all, warning)
+		}
+	}
+	return all
 }
 
 // monitorWarnings tells that a health check needs longer to call a task
 // unhealthy than a rollout watches it. What an image's own check says is not
 // known here. A start period does not count: a task runs once it is healthy.
-func monitorWarnings(s *clusterpb.ServiceSpec) (warnings []string) {
-	h := pod.Main(s.GetTask()).GetHealth()
+func monitorWarnings(s *clusterpb.ServiceSpec, h *clusterpb.HealthCheck) (warnings []string) {
 	if !spec.Checks(h) {
 		return nil
 	}

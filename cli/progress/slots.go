@@ -40,7 +40,7 @@ func slots(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(*cluste
 		list = append(list, Slot{
 			Name: id.Short(pod.Slot(t)), Canary: true, TaskID: t.GetId(), NodeID: t.GetNodeId(),
 			State: t.GetStatus().GetState(), Reason: reason(t, nil, now),
-			Done: t.GetStatus().GetState() == lifecycle.Running,
+			Done: lifecycle.Serving(t),
 		})
 	}
 	return list

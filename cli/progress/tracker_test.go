@@ -385,3 +385,10 @@ func TestLargeServicesShowWhatDoesNotRun(t *testing.T) {
 		t.Errorf("%d lines, the last %q, want the rest counted", len(got), got[len(got)-1])
 	}
 }
+
+func TestUnreadyCanaryIsNotDone(t *testing.T) {
+	canary := &clusterpb.Task{Slot: 1, Canary: true, Desired: lifecycle.Running, Status: &clusterpb.TaskStatus{State: lifecycle.Running, Unready: true}}
+	if got := slots(nil, []*clusterpb.Task{canary}, nil, time.Time{}); len(got) != 1 || got[0].Done {
+		t.Errorf("got %+v, want one that is not done", got)
+	}
+}

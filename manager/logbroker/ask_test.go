@@ -12,6 +12,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	logspb "github.com/muster/muster/proto/logs/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -99,6 +100,23 @@ func TestEachNodeIsAskedOnceForItsTasks(t *testing.T) {
 	if w, asked := k.later(time.Second), k.took(); w != "" || asked != "n2:d tail -1" {
 		t.Errorf("for a new task warned %q, asked %q", w, asked)
 	}
+}
+
+func TestPodIsAskedForOnceItsNodeKnowsIt(t *testing.T) {
+	k := begin(t, true)
+	k.later(0)
+	k.took()
+	after := func(change *raftpb.Change, want string) {
+		t.Helper()
+		k.st = storetest.Apply(t, k.st, change)
+		k.add(k.st, true)
+		if w, asked := k.later(time.Second), k.took(); w != "" || asked != want {
+			t.Errorf("warned %q; asked %q, want %q", w, asked, want)
+		}
+	}
+	two := &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{}, {Name: "proxy"}}}
+	after(state.CreateTask(&clusterpb.Task{Id: "e", NodeId: "n1", ServiceId: "web", Spec: two}), "")
+	after(state.ObserveTask("e", &clusterpb.TaskStatus{State: lifecycle.Accepted}), "n1:e tail -1")
 }
 
 // TestNothingIsKept: nodes are not asked for what they do not have, and the client

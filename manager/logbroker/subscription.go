@@ -11,7 +11,9 @@ import (
 	"github.com/containerd/errdefs"
 
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/logmerge"
+	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
 
@@ -166,6 +168,9 @@ func (s *subscription) add(st *state.State, following bool) {
 		if !spec.KeepsLogs(t.GetSpec()) {
 			s.unkept[t.GetServiceName()] = s.unkept[t.GetServiceName()] // once known, always known
 			return
+		}
+		if pod.Several(t.GetSpec()) && t.GetStatus().GetState() < lifecycle.Accepted {
+			return // its node may not know yet which containers it has
 		}
 		s.tasks[t.GetId()] = origin{t.GetNodeId(), t.GetServiceId()}
 		a := s.asks[t.GetNodeId()]

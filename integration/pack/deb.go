@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,15 +16,18 @@ import (
 
 // unpack fills the directory root with the files of packages and all they depend
 // on. What is downloaded is kept in debs.
-func unpack(ctx context.Context, debs, root string, packages []string) error {
+func unpack(ctx context.Context, debs, root string, image Image) error {
 	if err := merged(root); err != nil {
 		return err
 	}
-	files, err := download(ctx, debs, packages)
+	files, err := download(ctx, debs, image.Packages)
 	if err != nil {
 		return err
 	}
 	for _, deb := range files {
+		if slices.ContainsFunc(image.Without, func(name string) bool { return strings.HasPrefix(filepath.Base(deb), name) }) {
+			continue
+		}
 		if err := extract(ctx, deb, root); err != nil {
 			return fmt.Errorf("unpack %s: %w", filepath.Base(deb), err)
 		}

@@ -108,7 +108,7 @@ if [ ! -s "$PGDATA/PG_VERSION" ]; then
   initdb --username=postgres --auth=trust --locale=C --encoding=UTF8 --no-sync --no-instructions >/dev/null
   echo "host all all all trust" >>"$PGDATA/pg_hba.conf"
 fi
-exec postgres -c listen_addresses='*' -c unix_socket_directories=/tmp
+exec postgres -c jit=off -c listen_addresses='*' -c unix_socket_directories=/tmp
 `
 
 // Postgres defines a PostgreSQL image of any tag. It serves on port 5432, as a
@@ -118,6 +118,7 @@ func Postgres(ref string) Image {
 	return Image{
 		Name:     ref,
 		Packages: []string{"postgresql", "dash", "coreutils"},
+		Without:  []string{"libllvm", "libz3", "libperl", "perl", "locales"}, // for its JIT and Debian's wrappers: over half of it
 		Files: append(accounts("postgres"),
 			File{Path: data, Mode: fs.ModeDir | 0o700, UID: 900, GID: 900},
 			File{Path: "/usr/local/bin/start", Mode: 0o755, Content: postgresStart},

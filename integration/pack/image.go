@@ -36,6 +36,9 @@ type Image struct {
 	// documentation and without running their installation scripts. With
 	// busybox-static among them, its commands fill in for what else is missing.
 	Packages []string
+	// Without are the beginnings of names of packages that are left out, though others
+	// depend on them.
+	Without []string
 	// Files are added to what the packages hold, or replace it.
 	Files []File
 	// Config is what a container of the image starts with.
@@ -64,7 +67,7 @@ func DefaultCache() string {
 func Debian(ctx context.Context, cacheDir string, image Image) (string, error) {
 	return cached(cacheDir, image, image, func(work string) ([]v1.Layer, error) {
 		root := filepath.Join(work, "root")
-		if err := unpack(ctx, filepath.Join(cacheDir, "debs"), root, image.Packages); err != nil {
+		if err := unpack(ctx, filepath.Join(cacheDir, "debs"), root, image); err != nil {
 			return nil, err
 		}
 		links, err := applets(ctx, root)

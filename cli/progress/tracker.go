@@ -102,7 +102,13 @@ func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report
 		return r
 	}
 	r.Verdict, r.Again = t.judge(svc, done == r.Desired, gaveUp, strings.Join(ids, " "), now)
-	if r.Verdict == Waiting || v.GetRouted() {
+	return t.awaitRouting(r, v.GetRouted(), now)
+}
+
+// awaitRouting holds a verdict back until all nodes route to the tasks, for at most
+// routeLimit.
+func (t *Tracker) awaitRouting(r Report, routed bool, now time.Time) Report {
+	if r.Verdict == Waiting || routed {
 		t.unrouted = time.Time{}
 		return r
 	}

@@ -93,7 +93,7 @@ func (l *Link) Look() {
 // Run makes the device what was last set until ctx is done. The device stays.
 func (l *Link) Run(ctx context.Context) {
 	var retry time.Duration
-	for {
+	for ctx.Err() == nil {
 		wait := resync
 		if err := l.try(ctx); err != nil {
 			retry = min(max(2*retry, minRetry), maxRetry)
@@ -106,7 +106,6 @@ func (l *Link) Run(ctx context.Context) {
 		}
 		select {
 		case <-ctx.Done():
-			return
 		case <-l.due:
 		case <-time.After(wait):
 		}

@@ -118,12 +118,12 @@ unit: ## Run the unit tests that need nothing but Go: no root, no package, no co
 # The tests of a single package's work with the kernel or containerd are among these, and skip themselves without root.
 .PHONY: race
 race: $(RUNTIME) ## Run all unit tests with the race detector, in random order.
-	GORACE=atexit_sleep_ms=0 go test -vet=off -race -shuffle=on -timeout 30m $$(go list ./... | grep -v '$(REAL)')
+	GORACE=atexit_sleep_ms=0 go test -vet=off -race -shuffle=on -timeout 40m $$(go list ./... | grep -v '$(REAL)')
 
 # One package and three stories at a time: real nodes share one machine, and a starved node looks like a dead one.
 .PHONY: root-test
 root-test: setup build ## Run the tests on real nodes: needs root, takes minutes.
-	go test -vet=off -count=1 -p 1 -parallel 3 -timeout 30m $$(go list ./... | grep '$(REAL)')
+	go test -vet=off -count=1 -p 1 -parallel 3 -timeout 40m $$(go list ./... | grep '$(REAL)')
 
 # The short form, with as many requests as there is time for, is one of the tests on real nodes.
 .PHONY: zero

@@ -27,6 +27,9 @@ var shown = []string{
 	"service.job.skipped_at", "service.job.runs.scheduled_at", "service.job.queue.scheduled_at",
 	"service.update.started_at", "service.update.completed_at",
 	"task.status.at", "task.status.health.log.start", "task.status.health.log.end", // by the node's clock
+	"task.status.containers.started_at", "task.status.containers.finished_at", // likewise
+	"task.status.containers.health.log.start", "task.status.containers.health.log.end",
+	"task.status.containers.readiness.log.start", "task.status.containers.readiness.log.end",
 }
 
 // times calls visit with each time that a message can hold, after making it.

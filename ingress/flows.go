@@ -120,7 +120,8 @@ func cutStaleFlows(k *kernel, old *Want, latest func() *Want) error {
 	if err != nil {
 		return err
 	}
-	defer c.Close()
+	// Closing any socket of netfilter waits for what the change deleted, see ruleset.Apply.
+	defer func() { go c.Close() }()
 	for _, f := range filters {
 		var flows []conntrack.Flow
 		err := c.Each(f, func(f *conntrack.Flow) {

@@ -35,10 +35,11 @@ func discoverPaths(ctx context.Context, p *Plane) {
 			return
 		case <-tick.C:
 		}
-		w, mtu := p.want.Load(), int(p.mtu.Load())
+		mtu := int(p.mtu.Load())
 		if mtu == 0 {
 			continue // there is no tunnel yet
 		}
+		w := p.want.Load()
 		for nodes := range slices.Chunk(schedule.due(w.Nodes, time.Now()), surveyBatch) {
 			found, err := surveyPaths(ctx, p.cfg.Netns, w, nodes, mtu)
 			if err != nil {

@@ -168,7 +168,7 @@ func newStale(w *Want, local map[netip.Addr]bool) *stale {
 		ports: make(map[portKey]Port), guards: guarded(w),
 	}
 	for _, p := range w.Ports {
-		s.ports[portKey{p.Protocol, p.Published}] = p
+		s.ports[p.key()] = p
 	}
 	for _, t := range w.Tasks {
 		for _, a := range t.addrs() {

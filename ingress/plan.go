@@ -130,7 +130,7 @@ func published(w *Want, v6 bool) map[portKey][]netip.AddrPort {
 		if !p.isPublished() || w.owns(p) || p.At.IsValid() && p.At.Addr().Is6() != v6 {
 			continue
 		}
-		key := portKey{p.Protocol, p.Published}
+		key := p.key()
 		endpoints := m[key]
 		for _, e := range p.Endpoints {
 			a := e.Addr4

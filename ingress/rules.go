@@ -206,7 +206,7 @@ func limited(w *Want, v6 bool) map[portKey]limits {
 			l.clients = outermost(slices.DeleteFunc(slices.Clone(p.Allow), func(c netip.Prefix) bool { return c.Addr().Is6() != v6 }))
 		}
 		if l.at != all || len(p.Allow) > 0 {
-			m[portKey{p.Protocol, p.Published}] = l
+			m[p.key()] = l
 		}
 	}
 	return m

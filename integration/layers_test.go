@@ -28,6 +28,7 @@ import (
 // To change it is a design decision: docs/architecture.md draws it.
 const layers = `
 	# The contract: what is said on a wire, then the rules about it.
+	proto/call/v1 < proto/events/v1 < proto/*/v1;
 	proto/call/v1 < proto/logs/v1;
 	proto/cluster/v1, proto/logs/v1 < proto/*/v1 < WIRE;
 	WIRE < proto/id < proto/* < proto/dependency, proto/rollout, proto/spec < proto/docker < PROTO;

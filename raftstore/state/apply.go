@@ -3,6 +3,7 @@ package state
 import (
 	"fmt"
 
+	eventspb "github.com/muster/muster/proto/events/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
@@ -48,6 +49,12 @@ func (s *State) Apply(index uint64, cmd *raftpb.Command) (*State, Outcome) {
 	return tx.commit(), out
 }
 
+// Note asks for an event that no change of an object would cause, or explains another
+// change of the same command. It changes nothing in the state.
+func Note(n *eventspb.Note) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_Note{Note: n}}
+}
+
 func (tx *tx) applyAll(changes []*raftpb.Change) error {
 	for _, c := range changes {
 		if err := tx.apply(c); err != nil {
@@ -62,6 +69,9 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // as long as ther
 	switch k := c.GetKind().(type) {
 	case *raftpb.Change_SetClock:
 		return nil // begin has done it
+	case *raftpb.Change_Note:
+		tx.changed = true // no object differs, but the command has its effect
+		return nil
 	case *raftpb.Change_CreateCluster:
 		return tx.createCluster(k.CreateCluster)
 	case *raftpb.Change_PutClusterSpec:

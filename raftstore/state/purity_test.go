@@ -16,6 +16,7 @@ func TestImportsArePure(t *testing.T) {
 		"github.com/hashicorp/go-immutable-radix/v2",
 		"github.com/muster/muster/proto/cluster/v1",
 		"github.com/muster/muster/proto/dependency",
+		"github.com/muster/muster/proto/events/v1",
 		"github.com/muster/muster/proto/file",
 		"github.com/muster/muster/proto/job",
 		"github.com/muster/muster/proto/lifecycle",

@@ -11,7 +11,8 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
-	v1 "github.com/muster/muster/proto/cluster/v1"
+	v11 "github.com/muster/muster/proto/cluster/v1"
+	v1 "github.com/muster/muster/proto/events/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -35,7 +36,9 @@ type Command struct {
 	RequestId string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// request_of says what was asked for with that id, and by whom. A request of
 	// something else with the same id is refused.
-	RequestOf     string `protobuf:"bytes,4,opt,name=request_of,json=requestOf,proto3" json:"request_of,omitempty"`
+	RequestOf string `protobuf:"bytes,4,opt,name=request_of,json=requestOf,proto3" json:"request_of,omitempty"`
+	// origin is who proposed it. It shows in events and changes nothing in the state.
+	Origin        *v1.Origin `protobuf:"bytes,5,opt,name=origin,proto3" json:"origin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -98,6 +101,13 @@ func (x *Command) GetRequestOf() string {
 	return ""
 }
 
+func (x *Command) GetOrigin() *v1.Origin {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
 // Change is a single typed mutation.
 //
 // Changes to specs carry the version they were made against and are refused
@@ -137,6 +147,7 @@ type Change struct {
 	//	*Change_UpdateVolume
 	//	*Change_StartVolumeMove
 	//	*Change_AdvanceVolumeMove
+	//	*Change_Note
 	Kind          isChange_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -449,6 +460,15 @@ func (x *Change) GetAdvanceVolumeMove() *AdvanceVolumeMove {
 	return nil
 }
 
+func (x *Change) GetNote() *v1.Note {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_Note); ok {
+			return x.Note
+		}
+	}
+	return nil
+}
+
 type isChange_Kind interface {
 	isChange_Kind()
 }
@@ -573,6 +593,11 @@ type Change_AdvanceVolumeMove struct {
 	AdvanceVolumeMove *AdvanceVolumeMove `protobuf:"bytes,27,opt,name=advance_volume_move,json=advanceVolumeMove,proto3,oneof"`
 }
 
+type Change_Note struct {
+	// note changes no object and only makes an event.
+	Note *v1.Note `protobuf:"bytes,40,opt,name=note,proto3,oneof"`
+}
+
 func (*Change_CreateCluster) isChange_Kind() {}
 
 func (*Change_PutClusterSpec) isChange_Kind() {}
@@ -633,19 +658,21 @@ func (*Change_StartVolumeMove) isChange_Kind() {}
 
 func (*Change_AdvanceVolumeMove) isChange_Kind() {}
 
+func (*Change_Note) isChange_Kind() {}
+
 // CreateCluster is what founding writes: the cluster and its secrets. Refused
 // when there is one.
 type CreateCluster struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Spec          *v1.ClusterSpec        `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	Spec          *v11.ClusterSpec       `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
 	RootCa        []byte                 `protobuf:"bytes,3,opt,name=root_ca,json=rootCa,proto3" json:"root_ca,omitempty"`
 	RootCaKey     []byte                 `protobuf:"bytes,4,opt,name=root_ca_key,json=rootCaKey,proto3" json:"root_ca_key,omitempty"`
 	DataPathPort  uint32                 `protobuf:"varint,5,opt,name=data_path_port,json=dataPathPort,proto3" json:"data_path_port,omitempty"`
 	WorkerSecret  string                 `protobuf:"bytes,6,opt,name=worker_secret,json=workerSecret,proto3" json:"worker_secret,omitempty"`
 	ManagerSecret string                 `protobuf:"bytes,7,opt,name=manager_secret,json=managerSecret,proto3" json:"manager_secret,omitempty"`
 	GossipKeys    [][]byte               `protobuf:"bytes,8,rep,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`
-	AddrPools     []*v1.AddrPool         `protobuf:"bytes,9,rep,name=addr_pools,json=addrPools,proto3" json:"addr_pools,omitempty"`
+	AddrPools     []*v11.AddrPool        `protobuf:"bytes,9,rep,name=addr_pools,json=addrPools,proto3" json:"addr_pools,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -687,7 +714,7 @@ func (x *CreateCluster) GetId() string {
 	return ""
 }
 
-func (x *CreateCluster) GetSpec() *v1.ClusterSpec {
+func (x *CreateCluster) GetSpec() *v11.ClusterSpec {
 	if x != nil {
 		return x.Spec
 	}
@@ -736,7 +763,7 @@ func (x *CreateCluster) GetGossipKeys() [][]byte {
 	return nil
 }
 
-func (x *CreateCluster) GetAddrPools() []*v1.AddrPool {
+func (x *CreateCluster) GetAddrPools() []*v11.AddrPool {
 	if x != nil {
 		return x.AddrPools
 	}
@@ -747,7 +774,7 @@ func (x *CreateCluster) GetAddrPools() []*v1.AddrPool {
 type PutClusterSpec struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Version       uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	Spec          *v1.ClusterSpec        `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	Spec          *v11.ClusterSpec       `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -789,7 +816,7 @@ func (x *PutClusterSpec) GetVersion() uint64 {
 	return 0
 }
 
-func (x *PutClusterSpec) GetSpec() *v1.ClusterSpec {
+func (x *PutClusterSpec) GetSpec() *v11.ClusterSpec {
 	if x != nil {
 		return x.Spec
 	}
@@ -799,7 +826,7 @@ func (x *PutClusterSpec) GetSpec() *v1.ClusterSpec {
 // RotateJoinSecret replaces the secret with which nodes join in a role.
 type RotateJoinSecret struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Role          v1.NodeRole            `protobuf:"varint,1,opt,name=role,proto3,enum=cluster.v1.NodeRole" json:"role,omitempty"`
+	Role          v11.NodeRole           `protobuf:"varint,1,opt,name=role,proto3,enum=cluster.v1.NodeRole" json:"role,omitempty"`
 	Secret        string                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -835,11 +862,11 @@ func (*RotateJoinSecret) Descriptor() ([]byte, []int) {
 	return file_raft_v1_command_proto_rawDescGZIP(), []int{4}
 }
 
-func (x *RotateJoinSecret) GetRole() v1.NodeRole {
+func (x *RotateJoinSecret) GetRole() v11.NodeRole {
 	if x != nil {
 		return x.Role
 	}
-	return v1.NodeRole(0)
+	return v11.NodeRole(0)
 }
 
 func (x *RotateJoinSecret) GetSecret() string {
@@ -909,7 +936,7 @@ func (x *RotateGossipKeys) GetKeys() [][]byte {
 type CreateNetwork struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Spec  *v1.NetworkSpec        `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	Spec  *v11.NetworkSpec       `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
 	// subnets are prefixes in their one form, "10.0.0.0/16": the creator's choice.
 	Subnets       []string `protobuf:"bytes,3,rep,name=subnets,proto3" json:"subnets,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -953,7 +980,7 @@ func (x *CreateNetwork) GetId() string {
 	return ""
 }
 
-func (x *CreateNetwork) GetSpec() *v1.NetworkSpec {
+func (x *CreateNetwork) GetSpec() *v11.NetworkSpec {
 	if x != nil {
 		return x.Spec
 	}
@@ -1021,7 +1048,7 @@ type PutFile struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Version uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	Spec    *v1.FileSpec           `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
+	Spec    *v11.FileSpec          `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
 	Content []byte                 `protobuf:"bytes,4,opt,name=content,proto3" json:"content,omitempty"`
 	// no_roll: new tasks alone get the revision; those that there are stay.
 	NoRoll        bool `protobuf:"varint,5,opt,name=no_roll,json=noRoll,proto3" json:"no_roll,omitempty"`
@@ -1073,7 +1100,7 @@ func (x *PutFile) GetVersion() uint64 {
 	return 0
 }
 
-func (x *PutFile) GetSpec() *v1.FileSpec {
+func (x *PutFile) GetSpec() *v11.FileSpec {
 	if x != nil {
 		return x.Spec
 	}
@@ -1143,8 +1170,8 @@ func (x *DeleteFile) GetId() string {
 // CreateVolume says how nodes make a volume. Refused when the name is taken.
 type CreateVolume struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Spec          *v1.VolumeSpec         `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
-	Policy        *v1.VolumePolicy       `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"`
+	Spec          *v11.VolumeSpec        `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	Policy        *v11.VolumePolicy      `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1179,14 +1206,14 @@ func (*CreateVolume) Descriptor() ([]byte, []int) {
 	return file_raft_v1_command_proto_rawDescGZIP(), []int{10}
 }
 
-func (x *CreateVolume) GetSpec() *v1.VolumeSpec {
+func (x *CreateVolume) GetSpec() *v11.VolumeSpec {
 	if x != nil {
 		return x.Spec
 	}
 	return nil
 }
 
-func (x *CreateVolume) GetPolicy() *v1.VolumePolicy {
+func (x *CreateVolume) GetPolicy() *v11.VolumePolicy {
 	if x != nil {
 		return x.Policy
 	}
@@ -1198,9 +1225,9 @@ type UpdateVolume struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// version is the one that is changed; 0 for a volume that only nodes know of.
-	Version       uint64                       `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	Labels        map[string]string            `protobuf:"bytes,3,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Availability  v1.VolumePolicy_Availability `protobuf:"varint,4,opt,name=availability,proto3,enum=cluster.v1.VolumePolicy_Availability" json:"availability,omitempty"`
+	Version       uint64                        `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	Labels        map[string]string             `protobuf:"bytes,3,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Availability  v11.VolumePolicy_Availability `protobuf:"varint,4,opt,name=availability,proto3,enum=cluster.v1.VolumePolicy_Availability" json:"availability,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1256,11 +1283,11 @@ func (x *UpdateVolume) GetLabels() map[string]string {
 	return nil
 }
 
-func (x *UpdateVolume) GetAvailability() v1.VolumePolicy_Availability {
+func (x *UpdateVolume) GetAvailability() v11.VolumePolicy_Availability {
 	if x != nil {
 		return x.Availability
 	}
-	return v1.VolumePolicy_Availability(0)
+	return v11.VolumePolicy_Availability(0)
 }
 
 // StartVolumeMove begins a move. Refused unless the source alone has the volumes.
@@ -1268,7 +1295,7 @@ type StartVolumeMove struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Names []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
 	// move gets its phase and times from the state machine.
-	Move          *v1.VolumeMove `protobuf:"bytes,2,opt,name=move,proto3" json:"move,omitempty"`
+	Move          *v11.VolumeMove `protobuf:"bytes,2,opt,name=move,proto3" json:"move,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1310,7 +1337,7 @@ func (x *StartVolumeMove) GetNames() []string {
 	return nil
 }
 
-func (x *StartVolumeMove) GetMove() *v1.VolumeMove {
+func (x *StartVolumeMove) GetMove() *v11.VolumeMove {
 	if x != nil {
 		return x.Move
 	}
@@ -1321,8 +1348,8 @@ func (x *StartVolumeMove) GetMove() *v1.VolumeMove {
 type AdvanceVolumeMove struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	From          v1.VolumeMove_Phase    `protobuf:"varint,2,opt,name=from,proto3,enum=cluster.v1.VolumeMove_Phase" json:"from,omitempty"`
-	To            v1.VolumeMove_Phase    `protobuf:"varint,3,opt,name=to,proto3,enum=cluster.v1.VolumeMove_Phase" json:"to,omitempty"`
+	From          v11.VolumeMove_Phase   `protobuf:"varint,2,opt,name=from,proto3,enum=cluster.v1.VolumeMove_Phase" json:"from,omitempty"`
+	To            v11.VolumeMove_Phase   `protobuf:"varint,3,opt,name=to,proto3,enum=cluster.v1.VolumeMove_Phase" json:"to,omitempty"`
 	Err           string                 `protobuf:"bytes,4,opt,name=err,proto3" json:"err,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1365,18 +1392,18 @@ func (x *AdvanceVolumeMove) GetId() string {
 	return ""
 }
 
-func (x *AdvanceVolumeMove) GetFrom() v1.VolumeMove_Phase {
+func (x *AdvanceVolumeMove) GetFrom() v11.VolumeMove_Phase {
 	if x != nil {
 		return x.From
 	}
-	return v1.VolumeMove_Phase(0)
+	return v11.VolumeMove_Phase(0)
 }
 
-func (x *AdvanceVolumeMove) GetTo() v1.VolumeMove_Phase {
+func (x *AdvanceVolumeMove) GetTo() v11.VolumeMove_Phase {
 	if x != nil {
 		return x.To
 	}
-	return v1.VolumeMove_Phase(0)
+	return v11.VolumeMove_Phase(0)
 }
 
 func (x *AdvanceVolumeMove) GetErr() string {
@@ -1438,8 +1465,8 @@ type PutNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	Spec          *v1.NodeSpec           `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
-	Role          v1.NodeRole            `protobuf:"varint,4,opt,name=role,proto3,enum=cluster.v1.NodeRole" json:"role,omitempty"`
+	Spec          *v11.NodeSpec          `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
+	Role          v11.NodeRole           `protobuf:"varint,4,opt,name=role,proto3,enum=cluster.v1.NodeRole" json:"role,omitempty"`
 	RaftAddr      string                 `protobuf:"bytes,5,opt,name=raft_addr,json=raftAddr,proto3" json:"raft_addr,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1489,18 +1516,18 @@ func (x *PutNode) GetVersion() uint64 {
 	return 0
 }
 
-func (x *PutNode) GetSpec() *v1.NodeSpec {
+func (x *PutNode) GetSpec() *v11.NodeSpec {
 	if x != nil {
 		return x.Spec
 	}
 	return nil
 }
 
-func (x *PutNode) GetRole() v1.NodeRole {
+func (x *PutNode) GetRole() v11.NodeRole {
 	if x != nil {
 		return x.Role
 	}
-	return v1.NodeRole(0)
+	return v11.NodeRole(0)
 }
 
 func (x *PutNode) GetRaftAddr() string {
@@ -1515,8 +1542,8 @@ func (x *PutNode) GetRaftAddr() string {
 type ObserveNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Description   *v1.NodeDescription    `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
-	Status        *v1.NodeStatus         `protobuf:"bytes,3,opt,name=status,proto3" json:"status,omitempty"`
+	Description   *v11.NodeDescription   `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
+	Status        *v11.NodeStatus        `protobuf:"bytes,3,opt,name=status,proto3" json:"status,omitempty"`
 	Images        *NodeImages            `protobuf:"bytes,4,opt,name=images,proto3" json:"images,omitempty"`
 	RaftAddr      string                 `protobuf:"bytes,5,opt,name=raft_addr,json=raftAddr,proto3" json:"raft_addr,omitempty"`
 	Found         *NodeAddresses         `protobuf:"bytes,6,opt,name=found,proto3" json:"found,omitempty"`
@@ -1562,14 +1589,14 @@ func (x *ObserveNode) GetId() string {
 	return ""
 }
 
-func (x *ObserveNode) GetDescription() *v1.NodeDescription {
+func (x *ObserveNode) GetDescription() *v11.NodeDescription {
 	if x != nil {
 		return x.Description
 	}
 	return nil
 }
 
-func (x *ObserveNode) GetStatus() *v1.NodeStatus {
+func (x *ObserveNode) GetStatus() *v11.NodeStatus {
 	if x != nil {
 		return x.Status
 	}
@@ -1652,7 +1679,7 @@ func (x *NodeAddresses) GetAddresses() []string {
 // NodeImages wraps a list so that an empty one can be told from none.
 type NodeImages struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Images        []*v1.NodeImage        `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
+	Images        []*v11.NodeImage       `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1687,7 +1714,7 @@ func (*NodeImages) Descriptor() ([]byte, []int) {
 	return file_raft_v1_command_proto_rawDescGZIP(), []int{18}
 }
 
-func (x *NodeImages) GetImages() []*v1.NodeImage {
+func (x *NodeImages) GetImages() []*v11.NodeImage {
 	if x != nil {
 		return x.Images
 	}
@@ -1697,7 +1724,7 @@ func (x *NodeImages) GetImages() []*v1.NodeImage {
 // NodeVolumes is to volumes what NodeImages is to images.
 type NodeVolumes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Volumes       []*v1.NodeVolume       `protobuf:"bytes,1,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	Volumes       []*v11.NodeVolume      `protobuf:"bytes,1,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1732,7 +1759,7 @@ func (*NodeVolumes) Descriptor() ([]byte, []int) {
 	return file_raft_v1_command_proto_rawDescGZIP(), []int{19}
 }
 
-func (x *NodeVolumes) GetVolumes() []*v1.NodeVolume {
+func (x *NodeVolumes) GetVolumes() []*v11.NodeVolume {
 	if x != nil {
 		return x.Volumes
 	}
@@ -1800,21 +1827,21 @@ type PutService struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Version uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	Spec    *v1.ServiceSpec        `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
+	Spec    *v11.ServiceSpec       `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
 	// ports are the writer's choice of published ports that spec leaves open;
 	// what it does not choose either, the state machine does.
-	Ports []*v1.Port `protobuf:"bytes,4,rep,name=ports,proto3" json:"ports,omitempty"`
+	Ports []*v11.Port `protobuf:"bytes,4,rep,name=ports,proto3" json:"ports,omitempty"`
 	// rollback: the rollout to spec, if there is one, begins as a rollback, and
 	// message is what it says of itself.
 	Rollback bool   `protobuf:"varint,5,opt,name=rollback,proto3" json:"rollback,omitempty"`
 	Message  string `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"`
 	// images are what the images of spec were resolved to.
-	Images []*v1.ResolvedImage `protobuf:"bytes,7,rep,name=images,proto3" json:"images,omitempty"`
+	Images []*v11.ResolvedImage `protobuf:"bytes,7,rep,name=images,proto3" json:"images,omitempty"`
 	// restarts is the service's, another one to replace all tasks.
 	Restarts uint64 `protobuf:"varint,8,opt,name=restarts,proto3" json:"restarts,omitempty"`
 	// files are revisions of the secrets and configs of spec. Of others the service
 	// keeps the one that it has, or gets the present one.
-	Files         []*v1.ResolvedFile `protobuf:"bytes,9,rep,name=files,proto3" json:"files,omitempty"`
+	Files         []*v11.ResolvedFile `protobuf:"bytes,9,rep,name=files,proto3" json:"files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1863,14 +1890,14 @@ func (x *PutService) GetVersion() uint64 {
 	return 0
 }
 
-func (x *PutService) GetSpec() *v1.ServiceSpec {
+func (x *PutService) GetSpec() *v11.ServiceSpec {
 	if x != nil {
 		return x.Spec
 	}
 	return nil
 }
 
-func (x *PutService) GetPorts() []*v1.Port {
+func (x *PutService) GetPorts() []*v11.Port {
 	if x != nil {
 		return x.Ports
 	}
@@ -1891,7 +1918,7 @@ func (x *PutService) GetMessage() string {
 	return ""
 }
 
-func (x *PutService) GetImages() []*v1.ResolvedImage {
+func (x *PutService) GetImages() []*v11.ResolvedImage {
 	if x != nil {
 		return x.Images
 	}
@@ -1905,7 +1932,7 @@ func (x *PutService) GetRestarts() uint64 {
 	return 0
 }
 
-func (x *PutService) GetFiles() []*v1.ResolvedFile {
+func (x *PutService) GetFiles() []*v11.ResolvedFile {
 	if x != nil {
 		return x.Files
 	}
@@ -2033,7 +2060,7 @@ func (x *PauseService) GetPaused() bool {
 type SetJobStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ServiceId     string                 `protobuf:"bytes,1,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
-	Status        *v1.JobStatus          `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
+	Status        *v11.JobStatus         `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2075,7 +2102,7 @@ func (x *SetJobStatus) GetServiceId() string {
 	return ""
 }
 
-func (x *SetJobStatus) GetStatus() *v1.JobStatus {
+func (x *SetJobStatus) GetStatus() *v11.JobStatus {
 	if x != nil {
 		return x.Status
 	}
@@ -2092,17 +2119,17 @@ type SetUpdateStatus struct {
 	// status has the progress of those slots only that differ from the version it
 	// was made from; the others stay, but for those that are dropped. Without a
 	// version or with a spec its progress is whole.
-	Status *v1.UpdateStatus `protobuf:"bytes,3,opt,name=status,proto3" json:"status,omitempty"`
+	Status *v11.UpdateStatus `protobuf:"bytes,3,opt,name=status,proto3" json:"status,omitempty"`
 	// spec, when set, replaces the service's: the step of an automatic rollback.
-	Spec *v1.ServiceSpec `protobuf:"bytes,4,opt,name=spec,proto3" json:"spec,omitempty"`
+	Spec *v11.ServiceSpec `protobuf:"bytes,4,opt,name=spec,proto3" json:"spec,omitempty"`
 	// images are what the images of spec were resolved to.
-	Images []*v1.ResolvedImage `protobuf:"bytes,5,rep,name=images,proto3" json:"images,omitempty"`
+	Images []*v11.ResolvedImage `protobuf:"bytes,5,rep,name=images,proto3" json:"images,omitempty"`
 	// restarts is what it was with spec.
 	Restarts uint64 `protobuf:"varint,6,opt,name=restarts,proto3" json:"restarts,omitempty"`
 	// dropped are the slots without progress that have some in that version.
 	Dropped []uint32 `protobuf:"varint,7,rep,packed,name=dropped,proto3" json:"dropped,omitempty"`
 	// files are what they were with spec.
-	Files         []*v1.ResolvedFile `protobuf:"bytes,8,rep,name=files,proto3" json:"files,omitempty"`
+	Files         []*v11.ResolvedFile `protobuf:"bytes,8,rep,name=files,proto3" json:"files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2151,21 +2178,21 @@ func (x *SetUpdateStatus) GetSpecVersion() uint64 {
 	return 0
 }
 
-func (x *SetUpdateStatus) GetStatus() *v1.UpdateStatus {
+func (x *SetUpdateStatus) GetStatus() *v11.UpdateStatus {
 	if x != nil {
 		return x.Status
 	}
 	return nil
 }
 
-func (x *SetUpdateStatus) GetSpec() *v1.ServiceSpec {
+func (x *SetUpdateStatus) GetSpec() *v11.ServiceSpec {
 	if x != nil {
 		return x.Spec
 	}
 	return nil
 }
 
-func (x *SetUpdateStatus) GetImages() []*v1.ResolvedImage {
+func (x *SetUpdateStatus) GetImages() []*v11.ResolvedImage {
 	if x != nil {
 		return x.Images
 	}
@@ -2186,7 +2213,7 @@ func (x *SetUpdateStatus) GetDropped() []uint32 {
 	return nil
 }
 
-func (x *SetUpdateStatus) GetFiles() []*v1.ResolvedFile {
+func (x *SetUpdateStatus) GetFiles() []*v11.ResolvedFile {
 	if x != nil {
 		return x.Files
 	}
@@ -2198,7 +2225,7 @@ func (x *SetUpdateStatus) GetFiles() []*v1.ResolvedFile {
 type SetRebalanceStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ServiceId     string                 `protobuf:"bytes,1,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
-	Status        *v1.RebalanceStatus    `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
+	Status        *v11.RebalanceStatus   `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2240,7 +2267,7 @@ func (x *SetRebalanceStatus) GetServiceId() string {
 	return ""
 }
 
-func (x *SetRebalanceStatus) GetStatus() *v1.RebalanceStatus {
+func (x *SetRebalanceStatus) GetStatus() *v11.RebalanceStatus {
 	if x != nil {
 		return x.Status
 	}
@@ -2250,7 +2277,7 @@ func (x *SetRebalanceStatus) GetStatus() *v1.RebalanceStatus {
 // CreateTask adds a task. Skipped when the id exists.
 type CreateTask struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Task          *v1.Task               `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	Task          *v11.Task              `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2285,7 +2312,7 @@ func (*CreateTask) Descriptor() ([]byte, []int) {
 	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
-func (x *CreateTask) GetTask() *v1.Task {
+func (x *CreateTask) GetTask() *v11.Task {
 	if x != nil {
 		return x.Task
 	}
@@ -2299,9 +2326,9 @@ type AssignTask struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	NodeId      string                 `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	Attachments []*v1.Attachment       `protobuf:"bytes,3,rep,name=attachments,proto3" json:"attachments,omitempty"`
+	Attachments []*v11.Attachment      `protobuf:"bytes,3,rep,name=attachments,proto3" json:"attachments,omitempty"`
 	// generic are the generic resources that the task gets there.
-	Generic       []*v1.GenericResource `protobuf:"bytes,10,rep,name=generic,proto3" json:"generic,omitempty"`
+	Generic       []*v11.GenericResource `protobuf:"bytes,10,rep,name=generic,proto3" json:"generic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2350,14 +2377,14 @@ func (x *AssignTask) GetNodeId() string {
 	return ""
 }
 
-func (x *AssignTask) GetAttachments() []*v1.Attachment {
+func (x *AssignTask) GetAttachments() []*v11.Attachment {
 	if x != nil {
 		return x.Attachments
 	}
 	return nil
 }
 
-func (x *AssignTask) GetGeneric() []*v1.GenericResource {
+func (x *AssignTask) GetGeneric() []*v11.GenericResource {
 	if x != nil {
 		return x.Generic
 	}
@@ -2491,7 +2518,7 @@ func (x *DisconnectTask) GetNetworkId() string {
 type SetDesired struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Desired v1.TaskState           `protobuf:"varint,2,opt,name=desired,proto3,enum=cluster.v1.TaskState" json:"desired,omitempty"`
+	Desired v11.TaskState          `protobuf:"varint,2,opt,name=desired,proto3,enum=cluster.v1.TaskState" json:"desired,omitempty"`
 	// reason replaces Task.desired_reason.
 	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// preempted_by becomes Task.preempted_by.
@@ -2537,11 +2564,11 @@ func (x *SetDesired) GetId() string {
 	return ""
 }
 
-func (x *SetDesired) GetDesired() v1.TaskState {
+func (x *SetDesired) GetDesired() v11.TaskState {
 	if x != nil {
 		return x.Desired
 	}
-	return v1.TaskState(0)
+	return v11.TaskState(0)
 }
 
 func (x *SetDesired) GetReason() string {
@@ -2563,7 +2590,7 @@ func (x *SetDesired) GetPreemptedBy() string {
 type ObserveTask struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Status        *v1.TaskStatus         `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
+	Status        *v11.TaskStatus        `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2605,7 +2632,7 @@ func (x *ObserveTask) GetId() string {
 	return ""
 }
 
-func (x *ObserveTask) GetStatus() *v1.TaskStatus {
+func (x *ObserveTask) GetStatus() *v11.TaskStatus {
 	if x != nil {
 		return x.Status
 	}
@@ -2699,7 +2726,7 @@ var File_raft_v1_command_proto protoreflect.FileDescriptor
 
 const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xaf\x01\n" +
+	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xda\x01\n" +
 	"\aCommand\x12;\n" +
 	"\vproposed_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"proposedAt\x12)\n" +
@@ -2707,7 +2734,8 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12\x1d\n" +
 	"\n" +
-	"request_of\x18\x04 \x01(\tR\trequestOf\"\xe2\x0e\n" +
+	"request_of\x18\x04 \x01(\tR\trequestOf\x12)\n" +
+	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\"\x89\x0f\n" +
 	"\x06Change\x12?\n" +
 	"\x0ecreate_cluster\x18\x01 \x01(\v2\x16.raft.v1.CreateClusterH\x00R\rcreateCluster\x12C\n" +
 	"\x10put_cluster_spec\x18\x02 \x01(\v2\x17.raft.v1.PutClusterSpecH\x00R\x0eputClusterSpec\x12I\n" +
@@ -2746,7 +2774,8 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\rremove_volume\x18\x18 \x01(\v2\x15.raft.v1.RemoveVolumeH\x00R\fremoveVolume\x12<\n" +
 	"\rupdate_volume\x18\x19 \x01(\v2\x15.raft.v1.UpdateVolumeH\x00R\fupdateVolume\x12F\n" +
 	"\x11start_volume_move\x18\x1a \x01(\v2\x18.raft.v1.StartVolumeMoveH\x00R\x0fstartVolumeMove\x12L\n" +
-	"\x13advance_volume_move\x18\x1b \x01(\v2\x1a.raft.v1.AdvanceVolumeMoveH\x00R\x11advanceVolumeMoveB\x06\n" +
+	"\x13advance_volume_move\x18\x1b \x01(\v2\x1a.raft.v1.AdvanceVolumeMoveH\x00R\x11advanceVolumeMove\x12%\n" +
+	"\x04note\x18( \x01(\v2\x0f.events.v1.NoteH\x00R\x04noteB\x06\n" +
 	"\x04kind\"\xe1\x02\n" +
 	"\rCreateCluster\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12+\n" +
@@ -2919,149 +2948,153 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 var (
 	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 	file_raft_v1_command_proto_goTypes  = []any{
-		(*Command)(nil),                 // 0: raft.v1.Command
-		(*Change)(nil),                  // 1: raft.v1.Change
-		(*CreateCluster)(nil),           // 2: raft.v1.CreateCluster
-		(*PutClusterSpec)(nil),          // 3: raft.v1.PutClusterSpec
-		(*RotateJoinSecret)(nil),        // 4: raft.v1.RotateJoinSecret
-		(*RotateGossipKeys)(nil),        // 5: raft.v1.RotateGossipKeys
-		(*CreateNetwork)(nil),           // 6: raft.v1.CreateNetwork
-		(*DeleteNetwork)(nil),           // 7: raft.v1.DeleteNetwork
-		(*PutFile)(nil),                 // 8: raft.v1.PutFile
-		(*DeleteFile)(nil),              // 9: raft.v1.DeleteFile
-		(*CreateVolume)(nil),            // 10: raft.v1.CreateVolume
-		(*UpdateVolume)(nil),            // 11: raft.v1.UpdateVolume
-		(*StartVolumeMove)(nil),         // 12: raft.v1.StartVolumeMove
-		(*AdvanceVolumeMove)(nil),       // 13: raft.v1.AdvanceVolumeMove
-		(*RemoveVolume)(nil),            // 14: raft.v1.RemoveVolume
-		(*PutNode)(nil),                 // 15: raft.v1.PutNode
-		(*ObserveNode)(nil),             // 16: raft.v1.ObserveNode
-		(*NodeAddresses)(nil),           // 17: raft.v1.NodeAddresses
-		(*NodeImages)(nil),              // 18: raft.v1.NodeImages
-		(*NodeVolumes)(nil),             // 19: raft.v1.NodeVolumes
-		(*DeleteNode)(nil),              // 20: raft.v1.DeleteNode
-		(*PutService)(nil),              // 21: raft.v1.PutService
-		(*DeleteService)(nil),           // 22: raft.v1.DeleteService
-		(*PauseService)(nil),            // 23: raft.v1.PauseService
-		(*SetJobStatus)(nil),            // 24: raft.v1.SetJobStatus
-		(*SetUpdateStatus)(nil),         // 25: raft.v1.SetUpdateStatus
-		(*SetRebalanceStatus)(nil),      // 26: raft.v1.SetRebalanceStatus
-		(*CreateTask)(nil),              // 27: raft.v1.CreateTask
-		(*AssignTask)(nil),              // 28: raft.v1.AssignTask
-		(*ConnectTask)(nil),             // 29: raft.v1.ConnectTask
-		(*DisconnectTask)(nil),          // 30: raft.v1.DisconnectTask
-		(*SetDesired)(nil),              // 31: raft.v1.SetDesired
-		(*ObserveTask)(nil),             // 32: raft.v1.ObserveTask
-		(*DeleteTask)(nil),              // 33: raft.v1.DeleteTask
-		(*SetClock)(nil),                // 34: raft.v1.SetClock
-		nil,                             // 35: raft.v1.UpdateVolume.LabelsEntry
-		(*timestamppb.Timestamp)(nil),   // 36: google.protobuf.Timestamp
-		(*v1.ClusterSpec)(nil),          // 37: cluster.v1.ClusterSpec
-		(*v1.AddrPool)(nil),             // 38: cluster.v1.AddrPool
-		v1.NodeRole(0),                  // 39: cluster.v1.NodeRole
-		(*v1.NetworkSpec)(nil),          // 40: cluster.v1.NetworkSpec
-		(*v1.FileSpec)(nil),             // 41: cluster.v1.FileSpec
-		(*v1.VolumeSpec)(nil),           // 42: cluster.v1.VolumeSpec
-		(*v1.VolumePolicy)(nil),         // 43: cluster.v1.VolumePolicy
-		v1.VolumePolicy_Availability(0), // 44: cluster.v1.VolumePolicy.Availability
-		(*v1.VolumeMove)(nil),           // 45: cluster.v1.VolumeMove
-		v1.VolumeMove_Phase(0),          // 46: cluster.v1.VolumeMove.Phase
-		(*v1.NodeSpec)(nil),             // 47: cluster.v1.NodeSpec
-		(*v1.NodeDescription)(nil),      // 48: cluster.v1.NodeDescription
-		(*v1.NodeStatus)(nil),           // 49: cluster.v1.NodeStatus
-		(*v1.NodeImage)(nil),            // 50: cluster.v1.NodeImage
-		(*v1.NodeVolume)(nil),           // 51: cluster.v1.NodeVolume
-		(*v1.ServiceSpec)(nil),          // 52: cluster.v1.ServiceSpec
-		(*v1.Port)(nil),                 // 53: cluster.v1.Port
-		(*v1.ResolvedImage)(nil),        // 54: cluster.v1.ResolvedImage
-		(*v1.ResolvedFile)(nil),         // 55: cluster.v1.ResolvedFile
-		(*v1.JobStatus)(nil),            // 56: cluster.v1.JobStatus
-		(*v1.UpdateStatus)(nil),         // 57: cluster.v1.UpdateStatus
-		(*v1.RebalanceStatus)(nil),      // 58: cluster.v1.RebalanceStatus
-		(*v1.Task)(nil),                 // 59: cluster.v1.Task
-		(*v1.Attachment)(nil),           // 60: cluster.v1.Attachment
-		(*v1.GenericResource)(nil),      // 61: cluster.v1.GenericResource
-		v1.TaskState(0),                 // 62: cluster.v1.TaskState
-		(*v1.TaskStatus)(nil),           // 63: cluster.v1.TaskStatus
+		(*Command)(nil),                  // 0: raft.v1.Command
+		(*Change)(nil),                   // 1: raft.v1.Change
+		(*CreateCluster)(nil),            // 2: raft.v1.CreateCluster
+		(*PutClusterSpec)(nil),           // 3: raft.v1.PutClusterSpec
+		(*RotateJoinSecret)(nil),         // 4: raft.v1.RotateJoinSecret
+		(*RotateGossipKeys)(nil),         // 5: raft.v1.RotateGossipKeys
+		(*CreateNetwork)(nil),            // 6: raft.v1.CreateNetwork
+		(*DeleteNetwork)(nil),            // 7: raft.v1.DeleteNetwork
+		(*PutFile)(nil),                  // 8: raft.v1.PutFile
+		(*DeleteFile)(nil),               // 9: raft.v1.DeleteFile
+		(*CreateVolume)(nil),             // 10: raft.v1.CreateVolume
+		(*UpdateVolume)(nil),             // 11: raft.v1.UpdateVolume
+		(*StartVolumeMove)(nil),          // 12: raft.v1.StartVolumeMove
+		(*AdvanceVolumeMove)(nil),        // 13: raft.v1.AdvanceVolumeMove
+		(*RemoveVolume)(nil),             // 14: raft.v1.RemoveVolume
+		(*PutNode)(nil),                  // 15: raft.v1.PutNode
+		(*ObserveNode)(nil),              // 16: raft.v1.ObserveNode
+		(*NodeAddresses)(nil),            // 17: raft.v1.NodeAddresses
+		(*NodeImages)(nil),               // 18: raft.v1.NodeImages
+		(*NodeVolumes)(nil),              // 19: raft.v1.NodeVolumes
+		(*DeleteNode)(nil),               // 20: raft.v1.DeleteNode
+		(*PutService)(nil),               // 21: raft.v1.PutService
+		(*DeleteService)(nil),            // 22: raft.v1.DeleteService
+		(*PauseService)(nil),             // 23: raft.v1.PauseService
+		(*SetJobStatus)(nil),             // 24: raft.v1.SetJobStatus
+		(*SetUpdateStatus)(nil),          // 25: raft.v1.SetUpdateStatus
+		(*SetRebalanceStatus)(nil),       // 26: raft.v1.SetRebalanceStatus
+		(*CreateTask)(nil),               // 27: raft.v1.CreateTask
+		(*AssignTask)(nil),               // 28: raft.v1.AssignTask
+		(*ConnectTask)(nil),              // 29: raft.v1.ConnectTask
+		(*DisconnectTask)(nil),           // 30: raft.v1.DisconnectTask
+		(*SetDesired)(nil),               // 31: raft.v1.SetDesired
+		(*ObserveTask)(nil),              // 32: raft.v1.ObserveTask
+		(*DeleteTask)(nil),               // 33: raft.v1.DeleteTask
+		(*SetClock)(nil),                 // 34: raft.v1.SetClock
+		nil,                              // 35: raft.v1.UpdateVolume.LabelsEntry
+		(*timestamppb.Timestamp)(nil),    // 36: google.protobuf.Timestamp
+		(*v1.Origin)(nil),                // 37: events.v1.Origin
+		(*v1.Note)(nil),                  // 38: events.v1.Note
+		(*v11.ClusterSpec)(nil),          // 39: cluster.v1.ClusterSpec
+		(*v11.AddrPool)(nil),             // 40: cluster.v1.AddrPool
+		v11.NodeRole(0),                  // 41: cluster.v1.NodeRole
+		(*v11.NetworkSpec)(nil),          // 42: cluster.v1.NetworkSpec
+		(*v11.FileSpec)(nil),             // 43: cluster.v1.FileSpec
+		(*v11.VolumeSpec)(nil),           // 44: cluster.v1.VolumeSpec
+		(*v11.VolumePolicy)(nil),         // 45: cluster.v1.VolumePolicy
+		v11.VolumePolicy_Availability(0), // 46: cluster.v1.VolumePolicy.Availability
+		(*v11.VolumeMove)(nil),           // 47: cluster.v1.VolumeMove
+		v11.VolumeMove_Phase(0),          // 48: cluster.v1.VolumeMove.Phase
+		(*v11.NodeSpec)(nil),             // 49: cluster.v1.NodeSpec
+		(*v11.NodeDescription)(nil),      // 50: cluster.v1.NodeDescription
+		(*v11.NodeStatus)(nil),           // 51: cluster.v1.NodeStatus
+		(*v11.NodeImage)(nil),            // 52: cluster.v1.NodeImage
+		(*v11.NodeVolume)(nil),           // 53: cluster.v1.NodeVolume
+		(*v11.ServiceSpec)(nil),          // 54: cluster.v1.ServiceSpec
+		(*v11.Port)(nil),                 // 55: cluster.v1.Port
+		(*v11.ResolvedImage)(nil),        // 56: cluster.v1.ResolvedImage
+		(*v11.ResolvedFile)(nil),         // 57: cluster.v1.ResolvedFile
+		(*v11.JobStatus)(nil),            // 58: cluster.v1.JobStatus
+		(*v11.UpdateStatus)(nil),         // 59: cluster.v1.UpdateStatus
+		(*v11.RebalanceStatus)(nil),      // 60: cluster.v1.RebalanceStatus
+		(*v11.Task)(nil),                 // 61: cluster.v1.Task
+		(*v11.Attachment)(nil),           // 62: cluster.v1.Attachment
+		(*v11.GenericResource)(nil),      // 63: cluster.v1.GenericResource
+		v11.TaskState(0),                 // 64: cluster.v1.TaskState
+		(*v11.TaskStatus)(nil),           // 65: cluster.v1.TaskStatus
 	}
 )
 
 var file_raft_v1_command_proto_depIdxs = []int32{
 	36, // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
 	1,  // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
-	2,  // 2: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
-	3,  // 3: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
-	4,  // 4: raft.v1.Change.rotate_join_secret:type_name -> raft.v1.RotateJoinSecret
-	5,  // 5: raft.v1.Change.rotate_gossip_keys:type_name -> raft.v1.RotateGossipKeys
-	15, // 6: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
-	16, // 7: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
-	20, // 8: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
-	21, // 9: raft.v1.Change.put_service:type_name -> raft.v1.PutService
-	22, // 10: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
-	25, // 11: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
-	26, // 12: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
-	24, // 13: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
-	23, // 14: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
-	27, // 15: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
-	28, // 16: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
-	31, // 17: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
-	32, // 18: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
-	33, // 19: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
-	6,  // 20: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
-	34, // 21: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
-	7,  // 22: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
-	8,  // 23: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
-	9,  // 24: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
-	29, // 25: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
-	30, // 26: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
-	10, // 27: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
-	14, // 28: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
-	11, // 29: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
-	12, // 30: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
-	13, // 31: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
-	37, // 32: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	38, // 33: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	37, // 34: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	39, // 35: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	40, // 36: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	41, // 37: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	42, // 38: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	43, // 39: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	35, // 40: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	44, // 41: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	45, // 42: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	46, // 43: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	46, // 44: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	47, // 45: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	39, // 46: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	48, // 47: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	49, // 48: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	18, // 49: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	17, // 50: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	19, // 51: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	50, // 52: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	51, // 53: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	36, // 54: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	52, // 55: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	53, // 56: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	54, // 57: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	55, // 58: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	56, // 59: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	57, // 60: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	52, // 61: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	54, // 62: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	55, // 63: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	58, // 64: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	59, // 65: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	60, // 66: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	61, // 67: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	62, // 68: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	63, // 69: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	70, // [70:70] is the sub-list for method output_type
-	70, // [70:70] is the sub-list for method input_type
-	70, // [70:70] is the sub-list for extension type_name
-	70, // [70:70] is the sub-list for extension extendee
-	0,  // [0:70] is the sub-list for field type_name
+	37, // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
+	2,  // 3: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
+	3,  // 4: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
+	4,  // 5: raft.v1.Change.rotate_join_secret:type_name -> raft.v1.RotateJoinSecret
+	5,  // 6: raft.v1.Change.rotate_gossip_keys:type_name -> raft.v1.RotateGossipKeys
+	15, // 7: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
+	16, // 8: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
+	20, // 9: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
+	21, // 10: raft.v1.Change.put_service:type_name -> raft.v1.PutService
+	22, // 11: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
+	25, // 12: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
+	26, // 13: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
+	24, // 14: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
+	23, // 15: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
+	27, // 16: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
+	28, // 17: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
+	31, // 18: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
+	32, // 19: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
+	33, // 20: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
+	6,  // 21: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
+	34, // 22: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
+	7,  // 23: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
+	8,  // 24: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
+	9,  // 25: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
+	29, // 26: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
+	30, // 27: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
+	10, // 28: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
+	14, // 29: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
+	11, // 30: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
+	12, // 31: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
+	13, // 32: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
+	38, // 33: raft.v1.Change.note:type_name -> events.v1.Note
+	39, // 34: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	40, // 35: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	39, // 36: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	41, // 37: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	42, // 38: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	43, // 39: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	44, // 40: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	45, // 41: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	35, // 42: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	46, // 43: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	47, // 44: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	48, // 45: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	48, // 46: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	49, // 47: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	41, // 48: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	50, // 49: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	51, // 50: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	18, // 51: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	17, // 52: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	19, // 53: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	52, // 54: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	53, // 55: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	36, // 56: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	54, // 57: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	55, // 58: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	56, // 59: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	57, // 60: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	58, // 61: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	59, // 62: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	54, // 63: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	56, // 64: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	57, // 65: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	60, // 66: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	61, // 67: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	62, // 68: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	63, // 69: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	64, // 70: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	65, // 71: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	72, // [72:72] is the sub-list for method output_type
+	72, // [72:72] is the sub-list for method input_type
+	72, // [72:72] is the sub-list for extension type_name
+	72, // [72:72] is the sub-list for extension extendee
+	0,  // [0:72] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -3100,6 +3133,7 @@ func file_raft_v1_command_proto_init() {
 		(*Change_UpdateVolume)(nil),
 		(*Change_StartVolumeMove)(nil),
 		(*Change_AdvanceVolumeMove)(nil),
+		(*Change_Note)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -11,7 +11,8 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
-	v1 "github.com/muster/muster/proto/cluster/v1"
+	v11 "github.com/muster/muster/proto/cluster/v1"
+	v1 "github.com/muster/muster/proto/events/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -32,7 +33,9 @@ type SnapshotHeader struct {
 	// index of the last command in it.
 	Index uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	// time at which that command was proposed.
-	Time          *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
+	Time *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
+	// events are those that were kept at that index. They are no part of the state.
+	Events        *v1.Journal `protobuf:"bytes,4,opt,name=events,proto3" json:"events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -84,6 +87,13 @@ func (x *SnapshotHeader) GetIndex() uint64 {
 func (x *SnapshotHeader) GetTime() *timestamppb.Timestamp {
 	if x != nil {
 		return x.Time
+	}
+	return nil
+}
+
+func (x *SnapshotHeader) GetEvents() *v1.Journal {
+	if x != nil {
+		return x.Events
 	}
 	return nil
 }
@@ -146,7 +156,7 @@ func (x *SnapshotItem) GetKind() isSnapshotItem_Kind {
 	return nil
 }
 
-func (x *SnapshotItem) GetCluster() *v1.Cluster {
+func (x *SnapshotItem) GetCluster() *v11.Cluster {
 	if x != nil {
 		if x, ok := x.Kind.(*SnapshotItem_Cluster); ok {
 			return x.Cluster
@@ -155,7 +165,7 @@ func (x *SnapshotItem) GetCluster() *v1.Cluster {
 	return nil
 }
 
-func (x *SnapshotItem) GetSecrets() *v1.ClusterSecrets {
+func (x *SnapshotItem) GetSecrets() *v11.ClusterSecrets {
 	if x != nil {
 		if x, ok := x.Kind.(*SnapshotItem_Secrets); ok {
 			return x.Secrets
@@ -164,7 +174,7 @@ func (x *SnapshotItem) GetSecrets() *v1.ClusterSecrets {
 	return nil
 }
 
-func (x *SnapshotItem) GetNode() *v1.Node {
+func (x *SnapshotItem) GetNode() *v11.Node {
 	if x != nil {
 		if x, ok := x.Kind.(*SnapshotItem_Node); ok {
 			return x.Node
@@ -173,7 +183,7 @@ func (x *SnapshotItem) GetNode() *v1.Node {
 	return nil
 }
 
-func (x *SnapshotItem) GetService() *v1.Service {
+func (x *SnapshotItem) GetService() *v11.Service {
 	if x != nil {
 		if x, ok := x.Kind.(*SnapshotItem_Service); ok {
 			return x.Service
@@ -182,7 +192,7 @@ func (x *SnapshotItem) GetService() *v1.Service {
 	return nil
 }
 
-func (x *SnapshotItem) GetTask() *v1.Task {
+func (x *SnapshotItem) GetTask() *v11.Task {
 	if x != nil {
 		if x, ok := x.Kind.(*SnapshotItem_Task); ok {
 			return x.Task
@@ -209,7 +219,7 @@ func (x *SnapshotItem) GetEnd() *SnapshotEnd {
 	return nil
 }
 
-func (x *SnapshotItem) GetNetwork() *v1.Network {
+func (x *SnapshotItem) GetNetwork() *v11.Network {
 	if x != nil {
 		if x, ok := x.Kind.(*SnapshotItem_Network); ok {
 			return x.Network
@@ -218,7 +228,7 @@ func (x *SnapshotItem) GetNetwork() *v1.Network {
 	return nil
 }
 
-func (x *SnapshotItem) GetFile() *v1.File {
+func (x *SnapshotItem) GetFile() *v11.File {
 	if x != nil {
 		if x, ok := x.Kind.(*SnapshotItem_File); ok {
 			return x.File
@@ -227,7 +237,7 @@ func (x *SnapshotItem) GetFile() *v1.File {
 	return nil
 }
 
-func (x *SnapshotItem) GetFileContent() *v1.FileContent {
+func (x *SnapshotItem) GetFileContent() *v11.FileContent {
 	if x != nil {
 		if x, ok := x.Kind.(*SnapshotItem_FileContent); ok {
 			return x.FileContent
@@ -236,7 +246,7 @@ func (x *SnapshotItem) GetFileContent() *v1.FileContent {
 	return nil
 }
 
-func (x *SnapshotItem) GetVolume() *v1.Volume {
+func (x *SnapshotItem) GetVolume() *v11.Volume {
 	if x != nil {
 		if x, ok := x.Kind.(*SnapshotItem_Volume); ok {
 			return x.Volume
@@ -250,23 +260,23 @@ type isSnapshotItem_Kind interface {
 }
 
 type SnapshotItem_Cluster struct {
-	Cluster *v1.Cluster `protobuf:"bytes,1,opt,name=cluster,proto3,oneof"`
+	Cluster *v11.Cluster `protobuf:"bytes,1,opt,name=cluster,proto3,oneof"`
 }
 
 type SnapshotItem_Secrets struct {
-	Secrets *v1.ClusterSecrets `protobuf:"bytes,2,opt,name=secrets,proto3,oneof"`
+	Secrets *v11.ClusterSecrets `protobuf:"bytes,2,opt,name=secrets,proto3,oneof"`
 }
 
 type SnapshotItem_Node struct {
-	Node *v1.Node `protobuf:"bytes,3,opt,name=node,proto3,oneof"`
+	Node *v11.Node `protobuf:"bytes,3,opt,name=node,proto3,oneof"`
 }
 
 type SnapshotItem_Service struct {
-	Service *v1.Service `protobuf:"bytes,4,opt,name=service,proto3,oneof"`
+	Service *v11.Service `protobuf:"bytes,4,opt,name=service,proto3,oneof"`
 }
 
 type SnapshotItem_Task struct {
-	Task *v1.Task `protobuf:"bytes,5,opt,name=task,proto3,oneof"`
+	Task *v11.Task `protobuf:"bytes,5,opt,name=task,proto3,oneof"`
 }
 
 type SnapshotItem_Request struct {
@@ -279,19 +289,19 @@ type SnapshotItem_End struct {
 }
 
 type SnapshotItem_Network struct {
-	Network *v1.Network `protobuf:"bytes,8,opt,name=network,proto3,oneof"`
+	Network *v11.Network `protobuf:"bytes,8,opt,name=network,proto3,oneof"`
 }
 
 type SnapshotItem_File struct {
-	File *v1.File `protobuf:"bytes,9,opt,name=file,proto3,oneof"`
+	File *v11.File `protobuf:"bytes,9,opt,name=file,proto3,oneof"`
 }
 
 type SnapshotItem_FileContent struct {
-	FileContent *v1.FileContent `protobuf:"bytes,10,opt,name=file_content,json=fileContent,proto3,oneof"`
+	FileContent *v11.FileContent `protobuf:"bytes,10,opt,name=file_content,json=fileContent,proto3,oneof"`
 }
 
 type SnapshotItem_Volume struct {
-	Volume *v1.Volume `protobuf:"bytes,11,opt,name=volume,proto3,oneof"`
+	Volume *v11.Volume `protobuf:"bytes,11,opt,name=volume,proto3,oneof"`
 }
 
 func (*SnapshotItem_Cluster) isSnapshotItem_Kind() {}
@@ -462,11 +472,12 @@ var File_raft_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_raft_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x16raft/v1/snapshot.proto\x12\araft.v1\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"n\n" +
+	"\x16raft/v1/snapshot.proto\x12\araft.v1\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x01\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12.\n" +
-	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xa4\x04\n" +
+	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12*\n" +
+	"\x06events\x18\x04 \x01(\v2\x12.events.v1.JournalR\x06events\"\xa4\x04\n" +
 	"\fSnapshotItem\x12/\n" +
 	"\acluster\x18\x01 \x01(\v2\x13.cluster.v1.ClusterH\x00R\acluster\x126\n" +
 	"\asecrets\x18\x02 \x01(\v2\x1a.cluster.v1.ClusterSecretsH\x00R\asecrets\x12&\n" +
@@ -515,37 +526,39 @@ var (
 		(*AppliedRequest)(nil),        // 2: raft.v1.AppliedRequest
 		(*SnapshotEnd)(nil),           // 3: raft.v1.SnapshotEnd
 		(*timestamppb.Timestamp)(nil), // 4: google.protobuf.Timestamp
-		(*v1.Cluster)(nil),            // 5: cluster.v1.Cluster
-		(*v1.ClusterSecrets)(nil),     // 6: cluster.v1.ClusterSecrets
-		(*v1.Node)(nil),               // 7: cluster.v1.Node
-		(*v1.Service)(nil),            // 8: cluster.v1.Service
-		(*v1.Task)(nil),               // 9: cluster.v1.Task
-		(*v1.Network)(nil),            // 10: cluster.v1.Network
-		(*v1.File)(nil),               // 11: cluster.v1.File
-		(*v1.FileContent)(nil),        // 12: cluster.v1.FileContent
-		(*v1.Volume)(nil),             // 13: cluster.v1.Volume
+		(*v1.Journal)(nil),            // 5: events.v1.Journal
+		(*v11.Cluster)(nil),           // 6: cluster.v1.Cluster
+		(*v11.ClusterSecrets)(nil),    // 7: cluster.v1.ClusterSecrets
+		(*v11.Node)(nil),              // 8: cluster.v1.Node
+		(*v11.Service)(nil),           // 9: cluster.v1.Service
+		(*v11.Task)(nil),              // 10: cluster.v1.Task
+		(*v11.Network)(nil),           // 11: cluster.v1.Network
+		(*v11.File)(nil),              // 12: cluster.v1.File
+		(*v11.FileContent)(nil),       // 13: cluster.v1.FileContent
+		(*v11.Volume)(nil),            // 14: cluster.v1.Volume
 	}
 )
 
 var file_raft_v1_snapshot_proto_depIdxs = []int32{
 	4,  // 0: raft.v1.SnapshotHeader.time:type_name -> google.protobuf.Timestamp
-	5,  // 1: raft.v1.SnapshotItem.cluster:type_name -> cluster.v1.Cluster
-	6,  // 2: raft.v1.SnapshotItem.secrets:type_name -> cluster.v1.ClusterSecrets
-	7,  // 3: raft.v1.SnapshotItem.node:type_name -> cluster.v1.Node
-	8,  // 4: raft.v1.SnapshotItem.service:type_name -> cluster.v1.Service
-	9,  // 5: raft.v1.SnapshotItem.task:type_name -> cluster.v1.Task
-	2,  // 6: raft.v1.SnapshotItem.request:type_name -> raft.v1.AppliedRequest
-	3,  // 7: raft.v1.SnapshotItem.end:type_name -> raft.v1.SnapshotEnd
-	10, // 8: raft.v1.SnapshotItem.network:type_name -> cluster.v1.Network
-	11, // 9: raft.v1.SnapshotItem.file:type_name -> cluster.v1.File
-	12, // 10: raft.v1.SnapshotItem.file_content:type_name -> cluster.v1.FileContent
-	13, // 11: raft.v1.SnapshotItem.volume:type_name -> cluster.v1.Volume
-	4,  // 12: raft.v1.AppliedRequest.at:type_name -> google.protobuf.Timestamp
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	5,  // 1: raft.v1.SnapshotHeader.events:type_name -> events.v1.Journal
+	6,  // 2: raft.v1.SnapshotItem.cluster:type_name -> cluster.v1.Cluster
+	7,  // 3: raft.v1.SnapshotItem.secrets:type_name -> cluster.v1.ClusterSecrets
+	8,  // 4: raft.v1.SnapshotItem.node:type_name -> cluster.v1.Node
+	9,  // 5: raft.v1.SnapshotItem.service:type_name -> cluster.v1.Service
+	10, // 6: raft.v1.SnapshotItem.task:type_name -> cluster.v1.Task
+	2,  // 7: raft.v1.SnapshotItem.request:type_name -> raft.v1.AppliedRequest
+	3,  // 8: raft.v1.SnapshotItem.end:type_name -> raft.v1.SnapshotEnd
+	11, // 9: raft.v1.SnapshotItem.network:type_name -> cluster.v1.Network
+	12, // 10: raft.v1.SnapshotItem.file:type_name -> cluster.v1.File
+	13, // 11: raft.v1.SnapshotItem.file_content:type_name -> cluster.v1.FileContent
+	14, // 12: raft.v1.SnapshotItem.volume:type_name -> cluster.v1.Volume
+	4,  // 13: raft.v1.AppliedRequest.at:type_name -> google.protobuf.Timestamp
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_snapshot_proto_init() }

@@ -712,7 +712,9 @@ type Service struct {
 	Job *JobStatus `protobuf:"bytes,24,opt,name=job,proto3" json:"job,omitempty"`
 	// paused_to_zero: no task of the service runs, and its rollout and schedule stand
 	// still. It keeps its spec and its slots for when it is resumed.
-	PausedToZero  bool `protobuf:"varint,25,opt,name=paused_to_zero,json=pausedToZero,proto3" json:"paused_to_zero,omitempty"`
+	PausedToZero bool `protobuf:"varint,25,opt,name=paused_to_zero,json=pausedToZero,proto3" json:"paused_to_zero,omitempty"`
+	// autoscale is unset unless the cluster chooses the number of replicas.
+	Autoscale     *Autoscale `protobuf:"bytes,26,opt,name=autoscale,proto3" json:"autoscale,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -857,6 +859,13 @@ func (x *Service) GetPausedToZero() bool {
 		return x.PausedToZero
 	}
 	return false
+}
+
+func (x *Service) GetAutoscale() *Autoscale {
+	if x != nil {
+		return x.Autoscale
+	}
+	return nil
 }
 
 // ResolvedImage is what an image of a spec stood for when the cluster asked.
@@ -1057,8 +1066,9 @@ func (x *SpecRecord) GetFiles() []*ResolvedFile {
 	return nil
 }
 
-// ServiceSpec is written by users only; the cluster never edits it. What the
-// cluster finds out or chooses for it stands beside it in Service.
+// ServiceSpec is written by users only, but for the number of replicas while they
+// leave that to the autoscaler. What the cluster finds out or chooses for it
+// stands beside it in Service.
 type ServiceSpec struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -3518,7 +3528,7 @@ var File_cluster_v1_service_proto protoreflect.FileDescriptor
 const file_cluster_v1_service_proto_rawDesc = "" +
 	"\n" +
 	"\x18cluster/v1/service.proto\x12\n" +
-	"cluster.v1\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x16cluster/v1/mount.proto\x1a\x18cluster/v1/network.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xce\x05\n" +
+	"cluster.v1\x1a\x1acluster/v1/autoscale.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x16cluster/v1/mount.proto\x1a\x18cluster/v1/network.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x83\x06\n" +
 	"\aService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -3538,7 +3548,8 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\avirtual\x18\f \x03(\v2\x16.cluster.v1.AttachmentR\avirtual\x12.\n" +
 	"\x05files\x18\r \x03(\v2\x18.cluster.v1.ResolvedFileR\x05files\x12'\n" +
 	"\x03job\x18\x18 \x01(\v2\x15.cluster.v1.JobStatusR\x03job\x12$\n" +
-	"\x0epaused_to_zero\x18\x19 \x01(\bR\fpausedToZeroJ\x04\b\x0e\x10\x0fR\x06run_at\"\x8b\x01\n" +
+	"\x0epaused_to_zero\x18\x19 \x01(\bR\fpausedToZero\x123\n" +
+	"\tautoscale\x18\x1a \x01(\v2\x15.cluster.v1.AutoscaleR\tautoscaleJ\x04\b\x0e\x10\x0fR\x06run_at\"\x8b\x01\n" +
 	"\rResolvedImage\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06pinned\x18\x02 \x01(\tR\x06pinned\x122\n" +
@@ -3931,11 +3942,12 @@ var (
 		(*Attachment)(nil),            // 45: cluster.v1.Attachment
 		(*ResolvedFile)(nil),          // 46: cluster.v1.ResolvedFile
 		(*JobStatus)(nil),             // 47: cluster.v1.JobStatus
-		(*JobPolicy)(nil),             // 48: cluster.v1.JobPolicy
-		(*AttachmentSpec)(nil),        // 49: cluster.v1.AttachmentSpec
-		(*durationpb.Duration)(nil),   // 50: google.protobuf.Duration
-		(*FileReference)(nil),         // 51: cluster.v1.FileReference
-		(*Mount)(nil),                 // 52: cluster.v1.Mount
+		(*Autoscale)(nil),             // 48: cluster.v1.Autoscale
+		(*JobPolicy)(nil),             // 49: cluster.v1.JobPolicy
+		(*AttachmentSpec)(nil),        // 50: cluster.v1.AttachmentSpec
+		(*durationpb.Duration)(nil),   // 51: google.protobuf.Duration
+		(*FileReference)(nil),         // 52: cluster.v1.FileReference
+		(*Mount)(nil),                 // 53: cluster.v1.Mount
 	}
 )
 
@@ -3951,87 +3963,88 @@ var file_cluster_v1_service_proto_depIdxs = []int32{
 	45, // 8: cluster.v1.Service.virtual:type_name -> cluster.v1.Attachment
 	46, // 9: cluster.v1.Service.files:type_name -> cluster.v1.ResolvedFile
 	47, // 10: cluster.v1.Service.job:type_name -> cluster.v1.JobStatus
-	34, // 11: cluster.v1.ResolvedImage.platforms:type_name -> cluster.v1.Platform
-	15, // 12: cluster.v1.SpecRecord.spec:type_name -> cluster.v1.ServiceSpec
-	44, // 13: cluster.v1.SpecRecord.created_at:type_name -> google.protobuf.Timestamp
-	1,  // 14: cluster.v1.SpecRecord.outcome:type_name -> cluster.v1.SpecRecord.Outcome
-	13, // 15: cluster.v1.SpecRecord.images:type_name -> cluster.v1.ResolvedImage
-	35, // 16: cluster.v1.SpecRecord.ports:type_name -> cluster.v1.Port
-	46, // 17: cluster.v1.SpecRecord.files:type_name -> cluster.v1.ResolvedFile
-	40, // 18: cluster.v1.ServiceSpec.labels:type_name -> cluster.v1.ServiceSpec.LabelsEntry
-	22, // 19: cluster.v1.ServiceSpec.task:type_name -> cluster.v1.TaskSpec
-	18, // 20: cluster.v1.ServiceSpec.replicated:type_name -> cluster.v1.ReplicatedMode
-	19, // 21: cluster.v1.ServiceSpec.global:type_name -> cluster.v1.GlobalMode
-	20, // 22: cluster.v1.ServiceSpec.replicated_job:type_name -> cluster.v1.ReplicatedJobMode
-	21, // 23: cluster.v1.ServiceSpec.global_job:type_name -> cluster.v1.GlobalJobMode
-	36, // 24: cluster.v1.ServiceSpec.update:type_name -> cluster.v1.UpdateConfig
-	36, // 25: cluster.v1.ServiceSpec.rollback:type_name -> cluster.v1.UpdateConfig
-	35, // 26: cluster.v1.ServiceSpec.ports:type_name -> cluster.v1.Port
-	2,  // 27: cluster.v1.ServiceSpec.endpoint_mode:type_name -> cluster.v1.ServiceSpec.EndpointMode
-	17, // 28: cluster.v1.ServiceSpec.allow_from:type_name -> cluster.v1.Caller
-	48, // 29: cluster.v1.ServiceSpec.job:type_name -> cluster.v1.JobPolicy
-	16, // 30: cluster.v1.ServiceSpec.depends_on:type_name -> cluster.v1.Dependency
-	3,  // 31: cluster.v1.Dependency.condition:type_name -> cluster.v1.Dependency.Condition
-	6,  // 32: cluster.v1.Caller.protocol:type_name -> cluster.v1.Port.Protocol
-	24, // 33: cluster.v1.TaskSpec.containers:type_name -> cluster.v1.ContainerSpec
-	29, // 34: cluster.v1.TaskSpec.limits:type_name -> cluster.v1.Resources
-	29, // 35: cluster.v1.TaskSpec.reservations:type_name -> cluster.v1.Resources
-	32, // 36: cluster.v1.TaskSpec.restart:type_name -> cluster.v1.RestartPolicy
-	33, // 37: cluster.v1.TaskSpec.placement:type_name -> cluster.v1.Placement
-	26, // 38: cluster.v1.TaskSpec.dns:type_name -> cluster.v1.DNSConfig
-	41, // 39: cluster.v1.TaskSpec.sysctls:type_name -> cluster.v1.TaskSpec.SysctlsEntry
-	49, // 40: cluster.v1.TaskSpec.networks:type_name -> cluster.v1.AttachmentSpec
-	23, // 41: cluster.v1.TaskSpec.log:type_name -> cluster.v1.LogDriver
-	0,  // 42: cluster.v1.TaskSpec.pid:type_name -> cluster.v1.NamespaceMode
-	0,  // 43: cluster.v1.TaskSpec.ipc:type_name -> cluster.v1.NamespaceMode
-	0,  // 44: cluster.v1.TaskSpec.uts:type_name -> cluster.v1.NamespaceMode
-	0,  // 45: cluster.v1.TaskSpec.cgroupns:type_name -> cluster.v1.NamespaceMode
-	42, // 46: cluster.v1.LogDriver.options:type_name -> cluster.v1.LogDriver.OptionsEntry
-	4,  // 47: cluster.v1.ContainerSpec.role:type_name -> cluster.v1.ContainerSpec.Role
-	29, // 48: cluster.v1.ContainerSpec.limits:type_name -> cluster.v1.Resources
-	29, // 49: cluster.v1.ContainerSpec.reservations:type_name -> cluster.v1.Resources
-	43, // 50: cluster.v1.ContainerSpec.labels:type_name -> cluster.v1.ContainerSpec.LabelsEntry
-	50, // 51: cluster.v1.ContainerSpec.stop_grace_period:type_name -> google.protobuf.Duration
-	50, // 52: cluster.v1.ContainerSpec.drain_timeout:type_name -> google.protobuf.Duration
-	28, // 53: cluster.v1.ContainerSpec.health:type_name -> cluster.v1.HealthCheck
-	28, // 54: cluster.v1.ContainerSpec.readiness:type_name -> cluster.v1.HealthCheck
-	27, // 55: cluster.v1.ContainerSpec.ulimits:type_name -> cluster.v1.Ulimit
-	51, // 56: cluster.v1.ContainerSpec.files:type_name -> cluster.v1.FileReference
-	52, // 57: cluster.v1.ContainerSpec.mounts:type_name -> cluster.v1.Mount
-	25, // 58: cluster.v1.ContainerSpec.devices:type_name -> cluster.v1.Device
-	50, // 59: cluster.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
-	50, // 60: cluster.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	50, // 61: cluster.v1.HealthCheck.start_period:type_name -> google.protobuf.Duration
-	50, // 62: cluster.v1.HealthCheck.start_interval:type_name -> google.protobuf.Duration
-	30, // 63: cluster.v1.Resources.blocks:type_name -> cluster.v1.BlockLimit
-	31, // 64: cluster.v1.Resources.generic:type_name -> cluster.v1.GenericResource
-	5,  // 65: cluster.v1.RestartPolicy.condition:type_name -> cluster.v1.RestartPolicy.Condition
-	50, // 66: cluster.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
-	50, // 67: cluster.v1.RestartPolicy.max_delay:type_name -> google.protobuf.Duration
-	50, // 68: cluster.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
-	6,  // 69: cluster.v1.Port.protocol:type_name -> cluster.v1.Port.Protocol
-	7,  // 70: cluster.v1.Port.mode:type_name -> cluster.v1.Port.Mode
-	50, // 71: cluster.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
-	8,  // 72: cluster.v1.UpdateConfig.failure_action:type_name -> cluster.v1.UpdateConfig.FailureAction
-	50, // 73: cluster.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
-	9,  // 74: cluster.v1.UpdateConfig.order:type_name -> cluster.v1.UpdateConfig.Order
-	50, // 75: cluster.v1.UpdateConfig.progress_deadline:type_name -> google.protobuf.Duration
-	10, // 76: cluster.v1.UpdateConfig.promote:type_name -> cluster.v1.UpdateConfig.Promote
-	11, // 77: cluster.v1.UpdateStatus.state:type_name -> cluster.v1.UpdateStatus.State
-	44, // 78: cluster.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
-	44, // 79: cluster.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
-	39, // 80: cluster.v1.UpdateStatus.progress:type_name -> cluster.v1.SlotUpdate
-	11, // 81: cluster.v1.UpdateStatus.paused_from:type_name -> cluster.v1.UpdateStatus.State
-	44, // 82: cluster.v1.UpdateStatus.resumed_at:type_name -> google.protobuf.Timestamp
-	44, // 83: cluster.v1.RebalanceStatus.ended_at:type_name -> google.protobuf.Timestamp
-	44, // 84: cluster.v1.SlotUpdate.started_at:type_name -> google.protobuf.Timestamp
-	44, // 85: cluster.v1.SlotUpdate.running_at:type_name -> google.protobuf.Timestamp
-	44, // 86: cluster.v1.SlotUpdate.done_at:type_name -> google.protobuf.Timestamp
-	87, // [87:87] is the sub-list for method output_type
-	87, // [87:87] is the sub-list for method input_type
-	87, // [87:87] is the sub-list for extension type_name
-	87, // [87:87] is the sub-list for extension extendee
-	0,  // [0:87] is the sub-list for field type_name
+	48, // 11: cluster.v1.Service.autoscale:type_name -> cluster.v1.Autoscale
+	34, // 12: cluster.v1.ResolvedImage.platforms:type_name -> cluster.v1.Platform
+	15, // 13: cluster.v1.SpecRecord.spec:type_name -> cluster.v1.ServiceSpec
+	44, // 14: cluster.v1.SpecRecord.created_at:type_name -> google.protobuf.Timestamp
+	1,  // 15: cluster.v1.SpecRecord.outcome:type_name -> cluster.v1.SpecRecord.Outcome
+	13, // 16: cluster.v1.SpecRecord.images:type_name -> cluster.v1.ResolvedImage
+	35, // 17: cluster.v1.SpecRecord.ports:type_name -> cluster.v1.Port
+	46, // 18: cluster.v1.SpecRecord.files:type_name -> cluster.v1.ResolvedFile
+	40, // 19: cluster.v1.ServiceSpec.labels:type_name -> cluster.v1.ServiceSpec.LabelsEntry
+	22, // 20: cluster.v1.ServiceSpec.task:type_name -> cluster.v1.TaskSpec
+	18, // 21: cluster.v1.ServiceSpec.replicated:type_name -> cluster.v1.ReplicatedMode
+	19, // 22: cluster.v1.ServiceSpec.global:type_name -> cluster.v1.GlobalMode
+	20, // 23: cluster.v1.ServiceSpec.replicated_job:type_name -> cluster.v1.ReplicatedJobMode
+	21, // 24: cluster.v1.ServiceSpec.global_job:type_name -> cluster.v1.GlobalJobMode
+	36, // 25: cluster.v1.ServiceSpec.update:type_name -> cluster.v1.UpdateConfig
+	36, // 26: cluster.v1.ServiceSpec.rollback:type_name -> cluster.v1.UpdateConfig
+	35, // 27: cluster.v1.ServiceSpec.ports:type_name -> cluster.v1.Port
+	2,  // 28: cluster.v1.ServiceSpec.endpoint_mode:type_name -> cluster.v1.ServiceSpec.EndpointMode
+	17, // 29: cluster.v1.ServiceSpec.allow_from:type_name -> cluster.v1.Caller
+	49, // 30: cluster.v1.ServiceSpec.job:type_name -> cluster.v1.JobPolicy
+	16, // 31: cluster.v1.ServiceSpec.depends_on:type_name -> cluster.v1.Dependency
+	3,  // 32: cluster.v1.Dependency.condition:type_name -> cluster.v1.Dependency.Condition
+	6,  // 33: cluster.v1.Caller.protocol:type_name -> cluster.v1.Port.Protocol
+	24, // 34: cluster.v1.TaskSpec.containers:type_name -> cluster.v1.ContainerSpec
+	29, // 35: cluster.v1.TaskSpec.limits:type_name -> cluster.v1.Resources
+	29, // 36: cluster.v1.TaskSpec.reservations:type_name -> cluster.v1.Resources
+	32, // 37: cluster.v1.TaskSpec.restart:type_name -> cluster.v1.RestartPolicy
+	33, // 38: cluster.v1.TaskSpec.placement:type_name -> cluster.v1.Placement
+	26, // 39: cluster.v1.TaskSpec.dns:type_name -> cluster.v1.DNSConfig
+	41, // 40: cluster.v1.TaskSpec.sysctls:type_name -> cluster.v1.TaskSpec.SysctlsEntry
+	50, // 41: cluster.v1.TaskSpec.networks:type_name -> cluster.v1.AttachmentSpec
+	23, // 42: cluster.v1.TaskSpec.log:type_name -> cluster.v1.LogDriver
+	0,  // 43: cluster.v1.TaskSpec.pid:type_name -> cluster.v1.NamespaceMode
+	0,  // 44: cluster.v1.TaskSpec.ipc:type_name -> cluster.v1.NamespaceMode
+	0,  // 45: cluster.v1.TaskSpec.uts:type_name -> cluster.v1.NamespaceMode
+	0,  // 46: cluster.v1.TaskSpec.cgroupns:type_name -> cluster.v1.NamespaceMode
+	42, // 47: cluster.v1.LogDriver.options:type_name -> cluster.v1.LogDriver.OptionsEntry
+	4,  // 48: cluster.v1.ContainerSpec.role:type_name -> cluster.v1.ContainerSpec.Role
+	29, // 49: cluster.v1.ContainerSpec.limits:type_name -> cluster.v1.Resources
+	29, // 50: cluster.v1.ContainerSpec.reservations:type_name -> cluster.v1.Resources
+	43, // 51: cluster.v1.ContainerSpec.labels:type_name -> cluster.v1.ContainerSpec.LabelsEntry
+	51, // 52: cluster.v1.ContainerSpec.stop_grace_period:type_name -> google.protobuf.Duration
+	51, // 53: cluster.v1.ContainerSpec.drain_timeout:type_name -> google.protobuf.Duration
+	28, // 54: cluster.v1.ContainerSpec.health:type_name -> cluster.v1.HealthCheck
+	28, // 55: cluster.v1.ContainerSpec.readiness:type_name -> cluster.v1.HealthCheck
+	27, // 56: cluster.v1.ContainerSpec.ulimits:type_name -> cluster.v1.Ulimit
+	52, // 57: cluster.v1.ContainerSpec.files:type_name -> cluster.v1.FileReference
+	53, // 58: cluster.v1.ContainerSpec.mounts:type_name -> cluster.v1.Mount
+	25, // 59: cluster.v1.ContainerSpec.devices:type_name -> cluster.v1.Device
+	51, // 60: cluster.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
+	51, // 61: cluster.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	51, // 62: cluster.v1.HealthCheck.start_period:type_name -> google.protobuf.Duration
+	51, // 63: cluster.v1.HealthCheck.start_interval:type_name -> google.protobuf.Duration
+	30, // 64: cluster.v1.Resources.blocks:type_name -> cluster.v1.BlockLimit
+	31, // 65: cluster.v1.Resources.generic:type_name -> cluster.v1.GenericResource
+	5,  // 66: cluster.v1.RestartPolicy.condition:type_name -> cluster.v1.RestartPolicy.Condition
+	51, // 67: cluster.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
+	51, // 68: cluster.v1.RestartPolicy.max_delay:type_name -> google.protobuf.Duration
+	51, // 69: cluster.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
+	6,  // 70: cluster.v1.Port.protocol:type_name -> cluster.v1.Port.Protocol
+	7,  // 71: cluster.v1.Port.mode:type_name -> cluster.v1.Port.Mode
+	51, // 72: cluster.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
+	8,  // 73: cluster.v1.UpdateConfig.failure_action:type_name -> cluster.v1.UpdateConfig.FailureAction
+	51, // 74: cluster.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
+	9,  // 75: cluster.v1.UpdateConfig.order:type_name -> cluster.v1.UpdateConfig.Order
+	51, // 76: cluster.v1.UpdateConfig.progress_deadline:type_name -> google.protobuf.Duration
+	10, // 77: cluster.v1.UpdateConfig.promote:type_name -> cluster.v1.UpdateConfig.Promote
+	11, // 78: cluster.v1.UpdateStatus.state:type_name -> cluster.v1.UpdateStatus.State
+	44, // 79: cluster.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
+	44, // 80: cluster.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
+	39, // 81: cluster.v1.UpdateStatus.progress:type_name -> cluster.v1.SlotUpdate
+	11, // 82: cluster.v1.UpdateStatus.paused_from:type_name -> cluster.v1.UpdateStatus.State
+	44, // 83: cluster.v1.UpdateStatus.resumed_at:type_name -> google.protobuf.Timestamp
+	44, // 84: cluster.v1.RebalanceStatus.ended_at:type_name -> google.protobuf.Timestamp
+	44, // 85: cluster.v1.SlotUpdate.started_at:type_name -> google.protobuf.Timestamp
+	44, // 86: cluster.v1.SlotUpdate.running_at:type_name -> google.protobuf.Timestamp
+	44, // 87: cluster.v1.SlotUpdate.done_at:type_name -> google.protobuf.Timestamp
+	88, // [88:88] is the sub-list for method output_type
+	88, // [88:88] is the sub-list for method input_type
+	88, // [88:88] is the sub-list for extension type_name
+	88, // [88:88] is the sub-list for extension extendee
+	0,  // [0:88] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_service_proto_init() }
@@ -4039,6 +4052,7 @@ func file_cluster_v1_service_proto_init() {
 	if File_cluster_v1_service_proto != nil {
 		return
 	}
+	file_cluster_v1_autoscale_proto_init()
 	file_cluster_v1_file_proto_init()
 	file_cluster_v1_job_proto_init()
 	file_cluster_v1_mount_proto_init()

@@ -1507,8 +1507,10 @@ type MeshPort struct {
 	Endpoints []*MeshEndpoint        `protobuf:"bytes,3,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
 	ServiceId string                 `protobuf:"bytes,4,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
 	// host_ip and allow are those of the service's port.
-	HostIp        string   `protobuf:"bytes,5,opt,name=host_ip,json=hostIp,proto3" json:"host_ip,omitempty"`
-	Allow         []string `protobuf:"bytes,6,rep,name=allow,proto3" json:"allow,omitempty"`
+	HostIp string   `protobuf:"bytes,5,opt,name=host_ip,json=hostIp,proto3" json:"host_ip,omitempty"`
+	Allow  []string `protobuf:"bytes,6,rep,name=allow,proto3" json:"allow,omitempty"`
+	// on_demand: without endpoints a node holds connections and wakes the service.
+	OnDemand      bool `protobuf:"varint,7,opt,name=on_demand,json=onDemand,proto3" json:"on_demand,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1583,6 +1585,13 @@ func (x *MeshPort) GetAllow() []string {
 		return x.Allow
 	}
 	return nil
+}
+
+func (x *MeshPort) GetOnDemand() bool {
+	if x != nil {
+		return x.OnDemand
+	}
+	return false
 }
 
 // MeshEndpoint is a task that takes connections.
@@ -1677,8 +1686,10 @@ type MeshService struct {
 	// local: its network is, so of the endpoints only those of the own node count.
 	Local bool `protobuf:"varint,9,opt,name=local,proto3" json:"local,omitempty"`
 	// guarded: nobody calls its tasks there but callers.
-	Guarded       bool          `protobuf:"varint,10,opt,name=guarded,proto3" json:"guarded,omitempty"`
-	Callers       []*MeshCaller `protobuf:"bytes,11,rep,name=callers,proto3" json:"callers,omitempty"`
+	Guarded bool          `protobuf:"varint,10,opt,name=guarded,proto3" json:"guarded,omitempty"`
+	Callers []*MeshCaller `protobuf:"bytes,11,rep,name=callers,proto3" json:"callers,omitempty"`
+	// on_demand is as in MeshPort.
+	OnDemand      bool `protobuf:"varint,12,opt,name=on_demand,json=onDemand,proto3" json:"on_demand,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1788,6 +1799,13 @@ func (x *MeshService) GetCallers() []*MeshCaller {
 		return x.Callers
 	}
 	return nil
+}
+
+func (x *MeshService) GetOnDemand() bool {
+	if x != nil {
+		return x.OnDemand
+	}
+	return false
 }
 
 // MeshCaller is who may call the tasks of a service in one network.
@@ -2437,7 +2455,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\taddresses\x18\b \x03(\tR\taddresses\x12#\n" +
 	"\rwireguard_key\x18\t \x01(\fR\fwireguardKey\x12\x14\n" +
 	"\x05found\x18\n" +
-	" \x03(\tR\x05found\"\xe6\x01\n" +
+	" \x03(\tR\x05found\"\x83\x02\n" +
 	"\bMeshPort\x125\n" +
 	"\bprotocol\x18\x01 \x01(\x0e2\x19.cluster.v1.Port.ProtocolR\bprotocol\x12\x1c\n" +
 	"\tpublished\x18\x02 \x01(\rR\tpublished\x127\n" +
@@ -2445,12 +2463,13 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\n" +
 	"service_id\x18\x04 \x01(\tR\tserviceId\x12\x17\n" +
 	"\ahost_ip\x18\x05 \x01(\tR\x06hostIp\x12\x14\n" +
-	"\x05allow\x18\x06 \x03(\tR\x05allow\"v\n" +
+	"\x05allow\x18\x06 \x03(\tR\x05allow\x12\x1b\n" +
+	"\ton_demand\x18\a \x01(\bR\bonDemand\"v\n" +
 	"\fMeshEndpoint\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1c\n" +
 	"\taddresses\x18\x02 \x03(\tR\taddresses\x12\x16\n" +
 	"\x06target\x18\x03 \x01(\rR\x06target\x12\x17\n" +
-	"\anode_id\x18\x04 \x01(\tR\x06nodeId\"\xfa\x02\n" +
+	"\anode_id\x18\x04 \x01(\tR\x06nodeId\"\x97\x03\n" +
 	"\vMeshService\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x12\x1d\n" +
@@ -2465,7 +2484,8 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\x05local\x18\t \x01(\bR\x05local\x12\x18\n" +
 	"\aguarded\x18\n" +
 	" \x01(\bR\aguarded\x121\n" +
-	"\acallers\x18\v \x03(\v2\x17.dispatch.v1.MeshCallerR\acallers\"s\n" +
+	"\acallers\x18\v \x03(\v2\x17.dispatch.v1.MeshCallerR\acallers\x12\x1b\n" +
+	"\ton_demand\x18\f \x01(\bR\bonDemand\"s\n" +
 	"\n" +
 	"MeshCaller\x12\x1a\n" +
 	"\bprefixes\x18\x01 \x03(\tR\bprefixes\x12\x12\n" +

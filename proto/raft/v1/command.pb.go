@@ -130,6 +130,7 @@ type Change struct {
 	//	*Change_SetRebalanceStatus
 	//	*Change_SetJobStatus
 	//	*Change_PauseService
+	//	*Change_AutoscaleService
 	//	*Change_CreateTask
 	//	*Change_AssignTask
 	//	*Change_SetDesired
@@ -302,6 +303,15 @@ func (x *Change) GetPauseService() *PauseService {
 	if x != nil {
 		if x, ok := x.Kind.(*Change_PauseService); ok {
 			return x.PauseService
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetAutoscaleService() *AutoscaleService {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_AutoscaleService); ok {
+			return x.AutoscaleService
 		}
 	}
 	return nil
@@ -525,6 +535,10 @@ type Change_PauseService struct {
 	PauseService *PauseService `protobuf:"bytes,36,opt,name=pause_service,json=pauseService,proto3,oneof"`
 }
 
+type Change_AutoscaleService struct {
+	AutoscaleService *AutoscaleService `protobuf:"bytes,37,opt,name=autoscale_service,json=autoscaleService,proto3,oneof"`
+}
+
 type Change_CreateTask struct {
 	CreateTask *CreateTask `protobuf:"bytes,11,opt,name=create_task,json=createTask,proto3,oneof"`
 }
@@ -623,6 +637,8 @@ func (*Change_SetRebalanceStatus) isChange_Kind() {}
 func (*Change_SetJobStatus) isChange_Kind() {}
 
 func (*Change_PauseService) isChange_Kind() {}
+
+func (*Change_AutoscaleService) isChange_Kind() {}
 
 func (*Change_CreateTask) isChange_Kind() {}
 
@@ -2055,6 +2071,85 @@ func (x *PauseService) GetPaused() bool {
 	return false
 }
 
+// AutoscaleService sets the policy and the number of replicas of a replicated service
+// at the version named. Another number is recorded as a decision, not in the history.
+type AutoscaleService struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Version uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	// policy is unset to switch autoscaling off; the replicas then stay as they are.
+	Policy        *v11.AutoscalePolicy `protobuf:"bytes,3,opt,name=policy,proto3" json:"policy,omitempty"`
+	Replicas      uint32               `protobuf:"varint,4,opt,name=replicas,proto3" json:"replicas,omitempty"`
+	Reason        string               `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AutoscaleService) Reset() {
+	*x = AutoscaleService{}
+	mi := &file_raft_v1_command_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AutoscaleService) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AutoscaleService) ProtoMessage() {}
+
+func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AutoscaleService.ProtoReflect.Descriptor instead.
+func (*AutoscaleService) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *AutoscaleService) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *AutoscaleService) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *AutoscaleService) GetPolicy() *v11.AutoscalePolicy {
+	if x != nil {
+		return x.Policy
+	}
+	return nil
+}
+
+func (x *AutoscaleService) GetReplicas() uint32 {
+	if x != nil {
+		return x.Replicas
+	}
+	return 0
+}
+
+func (x *AutoscaleService) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 // SetJobStatus replaces the status of a job. Skipped when the service is gone or
 // status.version is not the present one, so no run begins twice.
 type SetJobStatus struct {
@@ -2067,7 +2162,7 @@ type SetJobStatus struct {
 
 func (x *SetJobStatus) Reset() {
 	*x = SetJobStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2079,7 +2174,7 @@ func (x *SetJobStatus) String() string {
 func (*SetJobStatus) ProtoMessage() {}
 
 func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2092,7 +2187,7 @@ func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetJobStatus.ProtoReflect.Descriptor instead.
 func (*SetJobStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SetJobStatus) GetServiceId() string {
@@ -2136,7 +2231,7 @@ type SetUpdateStatus struct {
 
 func (x *SetUpdateStatus) Reset() {
 	*x = SetUpdateStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2148,7 +2243,7 @@ func (x *SetUpdateStatus) String() string {
 func (*SetUpdateStatus) ProtoMessage() {}
 
 func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2161,7 +2256,7 @@ func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUpdateStatus.ProtoReflect.Descriptor instead.
 func (*SetUpdateStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SetUpdateStatus) GetServiceId() string {
@@ -2232,7 +2327,7 @@ type SetRebalanceStatus struct {
 
 func (x *SetRebalanceStatus) Reset() {
 	*x = SetRebalanceStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2244,7 +2339,7 @@ func (x *SetRebalanceStatus) String() string {
 func (*SetRebalanceStatus) ProtoMessage() {}
 
 func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2257,7 +2352,7 @@ func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalanceStatus.ProtoReflect.Descriptor instead.
 func (*SetRebalanceStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SetRebalanceStatus) GetServiceId() string {
@@ -2284,7 +2379,7 @@ type CreateTask struct {
 
 func (x *CreateTask) Reset() {
 	*x = CreateTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2296,7 +2391,7 @@ func (x *CreateTask) String() string {
 func (*CreateTask) ProtoMessage() {}
 
 func (x *CreateTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2309,7 +2404,7 @@ func (x *CreateTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTask.ProtoReflect.Descriptor instead.
 func (*CreateTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CreateTask) GetTask() *v11.Task {
@@ -2335,7 +2430,7 @@ type AssignTask struct {
 
 func (x *AssignTask) Reset() {
 	*x = AssignTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2347,7 +2442,7 @@ func (x *AssignTask) String() string {
 func (*AssignTask) ProtoMessage() {}
 
 func (x *AssignTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2360,7 +2455,7 @@ func (x *AssignTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignTask.ProtoReflect.Descriptor instead.
 func (*AssignTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *AssignTask) GetId() string {
@@ -2405,7 +2500,7 @@ type ConnectTask struct {
 
 func (x *ConnectTask) Reset() {
 	*x = ConnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2417,7 +2512,7 @@ func (x *ConnectTask) String() string {
 func (*ConnectTask) ProtoMessage() {}
 
 func (x *ConnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2430,7 +2525,7 @@ func (x *ConnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectTask.ProtoReflect.Descriptor instead.
 func (*ConnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ConnectTask) GetId() string {
@@ -2472,7 +2567,7 @@ type DisconnectTask struct {
 
 func (x *DisconnectTask) Reset() {
 	*x = DisconnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2484,7 +2579,7 @@ func (x *DisconnectTask) String() string {
 func (*DisconnectTask) ProtoMessage() {}
 
 func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2497,7 +2592,7 @@ func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectTask.ProtoReflect.Descriptor instead.
 func (*DisconnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DisconnectTask) GetId() string {
@@ -2529,7 +2624,7 @@ type SetDesired struct {
 
 func (x *SetDesired) Reset() {
 	*x = SetDesired{}
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2541,7 +2636,7 @@ func (x *SetDesired) String() string {
 func (*SetDesired) ProtoMessage() {}
 
 func (x *SetDesired) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2554,7 +2649,7 @@ func (x *SetDesired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDesired.ProtoReflect.Descriptor instead.
 func (*SetDesired) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetDesired) GetId() string {
@@ -2597,7 +2692,7 @@ type ObserveTask struct {
 
 func (x *ObserveTask) Reset() {
 	*x = ObserveTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2609,7 +2704,7 @@ func (x *ObserveTask) String() string {
 func (*ObserveTask) ProtoMessage() {}
 
 func (x *ObserveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2622,7 +2717,7 @@ func (x *ObserveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveTask.ProtoReflect.Descriptor instead.
 func (*ObserveTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ObserveTask) GetId() string {
@@ -2649,7 +2744,7 @@ type DeleteTask struct {
 
 func (x *DeleteTask) Reset() {
 	*x = DeleteTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2661,7 +2756,7 @@ func (x *DeleteTask) String() string {
 func (*DeleteTask) ProtoMessage() {}
 
 func (x *DeleteTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2674,7 +2769,7 @@ func (x *DeleteTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTask.ProtoReflect.Descriptor instead.
 func (*DeleteTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DeleteTask) GetId() string {
@@ -2694,7 +2789,7 @@ type SetClock struct {
 
 func (x *SetClock) Reset() {
 	*x = SetClock{}
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2706,7 +2801,7 @@ func (x *SetClock) String() string {
 func (*SetClock) ProtoMessage() {}
 
 func (x *SetClock) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2719,14 +2814,14 @@ func (x *SetClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClock.ProtoReflect.Descriptor instead.
 func (*SetClock) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 var File_raft_v1_command_proto protoreflect.FileDescriptor
 
 const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xda\x01\n" +
+	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x1acluster/v1/autoscale.proto\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xda\x01\n" +
 	"\aCommand\x12;\n" +
 	"\vproposed_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"proposedAt\x12)\n" +
@@ -2735,7 +2830,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12\x1d\n" +
 	"\n" +
 	"request_of\x18\x04 \x01(\tR\trequestOf\x12)\n" +
-	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\"\x89\x0f\n" +
+	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\"\xd3\x0f\n" +
 	"\x06Change\x12?\n" +
 	"\x0ecreate_cluster\x18\x01 \x01(\v2\x16.raft.v1.CreateClusterH\x00R\rcreateCluster\x12C\n" +
 	"\x10put_cluster_spec\x18\x02 \x01(\v2\x17.raft.v1.PutClusterSpecH\x00R\x0eputClusterSpec\x12I\n" +
@@ -2752,7 +2847,8 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	" \x01(\v2\x18.raft.v1.SetUpdateStatusH\x00R\x0fsetUpdateStatus\x12O\n" +
 	"\x14set_rebalance_status\x18< \x01(\v2\x1b.raft.v1.SetRebalanceStatusH\x00R\x12setRebalanceStatus\x12=\n" +
 	"\x0eset_job_status\x18# \x01(\v2\x15.raft.v1.SetJobStatusH\x00R\fsetJobStatus\x12<\n" +
-	"\rpause_service\x18$ \x01(\v2\x15.raft.v1.PauseServiceH\x00R\fpauseService\x126\n" +
+	"\rpause_service\x18$ \x01(\v2\x15.raft.v1.PauseServiceH\x00R\fpauseService\x12H\n" +
+	"\x11autoscale_service\x18% \x01(\v2\x19.raft.v1.AutoscaleServiceH\x00R\x10autoscaleService\x126\n" +
 	"\vcreate_task\x18\v \x01(\v2\x13.raft.v1.CreateTaskH\x00R\n" +
 	"createTask\x126\n" +
 	"\vassign_task\x18\f \x01(\v2\x13.raft.v1.AssignTaskH\x00R\n" +
@@ -2878,7 +2974,13 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\fPauseService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x16\n" +
-	"\x06paused\x18\x03 \x01(\bR\x06paused\"\\\n" +
+	"\x06paused\x18\x03 \x01(\bR\x06paused\"\xa5\x01\n" +
+	"\x10AutoscaleService\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\x123\n" +
+	"\x06policy\x18\x03 \x01(\v2\x1b.cluster.v1.AutoscalePolicyR\x06policy\x12\x1a\n" +
+	"\breplicas\x18\x04 \x01(\rR\breplicas\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\"\\\n" +
 	"\fSetJobStatus\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x12-\n" +
@@ -2946,7 +3048,7 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 	file_raft_v1_command_proto_goTypes  = []any{
 		(*Command)(nil),                  // 0: raft.v1.Command
 		(*Change)(nil),                   // 1: raft.v1.Change
@@ -2972,55 +3074,57 @@ var (
 		(*PutService)(nil),               // 21: raft.v1.PutService
 		(*DeleteService)(nil),            // 22: raft.v1.DeleteService
 		(*PauseService)(nil),             // 23: raft.v1.PauseService
-		(*SetJobStatus)(nil),             // 24: raft.v1.SetJobStatus
-		(*SetUpdateStatus)(nil),          // 25: raft.v1.SetUpdateStatus
-		(*SetRebalanceStatus)(nil),       // 26: raft.v1.SetRebalanceStatus
-		(*CreateTask)(nil),               // 27: raft.v1.CreateTask
-		(*AssignTask)(nil),               // 28: raft.v1.AssignTask
-		(*ConnectTask)(nil),              // 29: raft.v1.ConnectTask
-		(*DisconnectTask)(nil),           // 30: raft.v1.DisconnectTask
-		(*SetDesired)(nil),               // 31: raft.v1.SetDesired
-		(*ObserveTask)(nil),              // 32: raft.v1.ObserveTask
-		(*DeleteTask)(nil),               // 33: raft.v1.DeleteTask
-		(*SetClock)(nil),                 // 34: raft.v1.SetClock
-		nil,                              // 35: raft.v1.UpdateVolume.LabelsEntry
-		(*timestamppb.Timestamp)(nil),    // 36: google.protobuf.Timestamp
-		(*v1.Origin)(nil),                // 37: events.v1.Origin
-		(*v1.Note)(nil),                  // 38: events.v1.Note
-		(*v11.ClusterSpec)(nil),          // 39: cluster.v1.ClusterSpec
-		(*v11.AddrPool)(nil),             // 40: cluster.v1.AddrPool
-		v11.NodeRole(0),                  // 41: cluster.v1.NodeRole
-		(*v11.NetworkSpec)(nil),          // 42: cluster.v1.NetworkSpec
-		(*v11.FileSpec)(nil),             // 43: cluster.v1.FileSpec
-		(*v11.VolumeSpec)(nil),           // 44: cluster.v1.VolumeSpec
-		(*v11.VolumePolicy)(nil),         // 45: cluster.v1.VolumePolicy
-		v11.VolumePolicy_Availability(0), // 46: cluster.v1.VolumePolicy.Availability
-		(*v11.VolumeMove)(nil),           // 47: cluster.v1.VolumeMove
-		v11.VolumeMove_Phase(0),          // 48: cluster.v1.VolumeMove.Phase
-		(*v11.NodeSpec)(nil),             // 49: cluster.v1.NodeSpec
-		(*v11.NodeDescription)(nil),      // 50: cluster.v1.NodeDescription
-		(*v11.NodeStatus)(nil),           // 51: cluster.v1.NodeStatus
-		(*v11.NodeImage)(nil),            // 52: cluster.v1.NodeImage
-		(*v11.NodeVolume)(nil),           // 53: cluster.v1.NodeVolume
-		(*v11.ServiceSpec)(nil),          // 54: cluster.v1.ServiceSpec
-		(*v11.Port)(nil),                 // 55: cluster.v1.Port
-		(*v11.ResolvedImage)(nil),        // 56: cluster.v1.ResolvedImage
-		(*v11.ResolvedFile)(nil),         // 57: cluster.v1.ResolvedFile
-		(*v11.JobStatus)(nil),            // 58: cluster.v1.JobStatus
-		(*v11.UpdateStatus)(nil),         // 59: cluster.v1.UpdateStatus
-		(*v11.RebalanceStatus)(nil),      // 60: cluster.v1.RebalanceStatus
-		(*v11.Task)(nil),                 // 61: cluster.v1.Task
-		(*v11.Attachment)(nil),           // 62: cluster.v1.Attachment
-		(*v11.GenericResource)(nil),      // 63: cluster.v1.GenericResource
-		v11.TaskState(0),                 // 64: cluster.v1.TaskState
-		(*v11.TaskStatus)(nil),           // 65: cluster.v1.TaskStatus
+		(*AutoscaleService)(nil),         // 24: raft.v1.AutoscaleService
+		(*SetJobStatus)(nil),             // 25: raft.v1.SetJobStatus
+		(*SetUpdateStatus)(nil),          // 26: raft.v1.SetUpdateStatus
+		(*SetRebalanceStatus)(nil),       // 27: raft.v1.SetRebalanceStatus
+		(*CreateTask)(nil),               // 28: raft.v1.CreateTask
+		(*AssignTask)(nil),               // 29: raft.v1.AssignTask
+		(*ConnectTask)(nil),              // 30: raft.v1.ConnectTask
+		(*DisconnectTask)(nil),           // 31: raft.v1.DisconnectTask
+		(*SetDesired)(nil),               // 32: raft.v1.SetDesired
+		(*ObserveTask)(nil),              // 33: raft.v1.ObserveTask
+		(*DeleteTask)(nil),               // 34: raft.v1.DeleteTask
+		(*SetClock)(nil),                 // 35: raft.v1.SetClock
+		nil,                              // 36: raft.v1.UpdateVolume.LabelsEntry
+		(*timestamppb.Timestamp)(nil),    // 37: google.protobuf.Timestamp
+		(*v1.Origin)(nil),                // 38: events.v1.Origin
+		(*v1.Note)(nil),                  // 39: events.v1.Note
+		(*v11.ClusterSpec)(nil),          // 40: cluster.v1.ClusterSpec
+		(*v11.AddrPool)(nil),             // 41: cluster.v1.AddrPool
+		v11.NodeRole(0),                  // 42: cluster.v1.NodeRole
+		(*v11.NetworkSpec)(nil),          // 43: cluster.v1.NetworkSpec
+		(*v11.FileSpec)(nil),             // 44: cluster.v1.FileSpec
+		(*v11.VolumeSpec)(nil),           // 45: cluster.v1.VolumeSpec
+		(*v11.VolumePolicy)(nil),         // 46: cluster.v1.VolumePolicy
+		v11.VolumePolicy_Availability(0), // 47: cluster.v1.VolumePolicy.Availability
+		(*v11.VolumeMove)(nil),           // 48: cluster.v1.VolumeMove
+		v11.VolumeMove_Phase(0),          // 49: cluster.v1.VolumeMove.Phase
+		(*v11.NodeSpec)(nil),             // 50: cluster.v1.NodeSpec
+		(*v11.NodeDescription)(nil),      // 51: cluster.v1.NodeDescription
+		(*v11.NodeStatus)(nil),           // 52: cluster.v1.NodeStatus
+		(*v11.NodeImage)(nil),            // 53: cluster.v1.NodeImage
+		(*v11.NodeVolume)(nil),           // 54: cluster.v1.NodeVolume
+		(*v11.ServiceSpec)(nil),          // 55: cluster.v1.ServiceSpec
+		(*v11.Port)(nil),                 // 56: cluster.v1.Port
+		(*v11.ResolvedImage)(nil),        // 57: cluster.v1.ResolvedImage
+		(*v11.ResolvedFile)(nil),         // 58: cluster.v1.ResolvedFile
+		(*v11.AutoscalePolicy)(nil),      // 59: cluster.v1.AutoscalePolicy
+		(*v11.JobStatus)(nil),            // 60: cluster.v1.JobStatus
+		(*v11.UpdateStatus)(nil),         // 61: cluster.v1.UpdateStatus
+		(*v11.RebalanceStatus)(nil),      // 62: cluster.v1.RebalanceStatus
+		(*v11.Task)(nil),                 // 63: cluster.v1.Task
+		(*v11.Attachment)(nil),           // 64: cluster.v1.Attachment
+		(*v11.GenericResource)(nil),      // 65: cluster.v1.GenericResource
+		v11.TaskState(0),                 // 66: cluster.v1.TaskState
+		(*v11.TaskStatus)(nil),           // 67: cluster.v1.TaskStatus
 	}
 )
 
 var file_raft_v1_command_proto_depIdxs = []int32{
-	36, // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
+	37, // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
 	1,  // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
-	37, // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
+	38, // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
 	2,  // 3: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
 	3,  // 4: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
 	4,  // 5: raft.v1.Change.rotate_join_secret:type_name -> raft.v1.RotateJoinSecret
@@ -3030,71 +3134,73 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	20, // 9: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
 	21, // 10: raft.v1.Change.put_service:type_name -> raft.v1.PutService
 	22, // 11: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
-	25, // 12: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
-	26, // 13: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
-	24, // 14: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
+	26, // 12: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
+	27, // 13: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
+	25, // 14: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
 	23, // 15: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
-	27, // 16: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
-	28, // 17: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
-	31, // 18: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
-	32, // 19: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
-	33, // 20: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
-	6,  // 21: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
-	34, // 22: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
-	7,  // 23: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
-	8,  // 24: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
-	9,  // 25: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
-	29, // 26: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
-	30, // 27: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
-	10, // 28: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
-	14, // 29: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
-	11, // 30: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
-	12, // 31: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
-	13, // 32: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
-	38, // 33: raft.v1.Change.note:type_name -> events.v1.Note
-	39, // 34: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	40, // 35: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	39, // 36: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	41, // 37: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	42, // 38: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	43, // 39: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	44, // 40: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	45, // 41: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	35, // 42: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	46, // 43: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	47, // 44: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	48, // 45: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	48, // 46: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	49, // 47: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	41, // 48: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	50, // 49: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	51, // 50: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	18, // 51: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	17, // 52: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	19, // 53: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	52, // 54: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	53, // 55: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	36, // 56: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	54, // 57: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	55, // 58: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	56, // 59: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	57, // 60: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	58, // 61: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	59, // 62: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	54, // 63: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	56, // 64: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	57, // 65: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	60, // 66: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	61, // 67: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	62, // 68: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	63, // 69: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	64, // 70: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	65, // 71: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	72, // [72:72] is the sub-list for method output_type
-	72, // [72:72] is the sub-list for method input_type
-	72, // [72:72] is the sub-list for extension type_name
-	72, // [72:72] is the sub-list for extension extendee
-	0,  // [0:72] is the sub-list for field type_name
+	24, // 16: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
+	28, // 17: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
+	29, // 18: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
+	32, // 19: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
+	33, // 20: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
+	34, // 21: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
+	6,  // 22: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
+	35, // 23: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
+	7,  // 24: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
+	8,  // 25: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
+	9,  // 26: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
+	30, // 27: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
+	31, // 28: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
+	10, // 29: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
+	14, // 30: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
+	11, // 31: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
+	12, // 32: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
+	13, // 33: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
+	39, // 34: raft.v1.Change.note:type_name -> events.v1.Note
+	40, // 35: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	41, // 36: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	40, // 37: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	42, // 38: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	43, // 39: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	44, // 40: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	45, // 41: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	46, // 42: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	36, // 43: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	47, // 44: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	48, // 45: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	49, // 46: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	49, // 47: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	50, // 48: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	42, // 49: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	51, // 50: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	52, // 51: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	18, // 52: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	17, // 53: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	19, // 54: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	53, // 55: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	54, // 56: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	37, // 57: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	55, // 58: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	56, // 59: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	57, // 60: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	58, // 61: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	59, // 62: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
+	60, // 63: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	61, // 64: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	55, // 65: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	57, // 66: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	58, // 67: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	62, // 68: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	63, // 69: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	64, // 70: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	65, // 71: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	66, // 72: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	67, // 73: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	74, // [74:74] is the sub-list for method output_type
+	74, // [74:74] is the sub-list for method input_type
+	74, // [74:74] is the sub-list for extension type_name
+	74, // [74:74] is the sub-list for extension extendee
+	0,  // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -3116,6 +3222,7 @@ func file_raft_v1_command_proto_init() {
 		(*Change_SetRebalanceStatus)(nil),
 		(*Change_SetJobStatus)(nil),
 		(*Change_PauseService)(nil),
+		(*Change_AutoscaleService)(nil),
 		(*Change_CreateTask)(nil),
 		(*Change_AssignTask)(nil),
 		(*Change_SetDesired)(nil),
@@ -3141,7 +3248,7 @@ func file_raft_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_command_proto_rawDesc), len(file_raft_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   36,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -769,6 +769,105 @@ func (*LeaveClusterResponse) Descriptor() ([]byte, []int) {
 	return file_node_v1_local_proto_rawDescGZIP(), []int{9}
 }
 
+type CreateDashboardLinkRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// role is what the session may do: viewer, operator or admin.
+	Role          string `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateDashboardLinkRequest) Reset() {
+	*x = CreateDashboardLinkRequest{}
+	mi := &file_node_v1_local_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateDashboardLinkRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateDashboardLinkRequest) ProtoMessage() {}
+
+func (x *CreateDashboardLinkRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_v1_local_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateDashboardLinkRequest.ProtoReflect.Descriptor instead.
+func (*CreateDashboardLinkRequest) Descriptor() ([]byte, []int) {
+	return file_node_v1_local_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *CreateDashboardLinkRequest) GetRole() string {
+	if x != nil {
+		return x.Role
+	}
+	return ""
+}
+
+type CreateDashboardLinkResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Url   string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
+	// fingerprint is the SHA-256 of the dashboard's certificate in hex, if that is
+	// self-signed.
+	Fingerprint   string `protobuf:"bytes,2,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateDashboardLinkResponse) Reset() {
+	*x = CreateDashboardLinkResponse{}
+	mi := &file_node_v1_local_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateDashboardLinkResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateDashboardLinkResponse) ProtoMessage() {}
+
+func (x *CreateDashboardLinkResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_node_v1_local_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateDashboardLinkResponse.ProtoReflect.Descriptor instead.
+func (*CreateDashboardLinkResponse) Descriptor() ([]byte, []int) {
+	return file_node_v1_local_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *CreateDashboardLinkResponse) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *CreateDashboardLinkResponse) GetFingerprint() string {
+	if x != nil {
+		return x.Fingerprint
+	}
+	return ""
+}
+
 type DiagnoseRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -777,7 +876,7 @@ type DiagnoseRequest struct {
 
 func (x *DiagnoseRequest) Reset() {
 	*x = DiagnoseRequest{}
-	mi := &file_node_v1_local_proto_msgTypes[10]
+	mi := &file_node_v1_local_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -789,7 +888,7 @@ func (x *DiagnoseRequest) String() string {
 func (*DiagnoseRequest) ProtoMessage() {}
 
 func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[10]
+	mi := &file_node_v1_local_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -802,7 +901,7 @@ func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseRequest.ProtoReflect.Descriptor instead.
 func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{10}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{12}
 }
 
 type DiagnoseResponse struct {
@@ -820,7 +919,7 @@ type DiagnoseResponse struct {
 
 func (x *DiagnoseResponse) Reset() {
 	*x = DiagnoseResponse{}
-	mi := &file_node_v1_local_proto_msgTypes[11]
+	mi := &file_node_v1_local_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -832,7 +931,7 @@ func (x *DiagnoseResponse) String() string {
 func (*DiagnoseResponse) ProtoMessage() {}
 
 func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[11]
+	mi := &file_node_v1_local_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -845,7 +944,7 @@ func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseResponse.ProtoReflect.Descriptor instead.
 func (*DiagnoseResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{11}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DiagnoseResponse) GetDifferences() []string {
@@ -886,7 +985,7 @@ type FetchBlobRequest struct {
 
 func (x *FetchBlobRequest) Reset() {
 	*x = FetchBlobRequest{}
-	mi := &file_node_v1_local_proto_msgTypes[12]
+	mi := &file_node_v1_local_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -898,7 +997,7 @@ func (x *FetchBlobRequest) String() string {
 func (*FetchBlobRequest) ProtoMessage() {}
 
 func (x *FetchBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[12]
+	mi := &file_node_v1_local_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -911,7 +1010,7 @@ func (x *FetchBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchBlobRequest.ProtoReflect.Descriptor instead.
 func (*FetchBlobRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{12}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *FetchBlobRequest) GetDigest() string {
@@ -940,7 +1039,7 @@ type FetchBlobResponse struct {
 
 func (x *FetchBlobResponse) Reset() {
 	*x = FetchBlobResponse{}
-	mi := &file_node_v1_local_proto_msgTypes[13]
+	mi := &file_node_v1_local_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -952,7 +1051,7 @@ func (x *FetchBlobResponse) String() string {
 func (*FetchBlobResponse) ProtoMessage() {}
 
 func (x *FetchBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[13]
+	mi := &file_node_v1_local_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -965,7 +1064,7 @@ func (x *FetchBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchBlobResponse.ProtoReflect.Descriptor instead.
 func (*FetchBlobResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{13}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *FetchBlobResponse) GetData() []byte {
@@ -1049,7 +1148,12 @@ const file_node_v1_local_proto_rawDesc = "" +
 	"\x04addr\x18\x01 \x01(\tR\x04addr\"+\n" +
 	"\x13LeaveClusterRequest\x12\x14\n" +
 	"\x05force\x18\x01 \x01(\bR\x05force\"\x16\n" +
-	"\x14LeaveClusterResponse\"\x11\n" +
+	"\x14LeaveClusterResponse\"6\n" +
+	"\x1aCreateDashboardLinkRequest\x12\x18\n" +
+	"\x04role\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04role\"Q\n" +
+	"\x1bCreateDashboardLinkResponse\x12\x10\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\x12 \n" +
+	"\vfingerprint\x18\x02 \x01(\tR\vfingerprint\"\x11\n" +
 	"\x0fDiagnoseRequest\"\x8f\x01\n" +
 	"\x10DiagnoseResponse\x12 \n" +
 	"\vdifferences\x18\x01 \x03(\tR\vdifferences\x12#\n" +
@@ -1062,14 +1166,15 @@ const file_node_v1_local_proto_rawDesc = "" +
 	"\x11FetchBlobResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x1d\n" +
 	"\n" +
-	"size_bytes\x18\x02 \x01(\x03R\tsizeBytes2\x8f\x04\n" +
+	"size_bytes\x18\x02 \x01(\x03R\tsizeBytes2\x80\x05\n" +
 	"\fLocalService\x12Q\n" +
 	"\tGetStatus\x12\x19.node.v1.GetStatusRequest\x1a\x1a.node.v1.GetStatusResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12W\n" +
 	"\vInitCluster\x12\x1b.node.v1.InitClusterRequest\x1a\x1c.node.v1.InitClusterResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12W\n" +
 	"\vJoinCluster\x12\x1b.node.v1.JoinClusterRequest\x1a\x1c.node.v1.JoinClusterResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12N\n" +
 	"\bMoveNode\x12\x18.node.v1.MoveNodeRequest\x1a\x19.node.v1.MoveNodeResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12Z\n" +
 	"\fLeaveCluster\x12\x1c.node.v1.LeaveClusterRequest\x1a\x1d.node.v1.LeaveClusterResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12N\n" +
-	"\bDiagnose\x12\x18.node.v1.DiagnoseRequest\x1a\x19.node.v1.DiagnoseResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x042c\n" +
+	"\bDiagnose\x12\x18.node.v1.DiagnoseRequest\x1a\x19.node.v1.DiagnoseResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12o\n" +
+	"\x13CreateDashboardLink\x12#.node.v1.CreateDashboardLinkRequest\x1a$.node.v1.CreateDashboardLinkResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x042c\n" +
 	"\vPeerService\x12T\n" +
 	"\tFetchBlob\x12\x19.node.v1.FetchBlobRequest\x1a\x1a.node.v1.FetchBlobResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x02\x02\x030\x01B\x85\x01\n" +
 	"\vcom.node.v1B\n" +
@@ -1089,52 +1194,56 @@ func file_node_v1_local_proto_rawDescGZIP() []byte {
 
 var (
 	file_node_v1_local_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-	file_node_v1_local_proto_msgTypes  = make([]protoimpl.MessageInfo, 14)
+	file_node_v1_local_proto_msgTypes  = make([]protoimpl.MessageInfo, 16)
 	file_node_v1_local_proto_goTypes   = []any{
-		GetStatusResponse_State(0),   // 0: node.v1.GetStatusResponse.State
-		(*GetStatusRequest)(nil),     // 1: node.v1.GetStatusRequest
-		(*GetStatusResponse)(nil),    // 2: node.v1.GetStatusResponse
-		(*InitClusterRequest)(nil),   // 3: node.v1.InitClusterRequest
-		(*InitClusterResponse)(nil),  // 4: node.v1.InitClusterResponse
-		(*JoinClusterRequest)(nil),   // 5: node.v1.JoinClusterRequest
-		(*JoinClusterResponse)(nil),  // 6: node.v1.JoinClusterResponse
-		(*MoveNodeRequest)(nil),      // 7: node.v1.MoveNodeRequest
-		(*MoveNodeResponse)(nil),     // 8: node.v1.MoveNodeResponse
-		(*LeaveClusterRequest)(nil),  // 9: node.v1.LeaveClusterRequest
-		(*LeaveClusterResponse)(nil), // 10: node.v1.LeaveClusterResponse
-		(*DiagnoseRequest)(nil),      // 11: node.v1.DiagnoseRequest
-		(*DiagnoseResponse)(nil),     // 12: node.v1.DiagnoseResponse
-		(*FetchBlobRequest)(nil),     // 13: node.v1.FetchBlobRequest
-		(*FetchBlobResponse)(nil),    // 14: node.v1.FetchBlobResponse
-		v1.NodeRole(0),               // 15: cluster.v1.NodeRole
-		v1.NodeSpec_Availability(0),  // 16: cluster.v1.NodeSpec.Availability
-		(*v1.ClusterSpec)(nil),       // 17: cluster.v1.ClusterSpec
+		GetStatusResponse_State(0),          // 0: node.v1.GetStatusResponse.State
+		(*GetStatusRequest)(nil),            // 1: node.v1.GetStatusRequest
+		(*GetStatusResponse)(nil),           // 2: node.v1.GetStatusResponse
+		(*InitClusterRequest)(nil),          // 3: node.v1.InitClusterRequest
+		(*InitClusterResponse)(nil),         // 4: node.v1.InitClusterResponse
+		(*JoinClusterRequest)(nil),          // 5: node.v1.JoinClusterRequest
+		(*JoinClusterResponse)(nil),         // 6: node.v1.JoinClusterResponse
+		(*MoveNodeRequest)(nil),             // 7: node.v1.MoveNodeRequest
+		(*MoveNodeResponse)(nil),            // 8: node.v1.MoveNodeResponse
+		(*LeaveClusterRequest)(nil),         // 9: node.v1.LeaveClusterRequest
+		(*LeaveClusterResponse)(nil),        // 10: node.v1.LeaveClusterResponse
+		(*CreateDashboardLinkRequest)(nil),  // 11: node.v1.CreateDashboardLinkRequest
+		(*CreateDashboardLinkResponse)(nil), // 12: node.v1.CreateDashboardLinkResponse
+		(*DiagnoseRequest)(nil),             // 13: node.v1.DiagnoseRequest
+		(*DiagnoseResponse)(nil),            // 14: node.v1.DiagnoseResponse
+		(*FetchBlobRequest)(nil),            // 15: node.v1.FetchBlobRequest
+		(*FetchBlobResponse)(nil),           // 16: node.v1.FetchBlobResponse
+		v1.NodeRole(0),                      // 17: cluster.v1.NodeRole
+		v1.NodeSpec_Availability(0),         // 18: cluster.v1.NodeSpec.Availability
+		(*v1.ClusterSpec)(nil),              // 19: cluster.v1.ClusterSpec
 	}
 )
 
 var file_node_v1_local_proto_depIdxs = []int32{
 	0,  // 0: node.v1.GetStatusResponse.state:type_name -> node.v1.GetStatusResponse.State
-	15, // 1: node.v1.GetStatusResponse.role:type_name -> cluster.v1.NodeRole
-	16, // 2: node.v1.InitClusterRequest.availability:type_name -> cluster.v1.NodeSpec.Availability
-	17, // 3: node.v1.InitClusterRequest.spec:type_name -> cluster.v1.ClusterSpec
-	16, // 4: node.v1.JoinClusterRequest.availability:type_name -> cluster.v1.NodeSpec.Availability
-	15, // 5: node.v1.JoinClusterResponse.role:type_name -> cluster.v1.NodeRole
+	17, // 1: node.v1.GetStatusResponse.role:type_name -> cluster.v1.NodeRole
+	18, // 2: node.v1.InitClusterRequest.availability:type_name -> cluster.v1.NodeSpec.Availability
+	19, // 3: node.v1.InitClusterRequest.spec:type_name -> cluster.v1.ClusterSpec
+	18, // 4: node.v1.JoinClusterRequest.availability:type_name -> cluster.v1.NodeSpec.Availability
+	17, // 5: node.v1.JoinClusterResponse.role:type_name -> cluster.v1.NodeRole
 	1,  // 6: node.v1.LocalService.GetStatus:input_type -> node.v1.GetStatusRequest
 	3,  // 7: node.v1.LocalService.InitCluster:input_type -> node.v1.InitClusterRequest
 	5,  // 8: node.v1.LocalService.JoinCluster:input_type -> node.v1.JoinClusterRequest
 	7,  // 9: node.v1.LocalService.MoveNode:input_type -> node.v1.MoveNodeRequest
 	9,  // 10: node.v1.LocalService.LeaveCluster:input_type -> node.v1.LeaveClusterRequest
-	11, // 11: node.v1.LocalService.Diagnose:input_type -> node.v1.DiagnoseRequest
-	13, // 12: node.v1.PeerService.FetchBlob:input_type -> node.v1.FetchBlobRequest
-	2,  // 13: node.v1.LocalService.GetStatus:output_type -> node.v1.GetStatusResponse
-	4,  // 14: node.v1.LocalService.InitCluster:output_type -> node.v1.InitClusterResponse
-	6,  // 15: node.v1.LocalService.JoinCluster:output_type -> node.v1.JoinClusterResponse
-	8,  // 16: node.v1.LocalService.MoveNode:output_type -> node.v1.MoveNodeResponse
-	10, // 17: node.v1.LocalService.LeaveCluster:output_type -> node.v1.LeaveClusterResponse
-	12, // 18: node.v1.LocalService.Diagnose:output_type -> node.v1.DiagnoseResponse
-	14, // 19: node.v1.PeerService.FetchBlob:output_type -> node.v1.FetchBlobResponse
-	13, // [13:20] is the sub-list for method output_type
-	6,  // [6:13] is the sub-list for method input_type
+	13, // 11: node.v1.LocalService.Diagnose:input_type -> node.v1.DiagnoseRequest
+	11, // 12: node.v1.LocalService.CreateDashboardLink:input_type -> node.v1.CreateDashboardLinkRequest
+	15, // 13: node.v1.PeerService.FetchBlob:input_type -> node.v1.FetchBlobRequest
+	2,  // 14: node.v1.LocalService.GetStatus:output_type -> node.v1.GetStatusResponse
+	4,  // 15: node.v1.LocalService.InitCluster:output_type -> node.v1.InitClusterResponse
+	6,  // 16: node.v1.LocalService.JoinCluster:output_type -> node.v1.JoinClusterResponse
+	8,  // 17: node.v1.LocalService.MoveNode:output_type -> node.v1.MoveNodeResponse
+	10, // 18: node.v1.LocalService.LeaveCluster:output_type -> node.v1.LeaveClusterResponse
+	14, // 19: node.v1.LocalService.Diagnose:output_type -> node.v1.DiagnoseResponse
+	12, // 20: node.v1.LocalService.CreateDashboardLink:output_type -> node.v1.CreateDashboardLinkResponse
+	16, // 21: node.v1.PeerService.FetchBlob:output_type -> node.v1.FetchBlobResponse
+	14, // [14:22] is the sub-list for method output_type
+	6,  // [6:14] is the sub-list for method input_type
 	6,  // [6:6] is the sub-list for extension type_name
 	6,  // [6:6] is the sub-list for extension extendee
 	0,  // [0:6] is the sub-list for field type_name
@@ -1151,7 +1260,7 @@ func file_node_v1_local_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_v1_local_proto_rawDesc), len(file_node_v1_local_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   14,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

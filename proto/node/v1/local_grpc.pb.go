@@ -20,12 +20,13 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	LocalService_GetStatus_FullMethodName    = "/node.v1.LocalService/GetStatus"
-	LocalService_InitCluster_FullMethodName  = "/node.v1.LocalService/InitCluster"
-	LocalService_JoinCluster_FullMethodName  = "/node.v1.LocalService/JoinCluster"
-	LocalService_MoveNode_FullMethodName     = "/node.v1.LocalService/MoveNode"
-	LocalService_LeaveCluster_FullMethodName = "/node.v1.LocalService/LeaveCluster"
-	LocalService_Diagnose_FullMethodName     = "/node.v1.LocalService/Diagnose"
+	LocalService_GetStatus_FullMethodName           = "/node.v1.LocalService/GetStatus"
+	LocalService_InitCluster_FullMethodName         = "/node.v1.LocalService/InitCluster"
+	LocalService_JoinCluster_FullMethodName         = "/node.v1.LocalService/JoinCluster"
+	LocalService_MoveNode_FullMethodName            = "/node.v1.LocalService/MoveNode"
+	LocalService_LeaveCluster_FullMethodName        = "/node.v1.LocalService/LeaveCluster"
+	LocalService_Diagnose_FullMethodName            = "/node.v1.LocalService/Diagnose"
+	LocalService_CreateDashboardLink_FullMethodName = "/node.v1.LocalService/CreateDashboardLink"
 )
 
 // LocalServiceClient is the client API for LocalService service.
@@ -47,6 +48,9 @@ type LocalServiceClient interface {
 	// Diagnose compares the kernel with what it should hold, and asks other
 	// nodes and tasks for an answer along the ways that requests take.
 	Diagnose(ctx context.Context, in *DiagnoseRequest, opts ...grpc.CallOption) (*DiagnoseResponse, error)
+	// CreateDashboardLink returns a link that starts one session of the dashboard
+	// that this daemon serves. It fails as FailedPrecondition if it serves none.
+	CreateDashboardLink(ctx context.Context, in *CreateDashboardLinkRequest, opts ...grpc.CallOption) (*CreateDashboardLinkResponse, error)
 }
 
 type localServiceClient struct {
@@ -117,6 +121,16 @@ func (c *localServiceClient) Diagnose(ctx context.Context, in *DiagnoseRequest, 
 	return out, nil
 }
 
+func (c *localServiceClient) CreateDashboardLink(ctx context.Context, in *CreateDashboardLinkRequest, opts ...grpc.CallOption) (*CreateDashboardLinkResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CreateDashboardLinkResponse)
+	err := c.cc.Invoke(ctx, LocalService_CreateDashboardLink_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // LocalServiceServer is the server API for LocalService service.
 // All implementations must embed UnimplementedLocalServiceServer
 // for forward compatibility.
@@ -136,6 +150,9 @@ type LocalServiceServer interface {
 	// Diagnose compares the kernel with what it should hold, and asks other
 	// nodes and tasks for an answer along the ways that requests take.
 	Diagnose(context.Context, *DiagnoseRequest) (*DiagnoseResponse, error)
+	// CreateDashboardLink returns a link that starts one session of the dashboard
+	// that this daemon serves. It fails as FailedPrecondition if it serves none.
+	CreateDashboardLink(context.Context, *CreateDashboardLinkRequest) (*CreateDashboardLinkResponse, error)
 	mustEmbedUnimplementedLocalServiceServer()
 }
 
@@ -168,6 +185,10 @@ func (UnimplementedLocalServiceServer) LeaveCluster(context.Context, *LeaveClust
 
 func (UnimplementedLocalServiceServer) Diagnose(context.Context, *DiagnoseRequest) (*DiagnoseResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Diagnose not implemented")
+}
+
+func (UnimplementedLocalServiceServer) CreateDashboardLink(context.Context, *CreateDashboardLinkRequest) (*CreateDashboardLinkResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CreateDashboardLink not implemented")
 }
 func (UnimplementedLocalServiceServer) mustEmbedUnimplementedLocalServiceServer() {}
 func (UnimplementedLocalServiceServer) testEmbeddedByValue()                      {}
@@ -298,6 +319,24 @@ func _LocalService_Diagnose_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _LocalService_CreateDashboardLink_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CreateDashboardLinkRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LocalServiceServer).CreateDashboardLink(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LocalService_CreateDashboardLink_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LocalServiceServer).CreateDashboardLink(ctx, req.(*CreateDashboardLinkRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // LocalService_ServiceDesc is the grpc.ServiceDesc for LocalService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -328,6 +367,10 @@ var LocalService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Diagnose",
 			Handler:    _LocalService_Diagnose_Handler,
+		},
+		{
+			MethodName: "CreateDashboardLink",
+			Handler:    _LocalService_CreateDashboardLink_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

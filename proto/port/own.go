@@ -13,6 +13,10 @@ import (
 // WireGuard's own users nor other container networks have it (51820, 51821, 51871).
 const Wireguard = 7947
 
+// maxHTTPPorts is for the dashboard and the metrics. A node that claims more would
+// keep services from publishing them.
+const maxHTTPPorts = 2
+
 // OfNode returns the ports on which the node says that it listens for the
 // cluster, each once, ordered. What is no address with a port says nothing.
 func OfNode(n *clusterpb.Node) []Key {
@@ -24,6 +28,10 @@ func OfNode(n *clusterpb.Node) []Key {
 	}
 	if number, ok := numberOf(n.GetDescription().GetGossipAddr()); ok {
 		own = append(own, TCP(number), UDP(number))
+	}
+	http := n.GetDescription().GetHttpPorts()
+	for _, number := range http[:min(len(http), maxHTTPPorts)] {
+		own = append(own, TCP(number))
 	}
 	if len(n.GetDescription().GetWireguardKey()) > 0 {
 		own = append(own, UDP(Wireguard))

@@ -39,6 +39,9 @@ type Config struct {
 
 	// Network is how the node reaches others and is reached.
 	Network Network
+	// HTTPPorts are the TCP ports on which the daemon serves HTTP. No service may
+	// publish them.
+	HTTPPorts []uint32
 	// GossipPort is the membership port, tcp and udp.
 	GossipPort uint16
 	// Gossip joins the membership gossip.

@@ -41,6 +41,9 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 		Heard:    m.gossip.heard,
 		Log:      m.log.With("part", "worker"),
 	}
+	for _, number := range m.node.cfg.HTTPPorts {
+		cfg.Own = append(cfg.Own, port.TCP(number))
+	}
 	if m.manager != nil {
 		cfg.Local = m.settings.Advertise.String()
 	}
@@ -61,6 +64,7 @@ func (m *member) describe(ctx context.Context) (*clusterpb.NodeDescription, erro
 	if err != nil {
 		return nil, err
 	}
+	d.HttpPorts = cfg.HTTPPorts
 	d.Troubles, d.Warnings = m.machine.Troubles.Now()
 	d.Warnings = append(d.Warnings, m.gossip.warnings()...)
 	return d, nil

@@ -443,7 +443,10 @@ type NodeDescription struct {
 	// devices are the paths in /dev and the CDI names of the node's devices, sorted.
 	// A path that ends in a slash is a directory whose content is not listed. Empty
 	// if the node does not say.
-	Devices       []string `protobuf:"bytes,60,rep,name=devices,proto3" json:"devices,omitempty"`
+	Devices []string `protobuf:"bytes,60,rep,name=devices,proto3" json:"devices,omitempty"`
+	// http_ports are the TCP ports on which the daemon serves HTTP, such as the
+	// dashboard's.
+	HttpPorts     []uint32 `protobuf:"varint,70,rep,packed,name=http_ports,json=httpPorts,proto3" json:"http_ports,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -607,6 +610,13 @@ func (x *NodeDescription) GetWireguardKey() []byte {
 func (x *NodeDescription) GetDevices() []string {
 	if x != nil {
 		return x.Devices
+	}
+	return nil
+}
+
+func (x *NodeDescription) GetHttpPorts() []uint32 {
+	if x != nil {
+		return x.HttpPorts
 	}
 	return nil
 }
@@ -817,7 +827,7 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\x18AVAILABILITY_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13AVAILABILITY_ACTIVE\x10\x01\x12\x16\n" +
 	"\x12AVAILABILITY_PAUSE\x10\x02\x12\x16\n" +
-	"\x12AVAILABILITY_DRAIN\x10\x03\"\xd6\x05\n" +
+	"\x12AVAILABILITY_DRAIN\x10\x03\"\xf5\x05\n" +
 	"\x0fNodeDescription\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x120\n" +
 	"\bplatform\x18\x02 \x01(\v2\x14.cluster.v1.PlatformR\bplatform\x123\n" +
@@ -839,7 +849,9 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\x03mtu\x18\x10 \x01(\rR\x03mtu\x12#\n" +
 	"\rencrypted_mtu\x18\x12 \x01(\rR\fencryptedMtu\x12#\n" +
 	"\rwireguard_key\x18\x11 \x01(\fR\fwireguardKey\x12\x18\n" +
-	"\adevices\x18< \x03(\tR\adevices\x1a9\n" +
+	"\adevices\x18< \x03(\tR\adevices\x12\x1d\n" +
+	"\n" +
+	"http_ports\x18F \x03(\rR\thttpPorts\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xba\x02\n" +

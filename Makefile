@@ -61,8 +61,12 @@ bin/runc: $(RUNTIME_MODULE) | setup
 	@touch $@
 
 .PHONY: setup
-setup: ## Install the system packages that building, running and testing need.
+setup: ## Install the system packages that building, running and the demo need.
 	@tools/setup
+
+.PHONY: setup-tests
+setup-tests: setup ## Install those that only tests and benchmarks need.
+	@tools/setup --tests
 
 .PHONY: clean
 clean: ## Remove everything that was built.
@@ -108,7 +112,7 @@ figures: ## Print how large files, functions, types and packages are, and how mu
 
 # Quick first, slowest last.
 .PHONY: test
-test: setup proto-check lint race root-test ## Check everything: source, unit tests, then real nodes.
+test: setup-tests proto-check lint race root-test ## Check everything: source, unit tests, then real nodes.
 
 # What the machine would have to be prepared for skips itself under -short; what is skipped and why: go test -short -v.
 .PHONY: unit
@@ -122,7 +126,7 @@ race: $(RUNTIME) ## Run all unit tests with the race detector, in random order.
 
 # One package and three stories at a time: real nodes share one machine, and a starved node looks like a dead one.
 .PHONY: root-test
-root-test: setup build ## Run the tests on real nodes: needs root, takes minutes.
+root-test: setup-tests build ## Run the tests on real nodes: needs root, takes minutes.
 	go test -vet=off -count=1 -p 1 -parallel 3 -timeout 40m $$(go list ./... | grep '$(REAL)')
 
 # The short form, with as many requests as there is time for, is one of the tests on real nodes.
@@ -146,7 +150,7 @@ cover: ## Report the coverage of the unit tests.
 	go tool cover -func=coverage.out | tail -1
 
 .PHONY: bench
-bench: setup build ## Measure the figures that the README and docs/performance.md quote.
+bench: setup-tests build ## Measure the figures that the README and docs/performance.md quote.
 	go test -run '^$$' -bench . -benchtime 1x -p 1 -timeout 60m ./integration/bench/... ./ingress/... ./manager ./manager/scheduler
 
 .PHONY: demo

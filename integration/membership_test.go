@@ -200,8 +200,7 @@ func TestEveryMethodKeepsItsCallers(t *testing.T) {
 					}
 					asked++
 					err := invoke(ctx, conn, name)
-					unserved := to == w2 && errdefs.IsNotImplemented(err)
-					if !errdefs.IsPermissionDenied(err) && !unserved {
+					if !errdefs.IsPermissionDenied(err) {
 						t.Errorf("%s may call %s on %s: %v", kind, name, to.Name, err)
 					}
 				})

@@ -3,19 +3,14 @@ package manager
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/muster/muster/dispatcher"
-	"github.com/muster/muster/dispatcher/mtls"
-	"github.com/muster/muster/dispatcher/rpcerror"
 	"github.com/muster/muster/manager/api"
 	"github.com/muster/muster/manager/api/service"
 	"github.com/muster/muster/manager/ca"
@@ -26,7 +21,6 @@ import (
 	"github.com/muster/muster/manager/orchestrator/update"
 	"github.com/muster/muster/manager/scheduler"
 	capb "github.com/muster/muster/proto/ca/v1"
-	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -61,7 +55,7 @@ type Manager struct {
 	cfg        Config
 	dispatcher *dispatcher.Server
 	broker     *logbroker.Broker
-	inside     *inside
+	inside     *forward.Inside // what only the leader answers
 	director   director
 }
 
@@ -75,10 +69,10 @@ func New(cfg Config) (*Manager, error) {
 	})
 	m.broker = logbroker.New(logbroker.Config{Store: cfg.Store, Nodes: m.dispatcher, Log: cfg.Log.With("part", "logs")})
 	var err error
-	if m.inside, err = newInside(m.register, m.Standing); err != nil {
+	if m.inside, err = forward.NewInside(m.register, m.Standing); err != nil {
 		return nil, err
 	}
-	m.director.inside = m.inside.conn
+	m.director.inside = m.inside.Conn
 	return m, nil
 }
 
@@ -123,7 +117,7 @@ func (m *Manager) Suspect(nodeID string) { m.dispatcher.Suspect(nodeID) }
 func (m *Manager) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return m.cfg.Store.Run(ctx) })
-	g.Go(func() error { return m.inside.run(ctx) })
+	g.Go(func() error { return m.inside.Run(ctx) })
 	g.Go(func() error { return m.director.run(ctx) })
 	g.Go(func() error { //nolint:contextcheck // a term has its own, which ends with it
 		for term := range m.cfg.Store.Leadership() {
@@ -135,39 +129,4 @@ func (m *Manager) Run(ctx context.Context) error {
 	})
 	err := g.Wait()
 	return errors.Join(err, m.director.leader.close())
-}
-
-// inside is the server of what only the leader can answer. It listens in
-// memory, so that nothing but this manager's own handlers reaches it, and looks
-// again at who calls: it knows best who was removed.
-type inside struct {
-	listener *bufconn.Listener
-	server   *grpc.Server
-	conn     *grpc.ClientConn
-}
-
-func newInside(register func(grpc.ServiceRegistrar), standing mtls.Standing) (*inside, error) {
-	in := &inside{listener: bufconn.Listen(1 << 18)}
-	gate := mtls.Gate{Peer: call.Forwarded, Standing: standing}
-	opts := append(append(rpcerror.ServerOptions(), gate.ServerOptions()...), grpc.MaxRecvMsgSize(call.MaxMessage))
-	in.server = grpc.NewServer(opts...)
-	register(in.server)
-	var err error
-	in.conn, err = grpc.NewClient("passthrough:leader",
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return in.listener.DialContext(ctx) }),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(call.MaxMessage)),
-		grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		return nil, fmt.Errorf("connect to the server inside: %w", err)
-	}
-	return in, nil
-}
-
-func (in *inside) run(ctx context.Context) error {
-	stop := context.AfterFunc(ctx, in.server.Stop)
-	defer stop()
-	if err := in.server.Serve(in.listener); err != nil && !errors.Is(err, grpc.ErrServerStopped) && ctx.Err() == nil {
-		return fmt.Errorf("serve inside: %w", err)
-	}
-	return in.conn.Close()
 }

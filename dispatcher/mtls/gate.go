@@ -68,10 +68,10 @@ func (g Gate) enter(ctx context.Context, method string, now time.Time) (context.
 		return nil, err
 	}
 	rule, _ := call.Lookup(method)
-	// A manager hands on only what it does not answer itself, which is what the
-	// leader answers. Only there, and only a manager, is believed about who
-	// calls: for all other calls the certificate says it.
-	if peer.Kind == call.Manager && rule.Leader && call.IsForwarded(ctx) {
+	// A manager hands on only what the leader or a certain node answers. Only
+	// there, and only a manager, is believed about who calls: for all other
+	// calls the certificate says it.
+	if peer.Kind == call.Manager && (rule.Leader || rule.Target) && call.IsForwarded(ctx) {
 		return g.enterForwarded(ctx, peer, method, rule, now)
 	}
 	if err := permit(rule, method, peer); err != nil {

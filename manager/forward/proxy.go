@@ -36,23 +36,29 @@ func Handler(direct Director) grpc.StreamHandler {
 		if err != nil {
 			return err
 		}
-		outgoing, err := call.Forward(in.Context())
-		if err != nil {
-			return err
-		}
-		// Ending this context ends the outgoing stream and its goroutine.
-		ctx, cancel := context.WithCancel(outgoing)
-		defer cancel()
-		desc := &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}
-		out, err := conn.NewStream(ctx, desc, method, grpc.ForceCodecV2(Codec()))
-		if err == nil {
-			err = pipe(in, out)
-		}
-		if status.Code(err) == codes.Canceled && in.Context().Err() == nil {
-			return status.Errorf(codes.Unavailable, "the call was cut off, as when another manager takes the lead: %s", status.Convert(err).Message())
-		}
+		return proxy(in, conn, method, "another manager takes the lead")
+	}
+}
+
+// proxy makes the call that in serves on conn. usually is what tends to have
+// happened when the other side cancels it.
+func proxy(in grpc.ServerStream, conn *grpc.ClientConn, method, usually string) error {
+	outgoing, err := call.Forward(in.Context())
+	if err != nil {
 		return err
 	}
+	// Ending this context ends the outgoing stream and its goroutine.
+	ctx, cancel := context.WithCancel(outgoing)
+	defer cancel()
+	desc := &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}
+	out, err := conn.NewStream(ctx, desc, method, grpc.ForceCodecV2(Codec()))
+	if err == nil {
+		err = pipe(in, out)
+	}
+	if status.Code(err) == codes.Canceled && in.Context().Err() == nil {
+		return status.Errorf(codes.Unavailable, "the call was cut off, as when %s: %s", usually, status.Convert(err).Message())
+	}
+	return err
 }
 
 // pipe copies both ways until the answering side has ended.

@@ -15,8 +15,9 @@ type Rule struct {
 	// Write methods change something that is kept.
 	Write bool
 	// Leader methods are answered by the manager that leads, whichever manager
-	// is asked; others by the node that is asked.
-	Leader bool
+	// is asked; Target methods by the node that the call names ([To]); others
+	// by the node that is asked.
+	Leader, Target bool
 	// Callers are those who may call it.
 	Callers Callers
 }
@@ -53,7 +54,8 @@ func ruleOf(method protoreflect.MethodDescriptor) (r Rule, ok bool) {
 	for _, c := range callers {
 		r.Callers |= setOf(c)
 	}
-	r.Write, r.Leader = effect == callpb.Effect_EFFECT_WRITE, answer == callpb.Answer_ANSWER_LEADER
+	r.Write = effect == callpb.Effect_EFFECT_WRITE
+	r.Leader, r.Target = answer == callpb.Answer_ANSWER_LEADER, answer == callpb.Answer_ANSWER_TARGET
 	known := effect != callpb.Effect_EFFECT_UNSPECIFIED && answer != callpb.Answer_ANSWER_UNSPECIFIED && r.Callers != 0
 	return r, known
 }

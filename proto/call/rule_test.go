@@ -77,7 +77,7 @@ func TestLookup(t *testing.T) {
 		"/member.v1.MemberService/Leave":             {Write: true, Leader: true, Callers: call.AnyNode},
 		"/node.v1.LocalService/LeaveCluster":         {Write: true, Callers: call.Local},
 		"/node.v1.PeerService/FetchBlob":             {Callers: call.AnyNode},
-		"/node.v1.TraceService/TryConnection":        {Callers: call.Manager},
+		"/node.v1.TraceService/TryConnection":        {Target: true, Callers: call.Manager},
 	}
 	for method, want := range tests {
 		if got, ok := call.Lookup(method); !ok || got != want {

@@ -9,10 +9,10 @@ import (
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/connectivity"
 
 	"github.com/muster/muster/dispatcher/agent"
 	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/manager/forward"
 )
 
 const (
@@ -128,14 +128,9 @@ func (c connector) connected(ctx context.Context, addr string) (*grpc.ClientConn
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
-	defer cancel()
-	conn.Connect()
-	for s := conn.GetState(); s == connectivity.Idle || s == connectivity.Connecting; s = conn.GetState() {
-		if !conn.WaitForStateChange(ctx, s) {
-			silent := fmt.Errorf("manager at %s: no answer within %s: %w", addr, connectTimeout, errdefs.ErrUnavailable)
-			return nil, errors.Join(silent, conn.Close())
-		}
+	if !forward.Connect(ctx, conn, connectTimeout) {
+		silent := fmt.Errorf("manager at %s: no answer within %s: %w", addr, connectTimeout, errdefs.ErrUnavailable)
+		return nil, errors.Join(silent, conn.Close())
 	}
 	return conn, nil
 }

@@ -40,6 +40,11 @@ func (c connector) forwarding(addr string) (*grpc.ClientConn, error) {
 	return c.client(addr, mtls.AnyManager())
 }
 
+// relaying is a connection to the node of that id that hands calls on as they are.
+func (c connector) relaying(nodeID, addr string) (*grpc.ClientConn, error) {
+	return c.client(addr, mtls.Peer{NodeID: nodeID})
+}
+
 // raft opens a raft stream to the manager of that id at addr.
 func (c connector) raft(ctx context.Context, nodeID, addr string) (net.Conn, error) {
 	return listen.DialRaft(ctx, nodeID, addr, c.network.Dial, c.credentials)

@@ -38,7 +38,7 @@ func (n *Node) ServeLocal(ctx context.Context, l net.Listener, s Answers) error 
 	server := grpc.NewServer(append(opts,
 		grpc.Creds(listen.ServerCredentials()),
 		grpc.ForceServerCodecV2(forward.Codec()),
-		grpc.UnknownServiceHandler(n.toManager),
+		grpc.UnknownServiceHandler(n.toCluster),
 		grpc.MaxRecvMsgSize(call.MaxMessage),
 	)...)
 	nodepb.RegisterLocalServiceServer(server, s)
@@ -56,17 +56,13 @@ func (n *Node) localPrincipal(ctx context.Context) (call.Principal, error) {
 	return p, err
 }
 
-// toManager hands what a user asks of the cluster to this node's manager.
-func (n *Node) toManager(srv any, stream grpc.ServerStream) error {
+// toCluster hands what a user asks of the cluster to whoever answers it.
+func (n *Node) toCluster(srv any, stream grpc.ServerStream) error {
 	m := n.member.Load()
-	switch {
-	case m == nil:
+	if m == nil {
 		return fmt.Errorf("this node is in no cluster: create one with \"muster swarm init\" or join one with \"muster swarm join\": %w", errdefs.ErrFailedPrecondition)
-	case m.manager == nil:
-		return fmt.Errorf("this node is a worker, which knows only its own tasks: run the command on a manager (%s): %w",
-			list(m.managers()), errdefs.ErrFailedPrecondition)
 	}
-	return m.manager.Handler()(srv, stream)
+	return route(m, errdefs.ErrFailedPrecondition)(srv, stream)
 }
 
 func list(addrs []string) string {

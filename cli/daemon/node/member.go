@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/manager"
+	"github.com/muster/muster/manager/forward"
 	"github.com/muster/muster/manager/founding"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	memberpb "github.com/muster/muster/proto/member/v1"
@@ -43,6 +44,7 @@ type member struct {
 	gossip  *gossiper
 
 	listener *listen.Listener
+	targets  *forward.Inside // answers the calls that name this node
 
 	cancel context.CancelFunc
 	ended  chan error
@@ -95,6 +97,9 @@ func (m *member) assemble(ctx context.Context) (run func(context.Context) error,
 	db, err := m.assembleWorker()
 	if err != nil {
 		return nil, errors.Join(err, m.closeStore(ctx))
+	}
+	if m.targets, err = forward.NewInside(func(s grpc.ServiceRegistrar) { registerTargets(s, m) }, m.standing); err != nil { //nolint:contextcheck // each call has its own
+		return nil, errors.Join(err, db.Close(), m.closeStore(ctx))
 	}
 	return func(ctx context.Context) error {
 		err := m.run(ctx)
@@ -164,6 +169,7 @@ func (m *member) run(ctx context.Context) error {
 	}
 	base.Go(func() error { return serve(inner, server, calls) })
 	base.Go(func() error { return serve(inner, strangers, asked) })
+	g.Go(func() error { return m.targets.Run(gctx) })
 	g.Go(func() error { return m.machine.Run(gctx) })
 	g.Go(func() error { return m.machine.Troubles.Run(gctx) })
 	g.Go(func() error { return m.machine.Plane.Run(gctx) })

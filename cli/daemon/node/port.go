@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
 
@@ -84,14 +85,12 @@ func (m *member) server(limits []grpc.ServerOption) *grpc.Server {
 	opts = append(opts,
 		grpc.Creds(listen.ServerCredentials()),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
+		grpc.ForceServerCodecV2(forward.Codec()),
+		grpc.UnknownServiceHandler(route(m, errdefs.ErrNotImplemented)), // by which a joining node knows a worker
 	)
-	if m.manager != nil {
-		opts = append(opts, grpc.ForceServerCodecV2(forward.Codec()), grpc.UnknownServiceHandler(m.manager.Handler()))
-	}
 	s := grpc.NewServer(opts...)
 	nodepb.RegisterPeerServiceServer(s, m.node.cfg.Content)
 	nodepb.RegisterVolumeDataServiceServer(s, volumes.Server{Store: m.machine.Volumes})
-	nodepb.RegisterTraceServiceServer(s, tracing{machine: m.machine})
 	if m.manager != nil {
 		m.manager.Register(s)
 	}

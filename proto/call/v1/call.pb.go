@@ -87,6 +87,9 @@ const (
 	Answer_ANSWER_LEADER Answer = 1
 	// NODE: the node that is asked.
 	Answer_ANSWER_NODE Answer = 2
+	// TARGET: the node that the call names, or else the one that is asked. Any
+	// manager relays the call to it.
+	Answer_ANSWER_TARGET Answer = 3
 )
 
 // Enum value maps for Answer.
@@ -95,11 +98,13 @@ var (
 		0: "ANSWER_UNSPECIFIED",
 		1: "ANSWER_LEADER",
 		2: "ANSWER_NODE",
+		3: "ANSWER_TARGET",
 	}
 	Answer_value = map[string]int32{
 		"ANSWER_UNSPECIFIED": 0,
 		"ANSWER_LEADER":      1,
 		"ANSWER_NODE":        2,
+		"ANSWER_TARGET":      3,
 	}
 )
 
@@ -254,11 +259,12 @@ const file_call_v1_call_proto_rawDesc = "" +
 	"\x06Effect\x12\x16\n" +
 	"\x12EFFECT_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vEFFECT_READ\x10\x01\x12\x10\n" +
-	"\fEFFECT_WRITE\x10\x02*D\n" +
+	"\fEFFECT_WRITE\x10\x02*W\n" +
 	"\x06Answer\x12\x16\n" +
 	"\x12ANSWER_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rANSWER_LEADER\x10\x01\x12\x0f\n" +
-	"\vANSWER_NODE\x10\x02*o\n" +
+	"\vANSWER_NODE\x10\x02\x12\x11\n" +
+	"\rANSWER_TARGET\x10\x03*o\n" +
 	"\x06Caller\x12\x16\n" +
 	"\x12CALLER_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10CALLER_ANONYMOUS\x10\x01\x12\x11\n" +

@@ -1,0 +1,54 @@
+package forward
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/dispatcher/rpcerror"
+	"github.com/muster/muster/proto/call"
+)
+
+// Inside is a server at which forwarded calls end. It listens in memory, so that
+// nothing but this process reaches it, and checks the caller once more.
+type Inside struct {
+	// Conn leads to the server.
+	Conn *grpc.ClientConn
+
+	listener *bufconn.Listener
+	server   *grpc.Server
+}
+
+// NewInside returns a server of the services that register registers.
+func NewInside(register func(grpc.ServiceRegistrar), standing mtls.Standing) (*Inside, error) {
+	in := &Inside{listener: bufconn.Listen(1 << 18)}
+	gate := mtls.Gate{Peer: call.Forwarded, Standing: standing}
+	opts := append(append(rpcerror.ServerOptions(), gate.ServerOptions()...), grpc.MaxRecvMsgSize(call.MaxMessage))
+	in.server = grpc.NewServer(opts...)
+	register(in.server)
+	var err error
+	in.Conn, err = grpc.NewClient("passthrough:inside",
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return in.listener.DialContext(ctx) }),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(call.MaxMessage)),
+		grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		return nil, fmt.Errorf("connect to the server inside: %w", err)
+	}
+	return in, nil
+}
+
+// Run serves until ctx is done, which cuts off the calls under way.
+func (in *Inside) Run(ctx context.Context) error {
+	stop := context.AfterFunc(ctx, in.server.Stop)
+	defer stop()
+	if err := in.server.Serve(in.listener); err != nil && !errors.Is(err, grpc.ErrServerStopped) && ctx.Err() == nil {
+		return fmt.Errorf("serve inside: %w", err)
+	}
+	return in.Conn.Close()
+}

@@ -1,0 +1,89 @@
+package forward
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/status"
+
+	"github.com/muster/muster/dispatcher/rpcerror"
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// connectTimeout bounds connecting to a node: a machine that is gone does not refuse.
+const connectTimeout = 3 * time.Second
+
+// Relay brings a call to the node that it names ([call.To]). The leader has no
+// part in it, so such a call outlives elections and needs no quorum.
+type Relay struct {
+	// Self is the id of this node, and Inside leads to what it answers itself.
+	Self   string
+	Inside *grpc.ClientConn
+	// Find returns another node, or why this one cannot relay to it.
+	Find func(nodeID string) (*clusterpb.Node, error)
+	// Dial prepares a connection to a node's control port that leaves errors as they come.
+	Dial func(nodeID, addr string) (*grpc.ClientConn, error)
+}
+
+// Handler relays the calls of [call.Rule.Target] methods and leaves all others
+// to rest. Use it with grpc.UnknownServiceHandler. Unavailable means that the
+// node was not reached, or was lost during the call.
+func (r Relay) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
+	return func(srv any, in grpc.ServerStream) error {
+		method, _ := grpc.Method(in.Context())
+		if rule, _ := call.Lookup(method); !rule.Target {
+			return rest(srv, in)
+		}
+		switch target := call.Target(in.Context()); {
+		case target == "" || target == r.Self:
+			return proxy(in, r.Inside, method, "its daemon stops")
+		case call.IsForwarded(in.Context()):
+			return fmt.Errorf("a call for node %q was relayed to node %s: %w", target, r.Self, errdefs.ErrFailedPrecondition)
+		default:
+			return r.relay(in, target, method)
+		}
+	}
+}
+
+// relay gives each call a connection of its own, so that a large copy does not
+// delay the keystrokes of a shell.
+func (r Relay) relay(in grpc.ServerStream, nodeID, method string) error {
+	n, err := r.Find(nodeID)
+	if err != nil {
+		return err
+	}
+	name, addr := n.GetDescription().GetHostname(), n.GetDescription().GetControlAddr()
+	conn, err := r.Dial(nodeID, addr)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if !Connect(in.Context(), conn, connectTimeout) {
+		return fmt.Errorf("node %s at %s: no answer within %s: %w", name, addr, connectTimeout, errdefs.ErrUnavailable)
+	}
+	err = proxy(in, conn, method, "its daemon stops")
+	if status.Code(err) == codes.Unavailable {
+		return fmt.Errorf("node %s: %w", name, rpcerror.FromWire(err))
+	}
+	return err
+}
+
+// Connect waits until conn is made or has failed, and reports whether either
+// happened in time. The first call on it tells why it failed.
+func Connect(ctx context.Context, conn *grpc.ClientConn, limit time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	conn.Connect()
+	for s := conn.GetState(); s == connectivity.Idle || s == connectivity.Connecting; s = conn.GetState() {
+		if !conn.WaitForStateChange(ctx, s) {
+			return false
+		}
+	}
+	return true
+}

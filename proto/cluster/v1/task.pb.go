@@ -125,6 +125,68 @@ func (TaskState) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_task_proto_rawDescGZIP(), []int{0}
 }
 
+// Failure is a kind of error that no other field shows.
+type TaskStatus_Failure int32
+
+const (
+	TaskStatus_FAILURE_UNSPECIFIED     TaskStatus_Failure = 0
+	TaskStatus_FAILURE_IMAGE_NOT_FOUND TaskStatus_Failure = 1
+	// REGISTRY_DENIED: the registry wants a login, or another one.
+	TaskStatus_FAILURE_REGISTRY_DENIED      TaskStatus_Failure = 2
+	TaskStatus_FAILURE_REGISTRY_UNAVAILABLE TaskStatus_Failure = 3
+	// COMMAND: the program is not in the image, or cannot be executed.
+	TaskStatus_FAILURE_COMMAND TaskStatus_Failure = 4
+	// NO_SPACE: the node's disk is full.
+	TaskStatus_FAILURE_NO_SPACE TaskStatus_Failure = 5
+)
+
+// Enum value maps for TaskStatus_Failure.
+var (
+	TaskStatus_Failure_name = map[int32]string{
+		0: "FAILURE_UNSPECIFIED",
+		1: "FAILURE_IMAGE_NOT_FOUND",
+		2: "FAILURE_REGISTRY_DENIED",
+		3: "FAILURE_REGISTRY_UNAVAILABLE",
+		4: "FAILURE_COMMAND",
+		5: "FAILURE_NO_SPACE",
+	}
+	TaskStatus_Failure_value = map[string]int32{
+		"FAILURE_UNSPECIFIED":          0,
+		"FAILURE_IMAGE_NOT_FOUND":      1,
+		"FAILURE_REGISTRY_DENIED":      2,
+		"FAILURE_REGISTRY_UNAVAILABLE": 3,
+		"FAILURE_COMMAND":              4,
+		"FAILURE_NO_SPACE":             5,
+	}
+)
+
+func (x TaskStatus_Failure) Enum() *TaskStatus_Failure {
+	p := new(TaskStatus_Failure)
+	*p = x
+	return p
+}
+
+func (x TaskStatus_Failure) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (TaskStatus_Failure) Descriptor() protoreflect.EnumDescriptor {
+	return file_cluster_v1_task_proto_enumTypes[1].Descriptor()
+}
+
+func (TaskStatus_Failure) Type() protoreflect.EnumType {
+	return &file_cluster_v1_task_proto_enumTypes[1]
+}
+
+func (x TaskStatus_Failure) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use TaskStatus_Failure.Descriptor instead.
+func (TaskStatus_Failure) EnumDescriptor() ([]byte, []int) {
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{1, 0}
+}
+
 type ContainerStatus_State int32
 
 const (
@@ -167,11 +229,11 @@ func (x ContainerStatus_State) String() string {
 }
 
 func (ContainerStatus_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_task_proto_enumTypes[1].Descriptor()
+	return file_cluster_v1_task_proto_enumTypes[2].Descriptor()
 }
 
 func (ContainerStatus_State) Type() protoreflect.EnumType {
-	return &file_cluster_v1_task_proto_enumTypes[1]
+	return &file_cluster_v1_task_proto_enumTypes[2]
 }
 
 func (x ContainerStatus_State) Number() protoreflect.EnumNumber {
@@ -219,11 +281,11 @@ func (x HealthStatus_State) String() string {
 }
 
 func (HealthStatus_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_task_proto_enumTypes[2].Descriptor()
+	return file_cluster_v1_task_proto_enumTypes[3].Descriptor()
 }
 
 func (HealthStatus_State) Type() protoreflect.EnumType {
-	return &file_cluster_v1_task_proto_enumTypes[2]
+	return &file_cluster_v1_task_proto_enumTypes[3]
 }
 
 func (x HealthStatus_State) Number() protoreflect.EnumNumber {
@@ -592,7 +654,9 @@ type TaskStatus struct {
 	Health *HealthStatus `protobuf:"bytes,8,opt,name=health,proto3" json:"health,omitempty"`
 	// unready: the task is RUNNING but must get no new connections, because a
 	// readiness check fails or its pod is shutting down. message says which.
-	Unready       bool `protobuf:"varint,20,opt,name=unready,proto3" json:"unready,omitempty"`
+	Unready bool `protobuf:"varint,20,opt,name=unready,proto3" json:"unready,omitempty"`
+	// failure is the kind of err, for programs.
+	Failure       TaskStatus_Failure `protobuf:"varint,30,opt,name=failure,proto3,enum=cluster.v1.TaskStatus_Failure" json:"failure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -688,6 +752,13 @@ func (x *TaskStatus) GetUnready() bool {
 		return x.Unready
 	}
 	return false
+}
+
+func (x *TaskStatus) GetFailure() TaskStatus_Failure {
+	if x != nil {
+		return x.Failure
+	}
+	return TaskStatus_FAILURE_UNSPECIFIED
 }
 
 // ContainerStatus tells about one container of a task and its process.
@@ -996,7 +1067,7 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\x0edesired_reason\x18\x16 \x01(\tR\rdesiredReason\x1a@\n" +
 	"\x12ServiceLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x86\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xec\x04\n" +
 	"\n" +
 	"TaskStatus\x12+\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x15.cluster.v1.TaskStateR\x05state\x12*\n" +
@@ -1011,7 +1082,15 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"host_ports\x18\a \x03(\v2\x10.cluster.v1.PortR\thostPorts\x120\n" +
 	"\x06health\x18\b \x01(\v2\x18.cluster.v1.HealthStatusR\x06health\x12\x18\n" +
-	"\aunready\x18\x14 \x01(\bR\aunready\"\x88\x04\n" +
+	"\aunready\x18\x14 \x01(\bR\aunready\x128\n" +
+	"\afailure\x18\x1e \x01(\x0e2\x1e.cluster.v1.TaskStatus.FailureR\afailure\"\xa9\x01\n" +
+	"\aFailure\x12\x17\n" +
+	"\x13FAILURE_UNSPECIFIED\x10\x00\x12\x1b\n" +
+	"\x17FAILURE_IMAGE_NOT_FOUND\x10\x01\x12\x1b\n" +
+	"\x17FAILURE_REGISTRY_DENIED\x10\x02\x12 \n" +
+	"\x1cFAILURE_REGISTRY_UNAVAILABLE\x10\x03\x12\x13\n" +
+	"\x0fFAILURE_COMMAND\x10\x04\x12\x14\n" +
+	"\x10FAILURE_NO_SPACE\x10\x05\"\x88\x04\n" +
 	"\x0fContainerStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03pid\x18\x02 \x01(\rR\x03pid\x12\x1b\n" +
@@ -1081,62 +1160,64 @@ func file_cluster_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+	file_cluster_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
 	file_cluster_v1_task_proto_msgTypes  = make([]protoimpl.MessageInfo, 6)
 	file_cluster_v1_task_proto_goTypes   = []any{
 		TaskState(0),                  // 0: cluster.v1.TaskState
-		ContainerStatus_State(0),      // 1: cluster.v1.ContainerStatus.State
-		HealthStatus_State(0),         // 2: cluster.v1.HealthStatus.State
-		(*Task)(nil),                  // 3: cluster.v1.Task
-		(*TaskStatus)(nil),            // 4: cluster.v1.TaskStatus
-		(*ContainerStatus)(nil),       // 5: cluster.v1.ContainerStatus
-		(*HealthStatus)(nil),          // 6: cluster.v1.HealthStatus
-		(*HealthResult)(nil),          // 7: cluster.v1.HealthResult
-		nil,                           // 8: cluster.v1.Task.ServiceLabelsEntry
-		(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
-		(*TaskSpec)(nil),              // 10: cluster.v1.TaskSpec
-		(*ResolvedImage)(nil),         // 11: cluster.v1.ResolvedImage
-		(*ResolvedFile)(nil),          // 12: cluster.v1.ResolvedFile
-		(*Port)(nil),                  // 13: cluster.v1.Port
-		(*Attachment)(nil),            // 14: cluster.v1.Attachment
-		(*GenericResource)(nil),       // 15: cluster.v1.GenericResource
+		TaskStatus_Failure(0),         // 1: cluster.v1.TaskStatus.Failure
+		ContainerStatus_State(0),      // 2: cluster.v1.ContainerStatus.State
+		HealthStatus_State(0),         // 3: cluster.v1.HealthStatus.State
+		(*Task)(nil),                  // 4: cluster.v1.Task
+		(*TaskStatus)(nil),            // 5: cluster.v1.TaskStatus
+		(*ContainerStatus)(nil),       // 6: cluster.v1.ContainerStatus
+		(*HealthStatus)(nil),          // 7: cluster.v1.HealthStatus
+		(*HealthResult)(nil),          // 8: cluster.v1.HealthResult
+		nil,                           // 9: cluster.v1.Task.ServiceLabelsEntry
+		(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
+		(*TaskSpec)(nil),              // 11: cluster.v1.TaskSpec
+		(*ResolvedImage)(nil),         // 12: cluster.v1.ResolvedImage
+		(*ResolvedFile)(nil),          // 13: cluster.v1.ResolvedFile
+		(*Port)(nil),                  // 14: cluster.v1.Port
+		(*Attachment)(nil),            // 15: cluster.v1.Attachment
+		(*GenericResource)(nil),       // 16: cluster.v1.GenericResource
 	}
 )
 
 var file_cluster_v1_task_proto_depIdxs = []int32{
-	9,  // 0: cluster.v1.Task.created_at:type_name -> google.protobuf.Timestamp
-	8,  // 1: cluster.v1.Task.service_labels:type_name -> cluster.v1.Task.ServiceLabelsEntry
-	10, // 2: cluster.v1.Task.spec:type_name -> cluster.v1.TaskSpec
-	11, // 3: cluster.v1.Task.images:type_name -> cluster.v1.ResolvedImage
-	12, // 4: cluster.v1.Task.files:type_name -> cluster.v1.ResolvedFile
-	13, // 5: cluster.v1.Task.ports:type_name -> cluster.v1.Port
-	14, // 6: cluster.v1.Task.attachments:type_name -> cluster.v1.Attachment
-	15, // 7: cluster.v1.Task.generic:type_name -> cluster.v1.GenericResource
+	10, // 0: cluster.v1.Task.created_at:type_name -> google.protobuf.Timestamp
+	9,  // 1: cluster.v1.Task.service_labels:type_name -> cluster.v1.Task.ServiceLabelsEntry
+	11, // 2: cluster.v1.Task.spec:type_name -> cluster.v1.TaskSpec
+	12, // 3: cluster.v1.Task.images:type_name -> cluster.v1.ResolvedImage
+	13, // 4: cluster.v1.Task.files:type_name -> cluster.v1.ResolvedFile
+	14, // 5: cluster.v1.Task.ports:type_name -> cluster.v1.Port
+	15, // 6: cluster.v1.Task.attachments:type_name -> cluster.v1.Attachment
+	16, // 7: cluster.v1.Task.generic:type_name -> cluster.v1.GenericResource
 	0,  // 8: cluster.v1.Task.desired:type_name -> cluster.v1.TaskState
-	9,  // 9: cluster.v1.Task.desired_at:type_name -> google.protobuf.Timestamp
-	9,  // 10: cluster.v1.Task.start_after:type_name -> google.protobuf.Timestamp
-	4,  // 11: cluster.v1.Task.status:type_name -> cluster.v1.TaskStatus
-	9,  // 12: cluster.v1.Task.running_at:type_name -> google.protobuf.Timestamp
+	10, // 9: cluster.v1.Task.desired_at:type_name -> google.protobuf.Timestamp
+	10, // 10: cluster.v1.Task.start_after:type_name -> google.protobuf.Timestamp
+	5,  // 11: cluster.v1.Task.status:type_name -> cluster.v1.TaskStatus
+	10, // 12: cluster.v1.Task.running_at:type_name -> google.protobuf.Timestamp
 	0,  // 13: cluster.v1.TaskStatus.state:type_name -> cluster.v1.TaskState
-	9,  // 14: cluster.v1.TaskStatus.at:type_name -> google.protobuf.Timestamp
-	9,  // 15: cluster.v1.TaskStatus.applied_at:type_name -> google.protobuf.Timestamp
-	5,  // 16: cluster.v1.TaskStatus.containers:type_name -> cluster.v1.ContainerStatus
-	13, // 17: cluster.v1.TaskStatus.host_ports:type_name -> cluster.v1.Port
-	6,  // 18: cluster.v1.TaskStatus.health:type_name -> cluster.v1.HealthStatus
-	1,  // 19: cluster.v1.ContainerStatus.state:type_name -> cluster.v1.ContainerStatus.State
-	9,  // 20: cluster.v1.ContainerStatus.started_at:type_name -> google.protobuf.Timestamp
-	9,  // 21: cluster.v1.ContainerStatus.finished_at:type_name -> google.protobuf.Timestamp
-	6,  // 22: cluster.v1.ContainerStatus.health:type_name -> cluster.v1.HealthStatus
-	6,  // 23: cluster.v1.ContainerStatus.readiness:type_name -> cluster.v1.HealthStatus
-	2,  // 24: cluster.v1.HealthStatus.state:type_name -> cluster.v1.HealthStatus.State
-	7,  // 25: cluster.v1.HealthStatus.log:type_name -> cluster.v1.HealthResult
-	9,  // 26: cluster.v1.HealthResult.start:type_name -> google.protobuf.Timestamp
-	9,  // 27: cluster.v1.HealthResult.end:type_name -> google.protobuf.Timestamp
-	28, // [28:28] is the sub-list for method output_type
-	28, // [28:28] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	10, // 14: cluster.v1.TaskStatus.at:type_name -> google.protobuf.Timestamp
+	10, // 15: cluster.v1.TaskStatus.applied_at:type_name -> google.protobuf.Timestamp
+	6,  // 16: cluster.v1.TaskStatus.containers:type_name -> cluster.v1.ContainerStatus
+	14, // 17: cluster.v1.TaskStatus.host_ports:type_name -> cluster.v1.Port
+	7,  // 18: cluster.v1.TaskStatus.health:type_name -> cluster.v1.HealthStatus
+	1,  // 19: cluster.v1.TaskStatus.failure:type_name -> cluster.v1.TaskStatus.Failure
+	2,  // 20: cluster.v1.ContainerStatus.state:type_name -> cluster.v1.ContainerStatus.State
+	10, // 21: cluster.v1.ContainerStatus.started_at:type_name -> google.protobuf.Timestamp
+	10, // 22: cluster.v1.ContainerStatus.finished_at:type_name -> google.protobuf.Timestamp
+	7,  // 23: cluster.v1.ContainerStatus.health:type_name -> cluster.v1.HealthStatus
+	7,  // 24: cluster.v1.ContainerStatus.readiness:type_name -> cluster.v1.HealthStatus
+	3,  // 25: cluster.v1.HealthStatus.state:type_name -> cluster.v1.HealthStatus.State
+	8,  // 26: cluster.v1.HealthStatus.log:type_name -> cluster.v1.HealthResult
+	10, // 27: cluster.v1.HealthResult.start:type_name -> google.protobuf.Timestamp
+	10, // 28: cluster.v1.HealthResult.end:type_name -> google.protobuf.Timestamp
+	29, // [29:29] is the sub-list for method output_type
+	29, // [29:29] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_task_proto_init() }
@@ -1152,7 +1233,7 @@ func file_cluster_v1_task_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_task_proto_rawDesc), len(file_cluster_v1_task_proto_rawDesc)),
-			NumEnums:      3,
+			NumEnums:      4,
 			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,

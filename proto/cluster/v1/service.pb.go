@@ -1773,15 +1773,16 @@ func (x *TaskSpec) GetShmBytes() int64 {
 	return 0
 }
 
-// LogDriver is Docker's word for where that goes which containers print.
+// LogDriver says where the output of containers goes. proto/logdriver has the rules.
 type LogDriver struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// name is json-file or local, which both mean files on the task's node, or none,
-	// which keeps nothing; empty is files, too.
+	// name is local, json-file, journald, syslog, fluentd, otlp or none; empty is local.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// options of files: max-size of each, as 10m, and max-file, how many there are.
-	// What is not said is the node's own rule.
-	Options       map[string]string `protobuf:"bytes,2,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// options are Docker's --log-opt, except for those in credentials.
+	Options map[string]string `protobuf:"bytes,2,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// credentials are the options that the API never shows: otlp-headers. An update
+	// without any keeps the old ones, unless it names another receiver.
+	Credentials   map[string]string `protobuf:"bytes,3,rep,name=credentials,proto3" json:"credentials,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1826,6 +1827,13 @@ func (x *LogDriver) GetName() string {
 func (x *LogDriver) GetOptions() map[string]string {
 	if x != nil {
 		return x.Options
+	}
+	return nil
+}
+
+func (x *LogDriver) GetCredentials() map[string]string {
+	if x != nil {
+		return x.Credentials
 	}
 	return nil
 }
@@ -3652,11 +3660,15 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\tshm_bytes\x18\x19 \x01(\x03R\bshmBytes\x1a:\n" +
 	"\fSysctlsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x99\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa8\x02\n" +
 	"\tLogDriver\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12<\n" +
-	"\aoptions\x18\x02 \x03(\v2\".cluster.v1.LogDriver.OptionsEntryR\aoptions\x1a:\n" +
+	"\aoptions\x18\x02 \x03(\v2\".cluster.v1.LogDriver.OptionsEntryR\aoptions\x12M\n" +
+	"\vcredentials\x18\x03 \x03(\v2&.cluster.v1.LogDriver.CredentialsEntryB\x03\x80\x01\x01R\vcredentials\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a>\n" +
+	"\x10CredentialsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x83\v\n" +
 	"\rContainerSpec\x122\n" +
@@ -3892,7 +3904,7 @@ func file_cluster_v1_service_proto_rawDescGZIP() []byte {
 
 var (
 	file_cluster_v1_service_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
-	file_cluster_v1_service_proto_msgTypes  = make([]protoimpl.MessageInfo, 32)
+	file_cluster_v1_service_proto_msgTypes  = make([]protoimpl.MessageInfo, 33)
 	file_cluster_v1_service_proto_goTypes   = []any{
 		NamespaceMode(0),              // 0: cluster.v1.NamespaceMode
 		SpecRecord_Outcome(0),         // 1: cluster.v1.SpecRecord.Outcome
@@ -3937,40 +3949,41 @@ var (
 		nil,                           // 40: cluster.v1.ServiceSpec.LabelsEntry
 		nil,                           // 41: cluster.v1.TaskSpec.SysctlsEntry
 		nil,                           // 42: cluster.v1.LogDriver.OptionsEntry
-		nil,                           // 43: cluster.v1.ContainerSpec.LabelsEntry
-		(*timestamppb.Timestamp)(nil), // 44: google.protobuf.Timestamp
-		(*Attachment)(nil),            // 45: cluster.v1.Attachment
-		(*ResolvedFile)(nil),          // 46: cluster.v1.ResolvedFile
-		(*JobStatus)(nil),             // 47: cluster.v1.JobStatus
-		(*Autoscale)(nil),             // 48: cluster.v1.Autoscale
-		(*JobPolicy)(nil),             // 49: cluster.v1.JobPolicy
-		(*AttachmentSpec)(nil),        // 50: cluster.v1.AttachmentSpec
-		(*durationpb.Duration)(nil),   // 51: google.protobuf.Duration
-		(*FileReference)(nil),         // 52: cluster.v1.FileReference
-		(*Mount)(nil),                 // 53: cluster.v1.Mount
+		nil,                           // 43: cluster.v1.LogDriver.CredentialsEntry
+		nil,                           // 44: cluster.v1.ContainerSpec.LabelsEntry
+		(*timestamppb.Timestamp)(nil), // 45: google.protobuf.Timestamp
+		(*Attachment)(nil),            // 46: cluster.v1.Attachment
+		(*ResolvedFile)(nil),          // 47: cluster.v1.ResolvedFile
+		(*JobStatus)(nil),             // 48: cluster.v1.JobStatus
+		(*Autoscale)(nil),             // 49: cluster.v1.Autoscale
+		(*JobPolicy)(nil),             // 50: cluster.v1.JobPolicy
+		(*AttachmentSpec)(nil),        // 51: cluster.v1.AttachmentSpec
+		(*durationpb.Duration)(nil),   // 52: google.protobuf.Duration
+		(*FileReference)(nil),         // 53: cluster.v1.FileReference
+		(*Mount)(nil),                 // 54: cluster.v1.Mount
 	}
 )
 
 var file_cluster_v1_service_proto_depIdxs = []int32{
-	44, // 0: cluster.v1.Service.created_at:type_name -> google.protobuf.Timestamp
-	44, // 1: cluster.v1.Service.updated_at:type_name -> google.protobuf.Timestamp
+	45, // 0: cluster.v1.Service.created_at:type_name -> google.protobuf.Timestamp
+	45, // 1: cluster.v1.Service.updated_at:type_name -> google.protobuf.Timestamp
 	15, // 2: cluster.v1.Service.spec:type_name -> cluster.v1.ServiceSpec
 	35, // 3: cluster.v1.Service.ports:type_name -> cluster.v1.Port
 	37, // 4: cluster.v1.Service.update:type_name -> cluster.v1.UpdateStatus
 	38, // 5: cluster.v1.Service.rebalance:type_name -> cluster.v1.RebalanceStatus
 	14, // 6: cluster.v1.Service.history:type_name -> cluster.v1.SpecRecord
 	13, // 7: cluster.v1.Service.images:type_name -> cluster.v1.ResolvedImage
-	45, // 8: cluster.v1.Service.virtual:type_name -> cluster.v1.Attachment
-	46, // 9: cluster.v1.Service.files:type_name -> cluster.v1.ResolvedFile
-	47, // 10: cluster.v1.Service.job:type_name -> cluster.v1.JobStatus
-	48, // 11: cluster.v1.Service.autoscale:type_name -> cluster.v1.Autoscale
+	46, // 8: cluster.v1.Service.virtual:type_name -> cluster.v1.Attachment
+	47, // 9: cluster.v1.Service.files:type_name -> cluster.v1.ResolvedFile
+	48, // 10: cluster.v1.Service.job:type_name -> cluster.v1.JobStatus
+	49, // 11: cluster.v1.Service.autoscale:type_name -> cluster.v1.Autoscale
 	34, // 12: cluster.v1.ResolvedImage.platforms:type_name -> cluster.v1.Platform
 	15, // 13: cluster.v1.SpecRecord.spec:type_name -> cluster.v1.ServiceSpec
-	44, // 14: cluster.v1.SpecRecord.created_at:type_name -> google.protobuf.Timestamp
+	45, // 14: cluster.v1.SpecRecord.created_at:type_name -> google.protobuf.Timestamp
 	1,  // 15: cluster.v1.SpecRecord.outcome:type_name -> cluster.v1.SpecRecord.Outcome
 	13, // 16: cluster.v1.SpecRecord.images:type_name -> cluster.v1.ResolvedImage
 	35, // 17: cluster.v1.SpecRecord.ports:type_name -> cluster.v1.Port
-	46, // 18: cluster.v1.SpecRecord.files:type_name -> cluster.v1.ResolvedFile
+	47, // 18: cluster.v1.SpecRecord.files:type_name -> cluster.v1.ResolvedFile
 	40, // 19: cluster.v1.ServiceSpec.labels:type_name -> cluster.v1.ServiceSpec.LabelsEntry
 	22, // 20: cluster.v1.ServiceSpec.task:type_name -> cluster.v1.TaskSpec
 	18, // 21: cluster.v1.ServiceSpec.replicated:type_name -> cluster.v1.ReplicatedMode
@@ -3982,7 +3995,7 @@ var file_cluster_v1_service_proto_depIdxs = []int32{
 	35, // 27: cluster.v1.ServiceSpec.ports:type_name -> cluster.v1.Port
 	2,  // 28: cluster.v1.ServiceSpec.endpoint_mode:type_name -> cluster.v1.ServiceSpec.EndpointMode
 	17, // 29: cluster.v1.ServiceSpec.allow_from:type_name -> cluster.v1.Caller
-	49, // 30: cluster.v1.ServiceSpec.job:type_name -> cluster.v1.JobPolicy
+	50, // 30: cluster.v1.ServiceSpec.job:type_name -> cluster.v1.JobPolicy
 	16, // 31: cluster.v1.ServiceSpec.depends_on:type_name -> cluster.v1.Dependency
 	3,  // 32: cluster.v1.Dependency.condition:type_name -> cluster.v1.Dependency.Condition
 	6,  // 33: cluster.v1.Caller.protocol:type_name -> cluster.v1.Port.Protocol
@@ -3993,58 +4006,59 @@ var file_cluster_v1_service_proto_depIdxs = []int32{
 	33, // 38: cluster.v1.TaskSpec.placement:type_name -> cluster.v1.Placement
 	26, // 39: cluster.v1.TaskSpec.dns:type_name -> cluster.v1.DNSConfig
 	41, // 40: cluster.v1.TaskSpec.sysctls:type_name -> cluster.v1.TaskSpec.SysctlsEntry
-	50, // 41: cluster.v1.TaskSpec.networks:type_name -> cluster.v1.AttachmentSpec
+	51, // 41: cluster.v1.TaskSpec.networks:type_name -> cluster.v1.AttachmentSpec
 	23, // 42: cluster.v1.TaskSpec.log:type_name -> cluster.v1.LogDriver
 	0,  // 43: cluster.v1.TaskSpec.pid:type_name -> cluster.v1.NamespaceMode
 	0,  // 44: cluster.v1.TaskSpec.ipc:type_name -> cluster.v1.NamespaceMode
 	0,  // 45: cluster.v1.TaskSpec.uts:type_name -> cluster.v1.NamespaceMode
 	0,  // 46: cluster.v1.TaskSpec.cgroupns:type_name -> cluster.v1.NamespaceMode
 	42, // 47: cluster.v1.LogDriver.options:type_name -> cluster.v1.LogDriver.OptionsEntry
-	4,  // 48: cluster.v1.ContainerSpec.role:type_name -> cluster.v1.ContainerSpec.Role
-	29, // 49: cluster.v1.ContainerSpec.limits:type_name -> cluster.v1.Resources
-	29, // 50: cluster.v1.ContainerSpec.reservations:type_name -> cluster.v1.Resources
-	43, // 51: cluster.v1.ContainerSpec.labels:type_name -> cluster.v1.ContainerSpec.LabelsEntry
-	51, // 52: cluster.v1.ContainerSpec.stop_grace_period:type_name -> google.protobuf.Duration
-	51, // 53: cluster.v1.ContainerSpec.drain_timeout:type_name -> google.protobuf.Duration
-	28, // 54: cluster.v1.ContainerSpec.health:type_name -> cluster.v1.HealthCheck
-	28, // 55: cluster.v1.ContainerSpec.readiness:type_name -> cluster.v1.HealthCheck
-	27, // 56: cluster.v1.ContainerSpec.ulimits:type_name -> cluster.v1.Ulimit
-	52, // 57: cluster.v1.ContainerSpec.files:type_name -> cluster.v1.FileReference
-	53, // 58: cluster.v1.ContainerSpec.mounts:type_name -> cluster.v1.Mount
-	25, // 59: cluster.v1.ContainerSpec.devices:type_name -> cluster.v1.Device
-	51, // 60: cluster.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
-	51, // 61: cluster.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	51, // 62: cluster.v1.HealthCheck.start_period:type_name -> google.protobuf.Duration
-	51, // 63: cluster.v1.HealthCheck.start_interval:type_name -> google.protobuf.Duration
-	30, // 64: cluster.v1.Resources.blocks:type_name -> cluster.v1.BlockLimit
-	31, // 65: cluster.v1.Resources.generic:type_name -> cluster.v1.GenericResource
-	5,  // 66: cluster.v1.RestartPolicy.condition:type_name -> cluster.v1.RestartPolicy.Condition
-	51, // 67: cluster.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
-	51, // 68: cluster.v1.RestartPolicy.max_delay:type_name -> google.protobuf.Duration
-	51, // 69: cluster.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
-	6,  // 70: cluster.v1.Port.protocol:type_name -> cluster.v1.Port.Protocol
-	7,  // 71: cluster.v1.Port.mode:type_name -> cluster.v1.Port.Mode
-	51, // 72: cluster.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
-	8,  // 73: cluster.v1.UpdateConfig.failure_action:type_name -> cluster.v1.UpdateConfig.FailureAction
-	51, // 74: cluster.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
-	9,  // 75: cluster.v1.UpdateConfig.order:type_name -> cluster.v1.UpdateConfig.Order
-	51, // 76: cluster.v1.UpdateConfig.progress_deadline:type_name -> google.protobuf.Duration
-	10, // 77: cluster.v1.UpdateConfig.promote:type_name -> cluster.v1.UpdateConfig.Promote
-	11, // 78: cluster.v1.UpdateStatus.state:type_name -> cluster.v1.UpdateStatus.State
-	44, // 79: cluster.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
-	44, // 80: cluster.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
-	39, // 81: cluster.v1.UpdateStatus.progress:type_name -> cluster.v1.SlotUpdate
-	11, // 82: cluster.v1.UpdateStatus.paused_from:type_name -> cluster.v1.UpdateStatus.State
-	44, // 83: cluster.v1.UpdateStatus.resumed_at:type_name -> google.protobuf.Timestamp
-	44, // 84: cluster.v1.RebalanceStatus.ended_at:type_name -> google.protobuf.Timestamp
-	44, // 85: cluster.v1.SlotUpdate.started_at:type_name -> google.protobuf.Timestamp
-	44, // 86: cluster.v1.SlotUpdate.running_at:type_name -> google.protobuf.Timestamp
-	44, // 87: cluster.v1.SlotUpdate.done_at:type_name -> google.protobuf.Timestamp
-	88, // [88:88] is the sub-list for method output_type
-	88, // [88:88] is the sub-list for method input_type
-	88, // [88:88] is the sub-list for extension type_name
-	88, // [88:88] is the sub-list for extension extendee
-	0,  // [0:88] is the sub-list for field type_name
+	43, // 48: cluster.v1.LogDriver.credentials:type_name -> cluster.v1.LogDriver.CredentialsEntry
+	4,  // 49: cluster.v1.ContainerSpec.role:type_name -> cluster.v1.ContainerSpec.Role
+	29, // 50: cluster.v1.ContainerSpec.limits:type_name -> cluster.v1.Resources
+	29, // 51: cluster.v1.ContainerSpec.reservations:type_name -> cluster.v1.Resources
+	44, // 52: cluster.v1.ContainerSpec.labels:type_name -> cluster.v1.ContainerSpec.LabelsEntry
+	52, // 53: cluster.v1.ContainerSpec.stop_grace_period:type_name -> google.protobuf.Duration
+	52, // 54: cluster.v1.ContainerSpec.drain_timeout:type_name -> google.protobuf.Duration
+	28, // 55: cluster.v1.ContainerSpec.health:type_name -> cluster.v1.HealthCheck
+	28, // 56: cluster.v1.ContainerSpec.readiness:type_name -> cluster.v1.HealthCheck
+	27, // 57: cluster.v1.ContainerSpec.ulimits:type_name -> cluster.v1.Ulimit
+	53, // 58: cluster.v1.ContainerSpec.files:type_name -> cluster.v1.FileReference
+	54, // 59: cluster.v1.ContainerSpec.mounts:type_name -> cluster.v1.Mount
+	25, // 60: cluster.v1.ContainerSpec.devices:type_name -> cluster.v1.Device
+	52, // 61: cluster.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
+	52, // 62: cluster.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	52, // 63: cluster.v1.HealthCheck.start_period:type_name -> google.protobuf.Duration
+	52, // 64: cluster.v1.HealthCheck.start_interval:type_name -> google.protobuf.Duration
+	30, // 65: cluster.v1.Resources.blocks:type_name -> cluster.v1.BlockLimit
+	31, // 66: cluster.v1.Resources.generic:type_name -> cluster.v1.GenericResource
+	5,  // 67: cluster.v1.RestartPolicy.condition:type_name -> cluster.v1.RestartPolicy.Condition
+	52, // 68: cluster.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
+	52, // 69: cluster.v1.RestartPolicy.max_delay:type_name -> google.protobuf.Duration
+	52, // 70: cluster.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
+	6,  // 71: cluster.v1.Port.protocol:type_name -> cluster.v1.Port.Protocol
+	7,  // 72: cluster.v1.Port.mode:type_name -> cluster.v1.Port.Mode
+	52, // 73: cluster.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
+	8,  // 74: cluster.v1.UpdateConfig.failure_action:type_name -> cluster.v1.UpdateConfig.FailureAction
+	52, // 75: cluster.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
+	9,  // 76: cluster.v1.UpdateConfig.order:type_name -> cluster.v1.UpdateConfig.Order
+	52, // 77: cluster.v1.UpdateConfig.progress_deadline:type_name -> google.protobuf.Duration
+	10, // 78: cluster.v1.UpdateConfig.promote:type_name -> cluster.v1.UpdateConfig.Promote
+	11, // 79: cluster.v1.UpdateStatus.state:type_name -> cluster.v1.UpdateStatus.State
+	45, // 80: cluster.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
+	45, // 81: cluster.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
+	39, // 82: cluster.v1.UpdateStatus.progress:type_name -> cluster.v1.SlotUpdate
+	11, // 83: cluster.v1.UpdateStatus.paused_from:type_name -> cluster.v1.UpdateStatus.State
+	45, // 84: cluster.v1.UpdateStatus.resumed_at:type_name -> google.protobuf.Timestamp
+	45, // 85: cluster.v1.RebalanceStatus.ended_at:type_name -> google.protobuf.Timestamp
+	45, // 86: cluster.v1.SlotUpdate.started_at:type_name -> google.protobuf.Timestamp
+	45, // 87: cluster.v1.SlotUpdate.running_at:type_name -> google.protobuf.Timestamp
+	45, // 88: cluster.v1.SlotUpdate.done_at:type_name -> google.protobuf.Timestamp
+	89, // [89:89] is the sub-list for method output_type
+	89, // [89:89] is the sub-list for method input_type
+	89, // [89:89] is the sub-list for extension type_name
+	89, // [89:89] is the sub-list for extension extendee
+	0,  // [0:89] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_service_proto_init() }
@@ -4072,7 +4086,7 @@ func file_cluster_v1_service_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_service_proto_rawDesc), len(file_cluster_v1_service_proto_rawDesc)),
 			NumEnums:      12,
-			NumMessages:   32,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -87,7 +87,12 @@ type LogOptions struct {
 	Until *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=until,proto3" json:"until,omitempty"`
 	// container is the name of the one container to read, "main" for the main one;
 	// empty is all of them. A task without such a container has no lines.
-	Container     string `protobuf:"bytes,5,opt,name=container,proto3" json:"container,omitempty"`
+	Container string `protobuf:"bytes,5,opt,name=container,proto3" json:"container,omitempty"`
+	// grep selects the lines that match this regular expression (RE2, at most 1,024
+	// bytes); tail counts only those. Empty selects all.
+	Grep string `protobuf:"bytes,6,opt,name=grep,proto3" json:"grep,omitempty"`
+	// details asks for the attrs of each message.
+	Details       bool `protobuf:"varint,7,opt,name=details,proto3" json:"details,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -157,6 +162,20 @@ func (x *LogOptions) GetContainer() string {
 	return ""
 }
 
+func (x *LogOptions) GetGrep() string {
+	if x != nil {
+		return x.Grep
+	}
+	return ""
+}
+
+func (x *LogOptions) GetDetails() bool {
+	if x != nil {
+		return x.Details
+	}
+	return false
+}
+
 // LogMessage is one line, or a piece of at most 16 KiB of a longer one.
 type LogMessage struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -169,7 +188,10 @@ type LogMessage struct {
 	Data      []byte                 `protobuf:"bytes,6,opt,name=data,proto3" json:"data,omitempty"`
 	// container is the init container or sidecar that printed it; empty for the
 	// main container.
-	Container     string `protobuf:"bytes,7,opt,name=container,proto3" json:"container,omitempty"`
+	Container string `protobuf:"bytes,7,opt,name=container,proto3" json:"container,omitempty"`
+	// attrs are the tag, labels and environment variables that the options of the
+	// log driver select.
+	Attrs         map[string]string `protobuf:"bytes,8,rep,name=attrs,proto3" json:"attrs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -253,12 +275,21 @@ func (x *LogMessage) GetContainer() string {
 	return ""
 }
 
+func (x *LogMessage) GetAttrs() map[string]string {
+	if x != nil {
+		return x.Attrs
+	}
+	return nil
+}
+
 type PublishLogsRequest struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	SubscriptionId string                 `protobuf:"bytes,1,opt,name=subscription_id,json=subscriptionId,proto3" json:"subscription_id,omitempty"`
 	Messages       []*LogMessage          `protobuf:"bytes,2,rep,name=messages,proto3" json:"messages,omitempty"`
 	// err says why a task's logs cannot be read.
-	Err           string `protobuf:"bytes,3,opt,name=err,proto3" json:"err,omitempty"`
+	Err string `protobuf:"bytes,3,opt,name=err,proto3" json:"err,omitempty"`
+	// searching says that the node is still reading through lines that do not match.
+	Searching     bool `protobuf:"varint,4,opt,name=searching,proto3" json:"searching,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -314,6 +345,13 @@ func (x *PublishLogsRequest) GetErr() string {
 	return ""
 }
 
+func (x *PublishLogsRequest) GetSearching() bool {
+	if x != nil {
+		return x.Searching
+	}
+	return false
+}
+
 type PublishLogsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -354,14 +392,16 @@ var File_logs_v1_logs_proto protoreflect.FileDescriptor
 
 const file_logs_v1_logs_proto_rawDesc = "" +
 	"\n" +
-	"\x12logs/v1/logs.proto\x12\alogs.v1\x1a\x12call/v1/call.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xba\x01\n" +
+	"\x12logs/v1/logs.proto\x12\alogs.v1\x1a\x12call/v1/call.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe8\x01\n" +
 	"\n" +
 	"LogOptions\x12\x16\n" +
 	"\x06follow\x18\x01 \x01(\bR\x06follow\x12\x12\n" +
 	"\x04tail\x18\x02 \x01(\x03R\x04tail\x120\n" +
 	"\x05since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
 	"\x05until\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x1c\n" +
-	"\tcontainer\x18\x05 \x01(\tR\tcontainer\"\xb7\x02\n" +
+	"\tcontainer\x18\x05 \x01(\tR\tcontainer\x12\x12\n" +
+	"\x04grep\x18\x06 \x01(\tR\x04grep\x12\x18\n" +
+	"\adetails\x18\a \x01(\bR\adetails\"\xa7\x03\n" +
 	"\n" +
 	"LogMessage\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1d\n" +
@@ -371,15 +411,21 @@ const file_logs_v1_logs_proto_rawDesc = "" +
 	"\x02at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x122\n" +
 	"\x06stream\x18\x05 \x01(\x0e2\x1a.logs.v1.LogMessage.StreamR\x06stream\x12\x12\n" +
 	"\x04data\x18\x06 \x01(\fR\x04data\x12\x1c\n" +
-	"\tcontainer\x18\a \x01(\tR\tcontainer\"F\n" +
+	"\tcontainer\x18\a \x01(\tR\tcontainer\x124\n" +
+	"\x05attrs\x18\b \x03(\v2\x1e.logs.v1.LogMessage.AttrsEntryR\x05attrs\x1a8\n" +
+	"\n" +
+	"AttrsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"F\n" +
 	"\x06Stream\x12\x16\n" +
 	"\x12STREAM_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rSTREAM_STDOUT\x10\x01\x12\x11\n" +
-	"\rSTREAM_STDERR\x10\x02\"\x80\x01\n" +
+	"\rSTREAM_STDERR\x10\x02\"\x9e\x01\n" +
 	"\x12PublishLogsRequest\x12'\n" +
 	"\x0fsubscription_id\x18\x01 \x01(\tR\x0esubscriptionId\x12/\n" +
 	"\bmessages\x18\x02 \x03(\v2\x13.logs.v1.LogMessageR\bmessages\x12\x10\n" +
-	"\x03err\x18\x03 \x01(\tR\x03err\"\x15\n" +
+	"\x03err\x18\x03 \x01(\tR\x03err\x12\x1c\n" +
+	"\tsearching\x18\x04 \x01(\bR\tsearching\"\x15\n" +
 	"\x13PublishLogsResponse2i\n" +
 	"\vLogsService\x12Z\n" +
 	"\vPublishLogs\x12\x1b.logs.v1.PublishLogsRequest\x1a\x1c.logs.v1.PublishLogsResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x02\x03(\x01B\x84\x01\n" +
@@ -399,30 +445,32 @@ func file_logs_v1_logs_proto_rawDescGZIP() []byte {
 
 var (
 	file_logs_v1_logs_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-	file_logs_v1_logs_proto_msgTypes  = make([]protoimpl.MessageInfo, 4)
+	file_logs_v1_logs_proto_msgTypes  = make([]protoimpl.MessageInfo, 5)
 	file_logs_v1_logs_proto_goTypes   = []any{
 		LogMessage_Stream(0),          // 0: logs.v1.LogMessage.Stream
 		(*LogOptions)(nil),            // 1: logs.v1.LogOptions
 		(*LogMessage)(nil),            // 2: logs.v1.LogMessage
 		(*PublishLogsRequest)(nil),    // 3: logs.v1.PublishLogsRequest
 		(*PublishLogsResponse)(nil),   // 4: logs.v1.PublishLogsResponse
-		(*timestamppb.Timestamp)(nil), // 5: google.protobuf.Timestamp
+		nil,                           // 5: logs.v1.LogMessage.AttrsEntry
+		(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
 	}
 )
 
 var file_logs_v1_logs_proto_depIdxs = []int32{
-	5, // 0: logs.v1.LogOptions.since:type_name -> google.protobuf.Timestamp
-	5, // 1: logs.v1.LogOptions.until:type_name -> google.protobuf.Timestamp
-	5, // 2: logs.v1.LogMessage.at:type_name -> google.protobuf.Timestamp
+	6, // 0: logs.v1.LogOptions.since:type_name -> google.protobuf.Timestamp
+	6, // 1: logs.v1.LogOptions.until:type_name -> google.protobuf.Timestamp
+	6, // 2: logs.v1.LogMessage.at:type_name -> google.protobuf.Timestamp
 	0, // 3: logs.v1.LogMessage.stream:type_name -> logs.v1.LogMessage.Stream
-	2, // 4: logs.v1.PublishLogsRequest.messages:type_name -> logs.v1.LogMessage
-	3, // 5: logs.v1.LogsService.PublishLogs:input_type -> logs.v1.PublishLogsRequest
-	4, // 6: logs.v1.LogsService.PublishLogs:output_type -> logs.v1.PublishLogsResponse
-	6, // [6:7] is the sub-list for method output_type
-	5, // [5:6] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	5, // 4: logs.v1.LogMessage.attrs:type_name -> logs.v1.LogMessage.AttrsEntry
+	2, // 5: logs.v1.PublishLogsRequest.messages:type_name -> logs.v1.LogMessage
+	3, // 6: logs.v1.LogsService.PublishLogs:input_type -> logs.v1.PublishLogsRequest
+	4, // 7: logs.v1.LogsService.PublishLogs:output_type -> logs.v1.PublishLogsResponse
+	7, // [7:8] is the sub-list for method output_type
+	6, // [6:7] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_logs_v1_logs_proto_init() }
@@ -436,7 +484,7 @@ func file_logs_v1_logs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_logs_v1_logs_proto_rawDesc), len(file_logs_v1_logs_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -373,9 +373,10 @@ func (x *GetFileResponse) GetContent() []byte {
 }
 
 type CreateFileRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Spec          *v1.FileSpec           `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
-	Content       []byte                 `protobuf:"bytes,2,opt,name=content,proto3" json:"content,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Spec  *v1.FileSpec           `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	// content is needed, unless the spec names a driver.
+	Content       []byte `protobuf:"bytes,2,opt,name=content,proto3" json:"content,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -705,10 +706,10 @@ const file_control_v1_file_proto_rawDesc = "" +
 	"\x04file\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x04file\"U\n" +
 	"\x0fGetFileResponse\x12(\n" +
 	"\x04file\x18\x01 \x01(\v2\x14.control.v1.FileViewR\x04file\x12\x18\n" +
-	"\acontent\x18\x02 \x01(\fR\acontent\"f\n" +
+	"\acontent\x18\x02 \x01(\fR\acontent\"b\n" +
 	"\x11CreateFileRequest\x12.\n" +
-	"\x04spec\x18\x01 \x01(\v2\x14.cluster.v1.FileSpecB\x04\xe0\xf3\x18\x01R\x04spec\x12!\n" +
-	"\acontent\x18\x02 \x01(\fB\a\xe0\xf3\x18\x01\x80\x01\x01R\acontent\">\n" +
+	"\x04spec\x18\x01 \x01(\v2\x14.cluster.v1.FileSpecB\x04\xe0\xf3\x18\x01R\x04spec\x12\x1d\n" +
+	"\acontent\x18\x02 \x01(\fB\x03\x80\x01\x01R\acontent\">\n" +
 	"\x12CreateFileResponse\x12(\n" +
 	"\x04file\x18\x01 \x01(\v2\x14.control.v1.FileViewR\x04file\"\x99\x01\n" +
 	"\x11UpdateFileRequest\x12.\n" +

@@ -3347,7 +3347,10 @@ type RebalanceStatus struct {
 	// ended_at is unset while the rebalance goes on.
 	EndedAt *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	// err says why it ended early.
-	Err           string `protobuf:"bytes,6,opt,name=err,proto3" json:"err,omitempty"`
+	Err string `protobuf:"bytes,6,opt,name=err,proto3" json:"err,omitempty"`
+	// restart is the id of a task that a user has asked to restart. Replacing it, on
+	// any node, is then the only move.
+	Restart       string `protobuf:"bytes,7,opt,name=restart,proto3" json:"restart,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3420,6 +3423,13 @@ func (x *RebalanceStatus) GetEndedAt() *timestamppb.Timestamp {
 func (x *RebalanceStatus) GetErr() string {
 	if x != nil {
 		return x.Err
+	}
+	return ""
+}
+
+func (x *RebalanceStatus) GetRestart() string {
+	if x != nil {
+		return x.Restart
 	}
 	return ""
 }
@@ -3861,14 +3871,15 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x16STATE_ROLLBACK_STARTED\x10\x04\x12\x19\n" +
 	"\x15STATE_ROLLBACK_PAUSED\x10\x05\x12\x1c\n" +
 	"\x18STATE_ROLLBACK_COMPLETED\x10\x06\x12\x10\n" +
-	"\fSTATE_CANARY\x10\a\"\xbd\x01\n" +
+	"\fSTATE_CANARY\x10\a\"\xd7\x01\n" +
 	"\x0fRebalanceStatus\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x18\n" +
 	"\aplanned\x18\x02 \x01(\rR\aplanned\x12\x14\n" +
 	"\x05moved\x18\x03 \x01(\rR\x05moved\x12\x17\n" +
 	"\atask_id\x18\x04 \x01(\tR\x06taskId\x125\n" +
 	"\bended_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x12\x10\n" +
-	"\x03err\x18\x06 \x01(\tR\x03err\"\xa7\x02\n" +
+	"\x03err\x18\x06 \x01(\tR\x03err\x12\x18\n" +
+	"\arestart\x18\a \x01(\tR\arestart\"\xa7\x02\n" +
 	"\n" +
 	"SlotUpdate\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x17\n" +

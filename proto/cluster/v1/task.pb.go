@@ -653,8 +653,10 @@ type TaskStatus struct {
 	// health is the outcome of the main container's liveness check.
 	Health *HealthStatus `protobuf:"bytes,8,opt,name=health,proto3" json:"health,omitempty"`
 	// unready: the task is RUNNING but must get no new connections, because a
-	// readiness check fails or its pod is shutting down. message says which.
+	// readiness check fails, it is paused or its pod is shutting down. message says which.
 	Unready bool `protobuf:"varint,20,opt,name=unready,proto3" json:"unready,omitempty"`
+	// paused: a user has frozen its processes. Its checks do not run meanwhile.
+	Paused bool `protobuf:"varint,31,opt,name=paused,proto3" json:"paused,omitempty"`
 	// failure is the kind of err, for programs.
 	Failure       TaskStatus_Failure `protobuf:"varint,30,opt,name=failure,proto3,enum=cluster.v1.TaskStatus_Failure" json:"failure,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -750,6 +752,13 @@ func (x *TaskStatus) GetHealth() *HealthStatus {
 func (x *TaskStatus) GetUnready() bool {
 	if x != nil {
 		return x.Unready
+	}
+	return false
+}
+
+func (x *TaskStatus) GetPaused() bool {
+	if x != nil {
+		return x.Paused
 	}
 	return false
 }
@@ -1067,7 +1076,7 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\x0edesired_reason\x18\x16 \x01(\tR\rdesiredReason\x1a@\n" +
 	"\x12ServiceLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xec\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x84\x05\n" +
 	"\n" +
 	"TaskStatus\x12+\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x15.cluster.v1.TaskStateR\x05state\x12*\n" +
@@ -1082,7 +1091,8 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"host_ports\x18\a \x03(\v2\x10.cluster.v1.PortR\thostPorts\x120\n" +
 	"\x06health\x18\b \x01(\v2\x18.cluster.v1.HealthStatusR\x06health\x12\x18\n" +
-	"\aunready\x18\x14 \x01(\bR\aunready\x128\n" +
+	"\aunready\x18\x14 \x01(\bR\aunready\x12\x16\n" +
+	"\x06paused\x18\x1f \x01(\bR\x06paused\x128\n" +
 	"\afailure\x18\x1e \x01(\x0e2\x1e.cluster.v1.TaskStatus.FailureR\afailure\"\xa9\x01\n" +
 	"\aFailure\x12\x17\n" +
 	"\x13FAILURE_UNSPECIFIED\x10\x00\x12\x1b\n" +

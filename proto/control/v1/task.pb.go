@@ -240,6 +240,95 @@ func (x *GetTaskResponse) GetTask() *v1.Task {
 	return nil
 }
 
+type RestartTaskRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// task is an id or a unique id prefix.
+	Task          string `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestartTaskRequest) Reset() {
+	*x = RestartTaskRequest{}
+	mi := &file_control_v1_task_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestartTaskRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestartTaskRequest) ProtoMessage() {}
+
+func (x *RestartTaskRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_task_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestartTaskRequest.ProtoReflect.Descriptor instead.
+func (*RestartTaskRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_task_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *RestartTaskRequest) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+type RestartTaskResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ServiceId     string                 `protobuf:"bytes,1,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestartTaskResponse) Reset() {
+	*x = RestartTaskResponse{}
+	mi := &file_control_v1_task_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestartTaskResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestartTaskResponse) ProtoMessage() {}
+
+func (x *RestartTaskResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_task_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestartTaskResponse.ProtoReflect.Descriptor instead.
+func (*RestartTaskResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_task_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *RestartTaskResponse) GetServiceId() string {
+	if x != nil {
+		return x.ServiceId
+	}
+	return ""
+}
+
 var File_control_v1_task_proto protoreflect.FileDescriptor
 
 const file_control_v1_task_proto_rawDesc = "" +
@@ -259,9 +348,15 @@ const file_control_v1_task_proto_rawDesc = "" +
 	"\x0eGetTaskRequest\x12\x18\n" +
 	"\x04task\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04task\"7\n" +
 	"\x0fGetTaskResponse\x12$\n" +
-	"\x04task\x18\x01 \x01(\v2\x10.cluster.v1.TaskR\x04task2\xbb\x01\n" +
+	"\x04task\x18\x01 \x01(\v2\x10.cluster.v1.TaskR\x04task\".\n" +
+	"\x12RestartTaskRequest\x12\x18\n" +
+	"\x04task\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04task\"4\n" +
+	"\x13RestartTaskResponse\x12\x1d\n" +
+	"\n" +
+	"service_id\x18\x01 \x01(\tR\tserviceId2\x9b\x02\n" +
 	"\vTaskService\x12X\n" +
-	"\tListTasks\x12\x1c.control.v1.ListTasksRequest\x1a\x1d.control.v1.ListTasksResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12R\n" +
+	"\tListTasks\x12\x1c.control.v1.ListTasksRequest\x1a\x1d.control.v1.ListTasksResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12^\n" +
+	"\vRestartTask\x12\x1e.control.v1.RestartTaskRequest\x1a\x1f.control.v1.RestartTaskResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12R\n" +
 	"\aGetTask\x12\x1a.control.v1.GetTaskRequest\x1a\x1b.control.v1.GetTaskResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04B\x99\x01\n" +
 	"\x0ecom.control.v1B\tTaskProtoP\x01Z3github.com/muster/muster/proto/control/v1;controlv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Control.V1\xca\x02\n" +
@@ -280,25 +375,29 @@ func file_control_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_control_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+	file_control_v1_task_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 	file_control_v1_task_proto_goTypes  = []any{
-		(*ListTasksRequest)(nil),  // 0: control.v1.ListTasksRequest
-		(*ListTasksResponse)(nil), // 1: control.v1.ListTasksResponse
-		(*GetTaskRequest)(nil),    // 2: control.v1.GetTaskRequest
-		(*GetTaskResponse)(nil),   // 3: control.v1.GetTaskResponse
-		(*v1.Task)(nil),           // 4: cluster.v1.Task
+		(*ListTasksRequest)(nil),    // 0: control.v1.ListTasksRequest
+		(*ListTasksResponse)(nil),   // 1: control.v1.ListTasksResponse
+		(*GetTaskRequest)(nil),      // 2: control.v1.GetTaskRequest
+		(*GetTaskResponse)(nil),     // 3: control.v1.GetTaskResponse
+		(*RestartTaskRequest)(nil),  // 4: control.v1.RestartTaskRequest
+		(*RestartTaskResponse)(nil), // 5: control.v1.RestartTaskResponse
+		(*v1.Task)(nil),             // 6: cluster.v1.Task
 	}
 )
 
 var file_control_v1_task_proto_depIdxs = []int32{
-	4, // 0: control.v1.ListTasksResponse.tasks:type_name -> cluster.v1.Task
-	4, // 1: control.v1.GetTaskResponse.task:type_name -> cluster.v1.Task
+	6, // 0: control.v1.ListTasksResponse.tasks:type_name -> cluster.v1.Task
+	6, // 1: control.v1.GetTaskResponse.task:type_name -> cluster.v1.Task
 	0, // 2: control.v1.TaskService.ListTasks:input_type -> control.v1.ListTasksRequest
-	2, // 3: control.v1.TaskService.GetTask:input_type -> control.v1.GetTaskRequest
-	1, // 4: control.v1.TaskService.ListTasks:output_type -> control.v1.ListTasksResponse
-	3, // 5: control.v1.TaskService.GetTask:output_type -> control.v1.GetTaskResponse
-	4, // [4:6] is the sub-list for method output_type
-	2, // [2:4] is the sub-list for method input_type
+	4, // 3: control.v1.TaskService.RestartTask:input_type -> control.v1.RestartTaskRequest
+	2, // 4: control.v1.TaskService.GetTask:input_type -> control.v1.GetTaskRequest
+	1, // 5: control.v1.TaskService.ListTasks:output_type -> control.v1.ListTasksResponse
+	5, // 6: control.v1.TaskService.RestartTask:output_type -> control.v1.RestartTaskResponse
+	3, // 7: control.v1.TaskService.GetTask:output_type -> control.v1.GetTaskResponse
+	5, // [5:8] is the sub-list for method output_type
+	2, // [2:5] is the sub-list for method input_type
 	2, // [2:2] is the sub-list for extension type_name
 	2, // [2:2] is the sub-list for extension extendee
 	0, // [0:2] is the sub-list for field type_name
@@ -315,7 +414,7 @@ func file_control_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_control_v1_task_proto_rawDesc), len(file_control_v1_task_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -33,6 +33,7 @@ const layers = `
 	proto/cluster/v1, proto/logs/v1 < proto/*/v1 < WIRE;
 	WIRE < proto/id < proto/* < proto/dependency, proto/rollout, proto/spec < proto/docker < PROTO;
 	WIRE < proto/docker/dockertest;
+	proto/* < proto/usage < PROTO;
 
 	# What is about no part of a cluster.
 	NOTHING < internal/boltfile < raftstore, worker/*;

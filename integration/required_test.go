@@ -44,6 +44,8 @@ var optional = map[string]string{
 	"InitClusterRequest.spec":               "the defaults",
 	"InitClusterRequest.default_addr_pools": "10.128.0.0/9, and a prefix of IPv6 that is the cluster's own",
 	"IssueNodeCertificateRequest.token":     "the caller's certificate is renewed",
+	"ListStatsRequest.step":                 "every sample",
+	"ListStatsRequest.window":               "the last two samples",
 	"MoveNodeRequest.remote_addr":           "a manager that the node knows",
 	"PullImageRequest.registry_auth":        "no login",
 	"RunServiceRequest.args":                "the job's own",

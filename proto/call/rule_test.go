@@ -16,6 +16,7 @@ import (
 	_ "github.com/muster/muster/proto/logs/v1"
 	_ "github.com/muster/muster/proto/member/v1"
 	_ "github.com/muster/muster/proto/node/v1"
+	_ "github.com/muster/muster/proto/stats/v1"
 	_ "github.com/muster/muster/proto/why/v1"
 )
 

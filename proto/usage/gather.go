@@ -1,0 +1,74 @@
+package usage
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/page"
+	statspb "github.com/muster/muster/proto/stats/v1"
+)
+
+const (
+	// nodeTimeout is how long one node may take to answer.
+	nodeTimeout = 5 * time.Second
+	// parallel is how many nodes are asked at a time.
+	parallel = 64
+)
+
+// List returns all pages of one node's answer to request, which names no page.
+func List(ctx context.Context, client statspb.StatsServiceClient, request *statspb.ListStatsRequest) ([]*statspb.TaskStats, error) {
+	return page.All(func(token string) ([]*statspb.TaskStats, string, error) {
+		next := proto.CloneOf(request)
+		next.PageToken = token
+		r, err := client.ListStats(ctx, next)
+		return r.GetTasks(), r.GetNextPageToken(), err
+	})
+}
+
+// Gather asks several nodes at once through a manager, and returns their tasks in the
+// order of the nodes. Each node that is down, fails or takes more than 5 s is left out
+// and has a warning that names it.
+func Gather(
+	ctx context.Context, client statspb.StatsServiceClient, nodes []*clusterpb.Node, request *statspb.ListStatsRequest,
+) (tasks []*statspb.TaskStats, warnings []error) {
+	answers, errs := make([][]*statspb.TaskStats, len(nodes)), make([]error, len(nodes))
+	var g errgroup.Group
+	g.SetLimit(parallel)
+	for i, n := range nodes {
+		g.Go(func() error {
+			answers[i], errs[i] = ask(ctx, client, n, request)
+			return nil
+		})
+	}
+	_ = g.Wait() // the errors are in errs
+	for i, n := range nodes {
+		if errs[i] != nil {
+			name := cmp.Or(n.GetDescription().GetHostname(), n.GetId())
+			warnings = append(warnings, fmt.Errorf("the tasks of node %s are left out: %w", name, errs[i]))
+		}
+	}
+	return slices.Concat(answers...), warnings
+}
+
+func ask(ctx context.Context, client statspb.StatsServiceClient, n *clusterpb.Node, request *statspb.ListStatsRequest) ([]*statspb.TaskStats, error) {
+	if lifecycle.Down(n) {
+		return nil, errdefs.ErrUnavailable.WithMessage("it is down")
+	}
+	ctx, cancel := context.WithTimeout(call.To(ctx, n.GetId()), nodeTimeout)
+	defer cancel()
+	tasks, err := List(ctx, client, request)
+	if errdefs.IsDeadlineExceeded(err) {
+		return nil, errdefs.ErrUnavailable.WithMessage("it did not answer in time")
+	}
+	return tasks, err
+}

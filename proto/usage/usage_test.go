@@ -1,0 +1,79 @@
+package usage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	statspb "github.com/muster/muster/proto/stats/v1"
+)
+
+func TestBetween(t *testing.T) {
+	at := func(seconds int64) *timestamppb.Timestamp { return &timestamppb.Timestamp{Seconds: seconds} }
+	first := &statspb.Sample{At: at(10), CpuNanos: 1e9, CpuPeriods: 10, ReceivedBytes: 100}
+	for name, tt := range map[string]struct {
+		next *statspb.Sample
+		want Rate
+	}{
+		"busy": {
+			&statspb.Sample{At: at(12), CpuNanos: 4e9, CpuPeriods: 30, ThrottledPeriods: 5, ReceivedBytes: 102, SentBytes: 4, ReadBytes: 6, WrittenBytes: 8},
+			Rate{Cores: 1.5, Throttled: 0.25, Received: 1, Sent: 2, Read: 3, Written: 4},
+		},
+		"a counter went back": {&statspb.Sample{At: at(12), CpuNanos: 2e9, CpuPeriods: 10, ReceivedBytes: 7}, Rate{Cores: 0.5}},
+		"no time passed":      {&statspb.Sample{At: at(10), CpuNanos: 2e9}, Rate{}},
+	} {
+		if got := Between(first, tt.next); got != tt.want {
+			t.Errorf("%s: %+v, want %+v", name, got, tt.want)
+		}
+	}
+}
+
+// byName is a cluster whose nodes do what their ids say. The others have two pages.
+type byName struct{}
+
+func (byName) ListStats(ctx context.Context, r *statspb.ListStatsRequest, _ ...grpc.CallOption) (*statspb.ListStatsResponse, error) {
+	md, _ := metadata.FromOutgoingContext(ctx)
+	switch node := call.Target(metadata.NewIncomingContext(ctx, md)); {
+	case node == "hangs":
+		<-ctx.Done()
+		return nil, ctx.Err()
+	case node == "fails":
+		return nil, errors.New("refused")
+	case r.GetPageToken() == "":
+		return &statspb.ListStatsResponse{Tasks: []*statspb.TaskStats{{TaskId: node + "1"}}, NextPageToken: "more"}, nil
+	default:
+		return &statspb.ListStatsResponse{Tasks: []*statspb.TaskStats{{TaskId: node + "2"}}}, nil
+	}
+}
+
+func TestGatherLeavesOutNodesThatDoNotAnswer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		down := &clusterpb.Node{Id: "off", Status: &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_DOWN}}
+		began := time.Now()
+		tasks, warnings := Gather(t.Context(), byName{},
+			[]*clusterpb.Node{{Id: "hangs"}, {Id: "a"}, down, {Id: "fails"}, {Id: "b"}, {Id: "hangs"}}, &statspb.ListStatsRequest{})
+		var ids []string
+		for _, task := range tasks {
+			ids = append(ids, task.GetTaskId())
+		}
+		if fmt.Sprint(ids) != "[a1 a2 b1 b2]" || time.Since(began) != nodeTimeout {
+			t.Errorf("tasks %v after %s", ids, time.Since(began))
+		}
+		const want = `the tasks of node hangs are left out: it did not answer in time
+the tasks of node off are left out: it is down
+the tasks of node fails are left out: refused
+the tasks of node hangs are left out: it did not answer in time`
+		if got := fmt.Sprint(errors.Join(warnings...)); got != want {
+			t.Errorf("warnings:\n%s", got)
+		}
+	})
+}

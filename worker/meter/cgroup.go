@@ -1,0 +1,54 @@
+package meter
+
+import (
+	"strings"
+
+	statspb "github.com/muster/muster/proto/stats/v1"
+)
+
+// readV1 reads a cgroup of version 1; see the kernel's admin-guide/cgroup-v1. The one
+// file that must exist comes last, so that a cgroup which is removed meanwhile does
+// not pass for one without controllers.
+func readV1(mount, cgroup string) (*statspb.Sample, error) {
+	var r reader
+	path := func(file string) string {
+		controller, _, _ := strings.Cut(file, ".")
+		return mount + "/" + controller + cgroup + "/" + file
+	}
+	read := func(file string) string { return r.optional(path(file)) }
+	cpu, io := read("cpu.stat"), read("blkio.throttle.io_service_bytes_recursive")
+	s := &statspb.Sample{
+		CpuPeriods:       r.sum(cpu, "nr_periods "),
+		ThrottledPeriods: r.sum(cpu, "nr_throttled "),
+		ThrottledNanos:   r.sum(cpu, "throttled_time "),
+		MemoryBytes:      workingSet(r.number(read("memory.usage_in_bytes")), r.sum(read("memory.stat"), "total_inactive_file ")),
+		OomKills:         r.sum(read("memory.oom_control"), "oom_kill "),
+		Pids:             r.number(read("pids.current")),
+		ReadBytes:        r.sum(io, "Read "),
+		WrittenBytes:     r.sum(io, "Write "),
+	}
+	s.CpuNanos = r.number(r.required(path("cpuacct.usage")))
+	return s, r.err
+}
+
+// readV2 is readV1 for version 2; see the kernel's admin-guide/cgroup-v2.
+func readV2(dir string) (*statspb.Sample, error) {
+	var r reader
+	read := func(file string) string { return r.optional(dir + "/" + file) }
+	io := read("io.stat")
+	s := &statspb.Sample{
+		MemoryBytes:  workingSet(r.number(read("memory.current")), r.sum(read("memory.stat"), "inactive_file ")),
+		OomKills:     r.sum(read("memory.events"), "oom_kill "),
+		Pids:         r.number(read("pids.current")),
+		ReadBytes:    r.sum(io, "rbytes="),
+		WrittenBytes: r.sum(io, "wbytes="),
+	}
+	cpu := r.required(dir + "/cpu.stat")
+	s.CpuNanos, s.ThrottledNanos = 1000*r.sum(cpu, "usage_usec "), 1000*r.sum(cpu, "throttled_usec ")
+	s.CpuPeriods, s.ThrottledPeriods = r.sum(cpu, "nr_periods "), r.sum(cpu, "nr_throttled ")
+	return s, r.err
+}
+
+// workingSet leaves out the page cache that the kernel would drop first, as Docker and
+// Kubernetes do. The two numbers are not of the same moment.
+func workingSet(usage, inactiveFile uint64) uint64 { return usage - min(usage, inactiveFile) }

@@ -156,6 +156,15 @@ func (w *Worker) kernelHolds() uint64 {
 // Named tells that tasks are answered by the update of that index.
 func (w *Worker) Named(index uint64) { w.naming.named(index) }
 
+// Observed yields each task on the node with the status that the node observed last.
+func (w *Worker) Observed(yield func(*clusterpb.Task, *clusterpb.TaskStatus) bool) {
+	for _, s := range w.tasks.snapshots() {
+		if !yield(s.Task, s.Status) {
+			return
+		}
+	}
+}
+
 // wake makes the session look for something to say.
 func (w *Worker) wake() { wake(w.due) }
 

@@ -47,6 +47,7 @@ func Run(ctx context.Context, cfg Config, version string) (err error) {
 		GossipPort: cfg.GossipPort,
 		Gossip:     func(c gossip.Config) (node.Gossip, error) { return gossip.New(c) },
 		Machine:    r.machine,
+		KeepStats:  true,
 		Content:    images.NewPeerServer(r.images),
 		Images:     &resolver.Resolver{HostsDir: cfg.HostsDir},
 		Log:        log,

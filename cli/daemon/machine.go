@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/worker/describe"
 	"github.com/muster/muster/worker/executor/containerd"
 	"github.com/muster/muster/worker/files"
+	"github.com/muster/muster/worker/meter"
 	"github.com/muster/muster/worker/tasklog"
 	"github.com/muster/muster/worker/trouble"
 	"github.com/muster/muster/worker/volumes"
@@ -60,6 +61,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		Executor: x,
 		Trace:    ingress.Trace{Plane: plane},
 		Images:   r.images,
+		Meter:    meter.New(r.cfg.CgroupParent),
 		Volumes:  kept,
 		Logs:     &tasklog.Reader{StateDir: r.cfg.StateDir},
 		Describe: r.describe,

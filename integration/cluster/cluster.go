@@ -38,6 +38,9 @@ type Config struct {
 	Generic map[string][]string
 	// Devices are those that machines have, likewise; each list is sorted.
 	Devices map[string][]string
+	// KeepStats has nodes keep a history of what tasks use, as real ones do. Without
+	// it they measure only when asked, so that fake days pass faster.
+	KeepStats bool
 	// Seed of what the harness itself leaves to chance: which manager a client
 	// asks.
 	Seed uint64

@@ -33,6 +33,7 @@ func (l *life) machine(applied, named func(index uint64)) (*node.Machine, error)
 	return &node.Machine{
 		Plane: &plane{Kernel: n.Kernel, dead: l.host.dead},
 		Trace: n.Kernel,
+		Meter: &n.Meter,
 		Names: &resolver{Names: n.Names, dead: l.host.dead},
 		Executor: &runtime{
 			fake: n.Runtime, volumes: kept, dead: l.host.dead, signal: func(t *clusterpb.Task) { n.cluster.signalled(n, t) },
@@ -52,7 +53,7 @@ func (l *life) describeMachine(_ context.Context, g describe.Given) (*clusterpb.
 	return &clusterpb.NodeDescription{
 		Hostname: g.Hostname, Version: g.Version, Labels: g.Labels, Devices: l.of.cluster.cfg.Devices[g.Hostname],
 		Platform:    &clusterpb.Platform{Os: "linux", Architecture: "amd64"},
-		Resources:   &clusterpb.Resources{NanoCpus: 64e9, MemoryBytes: 64 << 30, Generic: g.Generic},
+		Resources:   &clusterpb.Resources{NanoCpus: 64e9, MemoryBytes: nodeMemory, Generic: g.Generic},
 		ControlAddr: g.ControlAddr, DataAddr: g.DataAddr, GossipAddr: g.GossipAddr,
 	}, nil
 }

@@ -29,6 +29,8 @@ type Node struct {
 	Runtime *executortest.Fake
 	Kernel  *Kernel
 	Names   *Names
+	// Meter has what its tasks use.
+	Meter Meter
 	// GossipPortTaken: another process has the gossip port.
 	GossipPortTaken atomic.Bool
 
@@ -155,6 +157,7 @@ func (l *life) config() node.Config {
 		GossipPort: gossipPort,
 		Gossip:     n.gossip,
 		Machine:    l.machine,
+		KeepStats:  n.cluster.cfg.KeepStats,
 		Content:    content{},
 		Images:     n.cluster.Registry,
 		Log:        n.cluster.log.With("on", n.Name),

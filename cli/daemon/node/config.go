@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/worker"
 	"github.com/muster/muster/worker/describe"
 	"github.com/muster/muster/worker/executor"
+	"github.com/muster/muster/worker/stats"
 	"github.com/muster/muster/worker/trouble"
 	"github.com/muster/muster/worker/volumes"
 )
@@ -54,6 +55,8 @@ type Config struct {
 	Content nodepb.PeerServiceServer
 	// Images finds out what image references stand for; used by managers.
 	Images service.Images
+	// KeepStats has tasks measured every few seconds, not only when somebody asks.
+	KeepStats bool
 
 	Log *slog.Logger
 }
@@ -138,6 +141,8 @@ type Machine struct {
 	Names Names
 	// Images is the image store; nil when the node offers none to others.
 	Images worker.Images
+	// Meter tells what its tasks use.
+	Meter stats.Meter
 	// Volumes are what outlives tasks.
 	Volumes *volumes.Store
 	// Logs are the logs of the node's tasks; nil when it keeps none.

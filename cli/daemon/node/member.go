@@ -24,6 +24,7 @@ import (
 	"github.com/muster/muster/raftstore/transport"
 	"github.com/muster/muster/worker"
 	"github.com/muster/muster/worker/state"
+	"github.com/muster/muster/worker/stats"
 )
 
 // leadTimeout bounds how long the first manager waits for its own election.
@@ -42,6 +43,8 @@ type member struct {
 	worker  *worker.Worker
 	machine *Machine
 	gossip  *gossiper
+
+	stats *stats.Sampler
 
 	listener *listen.Listener
 	targets  *forward.Inside // answers the calls that name this node
@@ -150,6 +153,7 @@ func (m *member) assembleWorker() (*state.DB, error) {
 	if m.worker, err = m.newWorker(db); err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
+	m.stats = stats.New(stats.Config{NodeName: m.node.cfg.Name, Tasks: m.worker.Observed, Meter: m.machine.Meter, Log: m.log.With("part", "stats")})
 	return db, nil
 }
 
@@ -173,6 +177,9 @@ func (m *member) run(ctx context.Context) error {
 	g.Go(func() error { return m.machine.Run(gctx) })
 	g.Go(func() error { return m.machine.Troubles.Run(gctx) })
 	g.Go(func() error { return m.machine.Plane.Run(gctx) })
+	if m.node.cfg.KeepStats {
+		g.Go(func() error { return m.stats.Run(gctx) })
+	}
 	// The manager outlives the worker, whose good-bye it may be the one to record.
 	managing, resign := context.WithCancel(context.WithoutCancel(gctx))
 	g.Go(func() error {

@@ -9,11 +9,13 @@ import (
 	"github.com/muster/muster/manager/forward"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	statspb "github.com/muster/muster/proto/stats/v1"
 )
 
 // registerTargets registers what this node answers to calls that name it,
 // whether they come from its own socket or through a manager.
 func registerTargets(s grpc.ServiceRegistrar, m *member) {
+	statspb.RegisterStatsServiceServer(s, m.stats)
 	nodepb.RegisterTraceServiceServer(s, tracing{machine: m.machine})
 }
 

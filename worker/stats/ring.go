@@ -1,0 +1,91 @@
+package stats
+
+import (
+	"encoding/binary"
+	"iter"
+	"time"
+
+	statspb "github.com/muster/muster/proto/stats/v1"
+	"github.com/muster/muster/proto/usage"
+)
+
+// width is how many numbers a sample has.
+const width = 13
+
+// numbers returns the fields of a sample in the order of point.values.
+func numbers(s *statspb.Sample) [width]*uint64 {
+	return [...]*uint64{
+		&s.CpuNanos, &s.MemoryBytes, &s.ReceivedBytes, &s.SentBytes, &s.ReceivedPackets, &s.SentPackets, &s.CpuPeriods,
+		&s.ThrottledPeriods, &s.ThrottledNanos, &s.ReadBytes, &s.WrittenBytes, &s.Pids, &s.OomKills,
+	}
+}
+
+// point is a sample as it is kept.
+type point struct {
+	at     time.Duration // since the sampler was made
+	values [width]uint64
+}
+
+// ring is the history of a task. Only its first and last points are kept whole. Each
+// point after the first is stored as its difference from the one before, in varints:
+// the time, a bit for each value that changed, and those changes. That takes 6 bytes
+// for an idle task and about 35 for a busy one, instead of 112.
+type ring struct {
+	first, last point
+	deltas      []byte
+}
+
+func newRing(p point) ring { return ring{first: p, last: p} }
+
+// add appends a point, and drops those that no window of usage.Retention needs any more.
+func (r *ring) add(p point) {
+	r.deltas, r.last = appendDelta(r.deltas, r.last, p), p
+	for {
+		second, rest := applyDelta(r.first, r.deltas)
+		if second.at > p.at-usage.Retention {
+			return
+		}
+		r.first, r.deltas = second, rest
+	}
+}
+
+// all yields the points, oldest first.
+func (r *ring) all() iter.Seq[point] {
+	return func(yield func(point) bool) {
+		for p, rest := r.first, r.deltas; yield(p) && len(rest) > 0; {
+			p, rest = applyDelta(p, rest)
+		}
+	}
+}
+
+func appendDelta(b []byte, from, to point) []byte {
+	var changed uint64
+	for i := range width {
+		if from.values[i] != to.values[i] {
+			changed |= 1 << i
+		}
+	}
+	b = binary.AppendUvarint(b, uint64(to.at-from.at))
+	b = binary.AppendUvarint(b, changed)
+	for i := range width {
+		if changed&(1<<i) != 0 {
+			b = binary.AppendVarint(b, int64(to.values[i]-from.values[i]))
+		}
+	}
+	return b
+}
+
+// applyDelta returns the point that follows p by the first delta in b.
+func applyDelta(p point, b []byte) (next point, rest []byte) {
+	passed, n := binary.Uvarint(b)
+	p.at, b = p.at+time.Duration(passed), b[n:]
+	changed, n := binary.Uvarint(b)
+	b = b[n:]
+	for i := range width {
+		if changed&(1<<i) != 0 {
+			change, n := binary.Varint(b)
+			p.values[i], b = p.values[i]+uint64(change), b[n:]
+		}
+	}
+	return p, b
+}

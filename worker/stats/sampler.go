@@ -1,0 +1,121 @@
+package stats
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	statspb "github.com/muster/muster/proto/stats/v1"
+	"github.com/muster/muster/proto/usage"
+)
+
+// maxEnded is how many tasks keep their history after they ended: a job may run
+// thousands in an hour.
+const maxEnded = 500
+
+// Meter reads the counters of a machine; meter.Meter is one. Its samples have no time,
+// and belong to the caller. fs.ErrNotExist means that the container has just gone.
+type Meter interface {
+	// Container measures container i of a task, without the network.
+	Container(t *clusterpb.Task, i int) (*statspb.Sample, error)
+	// Network measures the traffic of a task, of which pid is a process.
+	Network(t *clusterpb.Task, pid uint32) (*statspb.Sample, error)
+	// NodeMemory is the size of the machine's memory in bytes.
+	NodeMemory() int64
+}
+
+// Config is what a Sampler needs. All fields are required.
+type Config struct {
+	NodeName string
+	// Tasks yields the tasks on the node, each with the status that the node observed last.
+	Tasks iter.Seq2[*clusterpb.Task, *clusterpb.TaskStatus]
+	Meter Meter
+	Log   *slog.Logger
+}
+
+// Sampler measures the tasks of one node. It is safe for concurrent use.
+type Sampler struct {
+	statspb.UnimplementedStatsServiceServer
+
+	cfg   Config
+	epoch time.Time // from which points count their time
+
+	mu    sync.Mutex
+	tasks map[string]*task
+}
+
+// New returns a sampler, which measures only when asked unless it is run.
+func New(cfg Config) *Sampler {
+	return &Sampler{cfg: cfg, epoch: time.Now(), tasks: make(map[string]*task)}
+}
+
+// Run measures all tasks every usage.Period until ctx is done.
+func (s *Sampler) Run(ctx context.Context) error {
+	for {
+		s.mu.Lock()
+		s.refresh(func(*statspb.TaskStats) bool { return true })
+		s.mu.Unlock()
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(usage.Period - time.Since(s.epoch)%usage.Period):
+		}
+	}
+}
+
+// refresh measures the selected tasks, and notes which have ended. s.mu is held.
+func (s *Sampler) refresh(selected func(*statspb.TaskStats) bool) {
+	statuses := make(map[string]*clusterpb.TaskStatus, len(s.tasks))
+	for of, status := range s.cfg.Tasks {
+		statuses[of.GetId()] = status
+		if lifecycle.Ended(status.GetState()) {
+			continue
+		}
+		t := s.tasks[of.GetId()]
+		if t == nil || t.about.GetEnded() {
+			t = newTask(s.cfg, of)
+			s.tasks[of.GetId()] = t
+		}
+		now := time.Since(s.epoch)
+		if !selected(t.about) || t.series != nil && !t.series.due(now) {
+			continue
+		}
+		if err := t.measure(s.cfg.Meter, of, status, now); err != nil && !t.logged {
+			t.logged = true
+			s.cfg.Log.Warn("cannot measure what a task uses", "task", of.GetId(), "err", err)
+		}
+	}
+	s.retire(statuses)
+}
+
+// retire ends the series of tasks that run no more, and forgets the oldest of them.
+func (s *Sampler) retire(statuses map[string]*clusterpb.TaskStatus) {
+	now := time.Since(s.epoch)
+	var ended []*task
+	for id, t := range s.tasks {
+		status, known := statuses[id]
+		if known && !lifecycle.Ended(status.GetState()) {
+			continue
+		}
+		if t.series == nil {
+			delete(s.tasks, id)
+			continue
+		}
+		if !t.about.GetEnded() {
+			t.end(status, now)
+		}
+		ended = append(ended, t)
+	}
+	slices.SortFunc(ended, func(a, b *task) int { return cmp.Compare(b.series.latest.at, a.series.latest.at) })
+	for i, t := range ended {
+		if i >= maxEnded || now-t.series.latest.at > usage.Retention {
+			delete(s.tasks, t.about.GetTaskId())
+		}
+	}
+}

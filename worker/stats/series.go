@@ -1,0 +1,66 @@
+package stats
+
+import (
+	"slices"
+	"time"
+
+	"github.com/muster/muster/proto/usage"
+)
+
+// minInterval is the shortest time over which a rate is computed, and how long a
+// measurement is reused: callers cannot keep a node busy measuring.
+const minInterval = 500 * time.Millisecond
+
+// series is the points of one task.
+type series struct {
+	history ring
+	// latest is the last point, and previous one that is minInterval older or more.
+	// They are the same until there is such a one.
+	previous, latest point
+}
+
+func newSeries(p point) *series { return &series{history: newRing(p), previous: p, latest: p} }
+
+// due reports whether a point at that time would add anything.
+func (s *series) due(at time.Duration) bool { return at-s.latest.at >= minInterval || s.lacks(at) }
+
+// lacks reports whether the history has no point yet in the period of that time.
+func (s *series) lacks(at time.Duration) bool {
+	return at/usage.Period > s.history.last.at/usage.Period
+}
+
+func (s *series) add(p point) {
+	switch {
+	case p.at-s.latest.at >= minInterval:
+		s.previous = s.latest
+	case s.previous == s.latest:
+		s.previous = p
+	}
+	s.latest = p
+	if s.lacks(p.at) {
+		s.history.add(p)
+	}
+}
+
+// lastTwo returns the points of which the current rate is computed.
+func (s *series) lastTwo() []point { return slices.Compact([]point{s.previous, s.latest}) }
+
+// since returns the last point at or before from, the first point of each step after
+// that, and the latest point.
+func (s *series) since(from, step time.Duration) []point {
+	if s.latest.at <= from {
+		return []point{s.latest}
+	}
+	step = max(step, usage.Period)
+	var points []point
+	for p := range s.history.all() {
+		switch {
+		case s.latest.at-p.at < minInterval: // the latest stands in for it
+		case p.at <= from || len(points) == 0:
+			points = append(points[:0], p)
+		case p.at/step > points[len(points)-1].at/step:
+			points = append(points, p)
+		}
+	}
+	return append(points, s.latest)
+}

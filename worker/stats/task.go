@@ -1,0 +1,123 @@
+package stats
+
+import (
+	"errors"
+	"io/fs"
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/pod"
+	statspb "github.com/muster/muster/proto/stats/v1"
+)
+
+// task is what is known of one task's use.
+type task struct {
+	// about is the task in an answer, but for its samples.
+	about *statspb.TaskStats
+	// parts are the last measurement of each container by its index, and that of the
+	// network. Those of containers that ended stay, so that no counter goes back.
+	parts map[int]*statspb.Sample
+	// series is nil until a container was measured.
+	series *series
+	// logged: a failure to measure it is in the log.
+	logged bool
+}
+
+// networkPart is the key in task.parts of what all containers share.
+const networkPart = -1
+
+func newTask(cfg Config, t *clusterpb.Task) *task {
+	return &task{parts: make(map[int]*statspb.Sample), about: &statspb.TaskStats{
+		TaskId: t.GetId(), ServiceId: t.GetServiceId(), ServiceName: t.GetServiceName(), Slot: t.GetSlot(), SlotNodeId: t.GetSlotNodeId(),
+		NodeId: t.GetNodeId(), NodeName: cfg.NodeName, NodeMemoryBytes: cfg.Meter.NodeMemory(),
+		LimitNanoCpus:    limit(t.GetSpec(), (*clusterpb.Resources).GetNanoCpus),
+		LimitMemoryBytes: limit(t.GetSpec(), (*clusterpb.Resources).GetMemoryBytes),
+	}}
+}
+
+// limit adds up the limits of the containers that keep running; 0 if one has none.
+func limit(spec *clusterpb.TaskSpec, amount func(*clusterpb.Resources) int64) (sum int64) {
+	for i, c := range spec.GetContainers() {
+		if c.GetRole() == pod.Init {
+			continue
+		}
+		own := amount(pod.NarrowSpec(spec, i).GetLimits())
+		if own == 0 {
+			return 0
+		}
+		sum += own
+	}
+	return sum
+}
+
+// measure adds a point, if a container runs. A part that cannot be read keeps its
+// last values; that it has just gone is no error.
+func (t *task) measure(m Meter, of *clusterpb.Task, status *clusterpb.TaskStatus, at time.Duration) error {
+	var errs []error
+	keep := func(part int, sample *statspb.Sample, err error) {
+		if err == nil {
+			t.parts[part] = sample
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			errs = append(errs, err)
+		}
+	}
+	var running *clusterpb.ContainerStatus
+	for i, c := range status.GetContainers() {
+		if pod.Ended(c) {
+			t.settle(i, c)
+		} else if c.GetState() != pod.Waiting {
+			sample, err := m.Container(of, i)
+			if keep(i, sample, err); err == nil {
+				running = c
+			}
+		}
+	}
+	if running != nil {
+		if network.Instead(of.GetSpec()) == "" {
+			sample, err := m.Network(of, running.GetPid())
+			keep(networkPart, sample, err)
+		}
+		t.record(at)
+	}
+	return errors.Join(errs...)
+}
+
+// settle notes that a container has ended. Its cgroup goes with it, so only its
+// status tells of a kill for lack of memory.
+func (t *task) settle(part int, c *clusterpb.ContainerStatus) {
+	last := t.parts[part]
+	if last == nil {
+		return
+	}
+	last.MemoryBytes, last.Pids = 0, 0
+	if c.GetOomKilled() {
+		last.OomKills = max(last.GetOomKills(), 1)
+	}
+}
+
+// end adds the last point. status is nil if the node has forgotten the task.
+func (t *task) end(status *clusterpb.TaskStatus, at time.Duration) {
+	for part := range t.parts {
+		if part != networkPart {
+			t.settle(part, pod.StatusAt(status, part))
+		}
+	}
+	t.record(at)
+	t.about.Ended, t.parts = true, nil
+}
+
+// record adds the sum of the parts to the series.
+func (t *task) record(at time.Duration) {
+	sum := point{at: at}
+	for _, part := range t.parts {
+		for i, n := range numbers(part) {
+			sum.values[i] += *n
+		}
+	}
+	if t.series == nil {
+		t.series = newSeries(sum)
+	} else {
+		t.series.add(sum)
+	}
+}

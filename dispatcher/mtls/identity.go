@@ -15,6 +15,9 @@ import (
 const (
 	managerUnit = "muster-manager"
 	workerUnit  = "muster-worker"
+	// anyNode lets a client that is configured with one name, such as a job of
+	// Prometheus, verify every node.
+	anyNode = "muster-node"
 
 	// Backdate is how long before its making a certificate is valid, so that
 	// a node whose clock is late accepts it.
@@ -50,8 +53,8 @@ func (id Identity) Subject() pkix.Name {
 }
 
 // DNSNames are the names a certificate of the identity is good for: the
-// node's id, and the name shared by all nodes of its role.
-func (id Identity) DNSNames() []string { return []string{id.NodeID, unit(id.Role)} }
+// node's id, the name shared by all nodes of its role, and that of all nodes.
+func (id Identity) DNSNames() []string { return []string{id.NodeID, unit(id.Role), anyNode} }
 
 func unit(r clusterpb.NodeRole) string {
 	if r == clusterpb.NodeRole_NODE_ROLE_MANAGER {

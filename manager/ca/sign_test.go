@@ -54,10 +54,10 @@ func TestSign(t *testing.T) {
 		want   time.Duration
 		names  []string
 	}{
-		"default":   {worker, 0, 2160 * time.Hour, []string{"n1", "muster-worker"}},
-		"given":     {manager, 48 * time.Hour, 48 * time.Hour, []string{"n1", "muster-manager"}},
-		"too short": {worker, time.Second, time.Hour, []string{"n1", "muster-worker"}},
-		"too long":  {worker, 100 * 365 * 24 * time.Hour, time.Until(s.root.NotAfter), []string{"n1", "muster-worker"}},
+		"default":   {worker, 0, 2160 * time.Hour, []string{"n1", "muster-worker", "muster-node"}},
+		"given":     {manager, 48 * time.Hour, 48 * time.Hour, []string{"n1", "muster-manager", "muster-node"}},
+		"too short": {worker, time.Second, time.Hour, []string{"n1", "muster-worker", "muster-node"}},
+		"too long":  {worker, 100 * 365 * 24 * time.Hour, time.Until(s.root.NotAfter), []string{"n1", "muster-worker", "muster-node"}},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

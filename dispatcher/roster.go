@@ -43,6 +43,13 @@ func (r *roster) session(nodeID string) (*session, <-chan struct{}) {
 	return r.byNode[nodeID], r.arrived
 }
 
+// len is the number of sessions.
+func (r *roster) len() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.byNode)
+}
+
 // admit makes s the node's session and ends the one it had. The node has the
 // status since it registered.
 func (r *roster) admit(s *session, status *clusterpb.NodeStatus) {

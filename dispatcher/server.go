@@ -100,6 +100,16 @@ func (s *Server) Connected(nodeID string) bool {
 	return sess != nil
 }
 
+// Load returns how many nodes have a session, and how many statuses of tasks and nodes
+// wait to be proposed. Both are 0 while another manager leads.
+func (s *Server) Load() (sessions, statuses int) {
+	t := s.leading()
+	if t == nil {
+		return 0, 0
+	}
+	return t.nodes.len(), t.statuses.len()
+}
+
 // Session implements the wire; see dispatch.proto.
 func (s *Server) Session(stream grpc.BidiStreamingServer[dispatchpb.SessionRequest, dispatchpb.SessionResponse]) error {
 	nodeID, err := call.Node(stream.Context())

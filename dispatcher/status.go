@@ -73,6 +73,12 @@ func newStatusQueue() *statusQueue {
 	}
 }
 
+func (q *statusQueue) len() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.tasks) + len(q.nodes)
+}
+
 // put queues what a session reported of tasks that st knows its node to have.
 func (q *statusQueue) put(st *state.State, s *session, sequence uint64, reports []*dispatchpb.TaskReport) {
 	q.mu.Lock()

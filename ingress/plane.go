@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/ingress/census"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/wireguard"
+	"github.com/muster/muster/internal/histogram"
 )
 
 // DefaultResync is how often the kernel is compared with what it should hold
@@ -56,6 +57,7 @@ type Plane struct {
 	index      atomic.Uint64         // of the Want that was applied last
 	failure    atomic.Pointer[error] // of the last apply
 	spent      atomic.Int64          // ns of a core, on making the kernel hold what it should
+	syncs      histogram.Histogram
 
 	ready chan struct{} // closed when the overlay is there for the first time
 	made  sync.Once     // closes ready
@@ -144,6 +146,9 @@ func (p *Plane) Index() uint64 { return p.index.Load() }
 
 // Repairs is how many things had drifted in the kernel and were put right.
 func (p *Plane) Repairs() uint64 { return p.repairs.Load() }
+
+// SyncTimes is how long each attempt took to make the kernel hold what it should.
+func SyncTimes(p *Plane) histogram.Counts { return p.syncs.Counts() }
 
 // alone waits until nobody else changes what the kernel holds, or looks at all of
 // it.

@@ -121,6 +121,7 @@ func (p *Plane) apply(ctx context.Context, full bool) error {
 	if w == nil {
 		return nil
 	}
+	defer p.syncs.Since(time.Now())
 	lost, err := p.applyWant(ctx, w, full)
 	p.failure.Store(&err)
 	return errors.Join(err, lost)

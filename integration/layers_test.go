@@ -37,6 +37,7 @@ const layers = `
 
 	# What is about no part of a cluster.
 	NOTHING < internal/boltfile < raftstore, worker/*;
+	NOTHING < internal/histogram < raftstore, ingress/dns;
 	NOTHING < internal/quota < dispatcher/listen, ingress/gossip;
 	NOTHING < internal/repeat < raftstore, dispatcher/listen;
 	NOTHING < internal/sharded < dispatcher/*, ingress;

@@ -4,15 +4,19 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/muster/muster/internal/histogram"
 )
 
 // measuredLog is a log that knows how many bytes its entries take. Raft counts
 // entries, and one may be ten thousand times as large as another.
 type measuredLog struct {
 	raft.LogStore
-	grown chan struct{} // receives after something was stored
+	grown  chan struct{} // receives after something was stored
+	writes histogram.Histogram
 
 	mu      sync.Mutex
 	entries []entrySize // by index
@@ -71,6 +75,7 @@ func (l *measuredLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*ra
 
 // StoreLogs implements raft.LogStore.
 func (l *measuredLog) StoreLogs(entries []*raft.Log) error {
+	defer l.writes.Since(time.Now())
 	if err := l.LogStore.StoreLogs(entries); err != nil {
 		return err
 	}

@@ -57,6 +57,7 @@ func (s *Store) ProposeRequest(ctx context.Context, request state.Request, chang
 		return "", fmt.Errorf("the change takes %.1f MiB, but at most %.1f MiB fit one log entry: %w",
 			mebibytes(len(data)), mebibytes(state.MaxCommand), errdefs.ErrInvalidArgument)
 	}
+	defer s.proposals.begin()()
 	var out state.Outcome
 	err = s.call(ctx, "propose", func(ctx context.Context) error {
 		if s.room.Acquire(ctx, int64(len(data))) != nil {

@@ -36,6 +36,8 @@ type Store struct {
 	compact compactor
 	// room is for the bytes that proposals under way take.
 	room *semaphore.Weighted
+
+	proposals proposals
 }
 
 // underWay is how many bytes the proposals under way take at most, so that

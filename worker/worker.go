@@ -165,6 +165,9 @@ func (w *Worker) Observed(yield func(*clusterpb.Task, *clusterpb.TaskStatus) boo
 	}
 }
 
+// Unrecorded is how many statuses of tasks wait for managers to record them.
+func (w *Worker) Unrecorded() int { return w.reports.Len() }
+
 // wake makes the session look for something to say.
 func (w *Worker) wake() { wake(w.due) }
 

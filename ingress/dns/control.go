@@ -102,7 +102,7 @@ func (r *resolver) serve(ctx context.Context, l net.Listener) {
 			r.apply(current, u)
 		case <-look.C:
 			if r.knows {
-				current.tell(r.doors.look(r.table.Load()), r.others.Silent())
+				current.tell(r.doors.look(r.table.Load()), r.others.Silent(), r.count.stats())
 			}
 		}
 	}
@@ -138,7 +138,7 @@ func (r *resolver) apply(from *talk, u *names.Update) {
 	}
 	from.said.Updates++
 	from.said.Index = t.Index()
-	from.force(trouble, r.others.Silent())
+	from.force(trouble, r.others.Silent(), r.count.stats())
 }
 
 // talk is the connection to a daemon; nil is none.
@@ -185,17 +185,18 @@ func (t *talk) updates() <-chan *names.Update {
 	return t.got
 }
 
-// tell tells the daemon the clients' trouble and the silent servers if that is new.
-func (t *talk) tell(trouble map[string]string, silent []netip.AddrPort) {
-	if t != nil && t.said.Updates > 0 && (!maps.Equal(t.said.Trouble, trouble) || !slices.Equal(t.said.Silent, silent)) {
-		t.force(trouble, silent)
+// tell tells the daemon the clients' trouble, the silent servers and the counts, if
+// any of that is new.
+func (t *talk) tell(trouble map[string]string, silent []netip.AddrPort, stats Stats) {
+	if t != nil && t.said.Updates > 0 && (!maps.Equal(t.said.Trouble, trouble) || !slices.Equal(t.said.Silent, silent) || t.said.Stats != stats) {
+		t.force(trouble, silent, stats)
 	}
 }
 
 // force tells the daemon how things are. A daemon that does not listen has to
 // connect again.
-func (t *talk) force(trouble map[string]string, silent []netip.AddrPort) {
-	t.said.Trouble, t.said.Silent = trouble, silent
+func (t *talk) force(trouble map[string]string, silent []netip.AddrPort, stats Stats) {
+	t.said.Trouble, t.said.Silent, t.said.Stats = trouble, silent, stats
 	_ = t.conn.SetWriteDeadline(time.Now().Add(time.Second))
 	if err := write(t.conn, t.said); err != nil {
 		_ = t.conn.Close()

@@ -33,6 +33,7 @@ func (r *resolver) answer(client string, packet []byte, stream bool, reply func(
 	}
 	send := func(m *dns.Msg) { reply(pack(m, q, size)) }
 	if rcode := judge(q, err); rcode != dns.RcodeSuccess {
+		r.count.refused.Add(1)
 		send(failure(q, rcode))
 		return
 	}
@@ -43,14 +44,16 @@ func (r *resolver) answer(client string, packet []byte, stream bool, reply func(
 		return
 	}
 	if a := t.Answer(c, q.Question[0]); a.Ours {
+		r.count.cluster.Add(1)
 		send(compose(q, a))
 		return
 	}
 	if c.Internal {
+		r.count.refused.Add(1)
 		send(failure(q, dns.RcodeRefused))
 		return
 	}
-	r.others.Answer(upstream.Source{Client: c.ID, Netns: c.Netns, Servers: c.Upstreams}, q, send)
+	r.others.Answer(upstream.Source{Client: c.ID, Netns: c.Netns, Servers: c.Upstreams}, q, r.count.forwarding(send))
 }
 
 // judge says what is wrong with a query; RcodeSuccess for nothing.

@@ -84,6 +84,7 @@ type resolver struct {
 	table  atomic.Pointer[names.Table]
 	others *upstream.Forwarder
 	doors  *doors
+	count  counters
 	// succeeds says that another resolver ran when this one began.
 	succeeds bool
 	// knows says that there was a table, known is closed then. The former is for

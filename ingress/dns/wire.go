@@ -35,6 +35,7 @@ type applied struct {
 	Trouble map[string]string `json:"trouble,omitempty"`
 	// Silent are the node's servers that did not answer when they were last asked.
 	Silent []netip.AddrPort `json:"silent,omitempty"`
+	Stats  Stats            `json:"stats,omitzero"`
 }
 
 // partSize is how many services one part of an update has at most: decoding it

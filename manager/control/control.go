@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -30,7 +31,13 @@ type Controller struct {
 	// Plan decides, and only decides: no I/O, no clock but now. It may ask to
 	// be called again after a delay even if nothing changes.
 	Plan func(s *state.State, key string, now time.Time) (changes []*raftpb.Change, again time.Duration)
+
+	backlog atomic.Int64
 }
+
+// Backlog is how many keys the controller is working on or, between its turns, has to
+// retry. It may be called while the controller runs.
+func (c *Controller) Backlog() int { return int(c.backlog.Load()) }
 
 // Run looks at the keys of the controllers until ctx is done, which is how
 // leadership ends; it returns nil then. The controllers take turns in the order given,

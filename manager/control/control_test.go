@@ -183,13 +183,18 @@ func TestFailedProposalsAreRetried(t *testing.T) {
 			}
 			return nil
 		}
-		began := time.Now()
+		began, fill := time.Now(), filler("fill")
 		err := run(t, store, func() {
+			synctest.Wait()
+			failing := fill.Backlog()
 			time.Sleep(time.Minute)
+			if failing != 1 || fill.Backlog() != 0 {
+				t.Errorf("backlog %d while it fails and %d afterwards", failing, fill.Backlog())
+			}
 			if got := tasks(store); got != 1 {
 				t.Errorf("%d tasks after a minute, want 1", got)
 			}
-		}, filler("fill"))
+		}, fill)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -53,7 +53,10 @@ func newLoop(c *Controller, store Store, log *slog.Logger) *loop {
 func (l *loop) turn(ctx context.Context) error {
 	batch := new(batch)
 	state := l.store.State()
-	for _, key := range l.agenda.take(time.Now()) {
+	due := l.agenda.take(time.Now())
+	l.backlog.Store(int64(max(len(due), len(l.retry))))
+	defer func() { l.backlog.Store(int64(len(l.retry))) }()
+	for _, key := range due {
 		if l.refused[key] {
 			l.flush(ctx, batch)
 			state = l.store.State()

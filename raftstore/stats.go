@@ -1,0 +1,49 @@
+package raftstore
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/muster/muster/internal/histogram"
+)
+
+// Stats are the figures of one member.
+type Stats struct {
+	// Term rises with each election.
+	Term uint64
+	// LastIndex, CommitIndex and AppliedIndex are of the last entry that the member
+	// has stored, knows to be on a majority, and has handed to its state machine.
+	LastIndex, CommitIndex, AppliedIndex uint64
+	// LogBytes is the size of the entries in its log.
+	LogBytes int
+	// Pending is how many proposals wait for their outcome.
+	Pending int64
+	// Proposals is how long they waited, Writes how long it took to append to the log
+	// and sync it to disk.
+	Proposals, Writes histogram.Counts
+}
+
+// StatsOf returns the figures of a member. It waits neither for raft nor for the disk.
+func StatsOf(s *Store) Stats {
+	return Stats{
+		Term: s.raft.CurrentTerm(), AppliedIndex: s.raft.AppliedIndex(), CommitIndex: s.raft.CommitIndex(), LastIndex: s.raft.LastIndex(),
+		LogBytes: s.compact.log.bytes(), Writes: s.compact.log.writes.Counts(),
+		Pending: s.proposals.pending.Load(), Proposals: s.proposals.took.Counts(),
+	}
+}
+
+// proposals measures a member's proposals.
+type proposals struct {
+	pending atomic.Int64
+	took    histogram.Histogram
+}
+
+// begin is called before a proposal; what it returns, after it.
+func (p *proposals) begin() (done func()) {
+	began := time.Now()
+	p.pending.Add(1)
+	return func() {
+		p.pending.Add(-1)
+		p.took.Since(began)
+	}
+}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 
+	"github.com/muster/muster/proto/event"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
@@ -48,7 +49,7 @@ func (t *term) expire(ctx context.Context, now time.Time) (next time.Time, err e
 	t.statuses.drop(ids)
 	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
-	if err := t.cfg.Store.Propose(ctx, changes...); err != nil {
+	if err := t.cfg.Store.Propose(event.ByComponent(ctx, "dispatcher"), changes...); err != nil {
 		return next, err
 	}
 	t.nodes.lose(ids)

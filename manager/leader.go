@@ -20,6 +20,7 @@ import (
 	"github.com/muster/muster/manager/scheduler"
 	"github.com/muster/muster/manager/volumes"
 	"github.com/muster/muster/manager/whereabouts"
+	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/id"
 )
 
@@ -48,6 +49,9 @@ func controllers() []*control.Controller {
 // lead runs all that only the leader does, for one term. A part that fails
 // ends the manager: nobody would notice a cluster that half works.
 func (m *Manager) lead(term context.Context) error {
+	// A node runs with the values of the call that made it a member. Events must not
+	// name that caller as the cause of all that the leader does.
+	term = call.NewContext(term, call.Principal{Kind: call.Anonymous})
 	g, term := errgroup.WithContext(term)
 	g.Go(func() error { return control.Run(term, m.cfg.Store, m.cfg.Log, controllers()...) })
 	g.Go(func() error { return m.dispatcher.Lead(term) })

@@ -8,14 +8,18 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
+	eventspb "github.com/muster/muster/proto/events/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/journal"
+	"github.com/muster/muster/raftstore/journal/derive"
 	"github.com/muster/muster/raftstore/state"
 )
 
 // FSM folds committed log entries into a state.State. Raft calls Apply from a single
 // goroutine, so the only lock here guards the subscriber set.
 type FSM struct {
-	state atomic.Pointer[state.State]
+	state  atomic.Pointer[state.State]
+	events journal.Journal
 
 	mu   sync.Mutex
 	subs map[*Subscription]struct{}
@@ -43,6 +47,7 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 	answers := make([]any, len(logs))
 	next := f.State()
 	var touched []state.Ref
+	var events []*eventspb.Event
 	for i, l := range logs {
 		if l.Type != raft.LogCommand {
 			continue // raft's own entries tell of its members, not of the state
@@ -52,12 +57,13 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 			// Skipping the entry would make this replica differ from the others.
 			panic(fmt.Sprintf("raftstore: entry %d is not a command: %v", l.Index, err))
 		}
-		var out state.Outcome
-		next, out = next.Apply(l.Index, cmd)
-		answers[i] = out
+		after, out := next.Apply(l.Index, cmd)
+		events = append(events, derive.Events(next, after, cmd, out)...)
+		next, answers[i] = after, out
 		touched = append(touched, out.Touched...)
 	}
 	f.state.Store(next)
 	f.publish(touched)
+	f.events.Append(events...) // after the state, so that a follower finds there what it is told
 	return answers
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/proto/event"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -21,6 +22,7 @@ const callTimeout = 30 * time.Second
 
 // Propose commits changes as one log entry and returns once this member has
 // applied it: after nil, State shows the result. It works on the leader only.
+// Events name who acts in ctx as the cause: see [event.OriginOf].
 //
 // An error of kind Unavailable means that the outcome is unknown or nothing
 // happened: another member leads, leadership was lost on the way, or the store
@@ -49,6 +51,7 @@ func (s *Store) ProposeRequest(ctx context.Context, request state.Request, chang
 		Changes:    changes,
 		RequestId:  request.ID,
 		RequestOf:  request.Of,
+		Origin:     event.OriginOf(ctx),
 	})
 	if err != nil {
 		return "", fmt.Errorf("encode command: %w", err)

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/muster/muster/raftstore/journal"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -23,6 +24,9 @@ const (
 
 // Store is one member of the replicated store.
 type Store struct {
+	// Events are those of the commands that this member applied. Only the store writes them.
+	Events *journal.Journal
+
 	fsm     *FSM
 	id      string
 	raft    *raft.Raft
@@ -67,6 +71,7 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 		stall: newStall(),
 		room:  semaphore.NewWeighted(underWay),
 	}
+	s.Events = &s.fsm.events
 	measured, err := measure(d.log)
 	if err != nil {
 		return nil, errors.Join(d.damaged(err), s.link.Close(), d.close())

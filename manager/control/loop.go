@@ -9,6 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/proto/event"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
@@ -110,7 +111,7 @@ func (l *loop) flush(ctx context.Context, b *batch) {
 func (l *loop) propose(ctx context.Context, changes []*raftpb.Change) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, proposeTimeout, fmt.Errorf("no commit within %s", proposeTimeout))
 	defer cancel()
-	return l.store.Propose(ctx, changes...)
+	return l.store.Propose(event.ByComponent(ctx, l.Name), changes...)
 }
 
 func (l *loop) settled(key string) {

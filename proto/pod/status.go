@@ -36,11 +36,21 @@ func Ready(c *clusterpb.ContainerSpec, s *clusterpb.ContainerStatus) bool {
 
 // ExitCode is the exit status of a task that has ended: that of the container that
 // made it fail, otherwise that of the main one. It is 0 if that container has none.
-func ExitCode(s *clusterpb.TaskStatus) int32 {
+func ExitCode(s *clusterpb.TaskStatus) int32 { return max(0, decisive(s).GetExitCode()) }
+
+// HasExitCode reports whether ExitCode is the status of a process. It is not in a task
+// that never started or was lost with its node.
+func HasExitCode(s *clusterpb.TaskStatus) bool {
+	c := decisive(s)
+	return Ended(c) && c.GetExitCode() >= 0
+}
+
+// decisive returns the container that made the task fail, else the main one.
+func decisive(s *clusterpb.TaskStatus) *clusterpb.ContainerStatus {
 	for _, c := range s.GetContainers() {
 		if c.GetErr() != "" {
-			return max(0, c.GetExitCode())
+			return c
 		}
 	}
-	return max(0, MainStatus(s).GetExitCode())
+	return MainStatus(s)
 }

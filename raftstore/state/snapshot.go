@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	eventspb "github.com/muster/muster/proto/events/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
@@ -29,9 +30,12 @@ const MaxCommand = 3 << 19 // 1.5 MiB
 const maxItem = 16 * MaxCommand
 
 // WriteSnapshot writes the state.
-func WriteSnapshot(to io.Writer, s *State) error {
+func WriteSnapshot(to io.Writer, s *State) error { return WriteSnapshotWithEvents(to, s, nil) }
+
+// WriteSnapshotWithEvents writes the state and the events that led to it.
+func WriteSnapshotWithEvents(to io.Writer, s *State, events *eventspb.Journal) error {
 	w := snapshotWriter{to: bufio.NewWriter(to)}
-	w.write(&raftpb.SnapshotHeader{Format: snapshotFormat, Index: s.Index, Time: timestamppb.New(s.Time)})
+	w.write(&raftpb.SnapshotHeader{Format: snapshotFormat, Index: s.Index, Time: timestamppb.New(s.Time), Events: events})
 	for item := range s.items() {
 		w.write(item)
 		w.items++
@@ -64,25 +68,31 @@ func (w *snapshotWriter) write(m proto.Message) {
 
 // ReadSnapshot is the inverse of WriteSnapshot.
 func ReadSnapshot(from io.Reader) (*State, error) {
+	s, _, err := ReadSnapshotWithEvents(from)
+	return s, err
+}
+
+// ReadSnapshotWithEvents is the inverse of WriteSnapshotWithEvents.
+func ReadSnapshotWithEvents(from io.Reader) (*State, *eventspb.Journal, error) {
 	r := snapshotReader{from: bufio.NewReader(from)}
 	var header raftpb.SnapshotHeader
 	if err := r.read(&header); err != nil {
-		return nil, fmt.Errorf("read snapshot header: %w", err)
+		return nil, nil, fmt.Errorf("read snapshot header: %w", err)
 	}
 	if header.GetFormat() != snapshotFormat {
-		return nil, fmt.Errorf("snapshot has format %d; this version of muster reads format %d", header.GetFormat(), snapshotFormat)
+		return nil, nil, fmt.Errorf("snapshot has format %d; this version of muster reads format %d", header.GetFormat(), snapshotFormat)
 	}
 	tx := NewState().begin(header.GetIndex(), header.GetTime().AsTime())
 	for n := uint64(0); ; n++ {
 		item := new(raftpb.SnapshotItem)
 		if err := r.read(item); err != nil {
-			return nil, fmt.Errorf("read snapshot item %d: %w", n+1, err)
+			return nil, nil, fmt.Errorf("read snapshot item %d: %w", n+1, err)
 		}
 		if end := item.GetEnd(); end != nil {
-			return tx.commit(), r.finish(end.GetItems(), n)
+			return tx.commit(), header.GetEvents(), r.finish(end.GetItems(), n)
 		}
 		if err := tx.restore(item); err != nil {
-			return nil, fmt.Errorf("snapshot item %d: %w", n+1, err)
+			return nil, nil, fmt.Errorf("snapshot item %d: %w", n+1, err)
 		}
 	}
 }

@@ -1,0 +1,54 @@
+// Package event holds the rules about events: their types, their order, their
+// bounds, who is named as their cause, and which of them a filter selects.
+package event
+
+import (
+	"maps"
+
+	eventspb "github.com/muster/muster/proto/events/v1"
+)
+
+// The types of objects that events are about.
+const (
+	Cluster = "cluster"
+	Config  = "config"
+	Image   = "image"
+	Network = "network"
+	Node    = "node"
+	Secret  = "secret"
+	Service = "service"
+	Task    = "task"
+	Volume  = "volume"
+)
+
+// Types lists all types.
+func Types() []string {
+	return []string{Cluster, Config, Image, Network, Node, Secret, Service, Task, Volume}
+}
+
+// Actions that several types have, or that programs wait for. As in Docker, services,
+// nodes, secrets and configs end with Remove; tasks, networks and volumes with Destroy.
+const (
+	Create  = "create"
+	Update  = "update"
+	Remove  = "remove"
+	Destroy = "destroy"
+	// Die is the end of a task, whatever its cause.
+	Die = "die"
+)
+
+// ExitCode is the attribute of Die that holds the task's exit status, if it has one.
+const ExitCode = "exitCode"
+
+// Details returns a new map with the attributes of e and the fields that describe it
+// further: name, by, reason, image, service.id, service.name, node.id and node.name.
+// An attribute cannot pose as one of these.
+func Details(e *eventspb.Event) map[string]string {
+	details := make(map[string]string)
+	maps.Copy(details, e.GetAttributes())
+	details["name"], details["by"], details["reason"], details["image"] = e.GetName(), e.GetBy(), e.GetReason(), e.GetImage()
+	details["service.id"], details["service.name"] = e.GetServiceId(), e.GetServiceName()
+	details["node.id"], details["node.name"] = e.GetNodeId(), e.GetNodeName()
+	maps.DeleteFunc(details, func(_, value string) bool { return value == "" })
+	return details
+}

@@ -1,0 +1,129 @@
+package event
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/text"
+	eventspb "github.com/muster/muster/proto/events/v1"
+)
+
+const (
+	// Scope is Docker's word for events of the whole cluster, which all events are.
+	Scope = "swarm"
+	// container is what Docker's filters call a task.
+	container = "container"
+	// maxFilters bounds the work that one follower causes for each event.
+	maxFilters = 100
+	// minPrefix is how long a prefix of an id must be. A shorter one is likely a name,
+	// and "db" must not select whatever has an id that begins so.
+	minPrefix = 6
+)
+
+// FilterKeys lists the keys that ParseFilter knows.
+func FilterKeys() []string {
+	return []string{"by", Config, container, "event", Image, "label", Network, Node, "scope", Secret, Service, Task, "type", Volume}
+}
+
+// Filter selects events; the zero value selects all. As in Docker, an event must match
+// one value of each key, and every label.
+type Filter struct{ values map[string][]string }
+
+// ParseFilter reads at most 100 terms of the form KEY=VALUE. Its error is an
+// InvalidArgument.
+func ParseFilter(terms []string) (Filter, error) {
+	if len(terms) > maxFilters {
+		return Filter{}, fmt.Errorf("%d filters: at most %d are allowed: %w", len(terms), maxFilters, errdefs.ErrInvalidArgument)
+	}
+	f := Filter{values: make(map[string][]string)}
+	for _, term := range terms {
+		key, value, _ := strings.Cut(term, "=")
+		if key == container {
+			key = Task
+		}
+		if key == "type" && value == container {
+			value = Task
+		}
+		if rule := brokenRule(key, value); rule != "" {
+			return Filter{}, fmt.Errorf("filter %s: %s: %w", text.Quote(term), rule, errdefs.ErrInvalidArgument)
+		}
+		f.values[key] = append(f.values[key], value)
+	}
+	return f, nil
+}
+
+func brokenRule(key, value string) string {
+	switch {
+	case value == "" || !slices.Contains(FilterKeys(), key):
+		return "must be KEY=VALUE with one of the keys " + strings.Join(FilterKeys(), ", ")
+	case key == "type" && !slices.Contains(Types(), value):
+		return "type must be one of " + strings.Join(Types(), ", ")
+	case key == "scope" && value != Scope:
+		return "all events have the scope swarm; node=NAME selects those of one node"
+	}
+	return ""
+}
+
+// Match reports whether f selects e.
+func (f Filter) Match(e *eventspb.Event) bool {
+	for key, values := range f.values {
+		matched := 0
+		for _, value := range values {
+			if matches(e, key, value) {
+				matched++
+			}
+		}
+		if matched == 0 || key == "label" && matched < len(values) {
+			return false
+		}
+	}
+	return true
+}
+
+func matches(e *eventspb.Event, key, want string) bool {
+	if key == e.GetType() && names(want, e.GetId(), e.GetName()) {
+		return true
+	}
+	switch key {
+	case "type":
+		return e.GetType() == want
+	case "event":
+		return begins(e.GetAction(), want, ":")
+	case "by":
+		return begins(e.GetBy(), want, "@/")
+	case "scope":
+		return true
+	case "label":
+		name, value, hasValue := strings.Cut(want, "=")
+		have, ok := e.GetLabels()[name]
+		return ok && (!hasValue || have == value)
+	case Image:
+		name := e.GetImage()
+		if e.GetType() == Image {
+			name = e.GetName()
+		}
+		return begins(name, want, ":@")
+	case Service:
+		return names(want, e.GetServiceId(), e.GetServiceName())
+	case Node:
+		return names(want, e.GetNodeId(), e.GetNodeName())
+	case Task:
+		return e.GetType() == Task && want == e.GetName()+"."+e.GetId()
+	}
+	return false
+}
+
+// names reports whether want is an object's name, its id, or a prefix of the id.
+// Volumes have their name for an id, and no prefix stands for a name.
+func names(want, objectID, name string) bool {
+	return want == name || want == objectID || objectID != name && len(want) >= minPrefix && strings.HasPrefix(objectID, want)
+}
+
+// begins reports whether s is want, or want followed by one of the separators.
+func begins(s, want, separators string) bool {
+	rest, ok := strings.CutPrefix(s, want)
+	return ok && (rest == "" || strings.IndexByte(separators, rest[0]) >= 0)
+}

@@ -1,0 +1,32 @@
+package event
+
+import (
+	"context"
+
+	"github.com/muster/muster/proto/call"
+	eventspb "github.com/muster/muster/proto/events/v1"
+)
+
+type componentKey struct{}
+
+// ByComponent returns a context whose proposals are attributed to a part of the
+// leader, such as "scheduler".
+func ByComponent(ctx context.Context, name string) context.Context {
+	return context.WithValue(ctx, componentKey{}, name)
+}
+
+// OriginOf returns who acts in ctx: the part that ByComponent named, else the caller
+// that is being served. It is nil when neither is known.
+func OriginOf(ctx context.Context) *eventspb.Origin {
+	if name, ok := ctx.Value(componentKey{}).(string); ok {
+		return &eventspb.Origin{Component: name}
+	}
+	switch p := call.From(ctx); p.Kind {
+	case call.Local:
+		return &eventspb.Origin{User: "root", NodeId: p.NodeID} // nobody else can open the socket
+	case call.Manager, call.Worker:
+		return &eventspb.Origin{NodeId: p.NodeID}
+	default:
+		return nil
+	}
+}

@@ -1,0 +1,52 @@
+package journal
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	"github.com/klauspost/compress/snappy"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
+)
+
+// blockEvents is how many events are compressed together. Neighbours repeat most of
+// each other's ids and names.
+const blockEvents = 256
+
+func compress(events []*eventspb.Event) *eventspb.Block {
+	raw, err := proto.MarshalOptions{Deterministic: true}.Marshal(&eventspb.EventList{Events: events})
+	if err != nil {
+		// Only invalid UTF-8 fails, and every text was decoded from a command or cleaned.
+		panic(fmt.Sprintf("journal: encode events: %v", err))
+	}
+	// The last event is not the latest if a leader has set the clock back.
+	latest := slices.MaxFunc(events, func(a, b *eventspb.Event) int { return a.GetTime().AsTime().Compare(b.GetTime().AsTime()) })
+	return &eventspb.Block{
+		Last: events[len(events)-1].GetPosition(),
+		Time: latest.GetTime(),
+		Data: bytes.Clone(snappy.Encode(nil, raw)), // without the spare capacity
+	}
+}
+
+func decompress(b *eventspb.Block) ([]*eventspb.Event, error) {
+	var list eventspb.EventList
+	raw, err := snappy.Decode(nil, b.GetData())
+	if err == nil {
+		err = proto.Unmarshal(raw, &list)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("events up to %s are damaged: %w: %w", event.FormatPosition(b.GetLast()), err, errdefs.ErrDataLoss)
+	}
+	return list.GetEvents(), nil
+}
+
+func size(blocks []*eventspb.Block) (n int) {
+	for _, b := range blocks {
+		n += len(b.GetData())
+	}
+	return n
+}

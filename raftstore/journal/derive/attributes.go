@@ -1,0 +1,89 @@
+package derive
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// attributes are the details of an event.
+type attributes map[string]string
+
+// compare records a value that changed as KEY.old and KEY.new, as Docker does.
+func (a attributes) compare(key, old, now string) {
+	if old != now {
+		a[key+".old"], a[key+".new"] = old, now
+	}
+}
+
+// changed records the names of fields that changed, if there are any.
+func (a attributes) changed(names []string) {
+	if len(names) > 0 {
+		slices.Sort(names)
+		a["changed"] = strings.Join(slices.Compact(names), ",")
+	}
+}
+
+// fields returns the paths of the fields in which two messages of one type differ,
+// such as task.containers.env. It tells no value, nor the key of a map.
+func fields(old, now proto.Message) (paths []string) {
+	if old == now { // states share what did not change
+		return nil
+	}
+	a, b := old.ProtoReflect(), now.ProtoReflect()
+	all := a.Descriptor().Fields()
+	for i := range all.Len() {
+		f := all.Get(i)
+		if a.Has(f) == b.Has(f) && a.Get(f).Equal(b.Get(f)) {
+			continue
+		}
+		inner := fieldsWithin(f, a.Get(f), b.Get(f))
+		for _, path := range inner {
+			paths = append(paths, string(f.Name())+"."+path)
+		}
+		if len(inner) == 0 {
+			paths = append(paths, string(f.Name()))
+		}
+	}
+	return paths
+}
+
+// fieldsWithin is fields for two values of f. It returns nothing where f counts as a
+// whole: a scalar, a map, a duration, a list of another length.
+func fieldsWithin(f protoreflect.FieldDescriptor, a, b protoreflect.Value) (paths []string) {
+	switch {
+	case f.Message() == nil || f.IsMap() || f.Message().ParentFile().Package() == "google.protobuf":
+	case !f.IsList():
+		paths = fields(a.Message().Interface(), b.Message().Interface())
+	case a.List().Len() == b.List().Len():
+		for i := range a.List().Len() {
+			paths = append(paths, fields(a.List().Get(i).Message().Interface(), b.List().Get(i).Message().Interface())...)
+		}
+	}
+	return paths
+}
+
+// word is an enum's value as people write it, "drain" for AVAILABILITY_DRAIN, and empty
+// when it is unset.
+func word(value fmt.Stringer) string {
+	name := strings.ToLower(value.String())
+	return strings.TrimPrefix(name[strings.LastIndexByte(name, '_')+1:], "unspecified")
+}
+
+func number[T int32 | uint32 | uint64](n T) string { return strconv.FormatInt(int64(n), 10) }
+
+// missing returns the elements of list whose key no element of from has.
+func missing[T comparable](list, from []T, key func(T) string) []T {
+	if slices.Equal(list, from) {
+		return nil
+	}
+	there := make(map[string]bool, len(from))
+	for _, v := range from {
+		there[key(v)] = true
+	}
+	return slices.DeleteFunc(slices.Clone(list), func(v T) bool { return there[key(v)] })
+}

@@ -1,0 +1,37 @@
+package derive
+
+import (
+	"bytes"
+	"slices"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/event"
+)
+
+func clusterEvents(d *diff, old, now *clusterpb.Cluster) {
+	s := subject{kind: event.Cluster, id: now.GetId()}
+	if old == nil {
+		d.add(s, event.Create, "", nil)
+		return
+	}
+	a := attributes{}
+	a.changed(fields(old.GetSpec(), now.GetSpec()))
+	d.update(s, "", a)
+}
+
+// keyEvents tells which of the cluster's own secrets were replaced.
+func keyEvents(d *diff, old, now *clusterpb.ClusterSecrets) {
+	if old == nil {
+		return
+	}
+	s := subject{kind: event.Cluster, id: d.after.Cluster().GetId()}
+	if old.GetWorkerSecret() != now.GetWorkerSecret() {
+		d.add(s, "rotate: worker-token", "", nil)
+	}
+	if old.GetManagerSecret() != now.GetManagerSecret() {
+		d.add(s, "rotate: manager-token", "", nil)
+	}
+	if !slices.EqualFunc(old.GetGossipKeys(), now.GetGossipKeys(), bytes.Equal) {
+		d.add(s, "rotate: gossip-keys", "", nil)
+	}
+}

@@ -1,0 +1,159 @@
+// Package derive finds the events of a command by comparing the states before and
+// after it. It is pure, so all managers find the same events in the same order.
+//
+// An event holds only values that are picked here one by one. Of everything else in a
+// spec it names the fields that changed, so that no credential can get into it.
+package derive
+
+import (
+	"cmp"
+	"strings"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Events returns the events of cmd, which led from before to after with that outcome.
+// A command that was refused, or repeats an earlier request, has none.
+func Events(before, after *state.State, cmd *raftpb.Command, out state.Outcome) []*eventspb.Event {
+	if _, repeated := before.Applied(cmd.GetRequestId()); repeated || out.Err != nil {
+		return nil
+	}
+	d := &diff{before: before, after: after, origin: cmd.GetOrigin(), time: timestamppb.New(after.Time)}
+	changed := make(map[object]bool, len(out.Touched))
+	for _, ref := range out.Touched {
+		if o := (object{ref.Kind, ref.ID}); !changed[o] {
+			changed[o] = true
+			d.compare(o)
+		}
+	}
+	for _, c := range cmd.GetChanges() {
+		if n := c.GetNote(); n != nil && (!n.GetIfChanged() || changed[object{state.Kind(n.GetType()), n.GetId()}]) {
+			d.note(n, cmd.GetOrigin())
+		}
+	}
+	return d.events
+}
+
+type object struct {
+	kind state.Kind
+	id   string
+}
+
+// diff collects the events of one command.
+type diff struct {
+	before, after *state.State
+	origin        *eventspb.Origin
+	time          *timestamppb.Timestamp
+	events        []*eventspb.Event
+}
+
+func (d *diff) compare(o object) {
+	switch o.kind {
+	case state.KindCluster:
+		clusterEvents(d, d.before.Cluster(), d.after.Cluster())
+	case state.KindSecrets:
+		keyEvents(d, d.before.Secrets(), d.after.Secrets())
+	case state.KindFile:
+		compareBy(d, o.id, (*state.State).File, fileEvents)
+	case state.KindFileContent: // shows as a revision of its file
+	case state.KindNetwork:
+		compareBy(d, o.id, (*state.State).Network, networkEvents)
+	case state.KindNode:
+		compareBy(d, o.id, (*state.State).Node, nodeEvents)
+	case state.KindService:
+		compareBy(d, o.id, (*state.State).Service, serviceEvents)
+	case state.KindTask:
+		compareBy(d, o.id, (*state.State).Task, taskEvents)
+	case state.KindVolume:
+		compareBy(d, o.id, (*state.State).Volume, volumeEvents)
+	}
+}
+
+// compareBy hands an object's two versions to its rule. At most one of them is nil.
+func compareBy[T any](d *diff, key string, get func(*state.State, string) (*T, bool), rule func(d *diff, old, now *T)) {
+	old, _ := get(d.before, key)
+	if now, _ := get(d.after, key); old != now {
+		rule(d, old, now)
+	}
+}
+
+// latest returns an object as it is, or as it was if the command removed it; else nil.
+func latest[T any](d *diff, key string, get func(*state.State, string) (*T, bool)) *T {
+	o, ok := get(d.after, key)
+	if !ok {
+		o, _ = get(d.before, key)
+	}
+	return o
+}
+
+func (d *diff) note(n *eventspb.Note, proposer *eventspb.Origin) {
+	var s subject
+	switch n.GetType() {
+	case event.Node:
+		s = nodeSubject(latest(d, n.GetId(), (*state.State).Node))
+	case event.Service:
+		s = serviceSubject(latest(d, n.GetId(), (*state.State).Service))
+	case event.Task:
+		s = taskSubject(d, latest(d, n.GetId(), (*state.State).Task))
+	}
+	if s.id != "" {
+		d.origin = cmp.Or(n.GetOrigin(), proposer)
+		d.add(s, n.GetAction(), n.GetReason(), n.GetAttributes())
+	}
+}
+
+// subject is what all events of one object say about it.
+type subject struct {
+	kind, id, name                        string
+	serviceID, serviceName, nodeID, image string
+	labels                                map[string]string
+}
+
+func (d *diff) add(s subject, action, reason string, a attributes) {
+	e := &eventspb.Event{
+		Position: &eventspb.Position{Index: d.after.Index, Number: uint32(len(d.events) + 1)},
+		Time:     d.time,
+		Action:   action, By: d.by(s), Reason: reason, Attributes: a,
+		Type: s.kind, Id: s.id, Name: s.name, Image: s.image, Labels: s.labels,
+		ServiceId: s.serviceID, ServiceName: s.serviceName, NodeId: s.nodeID, NodeName: d.nodeName(s.nodeID),
+	}
+	event.Bound(e)
+	d.events = append(d.events, e)
+}
+
+// update adds an update event if a holds any difference.
+func (d *diff) update(s subject, reason string, a attributes) {
+	if len(a) > 0 {
+		d.add(s, event.Update, reason, a)
+	}
+}
+
+// by names who caused an event. A command without an origin holds what nodes reported,
+// each about itself and what it runs.
+func (d *diff) by(s subject) string {
+	switch o := d.origin; {
+	case o.GetComponent() != "":
+		return "manager/" + strings.ReplaceAll(o.GetComponent(), " ", "-")
+	case o.GetUser() != "" && o.GetNodeId() != "":
+		return o.GetUser() + "@" + d.nodeName(o.GetNodeId())
+	case o.GetUser() != "":
+		return o.GetUser()
+	case o.GetNodeId() != "":
+		return "node/" + d.nodeName(o.GetNodeId())
+	case s.nodeID != "":
+		return "node/" + d.nodeName(s.nodeID)
+	case s.kind == event.Node:
+		return "node/" + d.nodeName(s.id)
+	}
+	return "manager"
+}
+
+// nodeName is a node's hostname, or its id while that is not known.
+func (d *diff) nodeName(nodeID string) string {
+	return cmp.Or(latest(d, nodeID, (*state.State).Node).GetDescription().GetHostname(), nodeID)
+}

@@ -1,0 +1,28 @@
+package derive
+
+import (
+	"strconv"
+	"strings"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/docker"
+	"github.com/muster/muster/proto/event"
+)
+
+func networkSubject(n *clusterpb.Network) subject {
+	return subject{kind: event.Network, id: n.GetId(), name: n.GetSpec().GetName(), labels: n.GetSpec().GetLabels()}
+}
+
+// networkEvents: the network of published ports stays in the state when it is removed.
+func networkEvents(d *diff, old, now *clusterpb.Network) {
+	switch was, is := old != nil && !old.GetRemoved(), now != nil && !now.GetRemoved(); {
+	case is && !was:
+		d.add(networkSubject(now), event.Create, "", attributes{"type": docker.NetworkDriver(now), "subnets": strings.Join(now.GetSubnets(), ",")})
+	case was && !is:
+		d.add(networkSubject(old), event.Destroy, "", attributes{"type": docker.NetworkDriver(old)})
+	case is:
+		a := attributes{}
+		a.compare("encrypted", strconv.FormatBool(old.GetEncrypted()), strconv.FormatBool(now.GetEncrypted()))
+		d.update(networkSubject(now), "", a)
+	}
+}

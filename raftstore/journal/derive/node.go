@@ -1,0 +1,80 @@
+package derive
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/event"
+	"github.com/muster/muster/proto/image"
+)
+
+func nodeSubject(n *clusterpb.Node) subject {
+	return subject{kind: event.Node, id: n.GetId(), name: n.GetDescription().GetHostname(), labels: n.GetSpec().GetLabels()}
+}
+
+func nodeEvents(d *diff, old, now *clusterpb.Node) {
+	s := nodeSubject(cmp.Or(now, old))
+	switch {
+	case now == nil:
+		d.add(s, event.Remove, "", nil)
+		return
+	case old == nil:
+		d.add(s, event.Create, "", attributes{"role": word(now.GetRole())})
+	default:
+		d.update(s, whyNodeChanged(old, now), nodeChanges(old, now))
+	}
+	imageEvents(d, old, now)
+	heldVolumeEvents(d, s.id, event.Create, now, old)
+	heldVolumeEvents(d, s.id, event.Destroy, old, now)
+}
+
+func nodeChanges(old, now *clusterpb.Node) attributes {
+	availability := func(n *clusterpb.Node) string { return cmp.Or(word(n.GetSpec().GetAvailability()), "active") }
+	a := attributes{}
+	a.compare("state", word(old.GetStatus().GetState()), word(now.GetStatus().GetState()))
+	a.compare("availability", availability(old), availability(now))
+	a.compare("role", word(old.GetRole()), word(now.GetRole()))
+	a.compare("manager.addr", old.GetRaftAddr(), now.GetRaftAddr())
+	changed := fields(old.GetSpec(), now.GetSpec())
+	if old.GetDescription() != nil { // the first description is all new
+		for _, path := range fields(old.GetDescription(), now.GetDescription()) {
+			changed = append(changed, "description."+path)
+		}
+	}
+	a.changed(changed)
+	return a
+}
+
+// whyNodeChanged returns the message of a new state, else the node's new troubles.
+func whyNodeChanged(old, now *clusterpb.Node) string {
+	if old.GetStatus().GetState() != now.GetStatus().GetState() {
+		return now.GetStatus().GetMessage()
+	}
+	troubles := func(n *clusterpb.Node) []string {
+		return slices.Concat(n.GetDescription().GetTroubles(), n.GetDescription().GetWarnings())
+	}
+	return strings.Join(missing(troubles(now), troubles(old), func(s string) string { return s }), "; ")
+}
+
+func imageEvents(d *diff, old, now *clusterpb.Node) {
+	key := func(i *clusterpb.NodeImage) string { return i.GetName() + "@" + i.GetDigest() }
+	add := func(i *clusterpb.NodeImage, action string) {
+		d.add(subject{kind: event.Image, id: i.GetDigest(), name: image.Familiar(i.GetName()), nodeID: now.GetId()}, action, "", nil)
+	}
+	for _, i := range missing(old.GetImages(), now.GetImages(), key) {
+		if slices.ContainsFunc(now.GetImages(), func(left *clusterpb.NodeImage) bool { return left.GetDigest() == i.GetDigest() }) {
+			add(i, "untag")
+		} else {
+			add(i, "delete")
+		}
+	}
+	for _, i := range missing(now.GetImages(), old.GetImages(), key) {
+		if image.Given(i) {
+			add(i, "load")
+		} else {
+			add(i, "pull")
+		}
+	}
+}

@@ -1,0 +1,86 @@
+package derive
+
+import (
+	"cmp"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/docker"
+	"github.com/muster/muster/proto/event"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/job"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
+)
+
+func serviceSubject(svc *clusterpb.Service) subject {
+	s := svc.GetSpec()
+	return subject{kind: event.Service, id: svc.GetId(), name: s.GetName(), labels: s.GetLabels(), image: pod.Main(s.GetTask()).GetImage()}
+}
+
+func serviceEvents(d *diff, old, now *clusterpb.Service) {
+	s := serviceSubject(cmp.Or(now, old))
+	switch {
+	case now == nil:
+		d.add(s, event.Remove, "", nil)
+		return
+	case old == nil:
+		d.add(s, event.Create, "", attributes{"mode": spec.Mode(now.GetSpec())})
+	default:
+		a := specChanges(old, now)
+		was, is := docker.UpdateState(old.GetUpdate().GetState()), docker.UpdateState(now.GetUpdate().GetState())
+		a.compare("updatestate", string(was), string(is))
+		reason := ""
+		if was != is {
+			reason = now.GetUpdate().GetMessage()
+		}
+		d.update(s, reason, a)
+	}
+	if now.GetPausedToZero() && !old.GetPausedToZero() {
+		d.add(s, "pause", "", nil)
+	} else if !now.GetPausedToZero() && old.GetPausedToZero() {
+		d.add(s, "unpause", "", nil)
+	}
+	if why := now.GetUpdate().GetBlocked(); why != "" && why != old.GetUpdate().GetBlocked() {
+		d.add(s, "blocked", why, nil)
+	}
+	rebalanceEvents(d, s, old, now)
+	runEvents(d, s, old.GetJob(), now.GetJob())
+}
+
+func specChanges(old, now *clusterpb.Service) attributes {
+	was, is := old.GetSpec(), now.GetSpec()
+	a := attributes{}
+	a.compare("image", pod.Image(was.GetTask(), old.GetImages()), pod.Image(is.GetTask(), now.GetImages()))
+	a.compare("replicas", number(spec.Replicas(was)), number(spec.Replicas(is)))
+	a.compare("restarts", number(old.GetRestarts()), number(now.GetRestarts()))
+	changed := fields(was, is)
+	if !file.Same(old.GetFiles(), now.GetFiles()) {
+		changed = append(changed, "files")
+	}
+	a.changed(changed)
+	return a
+}
+
+func rebalanceEvents(d *diff, s subject, old, now *clusterpb.Service) {
+	r := now.GetRebalance()
+	switch was, is := rollout.IsRebalancing(old), rollout.IsRebalancing(now); {
+	case is && !was:
+		d.add(s, "rebalance: started", "", attributes{"planned": number(r.GetPlanned())})
+	case was && !is:
+		d.add(s, "rebalance: ended", r.GetErr(), attributes{"moved": number(r.GetMoved())})
+	}
+}
+
+func runEvents(d *diff, s subject, old, now *clusterpb.JobStatus) {
+	if old.GetVersion() == now.GetVersion() {
+		return
+	}
+	step := func(r *clusterpb.JobRun) string { return number(r.GetNumber()) + r.GetState().String() }
+	for _, r := range missing(job.All(now), job.All(old), step) {
+		d.add(s, "run: "+word(r.GetState()), "", attributes{"run": number(r.GetNumber()), "trigger": word(r.GetTrigger())})
+	}
+	if now.GetSkippedAt().AsTime().After(old.GetSkippedAt().AsTime()) {
+		d.add(s, "run: skipped", now.GetSkippedReason(), nil)
+	}
+}

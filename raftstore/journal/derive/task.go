@@ -1,0 +1,125 @@
+package derive
+
+import (
+	"cmp"
+	"maps"
+	"strings"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/event"
+	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/raftstore/state"
+)
+
+func taskSubject(d *diff, t *clusterpb.Task) subject {
+	main := pod.Main(t.GetSpec())
+	labels := make(map[string]string)
+	maps.Copy(labels, latest(d, t.GetServiceId(), (*state.State).Service).GetSpec().GetLabels())
+	maps.Copy(labels, main.GetLabels())
+	return subject{
+		kind: event.Task, id: t.GetId(), name: pod.ShortName(t), labels: labels, image: main.GetImage(),
+		serviceID: t.GetServiceId(), serviceName: t.GetServiceName(), nodeID: t.GetNodeId(),
+	}
+}
+
+func taskEvents(d *diff, old, now *clusterpb.Task) {
+	s := taskSubject(d, cmp.Or(now, old))
+	switch {
+	case old == nil:
+		d.add(s, event.Create, whyCreated(d, now), nil)
+	case now == nil:
+		d.add(s, event.Destroy, "", nil)
+	default:
+		if old.GetDesired() != now.GetDesired() {
+			a := attributes{}
+			a.compare("desired", lifecycle.Name(old.GetDesired()), lifecycle.Name(now.GetDesired()))
+			d.update(s, now.GetDesiredReason(), a)
+		}
+		containerEvents(d, s, old, now)
+		statusEvents(d, s, old.GetStatus(), now)
+	}
+	attachmentEvents(d, s, "connect", attached(now), attached(old))
+	attachmentEvents(d, s, "disconnect", attached(old), attached(now))
+}
+
+func whyCreated(d *diff, t *clusterpb.Task) string {
+	replaced := latest(d, t.GetPredecessor(), (*state.State).Task)
+	if replaced == nil {
+		return t.GetDesiredReason()
+	}
+	reason := "replaces task " + id.Short(replaced.GetId())
+	if cause := whyEnded(replaced); cause != "" {
+		reason += ": " + cause
+	}
+	return reason
+}
+
+func whyEnded(t *clusterpb.Task) string {
+	if t.GetStatus().GetErr() == "" && t.GetDesired() > lifecycle.Running {
+		return t.GetDesiredReason()
+	}
+	return t.GetStatus().GetErr()
+}
+
+// statusEvents tells of a new state, or of a new obstacle in the same one. Progress
+// within a state, such as that of a pull, is no event.
+func statusEvents(d *diff, s subject, old *clusterpb.TaskStatus, t *clusterpb.Task) {
+	now := t.GetStatus()
+	entered := old.GetState() != now.GetState()
+	switch {
+	case lifecycle.Ended(old.GetState()): // a task dies once
+	case lifecycle.Ended(now.GetState()):
+		a := attributes{"state": lifecycle.Name(now.GetState())}
+		if pod.HasExitCode(now) {
+			a[event.ExitCode] = number(pod.ExitCode(now))
+		}
+		d.add(s, event.Die, whyEnded(t), a)
+	case now.GetState() == lifecycle.Running:
+		if entered {
+			d.add(s, "start", "", nil)
+		}
+		if now.GetUnready() && !old.GetUnready() {
+			d.add(s, "readiness: unready", now.GetMessage(), nil)
+		} else if !now.GetUnready() && old.GetUnready() {
+			d.add(s, "readiness: ready", "", nil)
+		}
+	case entered || now.GetErr() != "" && now.GetErr() != old.GetErr():
+		d.add(s, lifecycle.Name(now.GetState()), now.GetErr(), nil)
+	}
+}
+
+func containerEvents(d *diff, s subject, old, now *clusterpb.Task) {
+	for i, c := range now.GetSpec().GetContainers() {
+		var a attributes
+		if pod.Several(now.GetSpec()) {
+			a = attributes{"container": pod.ContainerName(c)}
+		}
+		health := pod.Health(now.GetStatus(), i).GetState()
+		if health > clusterpb.HealthStatus_STATE_STARTING && health != pod.Health(old.GetStatus(), i).GetState() {
+			d.add(s, "health_status: "+word(health), "", a)
+		}
+		if pod.StatusAt(now.GetStatus(), i).GetOomKilled() && !pod.StatusAt(old.GetStatus(), i).GetOomKilled() {
+			d.add(s, "oom", "", a)
+		}
+	}
+}
+
+// attached returns the networks that a task is in now, without the one that all are in.
+func attached(t *clusterpb.Task) []*clusterpb.Attachment {
+	if lifecycle.Ended(t.GetStatus().GetState()) {
+		return nil
+	}
+	return network.Own(t.GetAttachments())
+}
+
+// attachmentEvents adds an event of each network that is in list and not in from.
+func attachmentEvents(d *diff, task subject, action string, list, from []*clusterpb.Attachment) {
+	for _, a := range missing(list, from, (*clusterpb.Attachment).GetNetworkId) {
+		s := networkSubject(latest(d, a.GetNetworkId(), (*state.State).Network))
+		s.serviceID, s.serviceName, s.nodeID = task.serviceID, task.serviceName, task.nodeID
+		d.add(s, action, "", attributes{"container": task.id, "addresses": strings.Join(a.GetAddresses(), ",")})
+	}
+}

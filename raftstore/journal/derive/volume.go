@@ -1,0 +1,50 @@
+package derive
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/event"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+func volumeSubject(v *clusterpb.VolumeSpec, nodeID string) subject {
+	return subject{kind: event.Volume, id: v.GetName(), name: v.GetName(), labels: v.GetLabels(), nodeID: nodeID}
+}
+
+// volumeEvents tells what users did to a volume. One that a service made has no object
+// until somebody changes, moves or removes it.
+func volumeEvents(d *diff, old, now *clusterpb.Volume) {
+	s := volumeSubject(cmp.Or(now, old).GetSpec(), "")
+	switch move := now.GetMove(); {
+	case now == nil || now.GetRemoved():
+		if !old.GetRemoved() {
+			d.add(s, event.Destroy, "", nil)
+		}
+	case move.GetId() != old.GetMove().GetId() || move.GetPhase() != old.GetMove().GetPhase():
+		d.add(s, "move: "+word(move.GetPhase()), move.GetErr(), attributes{"from": d.nodeName(move.GetSource()), "to": d.nodeName(move.GetTarget())})
+	case old == nil && len(state.VolumeHolders(d.before, s.id)) == 0:
+		d.add(s, event.Create, "", nil)
+	default:
+		a := attributes{}
+		a.compare("availability", word(volume.Availability(old)), word(volume.Availability(now)))
+		if !maps.Equal(old.GetSpec().GetLabels(), s.labels) {
+			a.changed([]string{"labels"})
+		}
+		d.update(s, "", a)
+	}
+}
+
+// heldVolumeEvents adds an event of each volume that one version of a node has on its
+// disk and the other has not.
+func heldVolumeEvents(d *diff, nodeID, action string, with, without *clusterpb.Node) {
+	held := func(n *clusterpb.Node) []*clusterpb.NodeVolume {
+		return slices.DeleteFunc(slices.Clone(n.GetVolumes()), func(v *clusterpb.NodeVolume) bool { return v.GetTransfer() != nil })
+	}
+	for _, v := range missing(held(with), held(without), func(v *clusterpb.NodeVolume) string { return v.GetSpec().GetName() }) {
+		d.add(volumeSubject(v.GetSpec(), nodeID), action, "", nil)
+	}
+}

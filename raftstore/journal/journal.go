@@ -1,0 +1,110 @@
+// Package journal keeps the newest events of a cluster in a manager's memory, for one
+// writer and any number of readers. See DESIGN.md.
+package journal
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	eventspb "github.com/muster/muster/proto/events/v1"
+)
+
+// What a journal keeps at most. Whichever bound is reached first drops the oldest events.
+const (
+	// MaxEvents bounds their number.
+	MaxEvents = 32 << 10
+	// MaxAge bounds the time between an event and the newest one. A block goes when
+	// all of its events are older.
+	MaxAge = 7 * 24 * time.Hour
+	// maxBytes bounds the compressed blocks.
+	maxBytes = 2 << 20
+)
+
+// Journal is the sequence of events. Its methods may be called concurrently.
+type Journal struct {
+	mu      sync.Mutex
+	view    View
+	changed chan struct{} // nil while nobody waits
+}
+
+// View returns the events that are kept now.
+func (j *Journal) View() View {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.view
+}
+
+// Changed returns a channel that is closed by the next change. Call it before View.
+func (j *Journal) Changed() <-chan struct{} {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.changed == nil {
+		j.changed = make(chan struct{})
+	}
+	return j.changed
+}
+
+// Append adds events, which follow those that are there and must not be changed any
+// more. What is kept does not depend on how events are grouped into calls.
+func (j *Journal) Append(events ...*eventspb.Event) {
+	if len(events) == 0 {
+		return
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, e := range events {
+		// Earlier views share the array, but end before this element.
+		j.view.recent = append(j.view.recent, e)
+		// The newest events stay uncompressed, so followers that keep up decode nothing.
+		if len(j.view.recent) >= 2*blockEvents {
+			j.seal()
+		}
+		j.expire(e.GetTime().AsTime().Add(-MaxAge))
+	}
+	j.wake()
+}
+
+// Restore replaces all events by those of a snapshot.
+func (j *Journal) Restore(saved *eventspb.Journal) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.view = View{gap: saved.GetGap(), blocks: saved.GetBlocks(), recent: slices.Clip(saved.GetRecent())}
+	j.wake()
+}
+
+func (j *Journal) wake() {
+	if j.changed != nil {
+		close(j.changed)
+		j.changed = nil
+	}
+}
+
+// seal compresses the oldest recent events, and makes room for them.
+func (j *Journal) seal() {
+	v := &j.view
+	// Both slices are copied, so that no array keeps alive what was dropped.
+	v.blocks = append(slices.Clip(v.blocks), compress(v.recent[:blockEvents]))
+	v.recent = slices.Clone(v.recent[blockEvents:])
+	for (len(v.blocks)+2)*blockEvents > MaxEvents || size(v.blocks) > maxBytes {
+		j.dropBlock()
+	}
+}
+
+// expire drops the events before a time.
+func (j *Journal) expire(before time.Time) {
+	v := &j.view
+	for len(v.blocks) > 0 && v.blocks[0].GetTime().AsTime().Before(before) {
+		j.dropBlock()
+	}
+	for len(v.blocks) == 0 && v.recent[0].GetTime().AsTime().Before(before) {
+		v.gap = &eventspb.Gap{Through: v.recent[0].GetPosition(), Time: v.recent[0].GetTime()}
+		v.recent = v.recent[1:]
+	}
+}
+
+func (j *Journal) dropBlock() {
+	v := &j.view
+	v.gap = &eventspb.Gap{Through: v.blocks[0].GetLast(), Time: v.blocks[0].GetTime()}
+	v.blocks = v.blocks[1:]
+}

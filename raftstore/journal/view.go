@@ -1,0 +1,69 @@
+package journal
+
+import (
+	"slices"
+	"sort"
+
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
+)
+
+// View is what a journal held at one moment. It is immutable, and so is all that it
+// hands out. Errors of its methods mean that a snapshot held a damaged block.
+type View struct {
+	gap    *eventspb.Gap
+	blocks []*eventspb.Block
+	recent []*eventspb.Event // holds the newest event, if there ever was one
+}
+
+// Saved returns the view as snapshots hold it.
+func (v View) Saved() *eventspb.Journal {
+	return &eventspb.Journal{Gap: v.gap, Blocks: v.blocks, Recent: v.recent}
+}
+
+// Last returns the position of the newest event; index 0 if there is none.
+func (v View) Last() *eventspb.Position {
+	if len(v.recent) == 0 {
+		return new(eventspb.Position)
+	}
+	return v.recent[len(v.recent)-1].GetPosition()
+}
+
+// After returns the next events after a position, at most 256, and none only at the
+// end. The gap is set if events between the position and these were dropped.
+func (v View) After(p *eventspb.Position) (events []*eventspb.Event, gap *eventspb.Gap, err error) {
+	if event.Before(p, v.gap.GetThrough()) {
+		gap = v.gap
+	}
+	events, err = v.part(sort.Search(len(v.blocks), func(i int) bool { return event.Before(p, v.blocks[i].GetLast()) }))
+	events = events[sort.Search(len(events), func(i int) bool { return event.Before(p, events[i].GetPosition()) }):]
+	return slices.Clip(events[:min(len(events), blockEvents)]), gap, err
+}
+
+// Tail returns the position after which the last n matching events come; index 0 if
+// it takes all events to find them.
+func (v View) Tail(n uint32, match func(*eventspb.Event) bool) (*eventspb.Position, error) {
+	for i := len(v.blocks); i >= 0; i-- {
+		events, err := v.part(i)
+		if err != nil {
+			return nil, err
+		}
+		for _, e := range slices.Backward(events) {
+			if n == 0 {
+				return e.GetPosition(), nil
+			}
+			if match(e) {
+				n--
+			}
+		}
+	}
+	return new(eventspb.Position), nil
+}
+
+// part returns the events of block i. The recent ones count as the block after the last.
+func (v View) part(i int) ([]*eventspb.Event, error) {
+	if i == len(v.blocks) {
+		return v.recent, nil
+	}
+	return decompress(v.blocks[i])
+}

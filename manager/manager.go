@@ -12,6 +12,7 @@ import (
 
 	"github.com/muster/muster/dispatcher"
 	"github.com/muster/muster/manager/api"
+	"github.com/muster/muster/manager/api/events"
 	"github.com/muster/muster/manager/api/service"
 	"github.com/muster/muster/manager/ca"
 	"github.com/muster/muster/manager/forward"
@@ -24,6 +25,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	eventspb "github.com/muster/muster/proto/events/v1"
 	logspb "github.com/muster/muster/proto/logs/v1"
 	memberpb "github.com/muster/muster/proto/member/v1"
 	"github.com/muster/muster/raftstore"
@@ -90,6 +92,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 		LowWaterMark: m.dispatcher.LowWaterMark, Node: m.cfg.Node, Objections: scheduler.Objections,
 	})
 	users.Register(s)
+	eventspb.RegisterEventServiceServer(s, &events.Server{Store: m.cfg.Store, Journal: m.cfg.Store.Events})
 	controlpb.RegisterLogServiceServer(s, m.broker)
 	logspb.RegisterLogsServiceServer(s, m.broker)
 	capb.RegisterCAServiceServer(s, ca.NewService(caState{m.cfg.Store}, m.cfg.Log.With("part", "ca")))

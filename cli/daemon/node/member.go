@@ -23,6 +23,7 @@ import (
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/transport"
 	"github.com/muster/muster/worker"
+	"github.com/muster/muster/worker/audit"
 	"github.com/muster/muster/worker/state"
 	"github.com/muster/muster/worker/stats"
 )
@@ -43,6 +44,7 @@ type member struct {
 	worker  *worker.Worker
 	machine *Machine
 	gossip  *gossiper
+	events  *audit.Recorder
 
 	stats *stats.Sampler
 
@@ -89,6 +91,7 @@ func (n *Node) startMember(ctx context.Context, s settings, credentials *mtls.Cr
 // assemble makes the parts and returns what runs them all.
 func (m *member) assemble(ctx context.Context) (run func(context.Context) error, err error) {
 	m.gossip = newGossiper(m)
+	m.events = audit.New(m.ask, m.log.With("part", "events"))
 	if m.machine, err = m.node.cfg.Machine(func(index uint64) { m.worker.Applied(index) }, func(index uint64) { m.worker.Named(index) }); err != nil {
 		return nil, err
 	}
@@ -187,6 +190,7 @@ func (m *member) run(ctx context.Context) error {
 		return m.worker.Run(gctx)
 	})
 	g.Go(func() error { return m.gossip.run(gctx) })
+	g.Go(func() error { return m.events.Run(gctx) })
 	g.Go(func() error { return m.renewer().Run(gctx, m.log.With("part", "certificate")) })
 	if m.manager != nil {
 		g.Go(func() error { return m.manager.Run(managing) })

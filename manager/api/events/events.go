@@ -1,0 +1,27 @@
+// Package events streams the journal to those who follow it, and records what nodes
+// report about their tasks.
+package events
+
+import (
+	"github.com/muster/muster/manager/api/once"
+	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/raftstore/journal"
+)
+
+// Store is what the calls need of the replicated store.
+type Store interface {
+	once.Store
+	IsLeader() bool
+}
+
+// Server implements EventService.
+type Server struct {
+	eventspb.UnimplementedEventServiceServer
+
+	Store   Store
+	Journal *journal.Journal
+
+	limits limits
+}
+
+var _ eventspb.EventServiceServer = (*Server)(nil)

@@ -1,0 +1,39 @@
+package events
+
+import (
+	"maps"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/muster/muster/proto/event"
+)
+
+// What one node may report. Each report is a log entry on every manager, so it counts
+// as minCost notes at least.
+const (
+	notesPerSecond = 20
+	notesAtOnce    = 5 * event.MaxNotes
+	minCost        = 10
+)
+
+// limits holds a token bucket for each node that has reported lately.
+type limits struct {
+	mu     sync.Mutex
+	byNode map[string]*rate.Limiter
+}
+
+func (l *limits) allow(nodeID string, notes int) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.byNode == nil {
+		l.byNode = make(map[string]*rate.Limiter)
+	}
+	if l.byNode[nodeID] == nil {
+		// A full bucket is as good as none.
+		maps.DeleteFunc(l.byNode, func(_ string, b *rate.Limiter) bool { return b.Tokens() >= notesAtOnce })
+		l.byNode[nodeID] = rate.NewLimiter(notesPerSecond, notesAtOnce)
+	}
+	return l.byNode[nodeID].AllowN(time.Now(), max(notes, minCost))
+}

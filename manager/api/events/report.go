@@ -1,0 +1,60 @@
+package events
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/proto/call"
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// ReportEvents records the notes of a node about its own tasks. It counts all others
+// as dropped and does not refuse them: a task may be deleted while its note is on the way.
+func (s *Server) ReportEvents(ctx context.Context, r *eventspb.ReportEventsRequest) (*eventspb.ReportEventsResponse, error) {
+	nodeID, err := call.Node(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if n := len(r.GetNotes()); n > event.MaxNotes {
+		return nil, fmt.Errorf("%d notes: at most %d are allowed: %w", n, event.MaxNotes, errdefs.ErrInvalidArgument)
+	}
+	if !s.limits.allow(nodeID, len(r.GetNotes())) {
+		return nil, fmt.Errorf("node %s reports more than %d events a second: %w", nodeID, notesPerSecond, errdefs.ErrResourceExhausted)
+	}
+	request := state.Request{ID: call.RequestID(ctx), Of: call.RequestOf(ctx)}
+	if _, err := s.Store.ProposeRequest(ctx, request, admit(s.Store.State(), nodeID, r)...); err != nil {
+		return nil, err
+	}
+	return &eventspb.ReportEventsResponse{}, nil
+}
+
+// admit returns the changes for a report. It copies what a node may say and no more:
+// a node cannot speak as a part of the leader.
+func admit(st *state.State, nodeID string, r *eventspb.ReportEventsRequest) (changes []*raftpb.Change) {
+	dropped := uint64(r.GetDropped())
+	for _, n := range r.GetNotes() {
+		if t, _ := st.Task(n.GetId()); n.GetType() != event.Task || n.GetAction() == "" || t.GetNodeId() != nodeID {
+			dropped++
+			continue
+		}
+		note := &eventspb.Note{
+			Type: event.Task, Id: n.GetId(), Action: n.GetAction(), Reason: n.GetReason(), Attributes: n.GetAttributes(),
+			Origin: &eventspb.Origin{User: n.GetOrigin().GetUser(), NodeId: n.GetOrigin().GetNodeId()},
+		}
+		event.BoundNote(note)
+		changes = append(changes, state.Note(note))
+	}
+	if dropped > 0 {
+		changes = append(changes, state.Note(&eventspb.Note{
+			Type: event.Node, Id: nodeID, Action: "drop", Attributes: map[string]string{"count": strconv.FormatUint(dropped, 10)},
+			Reason: "events of this node were not recorded: its queue was full, or their tasks are gone",
+		}))
+	}
+	return changes
+}

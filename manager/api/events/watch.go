@@ -1,0 +1,145 @@
+package events
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/raftstore/journal"
+)
+
+// leadPeriod is how often an idle stream checks that this manager still leads. One that
+// is cut off from the others would otherwise look like a cluster where nothing happens.
+const leadPeriod = time.Second
+
+// WatchEvents streams events. A follower is only a cursor into the journal: nothing is
+// queued for it, and one that falls too far behind is told of the gap.
+func (s *Server) WatchEvents(r *eventspb.WatchEventsRequest, stream eventspb.EventService_WatchEventsServer) error {
+	w, err := s.newWatch(r, stream.Send)
+	if err != nil {
+		return err
+	}
+	// With this cursor the client can resume even if it never gets an event.
+	if err := w.send(&eventspb.WatchEventsResponse{Cursor: w.cursor}); err != nil {
+		return err
+	}
+	for s.Store.IsLeader() {
+		changed, left := s.Journal.Changed(), w.timeLeft()
+		if err := w.catchUp(); err != nil || left <= 0 {
+			return err
+		}
+		select {
+		case <-changed:
+		case <-time.After(min(left, leadPeriod)):
+		case <-stream.Context().Done():
+			return stream.Context().Err()
+		}
+	}
+	return fmt.Errorf("the manager that sent the events no longer leads: %w", errdefs.ErrUnavailable)
+}
+
+// watch is one stream.
+type watch struct {
+	journal *journal.Journal
+	request *eventspb.WatchEventsRequest
+	filter  event.Filter
+	send    func(*eventspb.WatchEventsResponse) error
+
+	cursor  *eventspb.Position
+	skipped int // events that did not match since the last response
+}
+
+func (s *Server) newWatch(r *eventspb.WatchEventsRequest, send func(*eventspb.WatchEventsResponse) error) (*watch, error) {
+	if err := checkRange(r, s.Store.State().Index); err != nil {
+		return nil, err
+	}
+	filter, err := event.ParseFilter(r.GetFilters())
+	if err != nil {
+		return nil, err
+	}
+	w := &watch{journal: s.Journal, request: r, filter: filter, send: send, cursor: new(eventspb.Position)}
+	switch {
+	case r.GetTail() > 0:
+		if w.cursor, err = s.Journal.View().Tail(r.GetTail(), w.match); err != nil {
+			return nil, err
+		}
+	case r.GetAfter() == nil && r.GetSince() == nil && r.GetUntil() == nil && !r.GetNoFollow():
+		w.cursor = s.Journal.View().Last()
+	}
+	if event.Before(w.cursor, r.GetAfter()) {
+		w.cursor = r.GetAfter()
+	}
+	return w, nil
+}
+
+func checkRange(r *eventspb.WatchEventsRequest, lastIndex uint64) error {
+	switch since, until := r.GetSince(), r.GetUntil(); {
+	case since != nil && !since.IsValid() || until != nil && !until.IsValid():
+		return fmt.Errorf("since and until must be times in the years 1 to 9999: %w", errdefs.ErrInvalidArgument)
+	case since != nil && until != nil && since.AsTime().After(until.AsTime()):
+		return fmt.Errorf("since (%s) must not be after until (%s): %w",
+			since.AsTime().Format(time.RFC3339), until.AsTime().Format(time.RFC3339), errdefs.ErrInvalidArgument)
+	case r.GetAfter().GetIndex() > lastIndex:
+		return fmt.Errorf("position %s is not in this cluster's log, which ends at %d: %w",
+			event.FormatPosition(r.GetAfter()), lastIndex, errdefs.ErrInvalidArgument)
+	}
+	return nil
+}
+
+// timeLeft is how much longer new events are wanted.
+func (w *watch) timeLeft() time.Duration {
+	switch {
+	case w.request.GetNoFollow():
+		return 0
+	case w.request.GetUntil() != nil:
+		return time.Until(w.request.GetUntil().AsTime())
+	}
+	return math.MaxInt64
+}
+
+func (w *watch) tooEarly(t *timestamppb.Timestamp) bool {
+	return t.AsTime().Before(w.request.GetSince().AsTime())
+}
+
+func (w *watch) match(e *eventspb.Event) bool {
+	until := w.request.GetUntil()
+	return !w.tooEarly(e.GetTime()) && (until == nil || !e.GetTime().AsTime().After(until.AsTime())) && w.filter.Match(e)
+}
+
+// maxSkipped is how many events may fail to match before the client gets the cursor
+// alone. With an old cursor it would be told of a gap when it resumes.
+const maxSkipped = 1000
+
+// catchUp sends the events that there are now. It takes a new view for each response,
+// so that a client that does not read keeps no more than one response in memory.
+func (w *watch) catchUp() error {
+	for last := w.journal.View().Last(); event.Before(w.cursor, last); {
+		events, gap, err := w.journal.View().After(w.cursor)
+		if err != nil || len(events) == 0 {
+			return err
+		}
+		w.cursor = events[len(events)-1].GetPosition()
+		resp := &eventspb.WatchEventsResponse{Cursor: w.cursor}
+		if gap != nil && !w.tooEarly(gap.GetTime()) {
+			resp.Gap = gap
+		}
+		for _, e := range events {
+			if w.match(e) {
+				resp.Events = append(resp.Events, e)
+			}
+		}
+		if w.skipped += len(events); resp.GetGap() == nil && len(resp.GetEvents()) == 0 && w.skipped < maxSkipped {
+			continue
+		}
+		w.skipped = 0
+		if err := w.send(resp); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,104 @@
+// Package audit reports what users do to the tasks of this node, such as exec and cp,
+// as events. The user never waits for it: a cluster without a leader is when a shell
+// is needed most.
+package audit
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"sync/atomic"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/proto/call"
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/proto/id"
+)
+
+const (
+	// maxQueued is how many notes wait for a leader. Further ones are only counted.
+	maxQueued = 1000
+	// reportTimeout bounds one attempt, maxDelay the pause before the next.
+	reportTimeout = 5 * time.Second
+	maxDelay      = 5 * time.Second
+)
+
+// Ask makes a call over a connection to any manager.
+type Ask func(context.Context, func(context.Context, *grpc.ClientConn) error) error
+
+// Recorder queues notes in memory until the leader has them.
+type Recorder struct {
+	report  func(context.Context, *eventspb.ReportEventsRequest) error
+	log     *slog.Logger
+	queue   chan *eventspb.Note
+	dropped atomic.Uint32
+}
+
+// New returns a recorder that reports nothing until it is run.
+func New(ask Ask, log *slog.Logger) *Recorder {
+	report := func(ctx context.Context, r *eventspb.ReportEventsRequest) error {
+		return ask(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+			_, err := eventspb.NewEventServiceClient(conn).ReportEvents(ctx, r)
+			return err
+		})
+	}
+	return &Recorder{report: report, log: log, queue: make(chan *eventspb.Note, maxQueued)}
+}
+
+// Record notes that the caller of ctx did something to a task. It never blocks. Action
+// and attributes are shown to whoever reads events, so they must hold no credential.
+// The attribute "at" is added: the event's own time is when it reached the leader.
+func (r *Recorder) Record(ctx context.Context, taskID, action string, attributes map[string]string) {
+	n := &eventspb.Note{
+		Type: event.Task, Id: taskID, Action: action, Origin: event.OriginOf(ctx),
+		Attributes: map[string]string{"at": time.Now().UTC().Format(time.RFC3339)},
+	}
+	maps.Copy(n.Attributes, attributes)
+	event.BoundNote(n)
+	select {
+	case r.queue <- n:
+	default:
+		r.dropped.Add(1)
+	}
+}
+
+// Run reports notes in their order until ctx is done.
+func (r *Recorder) Run(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case first := <-r.queue:
+			notes := []*eventspb.Note{first}
+			for len(notes) < event.MaxNotes && len(r.queue) > 0 {
+				notes = append(notes, <-r.queue)
+			}
+			r.deliver(ctx, &eventspb.ReportEventsRequest{Notes: notes, Dropped: r.dropped.Swap(0)})
+		}
+	}
+}
+
+// deliver tries until the leader takes a report or finds it invalid. All attempts have
+// one request id, so the report is recorded once.
+func (r *Recorder) deliver(ctx context.Context, report *eventspb.ReportEventsRequest) {
+	ctx = call.WithRequestID(ctx, id.New())
+	delays := backoff.NewExponentialBackOff()
+	delays.MaxInterval = maxDelay
+	_, err := backoff.Retry(ctx, func() (none struct{}, err error) {
+		attempt, cancel := context.WithTimeout(ctx, reportTimeout)
+		defer cancel()
+		if err = r.report(attempt, report); errdefs.IsInvalidArgument(err) {
+			err = backoff.Permanent(err)
+		}
+		return none, err
+	}, backoff.WithBackOff(delays), backoff.WithMaxElapsedTime(0))
+	if err != nil {
+		r.log.WarnContext(ctx, "events were not recorded", "count", len(report.GetNotes()), "err", err)
+		r.dropped.Add(report.GetDropped() + uint32(len(report.GetNotes())))
+	}
+}

@@ -16,6 +16,8 @@ import (
 	"github.com/muster/muster/cli/node"
 	"github.com/muster/muster/cli/service"
 	"github.com/muster/muster/cli/swarm"
+	"github.com/muster/muster/cli/system"
+	"github.com/muster/muster/cli/taskcmd"
 	"github.com/muster/muster/cli/volume"
 	"github.com/muster/muster/internal/text"
 )
@@ -25,7 +27,8 @@ import (
 func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	root := command.Group("muster", "Run containers on a cluster",
 		swarm.New(env), node.New(env), service.New(env), network.New(env), file.NewSecret(env), file.NewConfig(env), volume.New(env), image.New(env),
-		newInfoCommand(env), newVersionCommand(env),
+		taskcmd.NewCommand(env), taskcmd.NewWaitCommand(env),
+		system.New(env), system.NewEventsCommand(env), system.NewInfoCommand(env), newVersionCommand(env),
 	)
 	root.AddCommand(more...)
 	root.Version = env.Version

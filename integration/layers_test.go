@@ -32,6 +32,7 @@ const layers = `
 	proto/call/v1 < proto/logs/v1;
 	proto/cluster/v1, proto/logs/v1 < proto/*/v1 < WIRE;
 	WIRE < proto/id < proto/* < proto/dependency, proto/rollout, proto/spec < proto/docker < PROTO;
+	proto/*, internal/text < proto/event < proto/docker;
 	WIRE < proto/docker/dockertest;
 	proto/* < proto/usage < PROTO;
 
@@ -45,6 +46,7 @@ const layers = `
 
 	# The replicated state. What it is knows nothing of how it is replicated.
 	PROTO < raftstore/state < raftstore;
+	raftstore/state < raftstore/journal, raftstore/journal/derive < raftstore;
 	NOTHING < raftstore/transport < raftstore;
 
 	# The wire between managers and workers. The worker's half knows no state.
@@ -87,6 +89,7 @@ const layers = `
 	# they share stands above the pattern.
 	PROTO, dispatcher/mtls < cli/command;
 	cli/command < cli/flags < cli/help, cli/render < cli/noun, cli/progress < cli/task < cli/logprint;
+	cli/render < cli/eventstream < cli/task;
 	PROTO < cli/login;
 	cli/logprint, cli/login < cli/* < cli;
 	cli/flags, cli/help, cli/render < cli/service/edit, cli/service/text < cli/service;

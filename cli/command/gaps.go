@@ -27,7 +27,6 @@ var gaps = map[string]string{
 	"context":          `--host names another daemon`,
 	"cp":               "",
 	"diff":             "",
-	"events":           "",
 	"exec":             "",
 	"export":           "",
 	"image build":      loadIt,
@@ -59,12 +58,10 @@ var gaps = map[string]string{
 	"swarm ca":         "",
 	"swarm unlock":     "",
 	"swarm unlock-key": "",
-	"system":           `"muster info" tells about the daemon`,
 	"tag":              loadIt,
 	"top":              "",
 	"trust":            "",
 	"unpause":          "",
-	"wait":             "",
 }
 
 const (

@@ -1,4 +1,4 @@
-package cli
+package system
 
 import (
 	"context"
@@ -14,7 +14,8 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-func newInfoCommand(env *command.Env) *cobra.Command {
+// NewInfoCommand returns "muster info", which is also "muster system info".
+func NewInfoCommand(env *command.Env) *cobra.Command {
 	var format string
 	cmd := &cobra.Command{
 		Use:   "info [OPTIONS]",

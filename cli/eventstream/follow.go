@@ -1,0 +1,91 @@
+// Package eventstream follows the cluster's events across changes of leader, and writes
+// them as text.
+package eventstream
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+
+	eventspb "github.com/muster/muster/proto/events/v1"
+)
+
+const (
+	// quiet is how long an interruption goes unmentioned: an election is over by then.
+	quiet = 3 * time.Second
+	// patience is how long a leader is waited for, unless the stream is open-ended and
+	// has begun.
+	patience = 30 * time.Second
+)
+
+// Follow calls each with the responses to a request until the stream is complete, ctx
+// is done or each fails. A stream that breaks is resumed at its cursor, so no event is
+// skipped or repeated. interrupted, which may be nil, is called once for each
+// interruption that lasts longer than an election.
+func Follow(
+	ctx context.Context, client eventspb.EventServiceClient, request *eventspb.WatchEventsRequest,
+	each func(*eventspb.WatchEventsResponse) error, interrupted func(error),
+) error {
+	f := &follower{client: client, request: proto.CloneOf(request), each: each}
+	delays := backoff.NewExponentialBackOff()
+	delays.InitialInterval, delays.MaxInterval = 100*time.Millisecond, 2*time.Second
+	brokenAt, told, endless := time.Now(), false, false
+	for {
+		answered, broken, err := f.read(ctx)
+		if !broken {
+			return err
+		}
+		if answered {
+			brokenAt, told, endless = time.Now(), false, request.GetUntil() == nil && !request.GetNoFollow()
+			delays.Reset()
+		}
+		if !endless && time.Since(brokenAt) >= patience {
+			return fmt.Errorf("no manager could answer in %s: %w", patience, err)
+		}
+		if !told && interrupted != nil && time.Since(brokenAt) >= quiet {
+			told = true
+			interrupted(err)
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(delays.NextBackOff()):
+		}
+	}
+}
+
+type follower struct {
+	client  eventspb.EventServiceClient
+	request *eventspb.WatchEventsRequest // asks for what has not come yet
+	each    func(*eventspb.WatchEventsResponse) error
+}
+
+// read reads one stream to its end; broken means that another may go on from there.
+func (f *follower) read(ctx context.Context) (answered, broken bool, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := f.client.WatchEvents(ctx, proto.CloneOf(f.request))
+	for err == nil {
+		var r *eventspb.WatchEventsResponse
+		if r, err = stream.Recv(); err != nil {
+			break
+		}
+		answered, f.request.After, f.request.Tail = true, r.GetCursor(), 0
+		if err := f.each(r); err != nil {
+			return true, false, err
+		}
+	}
+	switch {
+	case errors.Is(err, io.EOF):
+		return answered, false, nil
+	case ctx.Err() != nil:
+		return answered, false, ctx.Err()
+	}
+	return answered, errdefs.IsUnavailable(err) || errdefs.IsCanceled(err), err
+}

@@ -1,0 +1,89 @@
+package system
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"math"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/eventstream"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/logprint"
+	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/proto/docker"
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
+)
+
+// NewEventsCommand returns "muster events", which is also "muster system events".
+func NewEventsCommand(env *command.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "events [OPTIONS]",
+		Short: "Show what happens in the cluster, who did it and why",
+		Long: "Show what happens in the cluster, who did it and why. Without options only new events are shown. " +
+			"The command goes on across a change of leader, and warns if events that it should show are no longer kept.",
+		Args: command.NoArgs,
+	}
+	var format string
+	request, fs := new(eventspb.WatchEventsRequest), cmd.Flags()
+	moment := flags.Kind[*timestamppb.Timestamp]{Name: "time", Parse: func(s string) (*timestamppb.Timestamp, error) {
+		t, err := logprint.ParseTime(s, env.Now())
+		return timestamppb.New(t), err
+	}}
+	position := flags.Kind[*eventspb.Position]{Name: "position", Parse: event.ParsePosition}
+	flags.Var(fs, "since", "", "start at a time (2026-01-02T15:04:05Z) or a while ago (42m)", moment, flags.Into(&request.Since))
+	flags.Var(fs, "until", "", "stop at a time (2026-01-02T15:04:05Z) or a while ago (42m)", moment, flags.Into(&request.Until))
+	flags.Var(fs, "after", "", "start after the .Position of an event or the .Version.Index of an object", position, flags.Into(&request.After))
+	flags.Var(fs, "tail", "n", "start with this many past events", flags.Int(1, math.MaxInt32), func(n int64) { request.Tail = uint32(n) })
+	flags.On(fs, &request.NoFollow, "no-follow", "", "show past events and exit")
+	fs.StringVar(&format, "format", "", "output format: json or a Go template")
+	filters := render.FilterFlag(fs, "", event.FilterKeys()...)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		for _, key := range event.FilterKeys() {
+			for _, value := range filters[key] {
+				request.Filters = append(request.Filters, key+"="+value)
+			}
+		}
+		return runEvents(cmd.Context(), env, request, format)
+	}
+	return cmd
+}
+
+func runEvents(ctx context.Context, env *command.Env, request *eventspb.WatchEventsRequest, format string) error {
+	line, err := eventFormat(format)
+	if err != nil {
+		return err
+	}
+	client, err := command.Client(env, eventspb.NewEventServiceClient)()
+	if err != nil {
+		return err
+	}
+	return eventstream.Follow(ctx, client, request, func(r *eventspb.WatchEventsResponse) error {
+		if r.GetGap() != nil {
+			env.Warn(eventstream.GapText(r.GetGap()))
+		}
+		var out bytes.Buffer
+		for _, e := range r.GetEvents() {
+			s, err := line(e)
+			if err != nil {
+				return err
+			}
+			fmt.Fprintln(&out, s)
+		}
+		_, err := out.WriteTo(env.Out)
+		return err
+	}, eventstream.Warn(env))
+}
+
+// eventFormat returns what makes the line of an event.
+func eventFormat(format string) (func(*eventspb.Event) (string, error), error) {
+	if format == "" {
+		return func(e *eventspb.Event) (string, error) { return eventstream.Line(e), nil }, nil
+	}
+	line, err := render.Stream(format, docker.Event{})
+	return func(e *eventspb.Event) (string, error) { return line(docker.EventOf(e)) }, err
+}

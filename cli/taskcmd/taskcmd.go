@@ -1,0 +1,30 @@
+// Package taskcmd has the commands of "muster task". What lists of tasks share with
+// other nouns is in cli/task.
+package taskcmd
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/cli/command"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+// NewCommand returns "muster task".
+func NewCommand(env *command.Env) *cobra.Command {
+	return command.Group("task", "Look at single tasks",
+		newInspectCommand(env),
+		NewWaitCommand(env),
+	)
+}
+
+const namesHelp = "A TASK is an id, the beginning of one, or SERVICE.SLOT for the newest task of that slot."
+
+// find reads a task by what namesHelp allows.
+func find(ctx context.Context, conn grpc.ClientConnInterface, name string) (*clusterpb.Task, error) {
+	r, err := controlpb.NewTaskServiceClient(conn).GetTask(ctx, &controlpb.GetTaskRequest{Task: name})
+	return r.GetTask(), err
+}

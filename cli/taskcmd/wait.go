@@ -1,0 +1,130 @@
+package taskcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/eventstream"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/noun"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+)
+
+const waitExitHelp = `Exit status:
+    0  every task has ended with an exit code, whatever the code
+    1  a task was not found, or ended without one: it never started, or its node was removed
+    5  not ended in time`
+
+// NewWaitCommand returns "muster wait", which is also "muster task wait".
+func NewWaitCommand(env *command.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "wait [OPTIONS] TASK [TASK...]",
+		Short: "Wait until tasks have ended, and print their exit codes",
+		Long: "Wait until tasks have ended, and print their exit codes. " + namesHelp +
+			" \"muster service wait\" waits for a whole job.\n\n" + waitExitHelp,
+		Args: command.MinArgs(1),
+	}
+	var timeout time.Duration
+	flags.Var(cmd.Flags(), "timeout", "", "wait at most this long; 0 waits as long as they run", flags.Limit, flags.Into(&timeout))
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		// No deadline: the server would see it too, and might end the call first.
+		ctx, cancel := context.WithCancelCause(cmd.Context())
+		defer cancel(nil)
+		if timeout > 0 {
+			late := &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("not all tasks have ended after %s", timeout)}
+			defer time.AfterFunc(timeout, func() { cancel(late) }).Stop()
+		}
+		if err := runWait(ctx, env, args); err != nil {
+			return cmp.Or(context.Cause(ctx), err)
+		}
+		return nil
+	}
+	return cmd
+}
+
+func runWait(ctx context.Context, env *command.Env, names []string) error {
+	conn, err := env.Control()
+	if err != nil {
+		return err
+	}
+	// All are looked up first: later, a slot's name may stand for a replacement.
+	tasks := make([]*clusterpb.Task, len(names))
+	for i, name := range names {
+		if tasks[i], err = find(ctx, conn, name); err != nil {
+			return err
+		}
+	}
+	return noun.ForEach(tasks, func(t *clusterpb.Task) error {
+		end, err := await(ctx, env, conn, t)
+		if err != nil {
+			return err
+		}
+		if end.code == "" {
+			return fmt.Errorf("task %s ended without an exit code: %s", pod.ShortName(t), cmp.Or(end.reason, "it was removed"))
+		}
+		fmt.Fprintln(env.Out, end.code)
+		return nil
+	})
+}
+
+// ending is how a task ended. The code is empty if no process left one.
+type ending struct{ code, reason string }
+
+var errSeen = errors.New("the stream has told enough")
+
+// await waits for the end of a task. It reads that from the events after the task's
+// version, since the task itself may be deleted as soon as it has ended.
+func await(ctx context.Context, env *command.Env, conn grpc.ClientConnInterface, t *clusterpb.Task) (*ending, error) {
+	end := endingOf(t)
+	if end != nil {
+		return end, nil
+	}
+	request := &eventspb.WatchEventsRequest{
+		After:   &eventspb.Position{Index: t.GetVersion()},
+		Filters: []string{"task=" + t.GetId(), "event=" + event.Die, "event=" + event.Destroy},
+	}
+	err := eventstream.Follow(ctx, eventspb.NewEventServiceClient(conn), request, func(r *eventspb.WatchEventsResponse) error {
+		if events := r.GetEvents(); len(events) > 0 {
+			end = &ending{events[0].GetAttributes()[event.ExitCode], events[0].GetReason()}
+		} else if r.GetGap() != nil { // its end may be among the dropped events
+			now, err := find(ctx, conn, t.GetId())
+			if err != nil {
+				return err
+			}
+			end = endingOf(now)
+		}
+		if end != nil {
+			return errSeen
+		}
+		return nil
+	}, eventstream.Warn(env))
+	if end == nil {
+		return nil, cmp.Or(err, io.ErrUnexpectedEOF)
+	}
+	return end, nil
+}
+
+// endingOf is nil while the task has not ended.
+func endingOf(t *clusterpb.Task) *ending {
+	switch s := t.GetStatus(); {
+	case !lifecycle.Ended(s.GetState()):
+		return nil
+	case pod.HasExitCode(s):
+		return &ending{code: strconv.Itoa(int(pod.ExitCode(s)))}
+	default:
+		return &ending{reason: cmp.Or(s.GetErr(), t.GetDesiredReason())}
+	}
+}

@@ -8,7 +8,10 @@ SHELL := /bin/bash
 .DELETE_ON_ERROR:
 
 # The build asks nothing of git but a version string, so a tarball of the source builds too, also inside another repository.
-export GOFLAGS := -buildvcs=false
+# Programs, linters and tests are compiled alike, so that each package is compiled once, and without the tables for
+# debuggers, which the linker would drop.
+export GOFLAGS := -buildvcs=false -trimpath -gcflags=all=-dwarf=false
+export CGO_ENABLED := 0
 VERSION := $(shell [ -e .git ] && git describe --tags --always --dirty 2>/dev/null || echo unreleased)
 MODULE := github.com/muster/muster
 PREFIX ?= /usr/local
@@ -32,12 +35,12 @@ build: bin/muster $(RUNTIME) ## Build muster and the container runtime it manage
 # Go knows best what is up to date, so it is always asked.
 .PHONY: bin/muster
 bin/muster:
-	CGO_ENABLED=0 go build -trimpath -ldflags '-s -w -X main.version=$(VERSION)' -o $@ ./cli/muster
+	go build -ldflags '-s -w -X main.version=$(VERSION)' -o $@ ./cli/muster
 
 # The init of containers that ask for one: in each of them, so it is small.
 .PHONY: bin/muster-init
 bin/muster-init:
-	CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o $@ ./worker/init
+	go build -ldflags '-s -w' -o $@ ./worker/init
 
 RUNTIME_MODULE := tools/runtime/go.mod tools/runtime/go.sum
 CONTAINERD := github.com/containerd/containerd/v2/cmd
@@ -45,18 +48,18 @@ CONTAINERD := github.com/containerd/containerd/v2/cmd
 CONTAINERD_TAGS := no_cri no_btrfs no_zfs no_devmapper no_tracing no_rdt urfave_cli_no_docs osusergo netgo static_build
 
 bin/containerd: $(RUNTIME_MODULE)
-	cd tools/runtime && CGO_ENABLED=0 go build -trimpath -tags '$(CONTAINERD_TAGS)' -ldflags '-s -w' \
+	cd tools/runtime && go build -tags '$(CONTAINERD_TAGS)' -ldflags '-s -w' \
 		-o $(CURDIR)/$@ $(CONTAINERD)/containerd
 	@touch $@
 
 bin/containerd-shim-runc-v2: $(RUNTIME_MODULE)
-	cd tools/runtime && CGO_ENABLED=0 go build -trimpath -tags '$(CONTAINERD_TAGS) no_grpc' -ldflags '-s -w' \
+	cd tools/runtime && go build -tags '$(CONTAINERD_TAGS) no_grpc' -ldflags '-s -w' \
 		-o $(CURDIR)/$@ $(CONTAINERD)/containerd-shim-runc-v2
 	@touch $@
 
 # Static, so that it starts quickly and runs where libseccomp is not installed.
 bin/runc: $(RUNTIME_MODULE) | setup
-	cd tools/runtime && CGO_ENABLED=1 go build -trimpath -tags 'seccomp urfave_cli_no_docs osusergo netgo' \
+	cd tools/runtime && CGO_ENABLED=1 go build -tags 'seccomp urfave_cli_no_docs osusergo netgo' \
 		-ldflags '-s -w -linkmode external -extldflags -static' -o $(CURDIR)/$@ github.com/opencontainers/runc
 	@touch $@
 
@@ -77,7 +80,7 @@ clean: ## Remove everything that was built.
 # Tools are built once, from the versions that tools/lint/go.mod pins.
 define tool
 $(TOOLS)/$(notdir $(1)): tools/lint/go.mod tools/lint/go.sum
-	cd tools/lint && go build -trimpath -ldflags '-s -w' -o $(CURDIR)/$$@ $(1)
+	cd tools/lint && go build -ldflags '-s -w' -o $(CURDIR)/$$@ $(1)
 	@touch $$@
 endef
 $(eval $(call tool,github.com/bufbuild/buf/cmd/buf))
@@ -112,17 +115,31 @@ figures: ## Print how large files, functions, types and packages are, and how mu
 
 # Quick first, slowest last.
 .PHONY: test
-test: setup-tests proto-check lint race root-test ## Check everything: source, unit tests, then real nodes.
+test: setup-tests proto-check lint race bulk root-test ## Check everything: source, unit tests, then real nodes.
 
 # What the machine would have to be prepared for skips itself under -short; what is skipped and why: go test -short -v.
 .PHONY: unit
 unit: ## Run the unit tests that need nothing but Go: no root, no package, no container runtime.
 	go test -short $$(go list ./... | grep -v '$(REAL)')
 
+# Tests of sheer size, or of hours on the fake clock, take ten times as long with the race detector, which sees the same
+# code in their smaller neighbours. Seeded tests run with it on one seed, and without it on several.
+LARGE := RolloutOfTheMostSlots|ListManyTasks|FollowManyTasks|OddImages|LoadWhatToolsWrite|LogIsBoundedInBytes
+LONG := CertificatesAreRenewed|BlueGreen|BlueGreenThatFails|FailedUpdatePauses
+SEEDED := Model|AcknowledgedWritesAreKept|EveryRestartCounts|[A-Za-z]+SurvivesKillingTheLeader
+BULK := Test($(LARGE)|$(LONG)|$(SEEDED))
+
 # The tests of a single package's work with the kernel or containerd are among these, and skip themselves without root.
 .PHONY: race
-race: $(RUNTIME) ## Run all unit tests with the race detector, in random order.
-	GORACE=atexit_sleep_ms=0 go test -vet=off -race -shuffle=on -timeout 40m $$(go list ./... | grep -v '$(REAL)')
+race: $(RUNTIME) ## Run the unit tests with the race detector, in random order.
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 MUSTER_TEST_SEED=$${MUSTER_TEST_SEED:-$$RANDOM} \
+		go test -vet=off -race -shuffle=on -p $$(($$(nproc) + 1)) -timeout 40m -skip '^Test($(LARGE)|$(LONG))$$' \
+		$$(go list ./... | grep -v '$(REAL)')
+
+.PHONY: bulk
+bulk: $(RUNTIME) ## Run the largest and the seeded unit tests, without the race detector.
+	go test -vet=off -count=1 -timeout 20m -run '^$(BULK)$$' \
+		$$(grep -rlE --include='*_test.go' '^func $(BULK)\(' . | xargs dirname | sort -u)
 
 # One package and three stories at a time: real nodes share one machine, and a starved node looks like a dead one.
 .PHONY: root-test

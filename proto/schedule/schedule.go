@@ -7,8 +7,11 @@
 package schedule
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
+	"strconv"
 	"strings"
 	"time"
 	_ "time/tzdata" // for managers and clients on machines without a zone database
@@ -63,7 +66,7 @@ func parse(expression string) (Schedule, error) {
 		}
 		return Schedule{every: every}, nil
 	}
-	parsed, err := cron.ParseStandard(expression)
+	parsed, err := cron.ParseStandard(sundayAsZero(expression))
 	fields, ok := parsed.(*cron.SpecSchedule)
 	if !ok {
 		return Schedule{}, fmt.Errorf("%w; %s", err, forms)
@@ -73,6 +76,32 @@ func parse(expression string) (Schedule, error) {
 		return Schedule{}, errors.New("there is no such date")
 	}
 	return Schedule{fields: fields}, nil
+}
+
+// untilSeven matches weekday 7, and ranges that end with it.
+var untilSeven = regexp.MustCompile(`^(?:([0-7])-)?7(?:/([1-7]))?$`)
+
+// sundayAsZero rewrites weekday 7, which crontab(5) allows and the library does not.
+func sundayAsZero(expression string) string {
+	fields := strings.Fields(expression)
+	if len(fields) != 5 {
+		return expression
+	}
+	var days []string
+	for part := range strings.SplitSeq(fields[4], ",") {
+		m := untilSeven.FindStringSubmatch(part)
+		if m == nil {
+			days = append(days, part)
+			continue
+		}
+		first, _ := strconv.Atoi(cmp.Or(m[1], "7"))
+		step, _ := strconv.Atoi(cmp.Or(m[2], "1"))
+		for day := first; day <= 7; day += step {
+			days = append(days, strconv.Itoa(day%7))
+		}
+	}
+	fields[4] = strings.Join(days, ",")
+	return strings.Join(fields, " ")
 }
 
 // Next returns the first time after t at which the schedule fires, or the zero

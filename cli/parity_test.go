@@ -21,7 +21,7 @@ import (
 // command or a flag a line) and what no flag tells (notes.tsv). Another group of
 // commands is more lines there.
 func TestParity(t *testing.T) {
-	p := parity{t: t, notes: readNotes(t), tests: readTests(t)}
+	p := parity{t: t, notes: readNotes(t), tests: readTests(t), effects: readEffects(t)}
 	p.root = cli.Root(testEnv(new(bytes.Buffer), new(bytes.Buffer)))
 	for line := range strings.SplitSeq(strings.TrimSpace(readText(t, "testdata/parity/docker.txt")), "\n") {
 		if command, flag, isFlag := strings.Cut(line, " --"); isFlag {
@@ -51,6 +51,8 @@ type parity struct {
 	tests []source
 	count map[string]int
 	text  strings.Builder
+
+	effects effects
 }
 
 // note is a verdict that no flag tells, and why.
@@ -90,7 +92,7 @@ func (p *parity) flag(command, flag string) {
 		if n.verdict == "" {
 			n.verdict = "works"
 		}
-		n.why = strings.TrimSpace(n.why + " " + shown)
+		n.why = strings.TrimSpace(n.why + " " + p.effects.add(p.t, command, name, shown))
 	}
 	if p.count == nil {
 		p.count = make(map[string]int)

@@ -168,7 +168,37 @@ func TestCreate(t *testing.T) {
 			if diff := cmp.Diff(tt.want, changes(base(), got)); diff != "" {
 				t.Errorf("%s (-want +got):\n%s", tt.args, diff)
 			}
+			sameInUpdate(t, strings.Fields(tt.args), got)
 		})
+	}
+}
+
+// sameInUpdate checks that flags of create do the same in update, where those of
+// lists end in -add.
+func sameInUpdate(t *testing.T, args []string, want *clusterpb.ServiceSpec) {
+	t.Helper()
+	fs := pflag.NewFlagSet("update", pflag.ContinueOnError)
+	edit.ForUpdate(fs, nil)
+	for i, arg := range args {
+		name, isFlag := strings.CutPrefix(arg, "--")
+		if long := map[string]string{"-e": "env", "-l": "label", "-p": "publish"}[arg]; long != "" {
+			name, isFlag = long, true
+		}
+		switch {
+		case arg == "--mode" || arg == "--env-file":
+			return // of create alone
+		case isFlag && fs.Lookup(name+"-add") != nil:
+			args[i] = "--" + name + "-add"
+		}
+	}
+	e, err := flagsOf(t, true, args...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := base()
+	e.Apply(got)
+	if diff := changes(want, got); diff != nil {
+		t.Errorf("update %v differs from create: %q", args, diff)
 	}
 }
 

@@ -169,3 +169,33 @@ func TestRollbackOfASlotThatWasGivenUp(t *testing.T) {
 		t.Errorf("the rollback is %s", got)
 	}
 }
+
+func TestRollbackHasItsOwnSettings(t *testing.T) {
+	rollingBack := func(cfg *clusterpb.UpdateConfig) *story {
+		s := start(t, 4, nil, func(spec *clusterpb.ServiceSpec) { spec.Rollback = cfg })
+		first := s.Service("web").GetSpec()
+		s.image("v2")
+		s.run()
+		s.minServing = 4
+		s.Apply(state.PutService(&raftpb.PutService{Id: "web", Version: s.Service("web").GetVersion(), Spec: first, Rollback: true}))
+		return s
+	}
+	end := func(s *story) time.Duration {
+		began := s.Now
+		s.until(began.Add(time.Hour), func() bool {
+			return s.status().GetState() == rollbackCompleted || s.status().GetState() == rollbackPaused
+		})
+		return s.Now.Sub(began)
+	}
+	s := rollingBack(&clusterpb.UpdateConfig{Parallelism: new(uint32(2)), Monitor: seconds(4), Delay: seconds(10), Order: startFirst})
+	if took, want := end(s), (2*4+10)*time.Second; took != want || s.minServing != 4 {
+		t.Errorf("took %s with at least %d serving, want %s and 4", took, s.minServing, want)
+	}
+	for ratio, want := range map[float64]clusterpb.UpdateStatus_State{0: rollbackPaused, 0.25: rollbackCompleted} {
+		s := rollingBack(&clusterpb.UpdateConfig{MaxFailureRatio: ratio})
+		s.failing("v1", 2)
+		if end(s); s.status().GetState() != want {
+			t.Errorf("one of four fails at a ratio of %v: %s, want %s", ratio, s.status().GetState(), want)
+		}
+	}
+}

@@ -228,3 +228,17 @@ func TestAmong(t *testing.T) {
 		}
 	}
 }
+
+func TestLabelsOfContainers(t *testing.T) {
+	img := new(images.Image)
+	img.Config.Labels = map[string]string{"a": "image", "b": "image"}
+	asked := map[string]string{"b": "spec", serviceLabel: "forged", "containerd.io/gc.root": "x"}
+	got := new(Executor).labels(&clusterpb.Task{
+		ServiceName: "web", Spec: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Labels: asked}}},
+	}, img)
+	for key, want := range map[string]string{"a": "image", "b": "spec", serviceLabel: "web", "containerd.io/gc.root": ""} {
+		if got[key] != want {
+			t.Errorf("label %s is %q, want %q", key, got[key], want)
+		}
+	}
+}

@@ -24,12 +24,19 @@ func (i *Inventory) FetchFile(ctx context.Context, r *dispatchpb.FetchFileReques
 		return nil, fmt.Errorf("identify node: %w", err)
 	}
 	st := i.Store.State()
+	f, _ := st.File(r.GetFileId())
 	for t := range st.TasksOn(nodeID) {
 		if lifecycle.Ended(t.GetStatus().GetState()) {
 			continue
 		}
-		if content, ok := st.FileContent(r.GetFileId(), revisionFor(st, t, r)); ok {
+		content, entitled := st.FileContent(r.GetFileId(), revisionFor(st, t, r))
+		switch {
+		case entitled && f.GetSpec().GetDriver() == "":
 			return &dispatchpb.FetchFileResponse{Content: content}, nil
+		case entitled && t.GetId() == r.GetTaskId():
+			svc, _ := st.Service(t.GetServiceId())
+			content, err = i.Driver(ctx, f.GetSpec(), svc, t)
+			return &dispatchpb.FetchFileResponse{Content: content}, err
 		}
 	}
 	return nil, fmt.Errorf("revision %d of file %.64q: no task of node %s has it: %w", r.GetRevision(), r.GetFileId(), nodeID, errdefs.ErrPermissionDenied)

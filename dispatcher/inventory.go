@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/plan"
 	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
@@ -24,6 +25,8 @@ type Inventory struct {
 	dispatchpb.UnimplementedInventoryServiceServer
 
 	Store Store
+	// Driver asks the driver of a secret for the content that a task is to have.
+	Driver func(context.Context, *clusterpb.FileSpec, *clusterpb.Service, *clusterpb.Task) ([]byte, error)
 }
 
 var _ dispatchpb.InventoryServiceServer = (*Inventory)(nil)

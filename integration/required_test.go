@@ -32,6 +32,8 @@ var optional = map[string]string{
 	"protocol":                              "TCP",
 	"resolve":                               "what has changed",
 	"BackupVolumeRequest.node":              "the one that has the volume",
+	"CreateFileRequest.content":             "the secret has a driver",
+	"FetchFileRequest.task_id":              "the cluster keeps the content",
 	"CreateVolumeRequest.policy":            "no restrictions",
 	"MoveVolumesRequest.max_downtime":       "10 minutes",
 	"UpdateVolumeRequest.add_labels":        "none",

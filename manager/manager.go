@@ -21,6 +21,7 @@ import (
 	"github.com/muster/muster/manager/orchestrator/slot"
 	"github.com/muster/muster/manager/orchestrator/update"
 	"github.com/muster/muster/manager/scheduler"
+	"github.com/muster/muster/manager/secretdriver"
 	capb "github.com/muster/muster/proto/ca/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -47,6 +48,8 @@ type Config struct {
 	Connect func(ctx context.Context, addr string) (net.Conn, error)
 	// Images finds out what image references stand for.
 	Images service.Images
+	// PluginDir holds the sockets of secret drivers.
+	PluginDir string
 	// Gossip tells what membership gossip says of each node, by node id.
 	Gossip func() map[string]string
 	Log    *slog.Logger
@@ -96,7 +99,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	controlpb.RegisterLogServiceServer(s, m.broker)
 	logspb.RegisterLogsServiceServer(s, m.broker)
 	capb.RegisterCAServiceServer(s, ca.NewService(caState{m.cfg.Store}, m.cfg.Log.With("part", "ca")))
-	dispatchpb.RegisterInventoryServiceServer(s, &dispatcher.Inventory{Store: m.cfg.Store})
+	dispatchpb.RegisterInventoryServiceServer(s, &dispatcher.Inventory{Store: m.cfg.Store, Driver: secretdriver.Dir(m.cfg.PluginDir).Get})
 	memberpb.RegisterMemberServiceServer(s, &membership.Server{Store: m.cfg.Store, Dial: m.cfg.Connect, Nodes: users})
 }
 

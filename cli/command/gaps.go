@@ -85,7 +85,6 @@ var flagGaps = map[string][]string{
 	"network connect": {"driver-opt", "gw-priority", "link", "link-local-ip"},
 	"network create":  {"config-from", "config-only", "ipam-opt"},
 	"node update":     {"role"},
-	"secret create":   {"driver"},
 	"swarm init":      {"autolock", "external-ca", "max-snapshots", "snapshot-interval"},
 	"swarm update":    {"autolock", "external-ca", "max-snapshots", "snapshot-interval"},
 	"image load":      {"platform"},
@@ -95,7 +94,7 @@ var flagGaps = map[string][]string{
 }
 
 // shortGaps are the letters of such flags.
-var shortGaps = map[string]string{"": "cDl", "image ls": "a", "image pull": "a", "secret create": "d"}
+var shortGaps = map[string]string{"": "cDl", "image ls": "a", "image pull": "a"}
 
 // flagReasons say more of such flags, by the command and the flag, where people
 // would look for another way to get the same.

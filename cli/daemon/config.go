@@ -40,6 +40,8 @@ type Config struct {
 	CgroupParent string
 	// HostsDir holds registry settings in containerd's hosts.toml format.
 	HostsDir string
+	// PluginDir holds the sockets of secret drivers.
+	PluginDir string
 	// GossipPort is the membership port, tcp and udp.
 	GossipPort uint16
 	// LogLevel is debug, info, warn or error; LogFormat is text or json.
@@ -76,6 +78,7 @@ func (c *Config) AddFlags(set *pflag.FlagSet) {
 	flags.Default(size, "10m")
 	set.UintVar(&c.LogMaxFiles, "task-log-max-files", 3, "number of log files to keep for a task")
 	set.StringArrayVar(&c.Labels, "label", nil, "label of this node for engine.labels.NAME constraints: `name=value` (repeatable)")
+	set.StringVar(&c.PluginDir, "plugin-dir", "/run/docker/plugins", "`directory` with the sockets of secret drivers")
 	set.StringArrayVar(&c.CDIDirs, "cdi-spec-dir", []string{"/etc/cdi", "/var/run/cdi"}, "`directory` with CDI specs of devices such as GPUs (repeatable)")
 	set.StringArrayVar(&c.GenericResources, "node-generic-resource", nil,
 		"what tasks can reserve on this node, such as gpu=2, or gpu=NAME for each one: `kind=value` (repeatable)")
@@ -219,7 +222,7 @@ func (c *Config) Complete() (err error) {
 	for _, dir := range []struct {
 		flag string
 		path *string
-	}{{"state-dir", &c.StateDir}, {"run-dir", &c.RunDir}} {
+	}{{"state-dir", &c.StateDir}, {"run-dir", &c.RunDir}, {"plugin-dir", &c.PluginDir}} {
 		if *dir.path == "" {
 			return fmt.Errorf("--%s is empty: use a directory: %w", dir.flag, errdefs.ErrInvalidArgument)
 		}

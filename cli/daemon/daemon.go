@@ -48,6 +48,7 @@ func Run(ctx context.Context, cfg Config, version string) (err error) {
 		Gossip:     func(c gossip.Config) (node.Gossip, error) { return gossip.New(c) },
 		Machine:    r.machine,
 		KeepStats:  true,
+		PluginDir:  cfg.PluginDir,
 		Content:    images.NewPeerServer(r.images),
 		Images:     &resolver.Resolver{HostsDir: cfg.HostsDir},
 		Log:        log,

@@ -11,19 +11,25 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/docker"
+	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/spec"
 )
 
 func (g group) newCreateCommand() *cobra.Command {
 	f := &clusterpb.FileSpec{Kind: g.kind}
 	cmd := &cobra.Command{
-		Use:               "create [OPTIONS] " + g.value + " FILE|-",
-		Short:             "Create a " + g.word + " from a file or standard input",
-		Args:              command.ExactArgs(2),
+		Use:   "create [OPTIONS] " + g.value + " FILE|-",
+		Short: "Create a " + g.word + " from a file or standard input",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if f.GetDriver() != "" && len(args) < 2 {
+				return command.ExactArgs(1)(cmd, args)
+			}
+			return command.ExactArgs(2)(cmd, args)
+		},
 		ValidArgsFunction: completeContent(cobra.NoFileCompletions),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.Name = args[0]
-			return g.runCreate(cmd.Context(), f, args[1])
+			return g.runCreate(cmd.Context(), f, args[1:])
 		},
 	}
 	flags.Repeatable(flags.Var(cmd.Flags(), "label", "l", g.word+" label", flags.Label, func(kv [2]string) {
@@ -35,13 +41,18 @@ func (g group) newCreateCommand() *cobra.Command {
 	flags.Var(cmd.Flags(), "template-driver", "", "fill in templates in the content for each task: "+docker.TemplateDriver,
 		flags.OneOf([]string{docker.TemplateDriver}, map[string]bool{docker.TemplateDriver: true}), flags.Into(&f.Template))
 	command.CompleteFlag(cmd, "template-driver", docker.TemplateDriver)
+	if g.kind == file.Secret {
+		flags.Var(cmd.Flags(), "driver", "d", "plugin that is asked for the content for each task, instead of FILE", flags.Name, flags.Into(&f.Driver))
+	}
 	return cmd
 }
 
-func (g group) runCreate(ctx context.Context, f *clusterpb.FileSpec, path string) error {
-	content, err := g.read(path)
-	if err != nil {
-		return err
+func (g group) runCreate(ctx context.Context, f *clusterpb.FileSpec, paths []string) (err error) {
+	var content []byte
+	if len(paths) > 0 {
+		if content, err = g.read(paths[0]); err != nil {
+			return err
+		}
 	}
 	if err := spec.ValidateFile(f, content); err != nil {
 		return err

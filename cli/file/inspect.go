@@ -52,6 +52,9 @@ func pretty(w io.Writer, r *controlpb.GetFileResponse, now time.Time) {
 	line("Created", render.Ago(f.GetCreatedAt(), now))
 	line("Updated", render.Ago(f.GetUpdatedAt(), now))
 	line("Revision", file.Present(f).GetNumber())
+	if name := f.GetSpec().GetDriver(); name != "" {
+		line("Driver", name)
+	}
 	if f.GetSpec().GetTemplate() {
 		line("Template driver", docker.TemplateDriver)
 	}

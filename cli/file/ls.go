@@ -53,7 +53,7 @@ func table() render.Table {
 		{Field: "UpdatedAt", Header: "UPDATED"},
 		{Field: "Services", Header: "SERVICES"},
 		{Field: "Labels", Header: "LABELS", Hidden: true},
-		{Field: "Driver", Header: "DRIVER", Hidden: true}, // Docker's, of secrets that it keeps elsewhere
+		{Field: "Driver", Header: "DRIVER", Hidden: true},
 	}
 }
 
@@ -70,7 +70,7 @@ func row(v *controlpb.FileView, now time.Time) render.Row {
 		"UpdatedAt": at(f.GetUpdatedAt()),
 		"Services":  users(v),
 		"Labels":    strings.Join(render.Pairs(f.GetSpec().GetLabels()), ","),
-		"Driver":    "",
+		"Driver":    f.GetSpec().GetDriver(),
 	}
 }
 

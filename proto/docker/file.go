@@ -41,6 +41,9 @@ func FileOf(r *controlpb.GetFileResponse) File {
 	if f.GetSpec().GetTemplate() {
 		out.Spec.Templating = &swarm.Driver{Name: TemplateDriver}
 	}
+	if name := f.GetSpec().GetDriver(); name != "" {
+		out.Spec.Driver = &swarm.Driver{Name: name}
+	}
 	for _, revision := range f.GetRevisions() {
 		shown := FileRevision{Number: revision.GetNumber(), CreatedAt: revision.GetCreatedAt().AsTime()}
 		for _, u := range r.GetFile().GetUsers() {

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"path"
 	"slices"
+	"time"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
@@ -19,6 +20,9 @@ const (
 // DefaultMode is what the owner, the group and others may do with a file of a
 // container for which nothing else is said.
 const DefaultMode = 0o444
+
+// DriverTimeout is how long the driver of a secret may take to answer.
+const DriverTimeout = 10 * time.Second
 
 // Word is what people call a file of the kind.
 func Word(kind clusterpb.FileKind) string {

@@ -24,6 +24,8 @@ const (
 // fileName is what people call secrets and configs.
 var fileName = regexp.MustCompile(`^[a-zA-Z0-9]([-_.a-zA-Z0-9]*[a-zA-Z0-9])?$`)
 
+const fileNameRule = "1 to 64 letters, digits, hyphens, underscores and dots, a letter or digit at either end"
+
 func validateFileName(f interface {
 	GetKind() clusterpb.FileKind
 	GetName() string
@@ -32,8 +34,7 @@ func validateFileName(f interface {
 	if f.GetKind() == clusterpb.FileKind_FILE_KIND_UNSPECIFIED {
 		return invalid("file %s has no kind: use secret or config", text.Quote(f.GetName()))
 	}
-	return shape(file.Word(f.GetKind())+" name", fileName, maxFileName,
-		"1 to 64 letters, digits, hyphens, underscores and dots, a letter or digit at either end", f.GetName())
+	return shape(file.Word(f.GetKind())+" name", fileName, maxFileName, fileNameRule, f.GetName())
 }
 
 // ValidateFile refuses a secret or config that could not be, naming the value
@@ -50,6 +51,8 @@ func ValidateFile(f *clusterpb.FileSpec, content []byte) error {
 		return err
 	}
 	switch most := file.MaxSize(f.GetKind()); {
+	case f.GetDriver() != "":
+		return validateDriver(f, content)
 	case len(content) == 0:
 		return invalid("%s is empty: it needs a content", file.Name(f))
 	case len(content) > most:
@@ -62,6 +65,16 @@ func ValidateFile(f *clusterpb.FileSpec, content []byte) error {
 		return fmt.Errorf("%s: %w", file.Name(f), err)
 	}
 	return nil
+}
+
+func validateDriver(f *clusterpb.FileSpec, content []byte) error {
+	switch {
+	case f.GetKind() != file.Secret:
+		return invalid("%s has driver %s: only secrets can have one", file.Name(f), text.Quote(f.GetDriver()))
+	case len(content) > 0:
+		return invalid("%s gets its content from driver %s: it cannot be given one", file.Name(f), f.GetDriver())
+	}
+	return shape("driver name", fileName, maxFileName, fileNameRule, f.GetDriver())
 }
 
 // validateFiles checks which secrets and configs a container names, and where it

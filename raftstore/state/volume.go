@@ -149,6 +149,9 @@ func createVolume(tx *tx, c *raftpb.CreateVolume) error {
 		if !ok {
 			return refuse(notFound, "volume %s: there is no secret %q", name, secret)
 		}
+		if f.GetSpec().GetDriver() != "" {
+			return refuse(invalid, "volume %s: secret %s has a driver, which answers for tasks only: use a secret that the cluster keeps", name, secret)
+		}
 		ids[key] = f.GetId()
 	}
 	putVolume(tx, &clusterpb.Volume{Id: name, CreatedAt: timestamppb.New(tx.now), Spec: c.GetSpec(), Policy: c.GetPolicy(), SecretIds: ids})

@@ -55,23 +55,27 @@ func (s *Store) link(taskID string, n int) string { return s.at(taskID, n) + ".c
 // for what it lacks. Unavailable means that none could answer.
 func (s *Store) Fetch(ctx context.Context, t *clusterpb.Task) error {
 	for n, ref := range pod.Main(t.GetSpec()).GetFiles() {
-		if err := s.hold(ctx, file.Resolved(t.GetFiles(), ref), s.link(t.GetId(), n)); err != nil {
+		if err := s.hold(ctx, pod.TaskID(t.GetId()), file.Resolved(t.GetFiles(), ref), s.link(t.GetId(), n)); err != nil {
 			return fmt.Errorf("get %s %s: %w", file.Word(ref.GetKind()), ref.GetName(), err)
 		}
 	}
 	return nil
 }
 
-// hold makes a link to a revision.
-func (s *Store) hold(ctx context.Context, r *clusterpb.ResolvedFile, at string) error {
+// hold makes a link to a revision. What a driver answers is for one task alone.
+func (s *Store) hold(ctx context.Context, taskID string, r *clusterpb.ResolvedFile, at string) error {
 	name := fmt.Sprintf("%s.%d", r.GetFileId(), r.GetRevision())
+	request := &dispatchpb.FetchFileRequest{FileId: r.GetFileId(), Revision: r.GetRevision()}
+	if r.GetDriver() != "" {
+		name, request.TaskId = name+"."+taskID, taskID
+	}
 	err := s.keep(name, at, nil)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	// Who comes first may go before the answer is there: the others want it still.
 	asked := s.flights.DoChan(name, func() (any, error) {
-		return s.fetch(context.WithoutCancel(ctx), &dispatchpb.FetchFileRequest{FileId: r.GetFileId(), Revision: r.GetRevision()})
+		return s.fetch(context.WithoutCancel(ctx), request)
 	})
 	select {
 	case <-ctx.Done():

@@ -31,6 +31,8 @@ type Config struct {
 	Generic []*clusterpb.GenericResource
 	// StateDir keeps what must survive a reboot.
 	StateDir string
+	// PluginDir holds the sockets of secret drivers; used by managers.
+	PluginDir string
 	// Memory is where raft keeps its log instead of StateDir; nil except in
 	// tests.
 	Memory *raftstore.Memory

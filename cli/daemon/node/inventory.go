@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/file"
 )
 
 // inventoryTimeout bounds asking the managers: a user waits, or a task, which is
@@ -22,7 +23,7 @@ func ImageUsers(ctx context.Context, n *Node, r *dispatchpb.FindImageUsersReques
 	if m == nil {
 		return nil, nil //nolint:nilnil // the zero message says that nothing needs it
 	}
-	err = askInventory(ctx, m, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {
+	err = askInventory(ctx, m, inventoryTimeout, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {
 		users, err = c.FindImageUsers(ctx, r)
 		return err
 	})
@@ -36,15 +37,19 @@ func FetchFile(ctx context.Context, n *Node, r *dispatchpb.FetchFileRequest) (go
 	if m == nil {
 		return nil, fmt.Errorf("this node is in no cluster yet: %w", errdefs.ErrUnavailable)
 	}
-	err = askInventory(ctx, m, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {
+	limit := inventoryTimeout
+	if r.GetTaskId() != "" {
+		limit += 2 * file.DriverTimeout // one manager gets half of the time
+	}
+	err = askInventory(ctx, m, limit, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {
 		got, err = c.FetchFile(ctx, r)
 		return err
 	})
 	return got, err
 }
 
-func askInventory(ctx context.Context, m *member, call func(context.Context, dispatchpb.InventoryServiceClient) error) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, inventoryTimeout, fmt.Errorf("no answer within %s: %w", inventoryTimeout, errdefs.ErrUnavailable))
+func askInventory(ctx context.Context, m *member, limit time.Duration, call func(context.Context, dispatchpb.InventoryServiceClient) error) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no answer within %s: %w", limit, errdefs.ErrUnavailable))
 	defer cancel()
 	return m.ask(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 		return call(ctx, dispatchpb.NewInventoryServiceClient(conn))

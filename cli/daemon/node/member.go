@@ -129,6 +129,8 @@ func (m *member) assembleManager(ctx context.Context) error {
 		Images:  m.node.cfg.Images,
 		Gossip:  m.gossip.view,
 		Log:     m.log,
+
+		PluginDir: m.node.cfg.PluginDir,
 	})
 	return err
 }

@@ -1,0 +1,101 @@
+// Package secretdriver gets secrets that are kept outside the cluster, from plugins
+// that speak Docker's secret provider protocol: JSON over HTTP on a unix socket
+// (github.com/docker/go-plugins-helpers/secrets).
+package secretdriver
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"path/filepath"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/pod"
+)
+
+// maxError bounds what is passed on of a plugin's error, in bytes.
+const maxError = 512
+
+// Dir is the directory in which the driver NAME listens on NAME.sock.
+type Dir string
+
+// request tells a plugin which secret is wanted, and for whom.
+type request struct {
+	SecretName                              string
+	SecretLabels                            map[string]string
+	ServiceID, ServiceName, ServiceHostname string
+	ServiceLabels                           map[string]string
+	TaskID, TaskName, TaskImage             string
+	NodeID                                  string
+}
+
+// response leaves out the protocol's DoNotReuse: no value is ever reused.
+type response struct {
+	Value []byte
+	Err   string
+}
+
+// Get asks the secret's driver for the content that a task of a service is to have.
+// Any failure of the driver is FailedPrecondition, which rejects the task.
+func (d Dir) Get(ctx context.Context, secret *clusterpb.FileSpec, svc *clusterpb.Service, t *clusterpb.Task) ([]byte, error) {
+	value, err := ask(ctx, filepath.Join(string(d), secret.GetDriver()+".sock"), request{
+		SecretName: secret.GetName(), SecretLabels: secret.GetLabels(),
+		ServiceID: t.GetServiceId(), ServiceName: t.GetServiceName(), ServiceHostname: t.GetSpec().GetHostname(), ServiceLabels: svc.GetSpec().GetLabels(),
+		TaskID: t.GetId(), TaskName: pod.Name(t), TaskImage: pod.Main(t.GetSpec()).GetImage(), NodeID: t.GetNodeId(),
+	})
+	if err != nil {
+		return nil, fmt.Errorf("driver %s on the leader: %s: %w", secret.GetDriver(), text.Clean(err.Error(), maxError), errdefs.ErrFailedPrecondition)
+	}
+	return value, nil
+}
+
+func ask(ctx context.Context, socket string, r request) ([]byte, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, file.DriverTimeout, fmt.Errorf("no answer within %s", file.DriverTimeout))
+	defer cancel()
+	body, err := json.Marshal(r)
+	if err != nil {
+		return nil, err
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://plugin/SecretProvider.GetSecret", bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set("Accept", "application/vnd.docker.plugins.v1.2+json")
+	transport := &http.Transport{
+		DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "unix", socket)
+		},
+	}
+	resp, err := transport.RoundTrip(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	return read(resp)
+}
+
+// read never quotes the body, which may hold the secret.
+func read(resp *http.Response) ([]byte, error) {
+	most := file.MaxSize(file.Secret)
+	var r response
+	err := json.NewDecoder(io.LimitReader(resp.Body, 2*int64(most))).Decode(&r) // base64 takes a third more
+	switch {
+	case r.Err != "":
+		return nil, errors.New(r.Err)
+	case resp.StatusCode != http.StatusOK:
+		return nil, fmt.Errorf("it answered with status %d", resp.StatusCode)
+	case err != nil || len(r.Value) == 0 || len(r.Value) > most:
+		return nil, fmt.Errorf("its answer is not JSON with a Value of 1 byte to %d KiB", most>>10)
+	}
+	return r.Value, nil
+}

@@ -1,0 +1,33 @@
+package secretdriver
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+)
+
+// A real plugin is asked in integration/nodes/stories.
+func TestAnswers(t *testing.T) {
+	const unusable = "its answer is not JSON with a Value of 1 byte to 500 KiB"
+	for _, tt := range []struct {
+		status     int
+		body, want string
+	}{
+		{200, `{"Value":"c2VzYW1l","DoNotReuse":true}`, "sesame"},
+		{200, `{"Value":"c2VzYW1l","Err":"sealed"}`, "sealed"},
+		{500, `{"Err":"sealed"}`, "sealed"},
+		{404, "sesame", "it answered with status 404"},
+		{200, "sesame", unusable},
+		{200, `{}`, unusable},
+		{200, `{"Value":"` + strings.Repeat("A", 700<<10) + `"}`, unusable},
+	} {
+		got, err := read(&http.Response{StatusCode: tt.status, Body: io.NopCloser(strings.NewReader(tt.body))})
+		if err != nil {
+			got = []byte(err.Error())
+		}
+		if string(got) != tt.want {
+			t.Errorf("%d %.40s: %.80q, want %q", tt.status, tt.body, got, tt.want)
+		}
+	}
+}

@@ -66,11 +66,14 @@ func (p *planner) replace(s slot.Slot) []*raftpb.Change {
 		return nil // it has one already
 	}
 	next := slot.Current(p.svc)
-	serving := slices.ContainsFunc(old, lifecycle.Serving)
-	if p.canarying() || serving && p.startFirst() {
+	kept := longestServing(old)
+	if i := slices.IndexFunc(old, lifecycle.Unready); kept == nil && i >= 0 {
+		kept = old[i] // it may serve again long before the new one does
+	}
+	if p.canarying() || kept != nil && p.startFirst() {
 		t := next.Successor(p.id(), s, s.Newest(), p.now)
 		t.Canary = p.canarying()
-		return append(shutDown(without(old, longestServing(old))), state.CreateTask(t))
+		return append(shutDown(without(old, kept)), state.CreateTask(t))
 	}
 	t := next.Successor(p.id(), s, s.Newest(), p.now)
 	if last := s.LastToStop(p.nodes.Node); last != nil {

@@ -49,6 +49,19 @@ func TestUnreadyOnTrial(t *testing.T) {
 	s.expect(rollbackCompleted, "1 v1", "")
 }
 
+func TestStartFirstKeepsAnUnreadyTask(t *testing.T) {
+	s := start(t, 1, &clusterpb.UpdateConfig{Order: startFirst, Monitor: seconds(30)})
+	old := slot.Group(s.State.TasksOf("web"))[0].Newest()
+	s.Unready(old)
+	s.image("v2")
+	s.until(s.Now.Add(10*time.Second), func() bool { return false })
+	if old, _ = s.State.Task(old.GetId()); !lifecycle.Wanted(old) {
+		t.Error("the old task was stopped while the new one is on trial")
+	}
+	s.run()
+	s.expect(completed, "1 v2", "")
+}
+
 // TestOvertakenOnTrial: a slot has no more than two tasks, however often a
 // rollout is overtaken.
 func TestOvertakenOnTrial(t *testing.T) {

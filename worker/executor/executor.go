@@ -11,10 +11,15 @@ package executor
 
 import (
 	"context"
+	"errors"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
+
+// ErrCommand is the kind of an error of Start when the program is not in the image,
+// or cannot be executed.
+var ErrCommand = errors.New("the command cannot be executed")
 
 // Executor runs the containers of tasks on this node.
 type Executor interface {

@@ -186,7 +186,7 @@ func (c *Controller) end(ctx context.Context, t *clusterpb.Task, next clusterpb.
 	c.report(next, func(s *clusterpb.TaskStatus) {
 		s.Unready = false
 		if c.cause != nil && next != lifecycle.Shutdown {
-			s.Err = c.cause.Error()
+			s.Err, s.Failure = c.cause.Error(), failureOf(c.cause)
 		}
 	})
 }

@@ -89,7 +89,7 @@ func blame(t *clusterpb.TaskSpec, i int, err error) error {
 	if i == 0 {
 		return err
 	}
-	return failed{pod.Describe(pod.At(t, i)) + ": " + err.Error()}
+	return failed{pod.Describe(pod.At(t, i)) + ": " + err.Error(), failureOf(err)}
 }
 
 // recordedCause returns why a pod has begun to shut down by itself, or nil. Without it
@@ -97,7 +97,7 @@ func blame(t *clusterpb.TaskSpec, i int, err error) error {
 func recordedCause(s *clusterpb.TaskStatus) error {
 	for _, c := range s.GetContainers() {
 		if reason := c.GetErr(); reason != "" {
-			return failed{reason}
+			return failed{reason: reason}
 		}
 	}
 	if pod.MainStatus(s).GetState() == pod.Exited {

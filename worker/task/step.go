@@ -58,7 +58,10 @@ func (e unhealthy) Error() string {
 
 // failed is the cause that a container has failed while others may still run. It
 // wraps nothing: the exit of a sidecar must not be taken for that of the task.
-type failed struct{ reason string }
+type failed struct {
+	reason string
+	kind   clusterpb.TaskStatus_Failure
+}
 
 func (e failed) Error() string { return e.reason }
 

@@ -23,6 +23,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/executor/userns"
 	"github.com/muster/muster/worker/tasklog"
 )
@@ -208,6 +209,9 @@ func reason(err error) error {
 		text = short
 	}
 	text = strings.TrimSuffix(strings.TrimSuffix(text, ": unknown"), ": unknown error")
+	if strings.HasPrefix(text, "exec: ") { // runc's errors come as text only
+		err = errors.Join(err, executor.ErrCommand)
+	}
 	return &shortError{text: text, err: err}
 }
 

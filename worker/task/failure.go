@@ -1,0 +1,52 @@
+package task
+
+import (
+	"errors"
+	"strings"
+	"syscall"
+
+	"github.com/containerd/errdefs"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/image"
+	"github.com/muster/muster/worker/executor"
+)
+
+// Shells and inits exit with these when a program cannot be executed or is not found
+// (POSIX, "Exit Status for Commands").
+const (
+	exitNotExecutable = 126
+	exitNotFound      = 127
+)
+
+// failureOf returns the kind of the cause that ended a task. Managers get only the
+// text of the cause, so it is classified here, where it still has its type.
+func failureOf(cause error) clusterpb.TaskStatus_Failure {
+	var (
+		part    failed
+		sick    unhealthy
+		exit    exited
+		refusal *image.Refusal
+	)
+	switch {
+	case errors.As(cause, &part):
+		return part.kind
+	case errors.As(cause, &sick): // its text is the task's own output
+	case errors.As(cause, &exit):
+		if exit.Reason != "" || exit.Code == exitNotExecutable || exit.Code == exitNotFound {
+			return clusterpb.TaskStatus_FAILURE_COMMAND
+		}
+	case errors.Is(cause, executor.ErrCommand):
+		return clusterpb.TaskStatus_FAILURE_COMMAND
+	case strings.Contains(cause.Error(), syscall.ENOSPC.Error()): // containerd's API carries no errno
+		return clusterpb.TaskStatus_FAILURE_NO_SPACE
+	case !errors.As(cause, &refusal):
+	case errdefs.IsNotFound(refusal):
+		return clusterpb.TaskStatus_FAILURE_IMAGE_NOT_FOUND
+	case errdefs.IsPermissionDenied(refusal):
+		return clusterpb.TaskStatus_FAILURE_REGISTRY_DENIED
+	default:
+		return clusterpb.TaskStatus_FAILURE_REGISTRY_UNAVAILABLE
+	}
+	return clusterpb.TaskStatus_FAILURE_UNSPECIFIED
+}

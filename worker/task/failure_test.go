@@ -1,0 +1,35 @@
+package task
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/containerd/errdefs"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/image"
+	"github.com/muster/muster/worker/executor"
+)
+
+func TestFailureOf(t *testing.T) {
+	pull := func(err error) error { return fmt.Errorf("image: %w", &image.Refusal{Err: err}) }
+	for want, causes := range map[clusterpb.TaskStatus_Failure][]error{
+		clusterpb.TaskStatus_FAILURE_UNSPECIFIED: {
+			exited{}, exited{executor.Exit{Code: 1}}, errdefs.ErrNotFound, unhealthy{"no space left on device"},
+		},
+		clusterpb.TaskStatus_FAILURE_IMAGE_NOT_FOUND:      {pull(errdefs.ErrNotFound), blame(nil, 1, pull(errdefs.ErrNotFound))},
+		clusterpb.TaskStatus_FAILURE_REGISTRY_DENIED:      {errors.Join(pull(errdefs.ErrPermissionDenied), errdefs.ErrNotFound)},
+		clusterpb.TaskStatus_FAILURE_REGISTRY_UNAVAILABLE: {pull(image.NoAnswer(1))},
+		clusterpb.TaskStatus_FAILURE_NO_SPACE:             {pull(errors.New("write blob: no space left on device"))},
+		clusterpb.TaskStatus_FAILURE_COMMAND: {
+			unstarted{executor.ErrCommand}, exited{executor.Exit{Code: 127}}, exited{executor.Exit{Code: 255, Reason: "for arm64"}},
+		},
+	} {
+		for _, cause := range causes {
+			if got := failureOf(cause); got != want {
+				t.Errorf("%q is %v, want %v", cause, got, want)
+			}
+		}
+	}
+}

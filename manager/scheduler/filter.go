@@ -41,7 +41,12 @@ func (g *group) lacks(h *host) reason { return g.first(h, cpu, memory, generic, 
 
 // mismatches runs the others.
 func (g *group) mismatches(h *host) reason {
-	return g.first(h, ready, constraints, taints, platform, hasDevices, topology)
+	return g.first(h, ready, suitable)
+}
+
+// suitable: the node is of the kind that the task needs, whatever state it is in.
+func suitable(g *group, h *host) reason {
+	return g.first(h, constraints, taints, platform, hasDevices, topology)
 }
 
 func (g *group) first(h *host, filters ...filter) reason {

@@ -1,0 +1,75 @@
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/dependency"
+	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Obstacle is what keeps a task from being placed.
+type Obstacle struct {
+	// Cause is NOT_PLACED if a node could take the task.
+	Cause whypb.Cause
+	// Text is the reason where it is not about the choice of a node; else empty.
+	Text string
+	// Nodes are those in question with all that is against them. The one that comes
+	// closest to taking the task is the first.
+	Nodes []*controlpb.NodeVerdict
+}
+
+// ObstacleOf tells why a task has no node. The cause is that of the node which comes
+// closest: if 99 nodes lack a label and the one that has it lacks memory, it is memory.
+func ObstacleOf(s *state.State, t *clusterpb.Task, now time.Time) Obstacle {
+	svc, _ := s.Service(t.GetServiceId())
+	if why := dependency.Unmet(svc.GetSpec(), s); why != "" {
+		return Obstacle{Cause: whypb.Cause_CAUSE_DEPENDENCY, Text: why}
+	}
+	g := newGroup(t)
+	g.volumes, _ = withTopology(s, t)
+	c := survey(s, []*group{g}, now)
+	home, waits := g.atHome(t, c)
+	if home == nil && waits != "" {
+		return Obstacle{Cause: whypb.Cause_CAUSE_VOLUME_UNAVAILABLE, Text: waits}
+	}
+	hosts := c.hosts
+	if only := cmp.Or(home, c.byID[t.GetSlotNodeId()], c.byID[t.GetMoveTo()]); only != nil {
+		hosts = []*host{only}
+	}
+	slices.SortFunc(hosts, func(a, b *host) int {
+		da, _ := distance(g, a)
+		db, _ := distance(g, b)
+		return cmp.Or(cmp.Compare(da, db), cmp.Compare(hostname(a), hostname(b)))
+	})
+	o := Obstacle{Cause: whypb.Cause_CAUSE_NO_NODE_AVAILABLE, Text: waits}
+	for _, h := range hosts {
+		o.Nodes = append(o.Nodes, &controlpb.NodeVerdict{NodeId: h.node.GetId(), Hostname: hostname(h), Why: g.objections(h)})
+	}
+	if waits != "" {
+		o.Cause = whypb.Cause_CAUSE_VOLUME_ELSEWHERE
+	} else if len(hosts) > 0 {
+		_, o.Cause = distance(g, hosts[0])
+	}
+	return o
+}
+
+// distance ranks how far a node is from taking a task of the group, and names the
+// cause. A node that only has to come back is closer than one that is full.
+func distance(g *group, h *host) (int, whypb.Cause) {
+	switch lacks := g.lacks(h); {
+	case suitable(g, h) != "":
+		return 4, whypb.Cause_CAUSE_NO_NODE_FITS
+	case lacks == portInUse:
+		return 2, whypb.Cause_CAUSE_PORT_TAKEN
+	case lacks != "":
+		return 3, whypb.Cause_CAUSE_NO_CAPACITY
+	case ready(g, h) != "":
+		return 1, whypb.Cause_CAUSE_NO_NODE_AVAILABLE
+	}
+	return 0, whypb.Cause_CAUSE_NOT_PLACED
+}

@@ -3,7 +3,6 @@ package ingress
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -109,7 +108,8 @@ func (p *Plane) Shadowed(context.Context) error {
 		return err
 	}
 	var lines []string
-	if own := w.contested(); len(own) > 0 {
+	own := w.contested()
+	if len(own) > 0 {
 		lines = append(lines, strings.Join(own, ", ")+
 			": this node listens there for the cluster, and a service publishes it: the service is not reached by this node")
 	}
@@ -120,7 +120,7 @@ func (p *Plane) Shadowed(context.Context) error {
 	if len(lines) == 0 {
 		return nil
 	}
-	return errors.New(strings.Join(lines, "; "))
+	return &Finding{Fault: PortShadowed, Text: strings.Join(lines, "; "), Ports: slices.Concat(own, taken)}
 }
 
 // contested returns the published ports on which the node listens for the

@@ -192,7 +192,7 @@ func Unencrypted(p *Plane) error {
 }
 
 // encrypted tells which nodes are not reached where traffic is encrypted.
-func (p prober) encrypted(context.Context) (lines []string, err error) {
+func (p prober) encrypted(context.Context) (findings []Finding, err error) {
 	if !slices.ContainsFunc(p.want.Networks, func(n Network) bool { return n.Encrypted }) {
 		return nil, nil
 	}
@@ -200,11 +200,12 @@ func (p prober) encrypted(context.Context) (lines []string, err error) {
 	for _, n := range p.want.Nodes {
 		switch {
 		case n.Key == (wireguard.Key{}):
-			lines = append(lines, fmt.Sprintf("node %s has no key of WireGuard: nothing is sent to it in encrypted networks", n.at()))
+			findings = append(findings, Finding{NodeID: n.ID, Text: fmt.Sprintf("node %s has no key of WireGuard: nothing is sent to it in encrypted networks", n.at())})
 		case slices.Contains(silent, n.Key):
-			lines = append(lines, fmt.Sprintf("node %s does not answer by WireGuard: UDP port %d is closed on the way between %s and it, or it cannot encrypt, as \"muster node ls\" says then",
-				n.at(), p.want.EncryptedPort, p.want.Self.Underlay.Unmap()))
+			text := fmt.Sprintf("node %s does not answer by WireGuard: UDP port %d is closed on the way between %s and it, or it cannot encrypt, as \"muster node ls\" says then",
+				n.at(), p.want.EncryptedPort, p.want.Self.Underlay.Unmap())
+			findings = append(findings, silentTunnel(n, p.want.EncryptedPort, text))
 		}
 	}
-	return lines, nil
+	return findings, nil
 }

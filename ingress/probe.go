@@ -33,34 +33,76 @@ const (
 	maxFindings = 50
 )
 
+// Fault is a kind of [Finding].
+type Fault int
+
+// The faults that callers tell apart.
+const (
+	// OtherFault has only its text.
+	OtherFault Fault = iota
+	// TunnelSilent is a node that does not answer through a tunnel.
+	TunnelSilent
+	// PathNarrow is a node that answers small packets only.
+	PathNarrow
+	// ForwardDropped is a firewall rule that drops what this node forwards.
+	ForwardDropped
+	// PortShadowed is a published port that the machine itself listens on.
+	PortShadowed
+)
+
+// Finding is one thing that is wrong with the network of a node.
+type Finding struct {
+	Fault Fault
+	// Text is one line for people.
+	Text string
+	// NodeID is the other node that it is about, if any.
+	NodeID string
+	// Ports are those that it is about, such as "4789/udp".
+	Ports []string
+}
+
+// Error returns the text.
+func (f *Finding) Error() string { return f.Text }
+
+// appendError adds err to a list of findings unless it is nil.
+func appendError(list []Finding, err error) []Finding {
+	if f, ok := errors.AsType[*Finding](err); ok {
+		return append(list, *f)
+	}
+	if err != nil {
+		return append(list, Finding{Text: err.Error()})
+	}
+	return list
+}
+
+// silentTunnel is the finding that a node does not answer on a UDP port.
+func silentTunnel(n Node, port uint16, text string) Finding {
+	return Finding{Fault: TunnelSilent, Text: text, NodeID: n.ID, Ports: []string{portKey{unix.IPPROTO_UDP, port}.String()}}
+}
+
 // Probe asks along the ways that requests take and lists, for people, what is
 // wrong: other nodes that do not answer through the tunnel, or not with
 // packets of full size, tasks there that accept no connection, devices that
 // do not forward, and rules of others that drop what is forwarded. It changes
 // nothing and takes some seconds where there is no answer.
-func (p *Plane) Probe(ctx context.Context) []string {
+func (p *Plane) Probe(ctx context.Context) []Finding {
 	w := p.want.Load()
 	if w == nil {
 		return nil
 	}
-	var lines []string
+	var findings []Finding
 	probe := prober{p, w}
-	for _, look := range []func(context.Context) ([]string, error){probe.tunnels, probe.encrypted, probe.tasks, probe.devices} {
+	for _, look := range []func(context.Context) ([]Finding, error){probe.tunnels, probe.encrypted, probe.tasks, probe.devices} {
 		found, err := look(ctx)
-		if err != nil {
-			found = append(found, err.Error())
-		}
-		lines = append(lines, found...)
+		findings = appendError(append(findings, found...), err)
 	}
 	for _, look := range []func(context.Context) error{p.Obstructed, p.Shadowed} {
-		if err := look(ctx); err != nil {
-			lines = append(lines, err.Error())
-		}
+		findings = appendError(findings, look(ctx))
 	}
-	if more := len(lines) - maxFindings; more > 0 {
-		lines = append(lines[:maxFindings], fmt.Sprintf("and %d more", more))
+	if more := len(findings) - maxFindings; more > 0 {
+		findings = append(findings[:maxFindings], Finding{Text: fmt.Sprintf("and %d more", more)})
 	}
-	return lines
+	return findings
 }
 
 // prober asks along the ways of what a plane holds.
@@ -70,7 +112,7 @@ type prober struct {
 }
 
 // tunnels asks each node for an answer through the tunnel.
-func (p prober) tunnels(ctx context.Context) (lines []string, err error) {
+func (p prober) tunnels(ctx context.Context) (findings []Finding, err error) {
 	w, mtu := p.want, int(p.mtu.Load())
 	if mtu == 0 {
 		return nil, nil // there is no tunnel yet
@@ -83,25 +125,27 @@ func (p prober) tunnels(ctx context.Context) (lines []string, err error) {
 		if allEncrypted(w.Networks) {
 			continue // see encrypted
 		}
-		lines = append(lines, fmt.Sprintf("node %s does not answer through the tunnel: UDP port %d is closed on the way between %s and it, or open to packets of the state NEW alone, which these are not (UNTRACKED), or its data plane does not work",
-			n.at(), vxlanPort(w, p.cfg), w.Self.Underlay.Unmap()))
+		text := fmt.Sprintf("node %s does not answer through the tunnel: UDP port %d is closed on the way between %s and it, or open to packets of the state NEW alone, which these are not (UNTRACKED), or its data plane does not work",
+			n.at(), vxlanPort(w, p.cfg), w.Self.Underlay.Unmap())
+		findings = append(findings, silentTunnel(n, uint16(vxlanPort(w, p.cfg)), text))
 	}
 	for i, n := range found.narrow {
 		lower := "lower"
 		if found.most[i] > 0 {
 			lower = fmt.Sprintf("%d at most", found.most[i]+overhead(w.Self.Underlay))
 		}
-		lines = append(lines, fmt.Sprintf("node %s answers through the tunnel, but not to packets of %d bytes: the way there carries less than the %d bytes of this node's device, so its MTU has to be %s",
-			n.at(), mtu, mtu+overhead(w.Self.Underlay), lower))
+		text := fmt.Sprintf("node %s answers through the tunnel, but not to packets of %d bytes: the way there carries less than the %d bytes of this node's device, so its MTU has to be %s",
+			n.at(), mtu, mtu+overhead(w.Self.Underlay), lower)
+		findings = append(findings, Finding{Fault: PathNarrow, Text: text, NodeID: n.ID})
 	}
-	return lines, nil
+	return findings, nil
 }
 
 // at names a node by the address that people know.
 func (n Node) at() string { return fmt.Sprintf("%s (%s)", n.Underlay.Unmap(), n.ID) }
 
 // tasks connects to one published task of each node.
-func (p prober) tasks(ctx context.Context) (lines []string, err error) {
+func (p prober) tasks(ctx context.Context) (findings []Finding, err error) {
 	var mu sync.Mutex
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(dials)
@@ -114,15 +158,16 @@ func (p prober) tasks(ctx context.Context) (lines []string, err error) {
 			if err := p.dial(ctx, e); err != nil {
 				mu.Lock()
 				defer mu.Unlock()
-				lines = append(lines, fmt.Sprintf("task %s of node %s, published at %d/tcp, does not answer: %v; that node may drop what it forwards, ask \"muster node doctor\" there",
-					e.Addr(), n.at(), published, err))
+				text := fmt.Sprintf("task %s of node %s, published at %d/tcp, does not answer: %v; that node may drop what it forwards, ask \"muster node doctor\" there",
+					e.Addr(), n.at(), published, err)
+				findings = append(findings, Finding{Text: text, NodeID: n.ID, Ports: []string{portKey{unix.IPPROTO_TCP, published}.String()}})
 			}
 			return nil
 		})
 	}
 	err = g.Wait()
-	slices.Sort(lines)
-	return lines, err
+	slices.SortFunc(findings, func(a, b Finding) int { return strings.Compare(a.Text, b.Text) })
+	return findings, err
 }
 
 // endpointOn returns a published TCP endpoint of the node's tasks.
@@ -211,17 +256,15 @@ func (t Trace) Ways(ctx context.Context, nodeIDs []string) (lines []string) {
 	}
 	some := *w
 	some.Nodes = slices.DeleteFunc(slices.Clone(w.Nodes), func(n Node) bool { return !slices.Contains(nodeIDs, n.ID) })
-	lines, err := prober{t.Plane, &some}.tunnels(ctx)
-	for _, err := range []error{err, t.Plane.Obstructed(ctx)} {
-		if err != nil {
-			lines = append(lines, err.Error())
-		}
+	found, err := prober{t.Plane, &some}.tunnels(ctx)
+	for _, f := range appendError(appendError(found, err), t.Plane.Obstructed(ctx)) {
+		lines = append(lines, f.Text)
 	}
 	return lines
 }
 
 // devices looks at the devices that clients may come in by.
-func (p prober) devices(context.Context) (lines []string, err error) {
+func (p prober) devices(context.Context) (findings []Finding, err error) {
 	err = p.in(func(k *kernel) error {
 		links, err := whole(k.nl.LinkList)
 		if err != nil {
@@ -245,14 +288,15 @@ func (p prober) devices(context.Context) (lines []string, err error) {
 			for _, family := range []string{"ipv4", "ipv6"} {
 				path := "net/" + family + "/conf/" + name + "/forwarding"
 				if v, err := readSysctl(path); err == nil && v == "0" && families[l.Attrs().Index][family] && name != "lo" {
-					lines = append(lines, fmt.Sprintf("device %s does not forward: clients that come in by it reach no task; set %s to 1",
-						name, strings.ReplaceAll(path, "/", ".")))
+					text := fmt.Sprintf("device %s does not forward: clients that come in by it reach no task; set %s to 1",
+						name, strings.ReplaceAll(path, "/", "."))
+					findings = append(findings, Finding{Text: text})
 				}
 			}
 		}
 		return nil
 	})
-	return lines, err
+	return findings, err
 }
 
 // Obstructed returns which rules of others drop what this node forwards, or
@@ -280,8 +324,9 @@ func (p *Plane) Obstructed(ctx context.Context) error {
 			names = append(names, d.String())
 		}
 	}
-	return fmt.Errorf("%s of nftables drops what this node forwards: let it accept what comes from and goes to the devices %s and %s*; docs/networking.md has the commands",
+	text := fmt.Sprintf("%s of nftables drops what this node forwards: let it accept what comes from and goes to the devices %s and %s*; docs/networking.md has the commands",
 		strings.Join(names, ", "), Overlay, TaskLinkPrefix)
+	return &Finding{Fault: ForwardDropped, Text: text}
 }
 
 // probeEnds are the two between which is tried whether packets are forwarded.

@@ -22,7 +22,7 @@ func TestProbe(t *testing.T) {
 	l.apply()
 	n1, n2 := l.nodes[0], l.nodes[1]
 	if got := n1.plane.Probe(t.Context()); len(got) > 0 {
-		t.Fatalf("all is well, and it finds %q", got)
+		t.Fatalf("all is well, and it finds %v", got)
 	}
 	const dropForwarded = "nft add table ip filter; nft add chain ip filter FORWARD '{ type filter hook forward priority 0; policy drop; }'"
 	tests := map[string]struct {
@@ -83,7 +83,10 @@ func TestProbe(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			l.in(tt.ns, "sh", "-ec", tt.harm)
-			got := n1.plane.Probe(t.Context())
+			var got []string
+			for _, f := range n1.plane.Probe(t.Context()) {
+				got = append(got, f.Text)
+			}
 			l.in(tt.ns, "sh", "-ec", tt.heal)
 			for i, want := range tt.want {
 				if i >= len(got) || !strings.Contains(got[i], want) {

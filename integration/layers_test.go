@@ -70,6 +70,8 @@ const layers = `
 	raftstore < manager/api/once, manager/api/lookup < manager/api/* < manager/api;
 	manager/allocator/* < manager/api/*;
 	manager/*, manager/api, manager/founding, manager/orchestrator/*, manager/scheduler, dispatcher < manager;
+	manager/orchestrator/restart, manager/scheduler < manager/why/judge;
+	manager/why/judge, manager/api/lookup, dispatcher/listen < manager/why < cli/daemon/node;
 
 	# The node's data plane. It is told what to hold in words of its own.
 	NOTHING < ingress/dump < ingress/conntrack, ingress/ruleset < ingress;
@@ -81,6 +83,7 @@ const layers = `
 	PROTO < worker/* < worker/task, worker/executor/containerd < worker;
 	dispatcher/agent, ingress, ingress/dns/names < worker;
 	NOTHING < worker/init;
+	worker/*, ingress < worker/examine < cli/daemon/node;
 	internal/text < worker/volumes/archive < worker/*;
 	NOTHING < worker/executor/program < worker/executor/containerd;
 	PROTO < worker/executor/confinement, worker/executor/userns < worker/executor/containerd;
@@ -91,6 +94,7 @@ const layers = `
 	cli/command < cli/flags < cli/help, cli/render < cli/noun, cli/progress < cli/task < cli/logprint;
 	cli/render < cli/eventstream < cli/task;
 	PROTO < cli/login;
+	cli/render < cli/why < cli/*, cli/service;
 	cli/logprint, cli/login < cli/* < cli;
 	cli/flags, cli/help, cli/render < cli/service/edit, cli/service/text < cli/service;
 	cli/logprint, cli/login, cli/noun, cli/progress < cli/service < cli;

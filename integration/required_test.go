@@ -41,6 +41,7 @@ var optional = map[string]string{
 	"CheckWaysRequest.node_ids":             "no tunnel, but what this node forwards",
 	"ConnectTaskRequest.addresses":          "free ones",
 	"ConnectTaskRequest.aliases":            "no further name",
+	"ExamineRequest.container_id":           "no last lines",
 	"ExplainServiceRequest.node":            "every node",
 	"FindImageUsersRequest.digest":          "the content stays under another name",
 	"InitClusterRequest.spec":               "the defaults",

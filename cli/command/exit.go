@@ -16,6 +16,7 @@ const (
 	ExitRolledBack  = 3   // the update failed and was rolled back
 	ExitPaused      = 4   // the update or rollback failed and is paused
 	ExitTimeout     = 5   // not converged in the time given
+	ExitBroken      = 6   // "why" found something wrong
 	ExitInterrupted = 130 // 128 + SIGINT, as shells have it
 )
 
@@ -48,6 +49,9 @@ func (e *StatusError) Error() string { return e.Err.Error() }
 
 // Unwrap returns the cause.
 func (e *StatusError) Unwrap() error { return e.Err }
+
+// Exit returns an error that only sets the exit status: [Report] prints nothing for it.
+func Exit(status int) error { return &StatusError{Status: status, Err: errors.New("")} }
 
 // misuse is an invalid argument whose text is the whole sentence.
 type misuse struct{ error }

@@ -13,10 +13,11 @@ import (
 )
 
 // Report prints err for a person: one line for each thing that went wrong.
-// Who interrupts a command knows and is told nothing.
+// Who interrupts a command knows and is told nothing. An error without text is
+// only an exit status.
 func Report(w io.Writer, err error) {
 	for _, e := range flatten(err) {
-		if e.Error() == context.Canceled.Error() {
+		if e.Error() == "" || e.Error() == context.Canceled.Error() {
 			continue
 		}
 		fmt.Fprintf(w, "muster: %s\n", Text(e))

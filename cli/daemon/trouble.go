@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/ingress"
+	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/worker/executor/containerd"
 	"github.com/muster/muster/worker/trouble"
 )
@@ -20,7 +21,7 @@ const obstaclePeriod = time.Minute
 func (r *runtime) checks(plane *ingress.Plane, names names, x *containerd.Executor) []trouble.Check {
 	near := ingress.Neighbourhood{Plane: plane}
 	return []trouble.Check{
-		{Name: "containerd", Look: r.answers},
+		{Name: "containerd", Look: r.answers, Cause: whypb.Cause_CAUSE_CONTAINERD_HUNG},
 		{Name: "state directory", Look: r.writes},
 		{Name: "run directory", Look: r.sock.trouble},
 		{Name: "data plane", Look: func(context.Context) error { return plane.Trouble() }},

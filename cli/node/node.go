@@ -4,6 +4,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/why"
+	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 // New returns the node command.
@@ -15,5 +17,6 @@ func New(env *command.Env) *cobra.Command {
 		newTasksCommand(env),
 		newRemoveCommand(env),
 		newUpdateCommand(env),
+		why.NewCommand(env, whypb.Kind_KIND_NODE),
 	)
 }

@@ -10,8 +10,10 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/progress"
+	"github.com/muster/muster/cli/why"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/job"
+	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 // New returns the service command.
@@ -36,6 +38,7 @@ func New(env *command.Env) *cobra.Command {
 		newScaleCommand(env),
 		newUpdateCommand(env),
 		newWaitCommand(env),
+		why.NewCommand(env, whypb.Kind_KIND_SERVICE),
 	)
 }
 

@@ -9,8 +9,10 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/why"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 // NewCommand returns "muster task".
@@ -18,6 +20,7 @@ func NewCommand(env *command.Env) *cobra.Command {
 	return command.Group("task", "Look at single tasks",
 		newInspectCommand(env),
 		NewWaitCommand(env),
+		why.NewCommand(env, whypb.Kind_KIND_TASK),
 	)
 }
 

@@ -88,7 +88,7 @@ func (k *Kernel) Connections(_ context.Context, addrs []netip.Addr) (n int, err 
 }
 
 // Probe implements node.Plane: all ways lead where they should.
-func (*Kernel) Probe(context.Context) []string { return nil }
+func (*Kernel) Probe(context.Context) []ingress.Finding { return nil }
 
 // Ways implements node.Trace, as Probe does node.Plane.
 func (*Kernel) Ways(context.Context, []string) []string { return nil }

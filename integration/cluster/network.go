@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -236,7 +237,7 @@ func (h *host) dial(ctx context.Context, name, addr string) (net.Conn, error) {
 	p := n.ports[addr]
 	n.mu.Unlock()
 	if p == nil {
-		return nil, fmt.Errorf("dial %s: connection refused: %w", addr, errdefs.ErrUnavailable)
+		return nil, fmt.Errorf("dial %s: %w: %w", addr, syscall.ECONNREFUSED, errdefs.ErrUnavailable)
 	}
 	client, server, err := n.pair(h, p)
 	if err != nil {
@@ -252,5 +253,5 @@ func (h *host) dial(ctx context.Context, name, addr string) (net.Conn, error) {
 	}
 	_ = client.Close()
 	_ = server.Close()
-	return nil, fmt.Errorf("dial %s: connection refused: %w", addr, errdefs.ErrUnavailable)
+	return nil, fmt.Errorf("dial %s: %w: %w", addr, syscall.ECONNREFUSED, errdefs.ErrUnavailable)
 }

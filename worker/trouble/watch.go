@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 const (
@@ -28,6 +30,8 @@ type Check struct {
 	Period time.Duration
 	// Warning: the node does its work all the same, if not all of it.
 	Warning bool
+	// Cause is what "node why" calls a failure; unset where it has no name of its own.
+	Cause whypb.Cause
 }
 
 // Watch runs checks. The zero value has none; use New otherwise.
@@ -62,20 +66,35 @@ func (w *Watch) Run(ctx context.Context) error {
 	return nil
 }
 
-// Now returns what is wrong now, in the order of the checks: what keeps the
-// node from its work, and what does not.
-func (w *Watch) Now() (troubles, warnings []string) {
+// Failure is a check that keeps failing, with its last error.
+type Failure struct {
+	Check
+	Err error
+}
+
+// String is one line for people.
+func (f Failure) String() string { return fmt.Sprintf("%s: %v", f.Name, f.Err) }
+
+// Failures returns the checks that keep failing, in their order.
+func (w *Watch) Failures() (list []Failure) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for i, f := range w.found {
-		if f.inARow < patience {
-			continue
+		if f.inARow >= patience {
+			list = append(list, Failure{w.checks[i], f.err})
 		}
-		text := fmt.Sprintf("%s: %v", w.checks[i].Name, f.err)
-		if w.checks[i].Warning {
-			warnings = append(warnings, text)
+	}
+	return list
+}
+
+// Now returns what is wrong now, in the order of the checks: what keeps the
+// node from its work, and what does not.
+func (w *Watch) Now() (troubles, warnings []string) {
+	for _, f := range w.Failures() {
+		if f.Warning {
+			warnings = append(warnings, f.String())
 		} else {
-			troubles = append(troubles, text)
+			troubles = append(troubles, f.String())
 		}
 	}
 	return troubles, warnings

@@ -93,7 +93,7 @@ type Plane interface {
 	// Diff lists what the kernel holds and should not, and the reverse.
 	Diff(ctx context.Context) ([]string, error)
 	// Probe asks along the ways that requests take and lists what is wrong.
-	Probe(ctx context.Context) []string
+	Probe(ctx context.Context) []ingress.Finding
 	// Index is that of the last [ingress.Want] which the kernel held all of, 0
 	// before.
 	Index() uint64

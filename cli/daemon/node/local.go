@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -126,22 +125,13 @@ func (l *Local) Diagnose(ctx context.Context, _ *nodepb.DiagnoseRequest) (*nodep
 		return nil, fmt.Errorf("this node is in no cluster: there is nothing to compare: %w", errdefs.ErrFailedPrecondition)
 	}
 	plane := m.machine.Plane
-	differences, err := standing(ctx, plane.Diff)
+	differences, findings, err := examiner(m).Diagnose(ctx)
 	if err != nil {
 		return nil, err
 	}
-	troubles, warnings := m.machine.Troubles.Now()
-	findings := slices.Concat(troubles, warnings)
-	probed := plane.Probe(ctx)
-	if names := m.machine.Names; names != nil {
-		probed = append(probed, names.Probe(ctx)...)
+	resp := &nodepb.DiagnoseResponse{Differences: differences, AppliedIndex: plane.Index(), Repairs: plane.Repairs()}
+	for _, f := range findings {
+		resp.Findings = append(resp.Findings, f.GetText())
 	}
-	for _, f := range probed { // the daemon's own looks may have found the same
-		if !slices.ContainsFunc(findings, func(known string) bool { return strings.HasSuffix(known, f) }) {
-			findings = append(findings, f)
-		}
-	}
-	return &nodepb.DiagnoseResponse{
-		Differences: differences, Findings: findings, AppliedIndex: plane.Index(), Repairs: plane.Repairs(),
-	}, nil
+	return resp, nil
 }

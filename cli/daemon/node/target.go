@@ -17,6 +17,7 @@ import (
 func registerTargets(s grpc.ServiceRegistrar, m *member) {
 	statspb.RegisterStatsServiceServer(s, m.stats)
 	nodepb.RegisterTraceServiceServer(s, tracing{machine: m.machine})
+	registerWhy(s, m)
 }
 
 // route returns the handler of the calls that neither socket nor port answer

@@ -62,6 +62,12 @@ func Decide(next slot.Template, s slot.Slot) Decision {
 	}
 }
 
+// AfterSuccess reports whether a policy restarts a task that exited with status 0.
+func AfterSuccess(policy *clusterpb.RestartPolicy) bool {
+	c := policy.GetCondition()
+	return c != clusterpb.RestartPolicy_CONDITION_NONE && c != clusterpb.RestartPolicy_CONDITION_ON_FAILURE
+}
+
 // stayedUp reports whether the task ran for longer than the delay it had
 // waited, and at least minUptime.
 func stayedUp(policy *clusterpb.RestartPolicy, t *clusterpb.Task) bool {

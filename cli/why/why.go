@@ -1,0 +1,135 @@
+// Package why is the verb "why" of services, tasks and nodes.
+package why
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/render"
+	whypb "github.com/muster/muster/proto/why/v1"
+)
+
+// timeout is for a daemon that hangs: one that works answers within 20 s.
+const timeout = 30 * time.Second
+
+const help = `The first line names the cause. Then come the evidence, where "!" marks what is wrong, and what to do.
+Any manager answers, even without a quorum. Nothing is changed.
+
+Exit status:
+    0  nothing is wrong
+    1  there is no answer
+    2  a flag, an argument or a value is wrong
+    5  nothing is wrong, but it is not there yet
+    6  something is wrong`
+
+// NewCommand returns the verb for one kind of object.
+func NewCommand(env *command.Env, kind whypb.Kind) *cobra.Command {
+	var format string
+	noun := word(kind)
+	short := "Find out why a " + noun + " does not work"
+	cmd := &cobra.Command{
+		Use:   "why [OPTIONS] " + strings.ToUpper(noun),
+		Short: short,
+		Long:  short + ".\n\n" + help,
+		Args:  command.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return run(cmd.Context(), env, &whypb.WhyRequest{Kind: kind, Name: args[0]}, format)
+		},
+	}
+	if kind == whypb.Kind_KIND_NODE {
+		cmd.ValidArgsFunction = command.Complete(env, 1, command.NodeNamesAndSelf)
+	}
+	cmd.Flags().StringVarP(&format, "format", "f", "", `output format: json or a Go template`)
+	return cmd
+}
+
+func run(ctx context.Context, env *command.Env, r *whypb.WhyRequest, format string) error {
+	if err := render.CheckInspect(format, "json"); err != nil {
+		return err
+	}
+	conn, err := env.Control()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	resp, err := whypb.NewWhyServiceClient(conn).Why(ctx, r)
+	if err != nil {
+		return err
+	}
+	if format == "" {
+		show(env.Out, resp)
+	} else if err := render.Inspect(env.Out, format, []any{answerOf(resp)}); err != nil {
+		return err
+	}
+	switch resp.GetVerdict() {
+	case whypb.Verdict_VERDICT_OK:
+		return nil
+	case whypb.Verdict_VERDICT_WAITING:
+		return command.Exit(command.ExitTimeout)
+	default:
+		return command.Exit(command.ExitBroken)
+	}
+}
+
+func show(w io.Writer, resp *whypb.WhyResponse) {
+	fmt.Fprintln(w, command.Printable(resp.GetSummary()))
+	var chain []string
+	for _, s := range resp.GetChain() {
+		mark := " "
+		if s.GetFault() {
+			mark = "!"
+		}
+		chain = append(chain, fmt.Sprintf("%s %-10s %s", mark, s.GetStage(), s.GetText()))
+	}
+	section(w, "Evidence", "", chain)
+	section(w, "Last lines", "  ", resp.GetLastLines())
+	section(w, "Also wrong", "  ", resp.GetAlso())
+	section(w, "What to do", "  ", resp.GetRemedies())
+}
+
+func section(w io.Writer, title, indent string, lines []string) {
+	if len(lines) > 0 {
+		fmt.Fprintf(w, "\n%s:\n", title)
+	}
+	for _, line := range lines {
+		fmt.Fprintln(w, indent+command.Printable(line))
+	}
+}
+
+// answer is what programs are shown. Its lists are never null.
+type answer struct {
+	Verdict, Cause, Summary   string
+	Chain                     []step
+	LastLines, Also, Remedies []string
+}
+
+type step struct {
+	Stage, Text string
+	Fault       bool
+}
+
+func answerOf(resp *whypb.WhyResponse) answer {
+	a := answer{
+		Verdict: word(resp.GetVerdict()), Cause: word(resp.GetCause()), Summary: resp.GetSummary(), Chain: []step{},
+		LastLines: append([]string{}, resp.GetLastLines()...),
+		Also:      append([]string{}, resp.GetAlso()...),
+		Remedies:  append([]string{}, resp.GetRemedies()...),
+	}
+	for _, s := range resp.GetChain() {
+		a.Chain = append(a.Chain, step{s.GetStage(), s.GetText(), s.GetFault()})
+	}
+	return a
+}
+
+// word makes "no-quorum" of CAUSE_NO_QUORUM.
+func word(value fmt.Stringer) string {
+	_, name, _ := strings.Cut(value.String(), "_")
+	return strings.ReplaceAll(strings.ToLower(name), "_", "-")
+}

@@ -1,0 +1,181 @@
+package judge
+
+import (
+	"cmp"
+	"strings"
+
+	whypb "github.com/muster/muster/proto/why/v1"
+)
+
+const (
+	fine    = whypb.Verdict_VERDICT_OK
+	waiting = whypb.Verdict_VERDICT_WAITING
+	broken  = whypb.Verdict_VERDICT_BROKEN
+
+	readLogs  = "Read what it printed: muster service logs {service}"
+	runDoctor = "See all findings, on {node}: muster node doctor"
+)
+
+// remedies says what to do about a finding.
+func remedies(f finding, service string) (lines []string) {
+	names := strings.NewReplacer("{service}", cmp.Or(service, "SERVICE"), "{node}", cmp.Or(f.node, "NODE"))
+	for _, line := range causes[f.cause].remedies {
+		lines = append(lines, oneLine(names.Replace(line)))
+	}
+	return lines
+}
+
+// causes has for each cause the words that an answer begins with, and what to do.
+//
+//nolint:gochecknoglobals // a constant table
+var causes = map[whypb.Cause]struct {
+	title    string
+	verdict  whypb.Verdict
+	remedies []string
+}{
+	whypb.Cause_CAUSE_NONE:      {"ok", fine, nil},
+	whypb.Cause_CAUSE_COMPLETED: {"completed", fine, nil},
+	whypb.Cause_CAUSE_STOPPED:   {"stopped", fine, nil},
+	whypb.Cause_CAUSE_STARTING: {"starting", waiting, []string{
+		"Wait, and watch it: muster service ps {service}",
+	}},
+	whypb.Cause_CAUSE_DEPENDENCY: {"waiting for a dependency", waiting, []string{
+		"Ask about the service that it waits for: muster service why SERVICE",
+	}},
+	whypb.Cause_CAUSE_NO_CAPACITY: {"no capacity", broken, []string{
+		"Reserve less (--reserve-cpu, --reserve-memory), allow more replicas per node, scale down, or add a node.",
+		"See what each node lacks: muster service explain {service}",
+	}},
+	whypb.Cause_CAUSE_NO_NODE_FITS: {"no node fits", broken, []string{
+		"Drop the constraint (muster service update --constraint-rm), or label a node (muster node update --label-add).",
+		"See what is against each node: muster service explain {service}",
+	}},
+	whypb.Cause_CAUSE_NO_NODE_AVAILABLE: {"no node available", broken, []string{
+		"Bring the node back into service: muster node why {node}",
+	}},
+	whypb.Cause_CAUSE_PORT_TAKEN: {"port taken", broken, []string{
+		"Publish another port, or stop what has this one: see muster node ps {node}, and ss -ltnp there.",
+		"A port in host mode allows one task per node; mode ingress has no such limit.",
+	}},
+	whypb.Cause_CAUSE_VOLUME_ELSEWHERE: {"volume elsewhere", broken, []string{
+		"Let the task run on {node}, or move the data: muster volume move VOLUME --to NODE",
+	}},
+	whypb.Cause_CAUSE_VOLUME_UNAVAILABLE: {"volume unavailable", broken, []string{
+		"See where it is, who uses it and what it allows: muster volume inspect --pretty VOLUME",
+	}},
+	whypb.Cause_CAUSE_NOT_PLACED: {"not placed", broken, []string{
+		"See how the scheduler rates each node: muster service explain {service}",
+	}},
+	whypb.Cause_CAUSE_IMAGE_MISSING: {"image missing", broken, []string{
+		"Correct the name or the tag: muster service update --image IMAGE {service}",
+		"Or push the image, or give it to a node: muster image load -i FILE",
+	}},
+	whypb.Cause_CAUSE_REGISTRY_REFUSES: {"registry refuses", broken, []string{
+		"Check the name: many registries answer the same for an image that does not exist.",
+		"Log in (docker login), and pass the login on: muster service update --with-registry-auth {service}",
+	}},
+	whypb.Cause_CAUSE_REGISTRY_UNREACHABLE: {"registry unreachable", broken, []string{
+		"Check DNS, firewall and proxy of {node}; try it there: muster image pull IMAGE",
+	}},
+	whypb.Cause_CAUSE_WRONG_COMMAND: {"wrong command", broken, []string{
+		"Name a program that the image has: muster service update --entrypoint PROGRAM --args ARGS {service}",
+	}},
+	whypb.Cause_CAUSE_CANNOT_START: {"cannot start", broken, []string{
+		"Correct what the error names, in the service or on {node}: muster service inspect --pretty {service}",
+	}},
+	whypb.Cause_CAUSE_EXITS_AT_ONCE: {"exits at once", broken, []string{
+		readLogs,
+		"A service's program must stay in the foreground. One that is meant to end is a job: --mode replicated-job",
+	}},
+	whypb.Cause_CAUSE_CRASH_LOOP: {"crash loop", broken, []string{
+		readLogs,
+		"If it began with an update: muster service rollback {service}",
+	}},
+	whypb.Cause_CAUSE_EXITED: {"exited", broken, []string{
+		readLogs,
+		"If it is not restarted by itself: muster service restart {service}",
+	}},
+	whypb.Cause_CAUSE_OUT_OF_MEMORY: {"out of memory", broken, []string{
+		"Have the program use less, or give it more: muster service update --limit-memory SIZE {service}",
+	}},
+	whypb.Cause_CAUSE_UNHEALTHY: {"unhealthy", broken, []string{
+		"Repair what the health check reports, or the check itself (--health-cmd).",
+		"If the program is only slow to start: muster service update --health-start-period DURATION {service}",
+	}},
+	whypb.Cause_CAUSE_NOT_READY: {"not ready", broken, []string{
+		"Repair what the readiness check reports. The task gets connections as soon as it passes.",
+	}},
+	whypb.Cause_CAUSE_NOT_LISTENING: {"not listening", broken, []string{
+		"Have the program listen on 0.0.0.0 rather than localhost, or publish the port that it does listen on.",
+	}},
+	whypb.Cause_CAUSE_ROLLING_OUT: {"rolling out", waiting, []string{
+		"Wait, and watch it: muster service ps {service}",
+		"Canaries may be waiting for you: muster service promote {service}",
+	}},
+	whypb.Cause_CAUSE_ROLLOUT_PAUSED: {"rollout paused", broken, []string{
+		"Go back: muster service rollback {service}",
+		"Or correct it by another update, or go on as it is: muster service resume {service}",
+	}},
+	whypb.Cause_CAUSE_ROLLED_BACK: {"rolled back", fine, []string{
+		"See what was tried: muster service history {service}",
+	}},
+	whypb.Cause_CAUSE_NO_QUORUM: {"no quorum", broken, []string{
+		"Ask another manager too: this one may be the one that is cut off.",
+		"Bring the missing managers back. Until then tasks keep running, but nothing is changed or replaced.",
+		"Only if they are lost for good, on one manager that is left: muster swarm init --force-new-cluster",
+	}},
+	whypb.Cause_CAUSE_CERTIFICATE_EXPIRED: {"certificate expired", broken, []string{
+		"Check the clocks. A manager renews its own certificate; a worker has to join again:",
+		"on {node} run muster swarm leave --force, then what muster swarm join-token worker prints on a manager.",
+	}},
+	whypb.Cause_CAUSE_CERTIFICATE_REFUSED: {"certificate refused", broken, []string{
+		"On {node}, check the clock (date) and that it still belongs to this cluster (muster info, muster node ls).",
+	}},
+	whypb.Cause_CAUSE_DAEMON_STOPPED: {"daemon stopped", broken, []string{
+		"On {node}: systemctl start muster. If it runs, see whether it is in a cluster: muster info",
+	}},
+	whypb.Cause_CAUSE_NODE_UNREACHABLE: {"node unreachable", broken, []string{
+		"Check power, network and firewall of {node}. If you can log in there: muster node why self",
+		"If it is gone for good: muster node rm --force {node}",
+	}},
+	whypb.Cause_CAUSE_NODE_DISCONNECTED: {"node disconnected", broken, []string{
+		"Check that {node} may connect to the control port of every manager; its log says more: journalctl -u muster",
+	}},
+	whypb.Cause_CAUSE_DISK_FULL: {"disk full", broken, []string{
+		"Free space on {node}, such as by muster image rm there. The node recovers by itself.",
+	}},
+	whypb.Cause_CAUSE_CONTAINERD_HUNG: {"containerd hung", broken, []string{
+		"On {node}, read containerd/containerd.log in the state directory, then kill containerd with SIGKILL.",
+		"The daemon restarts the containerd that it manages, and containers keep running.",
+	}},
+	whypb.Cause_CAUSE_NODE_UNWELL: {"node unwell", broken, []string{
+		"Repair it on {node}, which recovers by itself. To move its tasks: muster node update --availability drain {node}",
+	}},
+	whypb.Cause_CAUSE_CLOCK_SKEW: {"clock skew", broken, []string{
+		"Synchronize the clock of {node}: timedatectl set-ntp true. The order of logs, schedules and certificates depend on it.",
+	}},
+	whypb.Cause_CAUSE_NODE_INACTIVE: {"not active", fine, []string{
+		"To give it tasks again: muster node update --availability active {node}",
+	}},
+	whypb.Cause_CAUSE_NODE_WARNING: {"node warning", broken, []string{
+		runDoctor,
+	}},
+	whypb.Cause_CAUSE_FORWARD_DROP: {"FORWARD drop", broken, []string{
+		"Let the firewall of {node} forward from and to the devices mu0, mu1 and mt*. Where Docker is installed:",
+		"for d in mu0 mu1 mt+; do iptables -I DOCKER-USER -i $d -j ACCEPT; iptables -I DOCKER-USER -o $d -j ACCEPT; done",
+	}},
+	whypb.Cause_CAUSE_TUNNEL_CLOSED: {"tunnel port closed", broken, []string{
+		"Open the port between the nodes, in both directions and for packets of any state, in security groups too.",
+	}},
+	whypb.Cause_CAUSE_MTU_TOO_LARGE: {"MTU too large", broken, []string{
+		"Lower the MTU of the nodes' network devices to what the path carries (ip link set DEVICE mtu SIZE), or repair the path.",
+	}},
+	whypb.Cause_CAUSE_MESH_DRIFT: {"mesh drift", broken, []string{
+		"Look for software on {node} that keeps changing routes or nftables.",
+		runDoctor,
+	}},
+	whypb.Cause_CAUSE_NETWORK_FAULT: {"network fault", broken, []string{
+		runDoctor,
+		"Follow one connection: muster network trace SERVICE NAME:PORT",
+	}},
+}

@@ -1,0 +1,155 @@
+package judge
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// depth orders the faults of nodes so that a cause stands before what it brings about:
+// a full disk stops containerd, a closed tunnel silences tasks. It is -1 for a cause
+// that is no fault of a node.
+func depth(cause whypb.Cause) int {
+	return slices.Index([]whypb.Cause{
+		whypb.Cause_CAUSE_CERTIFICATE_EXPIRED,
+		whypb.Cause_CAUSE_CERTIFICATE_REFUSED,
+		whypb.Cause_CAUSE_DAEMON_STOPPED,
+		whypb.Cause_CAUSE_NODE_UNREACHABLE,
+		whypb.Cause_CAUSE_DISK_FULL,
+		whypb.Cause_CAUSE_CONTAINERD_HUNG,
+		whypb.Cause_CAUSE_NODE_UNWELL,
+		whypb.Cause_CAUSE_NODE_DISCONNECTED, // the last that disables a node
+		whypb.Cause_CAUSE_FORWARD_DROP,
+		whypb.Cause_CAUSE_TUNNEL_CLOSED,
+		whypb.Cause_CAUSE_MTU_TOO_LARGE,
+		whypb.Cause_CAUSE_CLOCK_SKEW,
+		whypb.Cause_CAUSE_PORT_TAKEN,
+		whypb.Cause_CAUSE_MESH_DRIFT,
+		whypb.Cause_CAUSE_NETWORK_FAULT,
+		whypb.Cause_CAUSE_NODE_WARNING,
+	}, cause)
+}
+
+// disables reports whether a fault keeps a node from starting tasks.
+func disables(cause whypb.Cause) bool {
+	return depth(cause) <= depth(whypb.Cause_CAUSE_NODE_DISCONNECTED)
+}
+
+// fault is all that one node has of one cause.
+type fault struct {
+	finding
+
+	// said is the first finding in the node's own words.
+	said string
+	// peers are the names of the other nodes that it is about.
+	peers []string
+}
+
+// ownFindings returns what a node says is wrong with it; nothing if it did not answer.
+func ownFindings(a *whypb.ExamineResponse) (found []*whypb.Finding) {
+	cutOff := make(map[string]bool) // peers, whose tasks are silent for that reason
+	for _, f := range a.GetFindings() {
+		if cutOff[f.GetPeerId()] {
+			continue
+		}
+		cutOff[f.GetPeerId()] = f.GetCause() == whypb.Cause_CAUSE_TUNNEL_CLOSED
+		if depth(f.GetCause()) < 0 { // of a newer version, or not for a node to say
+			f = &whypb.Finding{Cause: whypb.Cause_CAUSE_NODE_WARNING, Text: f.GetText()}
+		}
+		found = append(found, f)
+	}
+	if left := validFor(a); left < 0 {
+		found = append(found, &whypb.Finding{Cause: whypb.Cause_CAUSE_CERTIFICATE_EXPIRED, Text: "its certificate expired " + span(-left) + " ago"})
+	}
+	return found
+}
+
+// validFor is the time until a node's certificate expires, by its own clock.
+func validFor(a *whypb.ExamineResponse) time.Duration {
+	return a.GetCertificateExpiresAt().AsTime().Sub(a.GetAnsweredAt().AsTime())
+}
+
+// summarize makes one fault of the findings of a node that have the same cause, the
+// deepest first.
+func summarize(st *state.State, node string, found []*whypb.Finding) (faults []fault) {
+	byCause := make(map[whypb.Cause][]*whypb.Finding)
+	for _, f := range found {
+		byCause[f.GetCause()] = append(byCause[f.GetCause()], f)
+	}
+	for cause, alike := range byCause {
+		f := fault{finding: finding{cause: cause, node: node}, said: alike[0].GetText()}
+		for _, one := range alike {
+			f.peers = append(f.peers, nodeName(st, one.GetPeerId()))
+		}
+		slices.Sort(f.peers)
+		f.peers = slices.Compact(f.peers)
+		switch cause {
+		case whypb.Cause_CAUSE_TUNNEL_CLOSED:
+			f.text = fmt.Sprintf("%s gets no answer on %s from %s", node, list(alike[0].GetPorts()), list(f.peers))
+		case whypb.Cause_CAUSE_MTU_TOO_LARGE:
+			f.text = fmt.Sprintf("%s loses packets of full size on the way to %s", node, list(f.peers))
+		case whypb.Cause_CAUSE_FORWARD_DROP:
+			f.text = node + " has a firewall that drops the packets of tasks"
+		default:
+			f.text = node + detail(f.said)
+		}
+		faults = append(faults, f)
+	}
+	slices.SortFunc(faults, deepestFirst)
+	return faults
+}
+
+// deepestFirst orders faults. Both ends see a broken path; the node that has it with
+// the most peers is the likeliest place.
+func deepestFirst(a, b fault) int {
+	return cmp.Or(cmp.Compare(depth(a.cause), depth(b.cause)), cmp.Compare(len(b.peers), len(a.peers)))
+}
+
+// addFaults adds each cause in the words of the node that is its likeliest place, and
+// returns the findings of those nodes, the deepest first.
+func (c *chain) addFaults(faults []fault) (findings []finding) {
+	slices.SortStableFunc(faults, deepestFirst)
+	for len(faults) > 0 {
+		first := faults[0]
+		var others []string
+		for faults = faults[1:]; len(faults) > 0 && faults[0].cause == first.cause; faults = faults[1:] {
+			others = append(others, faults[0].node)
+		}
+		c.addf(stageOf(first.cause), true, "%s: %s", first.node, first.said)
+		if slices.Sort(others); len(others) > 0 {
+			c.addf(stageOf(first.cause), true, "also seen on %s", list(others))
+		}
+		findings = append(findings, first.finding)
+	}
+	return findings
+}
+
+// addIncomplete adds what a node could not find out.
+func (c *chain) addIncomplete(node string, a *whypb.ExamineResponse) {
+	incomplete := a.GetIncomplete()
+	for _, why := range incomplete[:min(len(incomplete), maxListed)] {
+		c.addf("node", true, "%s could not examine its %s", node, why)
+	}
+}
+
+func (c *chain) addCertificate(a *whypb.ExamineResponse) {
+	if left := validFor(a); left >= 0 {
+		c.addf("identity", false, "its certificate is valid for %s more", span(left))
+	}
+}
+
+func stageOf(cause whypb.Cause) string {
+	switch {
+	case cause == whypb.Cause_CAUSE_CLOCK_SKEW:
+		return "clock"
+	case cause == whypb.Cause_CAUSE_MESH_DRIFT, cause == whypb.Cause_CAUSE_PORT_TAKEN:
+		return "mesh"
+	case cause == whypb.Cause_CAUSE_NODE_WARNING, disables(cause):
+		return "node"
+	}
+	return "network"
+}

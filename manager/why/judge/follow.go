@@ -1,0 +1,155 @@
+package judge
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/muster/muster/manager/orchestrator/slot"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/port"
+	whypb "github.com/muster/muster/proto/why/v1"
+)
+
+// follow adds the way of a task to the chain, as far as it got, and involves the
+// nodes on that way.
+func (c *Case) follow(f fate) {
+	t := f.witness
+	c.followed = t
+	if t.GetNodeId() == "" {
+		c.followUnplaced(f)
+		return
+	}
+	if f.cause == whypb.Cause_CAUSE_CANNOT_START && lifecycle.Wanted(f.task) {
+		c.involve(t.GetNodeId(), suspect)
+	}
+	if lifecycle.Wanted(f.task) { // how a node is now says nothing about a task of the past
+		c.involve(f.task.GetNodeId(), host)
+	}
+	c.chain.addf("scheduler", false, "placed %s as task %s", taskName(c.state, t), id.Short(t.GetId()))
+	c.followStart(t, f.cause)
+	c.followRestarts(f)
+}
+
+func (c *Case) followUnplaced(f fate) {
+	t := f.task
+	if t.GetStatus().GetState() == lifecycle.Pending {
+		c.chain.addf("scheduler", causes[f.cause].verdict == broken, "%s is %s", taskName(c.state, t), stateOf(t, c.now))
+	}
+	if old, _ := c.state.Task(t.GetPredecessor()); old.GetDesiredReason() != "" {
+		c.chain.addf("scheduler", false, "it replaces %s: %s", taskName(c.state, old), old.GetDesiredReason())
+	}
+	for _, v := range f.refusals[:min(len(f.refusals), maxListed)] {
+		c.chain.addf("scheduler", true, "%s", refusal(v))
+	}
+	if more := len(f.refusals) - maxListed; more > 0 {
+		c.chain.addf("scheduler", true, "and %d more nodes", more)
+	}
+	if len(f.refusals) > 0 && (f.cause == whypb.Cause_CAUSE_NO_NODE_AVAILABLE || f.cause == whypb.Cause_CAUSE_VOLUME_ELSEWHERE) {
+		c.involve(f.refusals[0].GetNodeId(), suspect)
+	}
+}
+
+func (c *Case) followStart(t *clusterpb.Task, cause whypb.Cause) {
+	status, i := t.GetStatus(), culprit(t)
+	container := pod.At(t.GetSpec(), i)
+	if slices.Contains([]whypb.Cause{whypb.Cause_CAUSE_IMAGE_MISSING, whypb.Cause_CAUSE_REGISTRY_REFUSES, whypb.Cause_CAUSE_REGISTRY_UNREACHABLE}, cause) {
+		c.chain.addf("image", true, "%s", status.GetErr())
+		return
+	}
+	c.chain.addf("image", false, "%s", container.GetImage())
+	switch own := pod.StatusAt(status, i); {
+	case started(t):
+		command := commandOf(container)
+		if i > 0 {
+			command = pod.Describe(container) + ": " + command
+		}
+		c.chain.addf("start", false, "%s", command)
+		c.chain.addCheck("health", pod.Health(status, i))
+		c.chain.addCheck("readiness", own.GetReadiness())
+	case lifecycle.IsFailure(status.GetState()):
+		c.chain.addf("start", true, "%s", status.GetErr())
+		return
+	}
+	if lifecycle.Ended(status.GetState()) {
+		c.chain.addf("state", causes[cause].verdict == broken, "ended %s ago%s: %s", span(c.now.Sub(slot.EndedAt(t))), after(t), slot.Cause(t))
+	} else {
+		c.chain.addf("state", false, "%s", stateOf(t, c.now))
+	}
+}
+
+// commandOf shows where each word ends: a whole command line given as one word is a
+// common mistake.
+func commandOf(c *clusterpb.ContainerSpec) string {
+	words := slices.Concat(c.GetCommand(), c.GetArgs())
+	for i, w := range words {
+		if w == "" || strings.ContainsAny(w, " \t\n") {
+			words[i] = strconv.Quote(w)
+		}
+	}
+	return cmp.Or(strings.Join(words, " "), "the image's command")
+}
+
+func (c *chain) addCheck(stage string, h *clusterpb.HealthStatus) {
+	switch {
+	case h == nil:
+	case h.GetFailingStreak() > 0:
+		c.addf(stage, true, "fails, %d in a row%s", h.GetFailingStreak(), lastResult(h))
+	case h.GetState() == clusterpb.HealthStatus_STATE_HEALTHY:
+		c.addf(stage, false, "passes")
+	default:
+		c.addf(stage, false, "has not passed yet%s", lastResult(h))
+	}
+}
+
+func (c *Case) followRestarts(f fate) {
+	later := f.witness
+	for _, t := range attemptsBefore(c.state, f.witness) {
+		how := slot.Cause(t)
+		if lifecycle.Ended(later.GetStatus().GetState()) && how == slot.Cause(later) {
+			how = "the same"
+		}
+		c.chain.addf("restarts", false, "on %s, ended %s ago%s: %s", nodeName(c.state, t.GetNodeId()), span(c.now.Sub(slot.EndedAt(t))), after(t), how)
+		later = t
+	}
+	switch wait := f.task.GetStartAfter().AsTime().Sub(c.now); {
+	case f.task != f.witness && wait > 0:
+		c.chain.addf("restarts", false, "the next attempt starts in %s", span(wait))
+	case f.task != f.witness:
+		c.chain.addf("restarts", false, "the next attempt is %s", stateOf(f.task, c.now))
+	case lifecycle.GivenUp(f.task) && f.task.GetDesiredReason() != "":
+		c.chain.addf("restarts", false, "%s", f.task.GetDesiredReason())
+	}
+}
+
+// listensOn returns the TCP ports to which a task is sent connections now.
+func listensOn(t *clusterpb.Task) (ports []uint32) {
+	if !lifecycle.Serving(t) || len(t.GetAttachments()) == 0 {
+		return nil
+	}
+	for _, p := range t.GetPorts() {
+		if key := port.Of(p); key == port.TCP(key.Number) {
+			ports = append(ports, p.GetTarget())
+		}
+	}
+	slices.Sort(ports)
+	return slices.Compact(ports)
+}
+
+// listeners judges whether the followed task listens where it is sent connections.
+func (c *Case) listeners(told *whypb.ExamineResponse, steps *chain) []finding {
+	if len(told.GetSilentPorts()) == 0 {
+		return nil
+	}
+	var ports []string
+	for _, p := range told.GetSilentPorts() {
+		ports = append(ports, port.TCP(p).String())
+	}
+	steps.addf("mesh", true, "connections go to %s, where the task does not listen, or on localhost only", list(ports))
+	return []finding{{cause: whypb.Cause_CAUSE_NOT_LISTENING, text: fmt.Sprintf("%s accepts no connections on %s", taskName(c.state, c.followed), list(ports))}}
+}

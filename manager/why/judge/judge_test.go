@@ -1,0 +1,232 @@
+package judge
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/manager/control/controltest"
+	"github.com/muster/muster/manager/orchestrator/slot"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// scene has the managers a, b and c, of which a answers, and the service web, whose
+// tasks run on b.
+type scene struct {
+	*controltest.World
+	Evidence
+
+	last *clusterpb.Task
+}
+
+func newScene(t *testing.T) *scene {
+	t.Helper()
+	s := &scene{World: controltest.New(t), Evidence: Evidence{Self: "a", Leader: "a", Voters: []string{"a", "b", "c"}, Reports: map[string]Report{}}}
+	for _, id := range s.Voters {
+		s.AddNode(id)
+		s.clock(id, 0, 0)
+	}
+	s.Put("web", func(*clusterpb.ServiceSpec) {})
+	return s
+}
+
+// clock has a node answer with a clock that is ahead, by a call that takes a while to arrive.
+func (s *scene) clock(node string, ahead, delay time.Duration) {
+	at := timestamppb.New(s.Now.Add(ahead + delay))
+	s.Reports[node] = Report{Sent: s.Now, Received: s.Now.Add(delay), Answer: &whypb.ExamineResponse{
+		ReceivedAt: at, AnsweredAt: at, CertificateExpiresAt: timestamppb.New(s.Now.Add(time.Hour)),
+	}}
+}
+
+func (s *scene) finds(node string, cause whypb.Cause, peer string, ports ...string) {
+	a := s.Reports[node].Answer
+	a.Findings = append(a.Findings, &whypb.Finding{Cause: cause, Text: "so it says", PeerId: peer, Ports: ports})
+}
+
+func (s *scene) silent(node string) {
+	s.Reports[node] = Report{Failure: &whypb.Finding{Cause: whypb.Cause_CAUSE_NODE_UNREACHABLE, Text: "no answer"}}
+}
+
+func (s *scene) publish() {
+	s.Apply(state.DeleteService("web")) // an update would begin a rollout
+	s.Put("web", func(spec *clusterpb.ServiceSpec) { spec.Ports = []*clusterpb.Port{{Target: 80, Published: 8080}} })
+}
+
+// create makes the next attempt of slot 1.
+func (s *scene) create() {
+	t := slot.Current(s.Service("web")).Task(s.ID(), slot.Slot{Number: 1}, s.Now)
+	if s.last != nil {
+		t.Predecessor, t.Attempt = s.last.GetId(), s.last.GetAttempt()+1
+	}
+	s.Apply(state.CreateTask(t))
+	s.last = t
+}
+
+func (s *scene) place(status *clusterpb.TaskStatus) {
+	s.create()
+	s.Apply(state.AssignTask(s.last.GetId(), "b", nil), state.ObserveTask(s.last.GetId(), status))
+}
+
+func (s *scene) run(d time.Duration) {
+	s.place(&clusterpb.TaskStatus{State: lifecycle.Running})
+	s.Now = s.Now.Add(d)
+}
+
+// crash has one attempt exit with status 1 after each of the times.
+func (s *scene) crash(after ...time.Duration) {
+	for _, d := range after {
+		s.run(d)
+		s.Apply(state.ObserveTask(s.last.GetId(), &clusterpb.TaskStatus{State: lifecycle.Failed, Containers: []*clusterpb.ContainerStatus{
+			{ExitCode: 1, StartedAt: timestamppb.New(s.Now.Add(-d)), FinishedAt: timestamppb.New(s.Now)},
+		}}))
+	}
+}
+
+const (
+	allWell = "ok: web has 1/1 tasks running"
+	minute  = time.Minute
+	closed  = whypb.Cause_CAUSE_TUNNEL_CLOSED
+)
+
+func TestService(t *testing.T) {
+	tests := map[string]struct {
+		stage func(s *scene)
+		want  string
+	}{
+		"no task yet":     {func(*scene) {}, "starting: web has 0/1 tasks running"},
+		"runs":            {func(s *scene) { s.run(0) }, allWell},
+		"exits at once":   {func(s *scene) { s.crash(time.Millisecond); s.create() }, "exits at once: web.1 on b: exit status 1 after 1ms"},
+		"crashed once":    {func(s *scene) { s.crash(minute); s.run(time.Second) }, "exited: web.1 on b: exit status 1 after 1m0s"},
+		"and recovered":   {func(s *scene) { s.crash(minute); s.run(minProbation) }, allWell},
+		"between crashes": {func(s *scene) { s.crash(minute, minute); s.run(minute) }, "crash loop: web.1 on b: exit status 1 after 1m0s (attempt 2)"},
+		"past the loop":   {func(s *scene) { s.crash(minute, minute); s.run(2 * minute) }, allWell},
+		"rare crashes":    {func(s *scene) { s.crash(time.Hour, time.Hour); s.run(minute) }, allWell},
+		"not ready":       {func(s *scene) { s.run(0); s.Unready(s.last) }, "not ready: web.1 on b gets no connections: not ready: busy"},
+		"a sidecar is killed": {func(s *scene) {
+			s.Put("web", func(spec *clusterpb.ServiceSpec) {
+				spec.Task.Containers = append(spec.Task.Containers, &clusterpb.ContainerSpec{Name: "proxy", Role: pod.Sidecar})
+			})
+			s.place(&clusterpb.TaskStatus{State: lifecycle.Failed, Containers: []*clusterpb.ContainerStatus{{}, {Err: "killed", OomKilled: true}}})
+		}, "out of memory: web.1 on b: sidecar proxy was killed by the kernel after 0s; it has no limit, so the node ran out"},
+		"an error of many lines": {func(s *scene) {
+			s.place(&clusterpb.TaskStatus{State: lifecycle.Rejected, Err: "one\ntwo\x1b"})
+		}, "cannot start: web.1 on b: one two\uFFFD"},
+		"stuck on a sick node": {func(s *scene) {
+			s.place(&clusterpb.TaskStatus{State: lifecycle.Preparing})
+			s.finds("b", whypb.Cause_CAUSE_CONTAINERD_HUNG, "")
+		}, "containerd hung: b: so it says"},
+		"waits for a sick node": {func(s *scene) {
+			s.Put("web", func(spec *clusterpb.ServiceSpec) {
+				spec.Task.Placement = &clusterpb.Placement{Constraints: []string{"node.id==b"}}
+			})
+			s.create()
+			s.Observe(s.last, lifecycle.Pending)
+			s.SetNode("b", clusterpb.NodeStatus_STATE_UNWELL)
+			s.finds("b", whypb.Cause_CAUSE_DISK_FULL, "")
+		}, "disk full: b: so it says"},
+		"its own fault comes before its node's": {func(s *scene) {
+			s.crash(minute)
+			s.run(0)
+			s.clock("b", minute, 0)
+		}, "exited: web.1 on b: exit status 1 after 1m0s"},
+		"a node that takes no calls": {func(s *scene) { s.run(0); s.silent("b") }, allWell + " (not everything could be examined)"},
+		"needs no tunnel":            {func(s *scene) { s.run(0); s.finds("b", closed, "c") }, allWell},
+		"the end that most peers miss": {func(s *scene) {
+			s.publish()
+			s.run(0)
+			s.finds("b", closed, "c", "4789/udp")
+			s.finds("c", closed, "b", "4789/udp")
+			s.finds("c", closed, "a", "4789/udp")
+		}, "tunnel port closed: c gets no answer on 4789/udp from a, b"},
+		"the disk of a node that only routes": {func(s *scene) { s.publish(); s.run(0); s.finds("c", whypb.Cause_CAUSE_DISK_FULL, "") }, allWell},
+		"another's port is taken":             {func(s *scene) { s.publish(); s.run(0); s.finds("c", whypb.Cause_CAUSE_PORT_TAKEN, "", "22/tcp") }, allWell},
+		"its port is taken": {func(s *scene) {
+			s.publish()
+			s.run(0)
+			s.finds("c", whypb.Cause_CAUSE_PORT_TAKEN, "", "8080/tcp")
+		}, "port taken: c: so it says"},
+		"quorum comes first": {func(s *scene) {
+			s.crash(0)
+			s.Leader = ""
+			s.silent("b")
+			s.silent("c")
+		}, "no quorum: a reaches 1 of 3 managers and needs 2; missing: b, c"},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			s := newScene(t)
+			tt.stage(s)
+			if got := Service(s.State, s.Service("web"), s.Now).Answer(s.Evidence); got.GetSummary() != tt.want {
+				t.Errorf("got %v\nwant %s", got, tt.want)
+			}
+		})
+	}
+}
+
+func TestNode(t *testing.T) {
+	const ready = "ok: b is ready"
+	tests := map[string]struct {
+		stage func(s *scene)
+		want  string
+	}{
+		"well":                   {func(*scene) {}, ready},
+		"silent":                 {func(s *scene) { s.silent("b") }, "node unreachable: b: no answer"},
+		"answers, but is down":   {func(s *scene) { s.SetNode("b", clusterpb.NodeStatus_STATE_DOWN) }, "node disconnected: b: the managers have it as down (for 0s)"},
+		"a peer is down":         {func(s *scene) { s.finds("b", closed, "c"); s.SetNode("c", clusterpb.NodeStatus_STATE_DOWN) }, ready},
+		"behind":                 {func(s *scene) { s.clock("b", -minute, 0) }, "clock skew: b: its clock is 1m0s behind the cluster's"},
+		"ahead of its only peer": {func(s *scene) { s.clock("b", minute, 0); s.silent("c") }, "clock skew: b: its clock is 1m0s ahead of the cluster's"},
+		"a slow call":            {func(s *scene) { s.clock("b", 0, minute) }, ready},
+		"the asker's clock":      {func(s *scene) { s.clock("b", minute, 0); s.clock("c", minute, 0) }, ready},
+		"an unknown cause":       {func(s *scene) { s.finds("b", 999, "") }, "node warning: b: so it says"},
+		"no leader is elected":   {func(s *scene) { s.Leader = "" }, "no quorum: a reaches 3 of 3 managers, but knows no leader"},
+		"the deeper fault": {func(s *scene) {
+			s.finds("b", whypb.Cause_CAUSE_CONTAINERD_HUNG, "")
+			s.finds("b", whypb.Cause_CAUSE_DISK_FULL, "")
+		}, "disk full: b: so it says | containerd hung: b: so it says"},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			s := newScene(t)
+			tt.stage(s)
+			b, _ := s.State.Node("b")
+			got := Node(s.State, b, s.Now).Answer(s.Evidence)
+			if strings.Join(append([]string{got.GetSummary()}, got.GetAlso()...), " | ") != tt.want {
+				t.Errorf("got %v\nwant %s", got, tt.want)
+			}
+		})
+	}
+}
+
+func TestFewNodesAreProbed(t *testing.T) {
+	s := newScene(t)
+	for i := range 100 {
+		s.AddNode(fmt.Sprint(i))
+	}
+	s.publish()
+	s.run(0)
+	if q := Service(s.State, s.Service("web"), s.Now).Questions(s.Evidence); len(q) > maxProbed+len(s.Voters) || !q["b"].GetProbe() {
+		t.Errorf("%d nodes are asked, and that of the task %v", len(q), q["b"])
+	}
+}
+
+func TestEveryCauseIsExplained(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/why.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for number, name := range whypb.Cause_name {
+		c := causes[whypb.Cause(number)]
+		word := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(name, "CAUSE_"), "_", "-"))
+		if number != 0 && (c.title == "" || c.verdict != fine && len(c.remedies) == 0 || !strings.Contains(string(page), "`"+word+"`")) {
+			t.Errorf("%s needs a title and a remedy in causes.go, and a row in docs/why.md", name)
+		}
+	}
+}

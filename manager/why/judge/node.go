@@ -1,0 +1,162 @@
+package judge
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/port"
+	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Node opens a case about a node.
+func Node(st *state.State, n *clusterpb.Node, now time.Time) *Case {
+	c := &Case{state: st, now: now, parties: []party{{n, subject}}}
+	name := nodeName(st, n.GetId())
+	var wanted, running int
+	for t := range st.TasksOn(n.GetId()) {
+		if lifecycle.Wanted(t) {
+			wanted++
+		}
+		if lifecycle.Serving(t) {
+			running++
+		}
+	}
+	availability := "active"
+	c.findings = []finding{{cause: whypb.Cause_CAUSE_NONE, text: name + " is ready"}}
+	if !lifecycle.Active(n) {
+		availability = strings.ToLower(strings.TrimPrefix(n.GetSpec().GetAvailability().String(), "AVAILABILITY_"))
+		c.findings = []finding{{whypb.Cause_CAUSE_NODE_INACTIVE, name + " gets no tasks, since its availability is " + availability, name}}
+	}
+	c.chain.addf("status", !lifecycle.Well(n), "%s", statusOf(n, now))
+	c.chain.addf("tasks", false, "%d/%d running; availability %s", running, wanted, availability)
+	if taints := n.GetSpec().GetTaints(); len(taints) > 0 {
+		c.chain.addf("tasks", false, "only of services that tolerate %s", list(taints))
+	}
+	return c
+}
+
+// statusOf is "down (for 5s): no heartbeat for 3s".
+func statusOf(n *clusterpb.Node, now time.Time) string {
+	s := n.GetStatus()
+	word := strings.ToLower(strings.TrimPrefix(s.GetState().String(), "STATE_"))
+	return fmt.Sprintf("%s (for %s)%s", word, span(now.Sub(cmp.Or(s.GetSince(), n.GetCreatedAt()).AsTime())), detail(s.GetMessage()))
+}
+
+// judgeNodes returns the faults of the parties: those that lie deeper than what the
+// state shows, and the others.
+func (c *Case) judgeNodes(e Evidence, steps *chain) (deeper, others []finding) {
+	var all []fault
+	var sound []string
+	for _, p := range c.parties {
+		name, report := nodeName(c.state, p.node.GetId()), e.Reports[p.node.GetId()]
+		found := c.findingsOf(p, e)
+		if p.role == subject && report.Answer != nil {
+			steps.addCertificate(report.Answer)
+		}
+		if report.Answer == nil && len(found) == 0 {
+			steps.addf("node", true, "%s could not be examined: %s", name, report.Failure.GetText())
+		}
+		steps.addIncomplete(name, report.Answer)
+		if report.complete() && len(found) == 0 {
+			sound = append(sound, name)
+		}
+		for _, f := range summarize(c.state, name, found) {
+			if p.role == suspect && disables(f.cause) {
+				deeper = append(deeper, f.finding)
+			}
+			all = append(all, f)
+		}
+	}
+	others = steps.addFaults(all)
+	if slices.Sort(sound); len(sound) > 0 {
+		steps.addf("probes", false, "no relevant fault in runtime, disk, clock, mesh or network of %s", list(sound))
+	}
+	if c.skipped {
+		steps.addf("probes", false, "only %d nodes were examined; ask about others with muster node why", maxProbed)
+	}
+	return deeper, others
+}
+
+// findingsOf returns what is wrong with a node, as far as it counts for the case.
+func (c *Case) findingsOf(p party, e Evidence) []*whypb.Finding {
+	report := e.Reports[p.node.GetId()]
+	if report.Answer == nil && (p.role == subject || !lifecycle.Connected(p.node)) {
+		return []*whypb.Finding{report.Failure}
+	}
+	// Otherwise no answer is no fault: a node runs tasks without taking calls.
+	found := ownFindings(report.Answer)
+	if !lifecycle.Well(p.node) && !slices.ContainsFunc(found, func(f *whypb.Finding) bool { return disables(f.GetCause()) }) {
+		cause := whypb.Cause_CAUSE_NODE_UNWELL
+		if !lifecycle.Connected(p.node) {
+			cause = whypb.Cause_CAUSE_NODE_DISCONNECTED
+		}
+		found = append(found, &whypb.Finding{Cause: cause, Text: "the managers have it as " + statusOf(p.node, c.now)})
+	}
+	if skew := skewOf(report, e.Reports); skew != nil {
+		found = append(found, skew)
+	}
+	return slices.DeleteFunc(found, func(f *whypb.Finding) bool { return c.peerIsGone(f, e) || !c.concerns(p.role, f) })
+}
+
+// peerIsGone reports whether a finding says no more than that another node is lost.
+func (c *Case) peerIsGone(f *whypb.Finding, e Evidence) bool {
+	if f.GetPeerId() == "" {
+		return false
+	}
+	peer, _ := c.state.Node(f.GetPeerId())
+	return !lifecycle.Connected(peer) || e.Leader == "" && e.Reports[f.GetPeerId()].Answer == nil
+}
+
+// concerns reports whether a finding of a node with that role bears on the question.
+func (c *Case) concerns(r role, f *whypb.Finding) bool {
+	if r == subject {
+		return true
+	}
+	ports := c.service.GetPorts()
+	crossesNodes := slices.ContainsFunc(ports, port.IsMeshed) || len(c.service.GetSpec().GetTask().GetNetworks()) > 0
+	switch f.GetCause() {
+	case whypb.Cause_CAUSE_NODE_WARNING:
+		return false
+	case whypb.Cause_CAUSE_FORWARD_DROP:
+		return true
+	case whypb.Cause_CAUSE_TUNNEL_CLOSED, whypb.Cause_CAUSE_MTU_TOO_LARGE, whypb.Cause_CAUSE_MESH_DRIFT:
+		return crossesNodes
+	case whypb.Cause_CAUSE_PORT_TAKEN, whypb.Cause_CAUSE_NETWORK_FAULT:
+		return len(f.GetPorts()) == 0 && crossesNodes ||
+			slices.ContainsFunc(ports, func(p *clusterpb.Port) bool { return slices.Contains(f.GetPorts(), port.Of(p).String()) })
+	default:
+		return r != entry
+	}
+}
+
+// Worker is what a worker can say about itself without any state. managers has for the
+// address of each manager why the worker cannot connect to it, or nil if it can.
+func Worker(name string, own *whypb.ExamineResponse, managers map[string]*whypb.Finding) *whypb.WhyResponse {
+	var steps chain
+	lost := &whypb.Finding{Cause: whypb.Cause_CAUSE_NODE_DISCONNECTED, Text: "it reaches no manager"}
+	reached := false
+	for _, addr := range slices.Sorted(maps.Keys(managers)) {
+		failure := managers[addr]
+		steps.addf("managers", failure != nil, "%s", cmp.Or(failure.GetText(), addr+" answers"))
+		reached = reached || failure == nil
+		if c := failure.GetCause(); c == whypb.Cause_CAUSE_CERTIFICATE_REFUSED || c == whypb.Cause_CAUSE_CLOCK_SKEW {
+			lost = failure
+		}
+	}
+	found := ownFindings(own)
+	if !reached {
+		found = append(found, lost)
+	}
+	steps.addCertificate(own)
+	steps.addIncomplete(name, own)
+	faults := steps.addFaults(summarize(state.NewState(), name, found))
+	well := finding{cause: whypb.Cause_CAUSE_NONE, text: name + " finds no fault in itself; a manager can tell more"}
+	return answer(append(faults, well), steps, "")
+}

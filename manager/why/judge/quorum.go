@@ -1,0 +1,43 @@
+package judge
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	whypb "github.com/muster/muster/proto/why/v1"
+)
+
+// quorum returns a finding if the managers have no leader, and tells of each what is
+// wrong with it.
+func (c *Case) quorum(e Evidence, steps *chain) []finding {
+	if e.Leader != "" {
+		return nil
+	}
+	var missing []string
+	byName := func(a, b string) int { return cmp.Compare(nodeName(c.state, a), nodeName(c.state, b)) }
+	for _, id := range slices.SortedFunc(slices.Values(e.Voters), byName) {
+		name, report := nodeName(c.state, id), e.Reports[id]
+		switch faults := summarize(c.state, name, ownFindings(report.Answer)); {
+		case report.Answer == nil:
+			missing = append(missing, name)
+			steps.addf("quorum", true, "%s: %s", name, report.Failure.GetText())
+		case len(faults) > 0 && disables(faults[0].cause):
+			steps.addf("quorum", true, "%s", faults[0].summary())
+		default:
+			steps.addf("quorum", false, "%s answers", name)
+		}
+	}
+	self := nodeName(c.state, e.Self)
+	if len(c.chain) > 0 {
+		steps.addf("quorum", false, "the state below is the last that %s knows, and may be out of date", self)
+	}
+	reached, needed := len(e.Voters)-len(missing), len(e.Voters)/2+1
+	text := fmt.Sprintf("%s reaches %d of %d managers", self, reached, len(e.Voters))
+	if reached >= needed {
+		text += ", but knows no leader"
+	} else {
+		text += fmt.Sprintf(" and needs %d; missing: %s", needed, list(missing))
+	}
+	return []finding{{cause: whypb.Cause_CAUSE_NO_QUORUM, text: text}}
+}

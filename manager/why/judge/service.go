@@ -1,0 +1,141 @@
+package judge
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/muster/muster/manager/orchestrator/slot"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/job"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/port"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
+	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Service opens a case about a service. The chain follows the task that is worst off.
+func Service(st *state.State, svc *clusterpb.Service, now time.Time) *Case {
+	c := &Case{state: st, now: now, service: svc}
+	name := svc.GetSpec().GetName()
+	if svc.GetPausedToZero() {
+		c.findings = []finding{{cause: whypb.Cause_CAUSE_STOPPED, text: fmt.Sprintf("%s is paused until muster service resume %s", name, name)}}
+		return c
+	}
+	slots := slot.Group(st.TasksOf(svc.GetId()))
+	if spec.IsJob(svc.GetSpec()) {
+		slots = slices.DeleteFunc(slots, func(s slot.Slot) bool { return !s.Begun(svc) })
+	}
+	whole := c.count(slots)
+	c.findings = c.rollout()
+	fates := c.fates(slots)
+	for i, f := range fates {
+		if i == 0 {
+			c.follow(f)
+		}
+		if causes[f.cause].verdict != fine {
+			c.findings = append(c.findings, f.finding)
+		}
+		if lifecycle.Wanted(f.task) {
+			c.involve(f.task.GetNodeId(), host)
+		}
+	}
+	c.findings = append(c.findings, whole)
+	if slices.ContainsFunc(svc.GetPorts(), port.IsMeshed) {
+		for n := range st.Nodes() {
+			if lifecycle.Connected(n) {
+				c.involve(n.GetId(), entry)
+			}
+		}
+	}
+	return c
+}
+
+// fates judges each slot, the worst first.
+func (c *Case) fates(slots []slot.Slot) (fates []fate) {
+	unplaced := make(map[string]bool)
+	for _, s := range slots {
+		t := s.Newest()
+		if wanted := s.Wanted(); len(wanted) > 0 {
+			t = wanted[0]
+		}
+		// The scheduler reads the whole state to explain a task, and thousands may wait.
+		if why := t.GetStatus().GetErr(); t.GetStatus().GetState() == lifecycle.Pending {
+			if unplaced[why] || len(unplaced) == maxListed {
+				continue
+			}
+			unplaced[why] = true
+		}
+		fates = append(fates, fateOf(c.state, t, c.now))
+	}
+	if of := c.service.GetSpec(); spec.IsGlobal(of) && !spec.IsJob(of) && !slices.ContainsFunc(fates, fate.holdsSlot) {
+		// No task is made for a node that cannot run it, so none could tell why.
+		t := slot.Current(c.service).Task("", slot.Slot{}, c.now)
+		if f := unplacedFate(c.state, t, of.GetName(), c.now); f.cause != whypb.Cause_CAUSE_NOT_PLACED {
+			fates = append(fates, f)
+		}
+	}
+	slices.SortStableFunc(fates, func(a, b fate) int { return worstFirst(a.finding, b.finding) })
+	return fates
+}
+
+// holdsSlot reports whether the task is still its slot's, running or not.
+func (f fate) holdsSlot() bool { return f.cause != whypb.Cause_CAUSE_STOPPED }
+
+// count tells how many tasks run, and returns what to say if none of them has a fault.
+func (c *Case) count(slots []slot.Slot) finding {
+	svc := c.service
+	desired, _ := slot.Tally(svc, c.state.TasksOf(svc.GetId()), c.state)
+	var running, completed uint32
+	for _, s := range slots {
+		if s.Serving() != nil {
+			running++
+		} else if t := s.Newest(); t.GetStatus().GetState() == lifecycle.Complete {
+			completed++
+		}
+	}
+	isJob := spec.IsJob(svc.GetSpec())
+	tally := fmt.Sprintf("%d/%d tasks running", running, desired)
+	if completed > 0 {
+		tally += fmt.Sprintf(", %d completed", completed)
+	}
+	lacking := running+completed < desired || isJob && running < desired
+	c.chain.addf("service", lacking, "%s", tally)
+	cause, text := whypb.Cause_CAUSE_NONE, "has "+tally
+	switch {
+	case lacking:
+		cause = whypb.Cause_CAUSE_STARTING
+	case running > 0:
+	case job.IsScheduled(svc.GetSpec()):
+		text = fmt.Sprintf("waits for its schedule %q", svc.GetSpec().GetJob().GetSchedule())
+	case completed > 0:
+		cause, text = whypb.Cause_CAUSE_COMPLETED, "has no more to do"
+	default:
+		cause, text = whypb.Cause_CAUSE_STOPPED, "asks for no tasks"
+	}
+	return finding{cause: cause, text: svc.GetSpec().GetName() + " " + text}
+}
+
+// rollout tells of an update that is not over, or was taken back.
+func (c *Case) rollout() []finding {
+	u := c.service.GetUpdate()
+	var cause whypb.Cause
+	switch s := u.GetState(); {
+	case rollout.IsPaused(s):
+		cause = whypb.Cause_CAUSE_ROLLOUT_PAUSED
+	case rollout.IsOver(s) && !rollout.IsRollback(s):
+		return nil
+	case rollout.IsOver(s):
+		cause = whypb.Cause_CAUSE_ROLLED_BACK
+	case u.GetBlocked() != "":
+		cause = whypb.Cause_CAUSE_DEPENDENCY
+	default:
+		cause = whypb.Cause_CAUSE_ROLLING_OUT
+	}
+	text := cmp.Or(u.GetMessage(), rollout.Name(u.GetState())) + detail(u.GetBlocked())
+	c.chain.addf("rollout", rollout.IsPaused(u.GetState()), "began %s ago; %s", span(c.now.Sub(u.GetStartedAt().AsTime())), text)
+	return []finding{{cause: cause, text: c.service.GetSpec().GetName() + detail(text)}}
+}

@@ -1,0 +1,247 @@
+package judge
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/go-units"
+
+	"github.com/muster/muster/manager/orchestrator/restart"
+	"github.com/muster/muster/manager/orchestrator/slot"
+	"github.com/muster/muster/manager/scheduler"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const (
+	// atOnce is the lifetime below which a program has not begun its work.
+	atOnce = 1500 * time.Millisecond
+	// A restarted task has recovered when it has run for minProbation; after several
+	// failures, for twice as long as the last attempt, up to maxProbation.
+	minProbation = 10 * time.Second
+	maxProbation = 10 * time.Minute
+)
+
+// Task opens a case about a task.
+func Task(st *state.State, t *clusterpb.Task, now time.Time) *Case {
+	svc, _ := st.Service(t.GetServiceId())
+	f := fateOf(st, t, now)
+	c := &Case{state: st, now: now, service: svc, findings: []finding{f.finding}}
+	c.follow(f)
+	return c
+}
+
+// fate is how a task fares.
+type fate struct {
+	finding
+
+	task *clusterpb.Task
+	// witness shows the cause: the task itself, or the failed one that it replaces.
+	witness *clusterpb.Task
+	// refusals are what the scheduler has against nodes, if the task has none.
+	refusals []*controlpb.NodeVerdict
+}
+
+func fateOf(st *state.State, t *clusterpb.Task, now time.Time) fate {
+	status, name := t.GetStatus(), taskName(st, t)
+	f := fate{task: t, witness: t, finding: finding{node: nodeName(st, t.GetNodeId())}}
+	switch earlier := attemptsBefore(st, t); {
+	case lifecycle.EndedByItself(status.GetState()) && !lifecycle.Asked(t):
+		f.finding = ending(st, t)
+	case !lifecycle.Wanted(t):
+		f.cause, f.text = whypb.Cause_CAUSE_STOPPED, name+detail(cmp.Or(t.GetDesiredReason(), status.GetErr(), "it is no longer needed"))
+	case status.GetState() == lifecycle.Pending:
+		return unplacedFate(st, t, name, now)
+	case len(earlier) > 0 && !recovered(t, earlier, now):
+		f.finding, f.witness = ending(st, earlier[0]), earlier[0]
+	case t.GetAttempt() > 1 && slot.Uptime(t, now) < minProbation: // no history is kept
+		f.cause, f.text = whypb.Cause_CAUSE_CRASH_LOOP, fmt.Sprintf("%s was restarted %d times in a row%s", name, t.GetAttempt(), detail(t.GetDesiredReason()))
+	case failing(pod.Health(status, culprit(t))):
+		f.cause, f.text = whypb.Cause_CAUSE_UNHEALTHY, name+companion(t)+" fails its health check"+lastResult(pod.Health(status, culprit(t)))
+	case failing(pod.StatusAt(status, culprit(t)).GetReadiness()), lifecycle.Unready(t):
+		f.cause, f.text = whypb.Cause_CAUSE_NOT_READY, name+" gets no connections"+detail(status.GetMessage())
+	case lifecycle.Serving(t):
+		f.cause, f.text = whypb.Cause_CAUSE_NONE, fmt.Sprintf("%s has been running for %s", name, span(slot.Uptime(t, now)))
+	default:
+		f.cause, f.text = whypb.Cause_CAUSE_STARTING, name+" is "+stateOf(t, now)
+	}
+	return f
+}
+
+// stateOf is "preparing (for 3s): pulling image 42 %".
+func stateOf(t *clusterpb.Task, now time.Time) string {
+	s := t.GetStatus()
+	since := cmp.Or(s.GetAppliedAt(), t.GetCreatedAt()).AsTime()
+	return fmt.Sprintf("%s (for %s)%s", lifecycle.Name(s.GetState()), span(now.Sub(since)), detail(cmp.Or(s.GetMessage(), s.GetErr())))
+}
+
+// unplacedFate is that of a task without a node.
+func unplacedFate(st *state.State, t *clusterpb.Task, name string, now time.Time) fate {
+	o := scheduler.ObstacleOf(st, t, now)
+	f := fate{finding: finding{cause: o.Cause}, task: t, witness: t}
+	why := t.GetStatus().GetErr()
+	if len(o.Nodes) > 0 && o.Cause != whypb.Cause_CAUSE_NOT_PLACED {
+		f.refusals, f.node = o.Nodes, o.Nodes[0].GetHostname()
+		why = refusal(o.Nodes[0])
+	}
+	f.text = fmt.Sprintf("%s cannot be placed (%s)", name, cmp.Or(o.Text, why))
+	return f
+}
+
+func refusal(v *controlpb.NodeVerdict) string {
+	return v.GetHostname() + ": " + strings.Join(v.GetWhy(), "; ")
+}
+
+// attemptsBefore returns the last few tasks with the same spec that ended by themselves
+// and were restarted until t was made, the newest first.
+func attemptsBefore(st *state.State, t *clusterpb.Task) (earlier []*clusterpb.Task) {
+	for t.GetAttempt() > 0 && len(earlier) < maxListed {
+		before, ok := st.Task(t.GetPredecessor())
+		if !ok || before.GetSpecVersion() != t.GetSpecVersion() || !lifecycle.EndedByItself(before.GetStatus().GetState()) {
+			break
+		}
+		earlier, t = append(earlier, before), before
+	}
+	return earlier
+}
+
+// recovered reports whether a restarted task has outlived its predecessors' trouble.
+// Without this a crash loop would look well whenever it is asked about between crashes.
+func recovered(t *clusterpb.Task, earlier []*clusterpb.Task, now time.Time) bool {
+	probation := minProbation
+	if looping(earlier[0], len(earlier)) {
+		probation = min(max(probation, 2*lifetime(earlier[0])), maxProbation)
+	}
+	return slot.Uptime(t, now) >= probation
+}
+
+// looping reports whether a task that ended, the last of so many in a row, is part of
+// a crash loop rather than of mishaps that are far apart.
+func looping(t *clusterpb.Task, inARow int) bool { return inARow > 1 && lifetime(t) < maxProbation }
+
+// ending judges a task that ended by itself.
+func ending(st *state.State, t *clusterpb.Task) finding {
+	inARow := 1 + max(int(t.GetAttempt()), len(attemptsBefore(st, t)))
+	f := finding{cause: causeOfEnd(t, inARow), text: taskName(st, t), node: nodeName(st, t.GetNodeId())}
+	switch f.cause {
+	case whypb.Cause_CAUSE_OUT_OF_MEMORY:
+		f.text += companion(t) + " was killed by the kernel after " + span(lifetime(t)) + memoryLimit(t)
+	case whypb.Cause_CAUSE_UNHEALTHY:
+		f.text += companion(t) + " failed its health check" + lastResult(pod.Health(t.GetStatus(), culprit(t)))
+	default:
+		f.text += detail(slot.Cause(t)) + after(t)
+	}
+	if inARow > 1 && f.cause != whypb.Cause_CAUSE_COMPLETED {
+		f.text += fmt.Sprintf(" (attempt %d)", inARow)
+	}
+	return f
+}
+
+func causeOfEnd(t *clusterpb.Task, inARow int) whypb.Cause {
+	status, i := t.GetStatus(), culprit(t)
+	switch status.GetFailure() {
+	case clusterpb.TaskStatus_FAILURE_IMAGE_NOT_FOUND:
+		return whypb.Cause_CAUSE_IMAGE_MISSING
+	case clusterpb.TaskStatus_FAILURE_REGISTRY_DENIED:
+		return whypb.Cause_CAUSE_REGISTRY_REFUSES
+	case clusterpb.TaskStatus_FAILURE_REGISTRY_UNAVAILABLE:
+		return whypb.Cause_CAUSE_REGISTRY_UNREACHABLE
+	case clusterpb.TaskStatus_FAILURE_COMMAND:
+		return whypb.Cause_CAUSE_WRONG_COMMAND
+	case clusterpb.TaskStatus_FAILURE_NO_SPACE:
+		return whypb.Cause_CAUSE_DISK_FULL
+	case clusterpb.TaskStatus_FAILURE_UNSPECIFIED:
+	}
+	switch ofJob := t.GetRun() > 0; {
+	case status.GetState() == lifecycle.Complete && (ofJob || !restart.AfterSuccess(t.GetSpec().GetRestart())):
+		return whypb.Cause_CAUSE_COMPLETED
+	case pod.StatusAt(status, i).GetOomKilled():
+		return whypb.Cause_CAUSE_OUT_OF_MEMORY
+	case failing(pod.Health(status, i)):
+		return whypb.Cause_CAUSE_UNHEALTHY
+	case !started(t):
+		return whypb.Cause_CAUSE_CANNOT_START
+	case lifetime(t) < atOnce && !ofJob && pod.At(t.GetSpec(), i).GetRole() != pod.Init:
+		return whypb.Cause_CAUSE_EXITS_AT_ONCE
+	case looping(t, inARow):
+		return whypb.Cause_CAUSE_CRASH_LOOP
+	}
+	return whypb.Cause_CAUSE_EXITED
+}
+
+// after is " after 3s" for a task whose process ran that long, else nothing.
+func after(t *clusterpb.Task) string {
+	if !started(t) {
+		return ""
+	}
+	return " after " + span(lifetime(t))
+}
+
+func memoryLimit(t *clusterpb.Task) string {
+	if limit := pod.NarrowSpec(t.GetSpec(), culprit(t)).GetLimits().GetMemoryBytes(); limit > 0 {
+		return "; its limit is " + units.BytesSize(float64(limit))
+	}
+	return "; it has no limit, so the node ran out"
+}
+
+// culprit returns the index of the container that ended a task or holds it up, else
+// that of the main one.
+func culprit(t *clusterpb.Task) int {
+	all := t.GetStatus().GetContainers()
+	if i := slices.IndexFunc(all, func(s *clusterpb.ContainerStatus) bool { return s.GetErr() != "" }); i >= 0 {
+		return i
+	}
+	for i, s := range all {
+		initializes := s.GetState() == pod.Running && pod.At(t.GetSpec(), i).GetRole() == pod.Init
+		if initializes || s.GetState() == pod.Starting || !pod.Ended(s) && failing(s.GetReadiness()) {
+			return i
+		}
+	}
+	return 0
+}
+
+// companion names the culprit as a detail, unless it is the main container.
+func companion(t *clusterpb.Task) string {
+	if i := culprit(t); i > 0 {
+		return detail(pod.Describe(pod.At(t.GetSpec(), i)))
+	}
+	return ""
+}
+
+func culpritID(t *clusterpb.Task) string {
+	return pod.ContainerID(t.GetId(), pod.At(t.GetSpec(), culprit(t)).GetName())
+}
+
+// started reports whether the culprit has or had a process.
+func started(t *clusterpb.Task) bool {
+	return pod.StatusAt(t.GetStatus(), culprit(t)).GetStartedAt() != nil
+}
+
+// lifetime is how long the culprit's process ran, by its node's clock.
+func lifetime(t *clusterpb.Task) time.Duration {
+	if !started(t) {
+		return 0
+	}
+	s := pod.StatusAt(t.GetStatus(), culprit(t))
+	return cmp.Or(s.GetFinishedAt(), t.GetStatus().GetAt()).AsTime().Sub(s.GetStartedAt().AsTime())
+}
+
+func failing(h *clusterpb.HealthStatus) bool {
+	return h.GetState() == clusterpb.HealthStatus_STATE_UNHEALTHY
+}
+
+// lastResult is the output of the last check as a detail.
+func lastResult(h *clusterpb.HealthStatus) string {
+	if len(h.GetLog()) == 0 {
+		return ""
+	}
+	last := h.GetLog()[len(h.GetLog())-1]
+	return cmp.Or(detail(last.GetOutput()), fmt.Sprintf(": exit status %d", last.GetExitCode()))
+}

@@ -1,0 +1,65 @@
+package judge
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// maxLine bounds a line of an answer, in bytes.
+const maxLine = 600
+
+// oneLine makes text that quotes tasks and nodes safe to show as one line.
+func oneLine(s string) string {
+	return strings.TrimRight(strings.NewReplacer("\n", " ", "\t", " ").Replace(text.Clean(s, maxLine)), " ")
+}
+
+func nodeName(st *state.State, id string) string {
+	n, _ := st.Node(id)
+	return cmp.Or(n.GetDescription().GetHostname(), id)
+}
+
+// taskName is "web.1 on node2". The node alone names a task of a global service.
+func taskName(st *state.State, t *clusterpb.Task) string {
+	switch {
+	case t.GetSlotNodeId() != "":
+		return t.GetServiceName() + " on " + nodeName(st, t.GetSlotNodeId())
+	case t.GetNodeId() != "":
+		return pod.ShortName(t) + " on " + nodeName(st, t.GetNodeId())
+	}
+	return pod.ShortName(t)
+}
+
+// span is a duration without digits that tell nothing.
+func span(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d >= 2*day:
+		return fmt.Sprintf("%d days", d.Round(day)/day)
+	case d >= time.Second:
+		return d.Round(time.Second).String()
+	}
+	return max(0, d).Round(time.Millisecond).String()
+}
+
+// list joins the first few names.
+func list(names []string) string {
+	if more := len(names) - maxListed; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxListed], ", "), more)
+	}
+	return strings.Join(names, ", ")
+}
+
+// detail is ": s", or nothing if s is empty.
+func detail(s string) string {
+	if s = strings.TrimSpace(s); s == "" {
+		return ""
+	}
+	return ": " + s
+}

@@ -1,0 +1,143 @@
+// Package why answers why a service, a task or a node does not work. It gathers the
+// evidence, each wait bounded, and leaves the conclusion to package judge.
+package why
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/manager/api/lookup"
+	"github.com/muster/muster/manager/why/judge"
+	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const (
+	// self names the node that answers.
+	self = "self"
+	// electionTimeout is how long managers may be without a leader before that is
+	// the answer. An election takes about a second.
+	electionTimeout = 4 * time.Second
+	// leaderTimeout bounds one call to the leader, which may just have died.
+	leaderTimeout = 2 * time.Second
+	pollPeriod    = 50 * time.Millisecond
+)
+
+// Manager answers on a manager, whether it leads or not.
+type Manager struct {
+	whypb.UnimplementedWhyServiceServer
+
+	Store *raftstore.Store
+	Nodes Nodes
+}
+
+// Why examines the nodes that matter and names the cause.
+func (m *Manager) Why(ctx context.Context, r *whypb.WhyRequest) (*whypb.WhyResponse, error) {
+	m.catchUp(ctx)
+	e := judge.Evidence{Self: m.Nodes.Self, Reports: make(map[string]judge.Report)}
+	e.Leader, _ = m.Store.Leader()
+	for _, member := range m.Store.Members() {
+		if member.Voter {
+			e.Voters = append(e.Voters, member.ID)
+		}
+	}
+	st, err := m.state()
+	if err != nil {
+		return nil, err
+	}
+	c, err := m.open(st, r)
+	if errdefs.IsNotFound(err) && e.Leader == "" { // it may well exist
+		c, err = judge.Cluster(st, time.Now()), nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	var (
+		mu     sync.Mutex
+		asking sync.WaitGroup
+	)
+	for id, question := range c.Questions(e) {
+		asking.Go(func() {
+			report := m.Nodes.ask(ctx, id, m.addrOf(st, id), question)
+			mu.Lock()
+			defer mu.Unlock()
+			e.Reports[id] = report
+		})
+	}
+	asking.Wait()
+	return c.Answer(e), ctx.Err()
+}
+
+// catchUp waits for a leader, and until this manager has applied all that the leader
+// had, so that the answer includes what the user has just done. It gives up silently:
+// an answer from an old state is better than none.
+func (m *Manager) catchUp(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, electionTimeout)
+	defer cancel()
+	var index uint64
+	for ctx.Err() == nil && !m.Store.IsLeader() {
+		if id, addr := m.Store.Leader(); id != "" && index == 0 {
+			once, done := context.WithTimeout(ctx, leaderTimeout)
+			index = m.Nodes.ask(once, id, addr, &whypb.ExamineRequest{}).Answer.GetLeaderIndex()
+			done()
+		}
+		if index > 0 && m.Store.State().Index >= index {
+			return
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(pollPeriod):
+		}
+	}
+}
+
+// state is what this manager knows. One that was started without a quorum has applied
+// nothing of its log, and goes by its disk.
+func (m *Manager) state() (*state.State, error) {
+	if st := m.Store.State(); st.Cluster() != nil {
+		return st, nil
+	}
+	return raftstore.Recorded(m.Store)
+}
+
+// addrOf returns the control address of a node. Raft knows those of managers best.
+func (m *Manager) addrOf(st *state.State, nodeID string) string {
+	for _, member := range m.Store.Members() {
+		if member.ID == nodeID {
+			return member.Addr
+		}
+	}
+	n, _ := st.Node(nodeID)
+	return n.GetDescription().GetControlAddr()
+}
+
+func (m *Manager) open(st *state.State, r *whypb.WhyRequest) (*judge.Case, error) {
+	switch name := r.GetName(); r.GetKind() {
+	case whypb.Kind_KIND_SERVICE:
+		return openCase(st, name, lookup.Service, judge.Service)
+	case whypb.Kind_KIND_TASK:
+		return openCase(st, name, findTask, judge.Task)
+	case whypb.Kind_KIND_NODE:
+		if name == self {
+			name = m.Nodes.Self
+		}
+		return openCase(st, name, lookup.Node, judge.Node)
+	default:
+		return nil, fmt.Errorf("kind %d: want a service, a task or a node: %w", r.GetKind(), errdefs.ErrInvalidArgument)
+	}
+}
+
+func openCase[T any](
+	st *state.State, name string, find func(*state.State, string) (T, error), open func(*state.State, T, time.Time) *judge.Case,
+) (*judge.Case, error) {
+	found, err := find(st, name)
+	if err != nil {
+		return nil, err
+	}
+	return open(st, found, time.Now()), nil
+}

@@ -1,0 +1,56 @@
+package why
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/manager/why/judge"
+	whypb "github.com/muster/muster/proto/why/v1"
+)
+
+// Worker answers on a node that has no state, about that node. It is for whoever has
+// logged in to a node that the managers do not reach.
+type Worker struct {
+	whypb.UnimplementedWhyServiceServer
+
+	// Name is the node's.
+	Name  string
+	Nodes Nodes
+	// Managers returns the control addresses of the managers.
+	Managers func() []string
+}
+
+// Why examines this node and its connections to the managers. Any other question is a
+// FailedPrecondition.
+func (w *Worker) Why(ctx context.Context, r *whypb.WhyRequest) (*whypb.WhyResponse, error) {
+	addrs := w.Managers()
+	if r.GetKind() != whypb.Kind_KIND_NODE || !slices.Contains([]string{self, w.Name, w.Nodes.Self}, r.GetName()) {
+		return nil, fmt.Errorf("this node is a worker, which answers only \"muster node why self\": run the command on a manager (%s): %w",
+			strings.Join(addrs, ", "), errdefs.ErrFailedPrecondition)
+	}
+	var (
+		mu     sync.Mutex
+		asking sync.WaitGroup
+	)
+	managers := make(map[string]*whypb.Finding)
+	for _, addr := range addrs {
+		asking.Go(func() {
+			failure := w.Nodes.reach(ctx, mtls.AnyManager(), addr)
+			mu.Lock()
+			defer mu.Unlock()
+			managers[addr] = failure
+		})
+	}
+	own, err := w.Nodes.Local.Examine(ctx, &whypb.ExamineRequest{Probe: true})
+	asking.Wait()
+	if err != nil {
+		return nil, err
+	}
+	return judge.Worker(w.Name, own, managers), nil
+}

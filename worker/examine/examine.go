@@ -1,0 +1,168 @@
+// Package examine collects what only a node knows about itself: its troubles, what
+// its network probes find, its clock, and what a task printed last. It serves
+// "node doctor" and the "why" commands, and judges nothing.
+package examine
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/id"
+	logspb "github.com/muster/muster/proto/logs/v1"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/port"
+	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/worker/trouble"
+)
+
+const (
+	// timeout bounds an examination.
+	timeout = 10 * time.Second
+	// tail is how many lines of a log are read.
+	tail = 10
+)
+
+// Plane is the node's data plane; [ingress.Plane] is one.
+type Plane interface {
+	Diff(ctx context.Context) ([]string, error)
+	Probe(ctx context.Context) []ingress.Finding
+	Silent(ctx context.Context, taskID string, ports []uint16) ([]uint16, error)
+}
+
+// Names is the resolver of the node's tasks.
+type Names interface {
+	Probe(ctx context.Context) []string
+}
+
+// Logs are the logs of the node's containers.
+type Logs interface {
+	Read(ctx context.Context, containerID string, opts *logspb.LogOptions, emit func(*logspb.LogMessage) error) error
+}
+
+// Server examines this node.
+type Server struct {
+	whypb.UnimplementedExamineServiceServer
+
+	Plane Plane
+	// Names and Logs are nil where the node has none.
+	Names Names
+	Logs  Logs
+	// Failures returns the checks of the node that keep failing.
+	Failures func() []trouble.Failure
+	// Expires returns when the node's certificate expires.
+	Expires func() time.Time
+	// LeaderIndex returns the index of the node's state if it is the leader, else 0.
+	LeaderIndex func() uint64
+}
+
+// Examine answers with all that it finds out in time, and says what is missing.
+func (s *Server) Examine(ctx context.Context, r *whypb.ExamineRequest) (*whypb.ExamineResponse, error) {
+	if err := check(r); err != nil {
+		return nil, err
+	}
+	resp := &whypb.ExamineResponse{
+		ReceivedAt: timestamppb.Now(), CertificateExpiresAt: timestamppb.New(s.Expires()), LeaderIndex: s.LeaderIndex(),
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for _, wait := range []func() *whypb.ExamineResponse{
+		start(ctx, "network probes", s.probe, r),
+		start(ctx, "last lines", s.lastLines, r),
+		start(ctx, "listening ports", s.silentPorts, r),
+	} {
+		proto.Merge(resp, wait())
+	}
+	resp.Findings = withTroubles(s.Failures(), resp.GetFindings())
+	resp.AnsweredAt = timestamppb.Now()
+	text.CleanMessage(resp)
+	return resp, nil
+}
+
+func check(r *whypb.ExamineRequest) error {
+	if c := r.GetContainerId(); (c != "" || len(r.GetPorts()) > 0) && (!id.Valid(pod.TaskID(c)) || filepath.Base(c) != c) {
+		return fmt.Errorf("container %s: want the id of a task or of one of its containers: %w", text.Quote(c), errdefs.ErrInvalidArgument)
+	}
+	if i := slices.IndexFunc(r.GetPorts(), func(p uint32) bool { return p == 0 || p > port.Max }); i >= 0 {
+		return fmt.Errorf("port %d: want 1 to %d: %w", r.GetPorts()[i], port.Max, errdefs.ErrInvalidArgument)
+	}
+	return nil
+}
+
+// part fills in one part of an answer, if the request asks for it.
+type part func(ctx context.Context, r *whypb.ExamineRequest, resp *whypb.ExamineResponse) error
+
+// start runs a part in a goroutine of its own, since a call into a disk or a kernel
+// that hangs cannot be cancelled. wait returns when ctx is done at the latest.
+func start(ctx context.Context, name string, fill part, r *whypb.ExamineRequest) (wait func() *whypb.ExamineResponse) {
+	done := make(chan *whypb.ExamineResponse, 1)
+	go func() {
+		resp := &whypb.ExamineResponse{}
+		if err := fill(ctx, r, resp); err != nil {
+			resp.Incomplete = []string{name + ": " + err.Error()}
+		}
+		if ctx.Err() == nil { // a probe that was cut short takes everything for silent
+			done <- resp
+		}
+	}()
+	return func() *whypb.ExamineResponse {
+		select {
+		case resp := <-done:
+			return resp
+		case <-ctx.Done():
+		}
+		if len(done) > 0 {
+			return <-done
+		}
+		return &whypb.ExamineResponse{Incomplete: []string{fmt.Sprintf("%s: no result in %s", name, timeout)}}
+	}
+}
+
+func (s *Server) probe(ctx context.Context, r *whypb.ExamineRequest, resp *whypb.ExamineResponse) error {
+	if !r.GetProbe() {
+		return nil
+	}
+	differences, err := standing(ctx, s.Plane.Diff)
+	resp.Findings = s.network(ctx)
+	if len(differences) > 0 {
+		resp.Findings = append(resp.Findings, &whypb.Finding{
+			Cause: whypb.Cause_CAUSE_MESH_DRIFT, Text: fmt.Sprintf("%s (difference 1 of %d)", differences[0], len(differences)),
+		})
+	}
+	return err
+}
+
+func (s *Server) lastLines(ctx context.Context, r *whypb.ExamineRequest, resp *whypb.ExamineResponse) error {
+	if r.GetContainerId() == "" || s.Logs == nil {
+		return nil
+	}
+	return s.Logs.Read(ctx, r.GetContainerId(), &logspb.LogOptions{Tail: tail}, func(m *logspb.LogMessage) error {
+		// A long line comes in many pieces.
+		resp.LastLines = append(resp.LastLines[max(0, len(resp.LastLines)+1-tail):], strings.TrimRight(string(m.GetData()), "\r\n"))
+		return nil
+	})
+}
+
+func (s *Server) silentPorts(ctx context.Context, r *whypb.ExamineRequest, resp *whypb.ExamineResponse) error {
+	if len(r.GetPorts()) == 0 {
+		return nil
+	}
+	var ports []uint16
+	for _, p := range r.GetPorts() {
+		ports = append(ports, uint16(p))
+	}
+	silent, err := s.Plane.Silent(ctx, pod.TaskID(r.GetContainerId()), ports)
+	for _, p := range silent {
+		resp.SilentPorts = append(resp.SilentPorts, uint32(p))
+	}
+	return err
+}

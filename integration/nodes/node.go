@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -42,6 +43,8 @@ type Node struct {
 	rack *Rack
 	port port
 	base Inventory
+	// program is what the daemon runs in place of the rack's muster, see SkewClock.
+	program string
 }
 
 func (r *Rack) newNode(i int) *Node {
@@ -74,13 +77,16 @@ func (n *Node) Cgroup() string { return n.rack.cgroup() + "/" + filepath.Base(n.
 
 // daemonCommand is the command line of the node's daemon.
 func (n *Node) daemonCommand() []string {
-	return append([]string{
-		filepath.Join(n.rack.config.Bin, "muster"), "daemon",
+	command := []string{filepath.Join(n.rack.config.Bin, "muster"), "daemon"}
+	if n.program != "" {
+		command = []string{n.program, "daemon", "--bin-dir", n.rack.config.Bin}
+	}
+	return slices.Concat(command, []string{
 		"--name", n.Name,
 		"--state-dir", n.StateDir(),
 		"--run-dir", n.RunDir(),
 		"--cgroup-parent", n.Cgroup(),
-	}, n.rack.config.Flags...)
+	}, n.rack.config.Flags)
 }
 
 // containerdSocket is where the daemon's containerd listens.

@@ -68,6 +68,12 @@ func (p port) plug(bridge string) error {
 	return p.wire.ip("-n " + p.wire.Name + " link set " + p.name + " master " + bridge)
 }
 
+// SetSwitchMTU has the switch drop the node's packets of more bytes than mtu, without
+// the node being told.
+func SetSwitchMTU(n *Node, mtu int) error {
+	return n.port.wire.ip(fmt.Sprintf("-n %s link set %s mtu %d", n.port.wire.Name, n.port.name, mtu))
+}
+
 // remove takes the cable away, if the switch is still there.
 func (p port) remove() error {
 	if !p.wire.exists() {

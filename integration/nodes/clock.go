@@ -1,0 +1,80 @@
+package nodes
+
+import (
+	"bytes"
+	"debug/elf"
+	"debug/gosym"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+)
+
+// SkewClock restarts the node's daemon with a wall clock that is so many whole seconds
+// ahead. The error is errors.ErrUnsupported on other processors than amd64.
+//
+// A kernel has one wall clock, which time namespaces leave alone, and libfaketime does
+// not reach a program without libc. So this does what libfaketime would: the node runs a
+// copy of the binary in which the Go runtime adds the offset to what the kernel tells it.
+// All of muster's own code is as it was built.
+func SkewClock(n *Node, by time.Duration) error {
+	program, err := os.ReadFile(filepath.Join(n.rack.config.Bin, "muster"))
+	if err != nil {
+		return err
+	}
+	now, err := machineCode(program, "time.now")
+	if err != nil {
+		return err
+	}
+	// time.now returns the seconds in AX (runtime/time_linux_amd64.s). Behind its return
+	// is only the fallback for kernels without a vDSO, which leaves room.
+	ret := []byte{0x5d, 0xc3} // POPQ BP; RET
+	if bytes.Count(now, ret) != 1 {
+		return errors.New("time.now of this version of Go does not have exactly one return")
+	}
+	add := binary.LittleEndian.AppendUint32([]byte{0x48, 0x05}, uint32(by/time.Second)) // ADDQ $by, AX
+	copy(now[bytes.Index(now, ret):], append(add, ret...))
+
+	n.Stop()
+	n.program = filepath.Join(n.Dir, "muster")
+	if err := writeProgram(n.program, program); err != nil {
+		return err
+	}
+	return n.start()
+}
+
+// writeProgram keeps parallel tests from forking meanwhile: a child that has the file
+// open would make it fail with "text file busy".
+func writeProgram(path string, program []byte) error {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	return os.WriteFile(path, program, 0o755)
+}
+
+// machineCode returns the part of a Go program, stripped or not, that is a function.
+func machineCode(program []byte, function string) ([]byte, error) {
+	file, err := elf.NewFile(bytes.NewReader(program))
+	if err != nil {
+		return nil, err
+	}
+	if file.Machine != elf.EM_X86_64 {
+		return nil, fmt.Errorf("machine code of %s: %w", file.Machine, errors.ErrUnsupported)
+	}
+	text := file.Section(".text")
+	lines, err := file.Section(".gopclntab").Data()
+	if err != nil {
+		return nil, err
+	}
+	table, err := gosym.NewTable(nil, gosym.NewLineTable(lines, text.Offset))
+	if err != nil {
+		return nil, err
+	}
+	f := table.LookupFunc(function)
+	if f == nil {
+		return nil, fmt.Errorf("the program has no function %s", function)
+	}
+	return program[f.Entry:f.End], nil
+}

@@ -13,8 +13,8 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/internal/chunk"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/volume"
 )
 
 func newBackupCommand(env *command.Env) *cobra.Command {
@@ -56,7 +56,7 @@ func backup(ctx context.Context, env *command.Env, r *controlpb.BackupVolumeRequ
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(w, volume.Receive(stream.Recv))
+	_, err = io.Copy(w, chunk.Receive(stream.Recv))
 	return err
 }
 

@@ -13,8 +13,8 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/internal/chunk"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/volume"
 )
 
 func newRestoreCommand(env *command.Env) *cobra.Command {
@@ -77,7 +77,7 @@ func upload(stream controlpb.VolumeService_RestoreVolumeClient, first *controlpb
 	if err := stream.Send(first); err != nil {
 		return err
 	}
-	if err := volume.Copy(func(data []byte) error { return stream.Send(&controlpb.RestoreVolumeRequest{Data: data}) }, in); err != nil {
+	if err := chunk.Copy(func(data []byte) error { return stream.Send(&controlpb.RestoreVolumeRequest{Data: data}) }, in); err != nil {
 		return err
 	}
 	return stream.CloseSend()

@@ -12,13 +12,14 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/internal/archive"
+	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/volume"
-	"github.com/muster/muster/worker/volumes/archive"
 )
 
 // Server implements VolumeDataService for the volumes of a store.
@@ -35,7 +36,7 @@ func (s Server) ExportVolume(r *nodepb.ExportVolumeRequest, stream nodepb.Volume
 		s.awaitRelease(stream.Context(), r.GetName())
 	}
 	send := func(data []byte) error { return stream.Send(&nodepb.ExportVolumeResponse{Data: data}) }
-	return volume.Send(send, func(w io.Writer) error {
+	return chunk.Send(send, func(w io.Writer) error {
 		return s.read(r.GetName(), r.GetLive(), func(dir string) error { return archive.Write(w, dir, time.Time{}) })
 	})
 }
@@ -80,7 +81,7 @@ func (s Server) FetchVolume(r *nodepb.FetchVolumeRequest, stream nodepb.VolumeDa
 		since = m.GetStartedAt().AsTime().Add(-2 * timeResolution) // twice: that is by the leader's clock
 	}
 	send := func(data []byte) error { return stream.Send(&nodepb.FetchVolumeResponse{Data: data}) }
-	return volume.Send(send, func(w io.Writer) error {
+	return chunk.Send(send, func(w io.Writer) error {
 		return s.read(r.GetName(), first, func(dir string) error {
 			if first {
 				return s.writeBase(w, dir, since)
@@ -165,7 +166,7 @@ func (s Server) ImportVolume(stream nodepb.VolumeDataService_ImportVolumeServer)
 		return err
 	}
 	defer os.RemoveAll(string(next)) // in the end, the old content
-	if err := archive.Extract(stream.Context(), volume.Receive(stream.Recv), next.data(), ""); err != nil {
+	if err := archive.Extract(stream.Context(), chunk.Receive(stream.Recv), next.data(), ""); err != nil {
 		return err
 	}
 	if err := s.Store.Kernel.Sync(string(next)); err != nil {

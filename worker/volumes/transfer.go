@@ -14,11 +14,12 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/archive"
+	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/volume"
-	"github.com/muster/muster/worker/volumes/archive"
 )
 
 // A volume that moves here is put together in incomingDir/MOVE/NAME. Each pass is extracted
@@ -179,7 +180,7 @@ func (t *transfer) fetch(ctx context.Context, pass nodepb.FetchVolumeRequest_Pas
 	if err != nil {
 		return err
 	}
-	if err := archive.Extract(ctx, io.TeeReader(volume.Receive(stream.Recv), t), partial, base); err != nil {
+	if err := archive.Extract(ctx, io.TeeReader(chunk.Receive(stream.Recv), t), partial, base); err != nil {
 		return err
 	}
 	if err := t.agent.store.Kernel.Sync(partial); err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/manager/api/lookup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -39,7 +40,7 @@ func (s *Server) BackupVolume(r *controlpb.BackupVolumeRequest, out controlpb.Vo
 		if err != nil {
 			return err
 		}
-		return volume.Copy(func(data []byte) error { return out.Send(&controlpb.BackupVolumeResponse{Data: data}) }, volume.Receive(in.Recv))
+		return chunk.Copy(func(data []byte) error { return out.Send(&controlpb.BackupVolumeResponse{Data: data}) }, chunk.Receive(in.Recv))
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/chunk"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -43,7 +44,7 @@ func (s *Server) RestoreVolume(in controlpb.VolumeService_RestoreVolumeServer) e
 			return err
 		}
 		if err = out.Send(&nodepb.ImportVolumeRequest{Volume: v, Replace: r.GetReplace()}); err == nil {
-			err = volume.Copy(func(data []byte) error { return out.Send(&nodepb.ImportVolumeRequest{Data: data}) }, volume.Receive(in.Recv))
+			err = chunk.Copy(func(data []byte) error { return out.Send(&nodepb.ImportVolumeRequest{Data: data}) }, chunk.Receive(in.Recv))
 		}
 		if err == nil { // which may have taken hours
 			_, _, err = restoreTarget(s.Store.State(), r)

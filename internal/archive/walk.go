@@ -22,8 +22,8 @@ type entry struct {
 	stat unix.Stat_t
 }
 
-// handle is a path that leads to the entry itself, even if that is a symbolic link.
-func (e *entry) handle() string { return "/proc/self/fd/" + strconv.Itoa(e.fd) }
+// handle is a path that leads to an open file itself, even if that is a symbolic link.
+func handle(fd int) string { return "/proc/self/fd/" + strconv.Itoa(fd) }
 
 func (e *entry) kind() uint32 { return e.stat.Mode & unix.S_IFMT }
 
@@ -53,17 +53,24 @@ func walkAt(parent int, base, name string, visit func(*entry) error) error {
 		return entryError(name, err)
 	}
 	defer unix.Close(fd)
+	return walkFrom(fd, name, visit)
+}
+
+// walkFrom is walk for an open file. visit may return fs.SkipDir.
+func walkFrom(fd int, name string, visit func(*entry) error) error {
 	e := &entry{name: name, fd: fd}
 	if err := unix.Fstat(fd, &e.stat); err != nil {
 		return entryError(name, err)
 	}
-	if err := visit(e); err != nil {
+	if err := visit(e); errors.Is(err, fs.SkipDir) {
+		return nil
+	} else if err != nil {
 		return entryError(name, err)
 	}
 	if e.kind() != unix.S_IFDIR {
 		return nil
 	}
-	children, err := os.ReadDir(e.handle())
+	children, err := os.ReadDir(handle(fd))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return entryError(name, err)
 	}

@@ -110,7 +110,7 @@ func archiveOf(t *testing.T, entries ...tar.Header) *bytes.Buffer {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
 	for _, h := range entries {
-		h.Uid, h.Gid, h.Mode = os.Geteuid(), os.Getegid(), 0o777
+		h.Uid, h.Gid, h.Mode = os.Geteuid(), os.Getegid(), h.Mode|0o777
 		must(t, w.WriteHeader(&h))
 	}
 	must(t, w.Close())

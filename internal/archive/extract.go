@@ -41,6 +41,14 @@ const (
 // has made, and no directory is ever replaced, so no path leads through a link.
 func Extract(ctx context.Context, r io.Reader, dir, base string) error {
 	x := &extractor{root: dir, base: base, dirs: map[string]*tar.Header{".": nil}, buf: make([]byte, holeSize)}
+	if err := eachEntry(r, func(h *tar.Header, content io.Reader) error { return x.add(ctx, h, content) }); err != nil {
+		return err
+	}
+	return x.finishDirs()
+}
+
+// eachEntry calls add for the entries of an archive, and reads r to its end.
+func eachEntry(r io.Reader, add func(h *tar.Header, content io.Reader) error) error {
 	in := tar.NewReader(unending{r})
 	for count := 0; ; count++ {
 		h, err := in.Next()
@@ -48,16 +56,14 @@ func Extract(ctx context.Context, r io.Reader, dir, base string) error {
 		case count == 0 && (errors.Is(err, io.EOF) || errors.Is(err, tar.ErrHeader) || errors.Is(err, errTruncated)):
 			return errors.New("this is not a tar archive, or an empty one; a compressed one must be piped through its decompressor")
 		case errors.Is(err, io.EOF):
-			if _, err := io.Copy(io.Discard, r); err != nil {
-				return err
-			}
-			return x.finishDirs()
+			_, err := io.Copy(io.Discard, r)
+			return err
 		case err != nil:
 			return err
 		case h.Typeflag == tar.TypeXGlobalHeader:
 			continue
 		}
-		if err := x.add(ctx, h, in); err != nil {
+		if err := add(h, in); err != nil {
 			return entryError(h.Name, err)
 		}
 	}
@@ -183,18 +189,22 @@ func (x *extractor) takeFromBase(stamp, at string) error {
 	return unix.Link(from, at)
 }
 
-func (x *extractor) writeFile(ctx context.Context, at string, size int64, content io.Reader) (err error) {
+func (x *extractor) writeFile(ctx context.Context, at string, size int64, content io.Reader) error {
 	f, err := os.OpenFile(at, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
-	defer func() { err = cmp.Or(err, f.Close()) }()
+	return cmp.Or(writeSparse(ctx, f, size, content, x.buf), f.Close())
+}
+
+// writeSparse fills an empty file. buf has holeSize bytes.
+func writeSparse(ctx context.Context, f *os.File, size int64, content io.Reader, buf []byte) error {
 	for offset := int64(0); offset < size; offset += holeSize {
 		// A sparse entry can yield exabytes of zeros without a read from the archive.
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		block := x.buf[:min(holeSize, size-offset)]
+		block := buf[:min(holeSize, size-offset)]
 		if _, err := io.ReadFull(content, block); err != nil {
 			return err
 		}

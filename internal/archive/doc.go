@@ -10,6 +10,9 @@
 // attributes they write only security.capability, and they walk by path, which a running
 // container can redirect.
 //
+// [Write] and [Extract] copy a whole volume into a new directory. [Root] copies files out
+// of and into a tree that is in use, for "muster cp", and keeps less of them.
+//
 // # Two passes
 //
 // A directory that is in use is copied in two passes. WriteBase sends the files that

@@ -26,6 +26,9 @@ func Write(w io.Writer, dir string, since time.Time) error {
 		if err != nil {
 			return err
 		}
+		if h.PAXRecords, err = out.xattrs(e); err != nil {
+			return err
+		}
 		if first := out.earlierName(e); first != "" {
 			h.Typeflag, h.Linkname, h.Size = tar.TypeLink, first, 0
 		} else if e.unchangedSince(since) {
@@ -121,14 +124,13 @@ func (w *writer) header(e *entry) (h *tar.Header, err error) {
 		}
 		h.Typeflag, h.Linkname = tar.TypeSymlink, string(w.buf[:n])
 	}
-	h.PAXRecords, err = w.xattrs(e)
-	return h, err
+	return h, nil
 }
 
 // xattrs returns the extended attributes of an entry as PAX records.
 func (w *writer) xattrs(e *entry) (map[string]string, error) {
 	records := make(map[string]string)
-	n, err := unix.Listxattr(e.handle(), w.buf)
+	n, err := unix.Listxattr(handle(e.fd), w.buf)
 	if errors.Is(err, unix.ENOTSUP) {
 		return records, nil
 	}
@@ -139,7 +141,7 @@ func (w *writer) xattrs(e *entry) (map[string]string, error) {
 		if name == "" || name == selinuxLabel {
 			continue
 		}
-		switch n, err := unix.Getxattr(e.handle(), name, w.buf); {
+		switch n, err := unix.Getxattr(handle(e.fd), name, w.buf); {
 		case err == nil:
 			records[xattrRecord+name] = string(w.buf[:n])
 		case !errors.Is(err, unix.ENODATA): // removed meanwhile
@@ -155,7 +157,7 @@ func (w *writer) put(h *tar.Header, e *entry) error {
 	if err := w.tar.WriteHeader(h); err != nil || h.Size == 0 {
 		return err
 	}
-	f, err := os.Open(e.handle())
+	f, err := os.Open(handle(e.fd))
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,5 @@
-package volume
+// Package chunk carries a stream of bytes in messages.
+package chunk
 
 import (
 	"bufio"
@@ -6,13 +7,13 @@ import (
 	"slices"
 )
 
-// chunkSize is the most of an archive that one message carries.
-const chunkSize = 256 << 10
+// maxSize is the most that one message carries.
+const maxSize = 256 << 10
 
 // Send calls write, and passes what that writes to send, a message's worth at a time.
 // send may keep its argument.
 func Send(send func(data []byte) error, write func(io.Writer) error) error {
-	w := bufio.NewWriterSize(sender(send), chunkSize)
+	w := bufio.NewWriterSize(Writer(send), maxSize)
 	if err := write(w); err != nil {
 		return err
 	}
@@ -27,10 +28,11 @@ func Copy(send func(data []byte) error, r io.Reader) error {
 	})
 }
 
-type sender func([]byte) error
+// Writer sends what is written to it at once. The function may keep its argument.
+type Writer func([]byte) error
 
-func (send sender) Write(p []byte) (n int, err error) {
-	for chunk := range slices.Chunk(p, chunkSize) {
+func (send Writer) Write(p []byte) (n int, err error) {
+	for chunk := range slices.Chunk(p, maxSize) {
 		if err := send(slices.Clone(chunk)); err != nil {
 			return n, err
 		}
@@ -39,14 +41,14 @@ func (send sender) Write(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// Chunk is a message with a piece of an archive.
-type Chunk interface{ GetData() []byte }
+// Message has a piece of the stream.
+type Message interface{ GetData() []byte }
 
 // Receive returns a reader of the data in the messages that recv returns. It ends with
 // the first error of recv.
-func Receive[M Chunk](recv func() (M, error)) io.Reader { return &receiver[M]{recv: recv} }
+func Receive[M Message](recv func() (M, error)) io.Reader { return &receiver[M]{recv: recv} }
 
-type receiver[M Chunk] struct {
+type receiver[M Message] struct {
 	recv func() (M, error)
 	rest []byte
 	err  error

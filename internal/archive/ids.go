@@ -1,0 +1,50 @@
+package archive
+
+import (
+	"cmp"
+	"fmt"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/internal/thread"
+)
+
+// IDRange is the user and group ids of a user namespace: its ids from 0 are Size ids of
+// the machine from First. The zero value is the machine's own namespace.
+type IDRange struct{ First, Size int }
+
+// nobody is what the kernel shows for an id that a namespace does not have.
+const nobody = 65534
+
+// Inner returns what an id of the machine is in the namespace.
+func (r IDRange) Inner(id int) int {
+	if r.Size > 0 && (id < r.First || id >= r.First+r.Size) {
+		return nobody
+	}
+	return id - r.First
+}
+
+// outer is the inverse of Inner.
+func (r IDRange) outer(id int) (int, error) {
+	if r.Size > 0 && (id < 0 || id >= r.Size) {
+		return 0, fmt.Errorf("its owner %d is not in the user namespace, which has the ids 0 to %d", id, r.Size-1)
+	}
+	return r.First + id, nil
+}
+
+// asRoot calls f so that it creates files as the namespace's root. An idmapped mount
+// takes none from an id that it cannot map, such as the machine's root.
+func (r IDRange) asRoot(f func() error) error {
+	if r.Size == 0 {
+		return f()
+	}
+	return thread.Disposable(func() error {
+		header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
+		var caps [2]unix.CapUserData // setfsuid drops those that concern files
+		err := cmp.Or(unix.Capget(&header, &caps[0]), unix.Setfsgid(r.First), unix.Setfsuid(r.First), unix.Capset(&header, &caps[0]))
+		if err != nil {
+			return fmt.Errorf("become root of the user namespace: %w", err)
+		}
+		return f()
+	})
+}

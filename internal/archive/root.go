@@ -1,0 +1,127 @@
+package archive
+
+import (
+	"archive/tar"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// Root is a file tree that others may change at any time, such as a container's. The
+// kernel resolves every path as if Dir were "/", so neither a symbolic link nor a rename
+// leads out of it.
+type Root struct {
+	Dir *os.File
+	IDs IDRange
+}
+
+// Close closes Dir.
+func (r Root) Close() error { return r.Dir.Close() }
+
+// inRoot also refuses the links of /proc, which jump to wherever a descriptor leads.
+const inRoot = unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS
+
+// openPath returns an O_PATH descriptor, which opens no device and waits for no FIFO.
+func openPath(dir int, name string, flags, resolve uint64) (fd int, err error) {
+	const attempts = 64 // the kernel gives up when anything is renamed while it resolves ".."
+	for range attempts {
+		fd, err = unix.Openat2(dir, name, &unix.OpenHow{Flags: flags | unix.O_PATH | unix.O_CLOEXEC, Resolve: resolve})
+		if !errors.Is(err, unix.EAGAIN) {
+			break
+		}
+	}
+	return fd, err
+}
+
+func (r Root) open(path string, follow bool) (fd int, err error) {
+	if follow {
+		return openPath(int(r.Dir.Fd()), path, 0, inRoot)
+	}
+	return openPath(int(r.Dir.Fd()), path, unix.O_NOFOLLOW, inRoot)
+}
+
+// Stat describes the file at path; with follow, what a symbolic link there leads to.
+func (r Root) Stat(path string, follow bool) (fs.FileInfo, error) {
+	fd, err := r.open(path, follow)
+	if err != nil {
+		return nil, err
+	}
+	f := os.NewFile(uintptr(fd), path)
+	defer f.Close()
+	return f.Stat()
+}
+
+// ReadFile returns the content of an ordinary file of at most limit bytes.
+func (r Root) ReadFile(path string, limit int64) ([]byte, error) {
+	fd, err := r.open(path, true)
+	if err != nil {
+		return nil, err
+	}
+	defer unix.Close(fd)
+	info, err := os.Stat(handle(fd))
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() || info.Size() > limit || ofKernel(fd) {
+		return nil, fmt.Errorf("it is not an ordinary file of at most %d bytes", limit)
+	}
+	f, err := os.Open(handle(fd))
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(io.LimitReader(f, limit))
+}
+
+var errOfKernel = errors.New("files of /proc and /sys are not copied")
+
+// ofKernel reports whether a file is an interface of the kernel. Through those, root of
+// the node would see and do more than the container may.
+func ofKernel(fd int) bool {
+	var st unix.Statfs_t
+	if unix.Fstatfs(fd, &st) != nil {
+		return true
+	}
+	switch st.Type {
+	case unix.PROC_SUPER_MAGIC, unix.SYSFS_MAGIC, unix.CGROUP_SUPER_MAGIC, unix.CGROUP2_SUPER_MAGIC:
+		return true
+	}
+	return false
+}
+
+// Pack writes the file or directory at path as an archive in which it is called name.
+// With follow, a symbolic link at path itself is followed; no other one is. Sockets,
+// extended attributes, /proc and /sys are left out.
+func (r Root) Pack(w io.Writer, path, name string, follow bool) error {
+	fd, err := r.open(path, follow)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	if ofKernel(fd) {
+		return errOfKernel
+	}
+	out := newWriter(w)
+	err = walkFrom(fd, name, func(e *entry) error {
+		if e.kind() == unix.S_IFSOCK || ofKernel(e.fd) {
+			return fs.SkipDir
+		}
+		h, err := out.header(e)
+		if err != nil {
+			return err
+		}
+		h.Uid, h.Gid = r.IDs.Inner(h.Uid), r.IDs.Inner(h.Gid)
+		if first := out.earlierName(e); first != "" {
+			h.Typeflag, h.Linkname, h.Size = tar.TypeLink, first, 0
+		}
+		return out.put(h, e)
+	})
+	if err != nil {
+		return err
+	}
+	return out.tar.Close()
+}

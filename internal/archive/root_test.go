@@ -1,0 +1,138 @@
+package archive
+
+import (
+	"archive/tar"
+	"bytes"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func rootAt(t *testing.T, dir string) Root {
+	t.Helper()
+	f, err := os.Open(dir)
+	must(t, err)
+	t.Cleanup(func() { f.Close() })
+	return Root{Dir: f}
+}
+
+func unchanged(t *testing.T, dir, before string) {
+	t.Helper()
+	if now := listing(t, dir); now != before {
+		t.Errorf("it was\n%s\nand is\n%s", before, now)
+	}
+}
+
+func TestPackAndUnpack(t *testing.T) {
+	from, to := t.TempDir(), t.TempDir()
+	must(t, put(from, "a/sub/file", "content"), os.Link(from+"/a/sub/file", from+"/a/hard"), unix.Mkfifo(from+"/a/fifo", 0o640),
+		os.Chmod(from+"/a/sub", 0o710), os.Symlink("/a", from+"/link"))
+	var b bytes.Buffer
+	must(t, rootAt(t, from).Pack(&b, "link", "b", true), rootAt(t, to).Unpack(t.Context(), &b, "/", UnpackOptions{Confine: "b"}))
+	same(t, to+"/b", from+"/a")
+}
+
+func TestConfinedArchivesTouchNothingElse(t *testing.T) {
+	link := func(kind byte, name, to string) tar.Header {
+		return tar.Header{Typeflag: kind, Name: name, Linkname: to}
+	}
+	for name, entries := range map[string][]tar.Header{
+		"a sibling":                 {{Name: "other/file"}},
+		"a sibling by dots":         {{Name: "copy/../other/file"}},
+		"a name that begins alike":  {{Name: "copy2"}},
+		"an absolute name":          {{Name: "/other/file"}},
+		"through the top as a link": {link(tar.TypeSymlink, "copy", "other"), {Name: "copy/file"}},
+		"through a link":            {link(tar.TypeSymlink, "copy/l", "../other"), {Name: "copy/l/file"}},
+		"a directory over a link":   {link(tar.TypeSymlink, "copy/l", "../other"), {Typeflag: tar.TypeDir, Name: "copy/l", Mode: 0o777}},
+		"a hard link":               {link(tar.TypeLink, "copy/h", "other/file")},
+		"a hard link by a link":     {link(tar.TypeSymlink, "copy/l", "../other"), link(tar.TypeLink, "copy/h", "copy/l/file")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			must(t, put(dir, "other/file", "mine"))
+			before := listing(t, dir+"/other")
+			if err := rootAt(t, dir).Unpack(t.Context(), archiveOf(t, entries...), "/", UnpackOptions{Confine: "copy"}); err == nil {
+				t.Error("it was not refused")
+			}
+			unchanged(t, dir+"/other", before)
+		})
+	}
+}
+
+func TestConfinedArchivesGrantNothing(t *testing.T) {
+	dir := t.TempDir()
+	in := archiveOf(t, tar.Header{Name: "sh", Mode: 0o6777}, tar.Header{Typeflag: tar.TypeBlock, Name: "disk", Mode: 0o666, Devmajor: 8})
+	must(t, rootAt(t, dir).Unpack(t.Context(), in, "/", UnpackOptions{Confine: "."}))
+	info, err := os.Stat(dir + "/sh")
+	must(t, err)
+	if _, err := os.Lstat(dir + "/disk"); info.Mode() != 0o777 || !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the program has the mode %v; the device: %v", info.Mode(), err)
+	}
+}
+
+func TestBrokenCopyLeavesTheOldFile(t *testing.T) {
+	from, to := t.TempDir(), t.TempDir()
+	must(t, put(from, "file", strings.Repeat("new", 1e5)), put(to, "file", "old"))
+	var b bytes.Buffer
+	must(t, rootAt(t, from).Pack(&b, "file", "file", false))
+	err := rootAt(t, to).Unpack(t.Context(), io.LimitReader(&b, 2e5), "/", UnpackOptions{})
+	content, _ := os.ReadFile(to + "/file")
+	if left, _ := os.ReadDir(to); !errors.Is(err, errTruncated) || string(content) != "old" || len(left) != 1 {
+		t.Errorf("%v; the file has %d bytes, the directory %v", err, len(content), left)
+	}
+}
+
+// A container swaps a directory and a link to the node's files while both ways are copied
+// (CVE-2018-15664).
+func TestRootHoldsAgainstRenames(t *testing.T) {
+	outside := t.TempDir()
+	must(t, put(outside, "file", "the node's secret"))
+	before := listing(t, outside)
+	for _, way := range []string{outside, "../" + filepath.Base(outside)} {
+		dir := t.TempDir()
+		must(t, put(dir, "a/file", "harmless"), os.Symlink(way, dir+"/b"))
+		var (
+			wg   sync.WaitGroup
+			done atomic.Bool
+			read bytes.Buffer
+		)
+		wg.Go(func() {
+			for !done.Load() {
+				_ = unix.Renameat2(unix.AT_FDCWD, dir+"/a", unix.AT_FDCWD, dir+"/b", unix.RENAME_EXCHANGE)
+			}
+		})
+		root := rootAt(t, dir)
+		for i := range 100 { // each may fail
+			name := []string{"a", "b"}[i%2]
+			_ = root.Pack(&read, name+"/file", "x", true)
+			_ = root.Pack(&read, "/", ".", false)
+			_ = root.Unpack(t.Context(), archiveOf(t, tar.Header{Name: name + "/new", Mode: 0o644}), "/", UnpackOptions{})
+		}
+		done.Store(true)
+		wg.Wait()
+		if got := read.String(); strings.Contains(got, "secret") || !strings.Contains(got, "harmless") {
+			t.Errorf("by %s the wrong file was read", way)
+		}
+		unchanged(t, outside, before)
+	}
+}
+
+func TestReadFileOpensOnlyOrdinaryFiles(t *testing.T) {
+	dir := t.TempDir()
+	must(t, unix.Mkfifo(dir+"/fifo", 0o600), put(dir, "large", "12345"), put(dir, "small", "1234"))
+	for path, want := range map[string]bool{
+		dir + "/small": true, dir + "/large": false, dir + "/fifo": false, "/dev/zero": false, "/proc/version": false, "/proc/self/root" + dir + "/small": false,
+	} {
+		if _, err := rootAt(t, "/").ReadFile(path, 4); (err == nil) != want {
+			t.Errorf("%s: %v", path, err)
+		}
+	}
+}

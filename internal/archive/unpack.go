@@ -1,0 +1,228 @@
+package archive
+
+import (
+	"archive/tar"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/internal/text"
+)
+
+// UnpackOptions say how far an archive is trusted.
+type UnpackOptions struct {
+	// KeepOwners gives files the owners that the archive names.
+	KeepOwners bool
+	// Confine is set for an archive that may be hostile. It is the one name that the
+	// archive may write to or below, or "." for any. No symbolic link is followed then,
+	// and set-id bits are dropped.
+	Confine string
+}
+
+// Unpack adds the files of an archive to a directory, and reads in to its end. Each file
+// appears whole or not at all. Directories that exist keep their attributes, and a file
+// and a directory never replace each other. Devices and extended attributes are left out.
+func (r Root) Unpack(ctx context.Context, in io.Reader, dir string, opts UnpackOptions) error {
+	top, err := r.open(dir+"/", true)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(top)
+	u := &unpacker{UnpackOptions: opts, ids: r.IDs, buf: make([]byte, holeSize)}
+	u.openDir = func(name string) (int, error) {
+		if opts.Confine != "" {
+			return openPath(top, name, unix.O_DIRECTORY, unix.RESOLVE_BENEATH|unix.RESOLVE_NO_SYMLINKS)
+		}
+		return r.open(dir+"/"+name+"/", true)
+	}
+	return r.IDs.asRoot(func() error {
+		err := eachEntry(in, func(h *tar.Header, content io.Reader) error { return u.add(ctx, h, content) })
+		return cmp.Or(err, u.leaveDirs("."))
+	})
+}
+
+type unpacker struct {
+	UnpackOptions
+	ids     IDRange
+	openDir func(name string) (fd int, err error)
+	// filling are the new directories above the current entry. They get their attributes
+	// when the archive leaves them: they may be read-only, and entries change their times.
+	filling []newDir
+	buf     []byte
+}
+
+type newDir struct {
+	fd     int
+	name   string
+	header *tar.Header
+}
+
+func within(name, dir string) bool {
+	return dir == "." || name == dir || strings.HasPrefix(name, dir+"/")
+}
+
+// allowed returns a name of the archive in its shortest form, if it may be used.
+func (u *unpacker) allowed(name string) (string, error) {
+	clean := path.Clean(name)
+	if !filepath.IsLocal(clean) || !within(clean, cmp.Or(u.Confine, ".")) {
+		return "", fmt.Errorf("%s is outside of what is being copied", text.Quote(name))
+	}
+	return clean, nil
+}
+
+func (u *unpacker) add(ctx context.Context, h *tar.Header, content io.Reader) error {
+	name, err := u.allowed(h.Name)
+	if err != nil || h.Typeflag == tar.TypeChar || h.Typeflag == tar.TypeBlock {
+		return err
+	}
+	if err := u.leaveDirs(name); err != nil {
+		return err
+	}
+	if h.Typeflag == tar.TypeDir {
+		return u.addDir(name, h)
+	}
+	parent, _, err := u.ensureDir(path.Dir(name), 0o755)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(parent)
+	// What is at the name already is never opened: it may be a link, a device or a FIFO.
+	draft := ".muster-" + rand.Text()
+	defer func() { _ = unix.Unlinkat(parent, draft, 0) }()
+	if err := u.create(ctx, parent, draft, h, content); err != nil {
+		return err
+	}
+	err = unix.Renameat(parent, draft, parent, path.Base(name))
+	if errors.Is(err, unix.EBUSY) {
+		return errors.New("it is a mount point, which cannot be replaced")
+	}
+	return err
+}
+
+func (u *unpacker) addDir(name string, h *tar.Header) error {
+	fd, made, err := u.ensureDir(name, 0o700)
+	if err != nil {
+		return err
+	}
+	if !made {
+		return unix.Close(fd)
+	}
+	u.filling = append(u.filling, newDir{fd, name, &tar.Header{Mode: h.Mode, Uid: h.Uid, Gid: h.Gid, ModTime: h.ModTime}})
+	return nil
+}
+
+// ensureDir opens a directory, after making it and those above it if need be.
+func (u *unpacker) ensureDir(name string, mode uint32) (fd int, made bool, err error) {
+	if fd, err = u.openDir(name); !errors.Is(err, unix.ENOENT) || name == "." {
+		return fd, false, err
+	}
+	parent, _, err := u.ensureDir(path.Dir(name), 0o755)
+	if err != nil {
+		return -1, false, err
+	}
+	defer unix.Close(parent)
+	if ofKernel(parent) {
+		return -1, false, errOfKernel
+	}
+	if err := unix.Mkdirat(parent, path.Base(name), mode); err != nil {
+		return -1, false, err
+	}
+	fd, err = openPath(parent, path.Base(name), unix.O_DIRECTORY, unix.RESOLVE_NO_SYMLINKS)
+	return fd, true, err
+}
+
+// leaveDirs finishes the new directories that next is not in.
+func (u *unpacker) leaveDirs(next string) (err error) {
+	for n := len(u.filling) - 1; n >= 0 && !within(next, u.filling[n].name); n-- {
+		d := u.filling[n]
+		u.filling = u.filling[:n]
+		err = cmp.Or(err, u.setAttributes(d.fd, d.header), unix.Close(d.fd))
+	}
+	return err
+}
+
+func (u *unpacker) create(ctx context.Context, parent int, name string, h *tar.Header, content io.Reader) error {
+	switch h.Typeflag {
+	case tar.TypeReg, tar.TypeGNUSparse:
+		fd, err := unix.Openat(parent, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, 0o600)
+		if err != nil {
+			return err
+		}
+		f := os.NewFile(uintptr(fd), name)
+		if err = writeSparse(ctx, f, h.Size, content, u.buf); err == nil {
+			err = u.setAttributes(fd, h)
+		}
+		return cmp.Or(err, f.Close())
+	case tar.TypeLink:
+		return u.link(h.Linkname, parent, name)
+	case tar.TypeSymlink:
+		if err := unix.Symlinkat(h.Linkname, parent, name); err != nil {
+			return err
+		}
+		return u.finish(parent, name, unix.S_IFLNK, h)
+	case tar.TypeFifo:
+		if err := unix.Mkfifoat(parent, name, 0o600); err != nil {
+			return err
+		}
+		return u.finish(parent, name, unix.S_IFIFO, h)
+	}
+	return fmt.Errorf("its type %q is not supported", h.Typeflag)
+}
+
+func (u *unpacker) link(first string, parent int, name string) error {
+	first, err := u.allowed(first)
+	if err != nil {
+		return err
+	}
+	from, err := u.openDir(path.Dir(first))
+	if err != nil {
+		return err
+	}
+	defer unix.Close(from)
+	return unix.Linkat(from, path.Base(first), parent, name, 0)
+}
+
+// finish sets the attributes of a file that cannot be made and opened in one step.
+func (u *unpacker) finish(parent int, name string, kind uint32, h *tar.Header) error {
+	fd, err := openPath(parent, name, unix.O_NOFOLLOW, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil || st.Mode&unix.S_IFMT != kind {
+		return cmp.Or(err, errors.New("it was replaced while it was being made"))
+	}
+	return u.setAttributes(fd, h)
+}
+
+// setAttributes sets the owner first, as that clears set-id bits.
+func (u *unpacker) setAttributes(fd int, h *tar.Header) error {
+	if u.KeepOwners {
+		uid, errUser := u.ids.outer(h.Uid)
+		gid, errGroup := u.ids.outer(h.Gid)
+		if err := cmp.Or(errUser, errGroup); err != nil {
+			return err
+		}
+		if err := unix.Fchownat(fd, "", uid, gid, unix.AT_EMPTY_PATH); err != nil {
+			return fmt.Errorf("set its owner: %w", err)
+		}
+	}
+	if h.Typeflag == tar.TypeSymlink {
+		return nil
+	}
+	mode := uint32(h.Mode & 0o7777)
+	if u.Confine != "" {
+		mode &^= unix.S_ISUID | unix.S_ISGID
+	}
+	return cmp.Or(unix.Chmod(handle(fd), mode), os.Chtimes(handle(fd), h.ModTime, h.ModTime))
+}

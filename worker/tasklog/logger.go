@@ -98,6 +98,7 @@ type logger struct {
 	out   []byte
 
 	unfinished unfinished
+	taps       taps
 }
 
 // pipe is one stream of a task.
@@ -110,7 +111,7 @@ type pipe struct {
 
 // open prepares the loop and takes up the pipes that are there.
 func (l *logger) open() (err error) {
-	l.epoll, l.event = -1, -1
+	l.epoll, l.event, l.taps = -1, -1, make(taps)
 	if l.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
 		return fmt.Errorf("make epoll: %w", err)
 	}
@@ -196,6 +197,7 @@ func (l *logger) scan() error {
 // take opens a pipe. One that cannot be opened is lost to the logs, not to the
 // others; one whose logs cannot be stored is read all the same.
 func (l *logger) take(name string) {
+	l.taps.take(PipeDir(l.cfg.RunDir), name)
 	taskID, stream, ok := parsePipe(name)
 	if !ok || l.has(name) {
 		return
@@ -273,6 +275,7 @@ func (l *logger) read(p *pipe) {
 			return
 		}
 		l.write(p, p.split(l.out[:0], time.Now(), l.buf[:n]))
+		l.taps.write(p, l.buf[:n])
 		if n < len(l.buf) {
 			return
 		}
@@ -315,6 +318,7 @@ func (l *logger) drop(p *pipe) {
 	if s.pipes > 0 {
 		return
 	}
+	l.taps.end(p.taskID)
 	delete(l.sinks, p.taskID)
 	if err := s.end(); err != nil {
 		l.cfg.Log.Error("cannot end logs", "task", p.taskID, "err", err)
@@ -324,6 +328,7 @@ func (l *logger) drop(p *pipe) {
 // close leaves the pipes to the next logger. Beginnings of lines are stored,
 // since nobody else has them.
 func (l *logger) close() error {
+	l.taps.close()
 	for _, p := range l.pipes {
 		l.write(p, p.finish(l.out[:0], time.Now()))
 		_ = unix.Close(p.fd)

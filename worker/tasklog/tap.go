@@ -1,0 +1,176 @@
+package tasklog
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// A tap is a named pipe, TASK@RANDOM.tap, into which the logger copies what a task prints
+// as it comes. It carries frames: a kind, a length of four bytes, and that much data.
+const (
+	tapExt      = ".tap"
+	frameHeader = 5
+	// frameDropped is the one kind beside stdout and stderr.
+	frameDropped = 0xff
+
+	// tapSize is what the pipe holds, and tapBacklog how much may wait in it. Its pages are
+	// at least half full, so there is room for one more frame and none is ever torn.
+	tapSize    = 1 << 20
+	tapBacklog = 384 << 10
+
+	// tapTimeout is how long a logger that is being restarted is waited for.
+	tapTimeout = 5 * time.Second
+)
+
+// Tap is what a task prints from now on, byte for byte and without waiting for lines.
+type Tap struct {
+	pipe *os.File
+	// writer keeps the pipe from ending when the logger restarts.
+	writer *os.File
+}
+
+// OpenTap returns once the logger feeds the tap. The task must have pipes.
+func OpenTap(ctx context.Context, runDir, taskID string) (*Tap, error) {
+	path := filepath.Join(PipeDir(runDir), taskID+"@"+rand.Text()+tapExt)
+	fd, err := makePipe(path)
+	if err != nil {
+		return nil, err
+	}
+	t := &Tap{writer: os.NewFile(uintptr(fd), path)}
+	if t.pipe, err = os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0); err == nil {
+		err = (&Hold{fds: []int{fd}}).Await(ctx, tapTimeout)
+	}
+	if err != nil {
+		t.Close()
+		return nil, fmt.Errorf("attach to the output: %w", err)
+	}
+	return t, nil
+}
+
+// TapOutput takes what a tap carries, and does not keep it.
+type TapOutput interface {
+	Stdout(data []byte)
+	Stderr(data []byte)
+	// Dropped says that output is missing here: a task never waits for a tap.
+	Dropped()
+}
+
+// CopyTo passes the output on until Close, or after Finish until all has come.
+func (t *Tap) CopyTo(out TapOutput) {
+	var header [frameHeader]byte
+	buf := make([]byte, readSize)
+	for {
+		if _, err := io.ReadFull(t.pipe, header[:]); err != nil {
+			return
+		}
+		data := buf[:min(binary.BigEndian.Uint32(header[1:]), readSize)]
+		if _, err := io.ReadFull(t.pipe, data); err != nil {
+			return
+		}
+		switch header[0] {
+		case byte(stdout):
+			out.Stdout(data)
+		case byte(stderr):
+			out.Stderr(data)
+		case frameDropped:
+			out.Dropped()
+		}
+	}
+}
+
+// Finish tells that the task has ended.
+func (t *Tap) Finish() { _ = t.writer.Close() }
+
+// Close removes the tap. It may be repeated.
+func (t *Tap) Close() {
+	t.Finish()
+	_ = t.pipe.Close()
+	_ = os.Remove(t.writer.Name())
+}
+
+// taps are the logger's ends of the taps, by path.
+type taps map[string]*tapEnd
+
+type tapEnd struct {
+	taskID   string
+	fd       int
+	dropping bool
+}
+
+// take opens the file if it is a tap, and closes the taps that were removed.
+func (all taps) take(dir, name string) {
+	path := filepath.Join(dir, name)
+	if !strings.HasSuffix(name, tapExt) || all[path] != nil {
+		return
+	}
+	for other := range all {
+		if _, err := os.Lstat(other); err != nil {
+			all.remove(other)
+		}
+	}
+	taskID, _, _ := strings.Cut(name, "@")
+	fd, err := unix.Open(path, unix.O_WRONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil { // its daemon has died
+		_ = os.Remove(path)
+		return
+	}
+	all[path] = &tapEnd{taskID: taskID, fd: fd}
+	_, errTask := os.Lstat(filepath.Join(dir, taskID+stdoutExt)) // without it, nothing would end the tap
+	_, errSize := unix.FcntlInt(uintptr(fd), unix.F_SETPIPE_SZ, tapSize)
+	if errors.Join(errTask, errSize) != nil || unix.Flock(fd, unix.LOCK_SH) != nil {
+		all.remove(path)
+	}
+}
+
+// write copies what was read from a pipe into the taps of its task.
+func (all taps) write(p *pipe, data []byte) {
+	for path, t := range all {
+		if t.taskID == p.taskID && t.write(byte(p.stream), data) != nil {
+			all.remove(path)
+		}
+	}
+}
+
+func (t *tapEnd) write(kind byte, data []byte) error {
+	waiting, err := unix.IoctlGetInt(t.fd, unix.TIOCINQ)
+	if err != nil || t.dropping && waiting > 0 { // one long gap reads better than many short ones
+		return err
+	}
+	if t.dropping = waiting > tapBacklog; t.dropping {
+		kind, data = frameDropped, nil
+	}
+	_, err = unix.Writev(t.fd, [][]byte{binary.BigEndian.AppendUint32([]byte{kind}, uint32(len(data))), data})
+	return err
+}
+
+// end removes the taps of a task whose output has ended.
+func (all taps) end(taskID string) {
+	for path, t := range all {
+		if t.taskID == taskID {
+			all.remove(path)
+		}
+	}
+}
+
+func (all taps) remove(path string) {
+	_ = unix.Close(all[path].fd)
+	_ = os.Remove(path)
+	delete(all, path)
+}
+
+// close leaves the taps to the next logger.
+func (all taps) close() {
+	for _, t := range all {
+		_ = unix.Close(t.fd)
+	}
+}

@@ -72,3 +72,13 @@ func capabilities(caps []string, uid uint32) *specs.LinuxCapabilities {
 	}
 	return &specs.LinuxCapabilities{Bounding: caps, Effective: caps, Permitted: caps}
 }
+
+// ApplyToCommand sets the capabilities of a further process in a container. p is a copy
+// of the container's own process, perhaps with another user.
+func ApplyToCommand(p *specs.Process, privileged bool, m Machine) {
+	caps := p.Capabilities.Bounding
+	if privileged {
+		caps = m.Caps
+	}
+	p.Capabilities = capabilities(caps, p.User.UID)
+}

@@ -98,8 +98,8 @@ func uncut(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), startTimeout)
 }
 
-// execSpec is the task's process with other arguments.
-func (x *Executor) execSpec(ctx context.Context, taskID string, argv []string) (*specs.Process, error) {
+// storedSpec returns the OCI spec that a container was made with.
+func storedSpec(ctx context.Context, x *Executor, taskID string) (*specs.Spec, error) {
 	c, err := x.containers().Get(ctx, taskID)
 	if err != nil {
 		return nil, fmt.Errorf("find the container: %w", err)
@@ -107,6 +107,15 @@ func (x *Executor) execSpec(ctx context.Context, taskID string, argv []string) (
 	var spec specs.Spec
 	if err := json.Unmarshal(c.Spec.GetValue(), &spec); err != nil {
 		return nil, fmt.Errorf("read OCI spec: %w", err)
+	}
+	return &spec, nil
+}
+
+// execSpec is the task's process with other arguments.
+func (x *Executor) execSpec(ctx context.Context, taskID string, argv []string) (*specs.Process, error) {
+	spec, err := storedSpec(ctx, x, taskID)
+	if err != nil {
+		return nil, err
 	}
 	if len(argv) == 0 {
 		return nil, fmt.Errorf("nothing to execute: %w", errdefs.ErrInvalidArgument)

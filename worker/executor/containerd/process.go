@@ -11,6 +11,7 @@ import (
 	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/pod"
@@ -119,4 +120,31 @@ func unlimited(n int64) uint64 {
 		return math.MaxUint64
 	}
 	return uint64(n)
+}
+
+// maxWords is what Linux takes of all arguments and variables (execve(2)).
+const maxWords = 6 << 20
+
+// checkWords refuses what no process can be given. A service's own words were
+// checked with it, one by one; an image may say anything.
+func checkWords(p *specs.Process) error {
+	all := 0
+	for _, of := range []struct {
+		what  string
+		words []string
+	}{{"argument", p.Args}, {"environment variable", p.Env}, {"working directory", []string{p.Cwd}}} {
+		for i, w := range of.words {
+			if strings.Contains(w, "\x00") {
+				return fmt.Errorf("%s %d of the process has a NUL character: %w", of.what, i+1, errdefs.ErrInvalidArgument)
+			}
+			if len(w) > text.MaxWord {
+				return fmt.Errorf("%s %d of the process has %d bytes, at most %d are allowed: %w", of.what, i+1, len(w), text.MaxWord, errdefs.ErrInvalidArgument)
+			}
+			all += len(w) + 1
+		}
+	}
+	if all > maxWords {
+		return fmt.Errorf("the arguments and environment of the process have %d bytes, at most %d are allowed: %w", all, maxWords, errdefs.ErrInvalidArgument)
+	}
+	return nil
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// execDir has the pipes of a task's checks that run. It is in the run directory,
+// execDir has the pipes of a task's checks and commands. It is in the run directory,
 // and tells the next daemon which checks a daemon that crashed has left.
 func execDir(runDir, taskID string) string { return filepath.Join(runDir, "exec", taskID) }
 

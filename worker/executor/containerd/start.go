@@ -109,17 +109,21 @@ func optionsOfRunc(x *Executor, t *clusterpb.Task) (*anypb.Any, error) {
 	return typeurl.MarshalAnyToProto(&options.Options{Root: runcRoot(x), IoUid: root, IoGid: root})
 }
 
-// openInput makes the pipe from which the shim would pass on to the process what is
-// written, if its input is to be open. Nobody writes, and so the input does not end.
+// openInput makes the pipe from which the shim passes on what attached users write,
+// if the process's input is to be open. The shim holds it open, so it does not end.
 func openInput(x *Executor, t *clusterpb.Task) (path string, err error) {
 	if !pod.Main(t.GetSpec()).GetStdin() {
 		return "", nil
 	}
-	path = filepath.Join(x.taskDir(pod.TaskID(t.GetId())), t.GetId()+".stdin")
+	path = inputPipe(x, t.GetId())
 	if err := unix.Mkfifo(path, 0o600); err != nil && !errors.Is(err, fs.ErrExist) {
 		return "", fmt.Errorf("make the pipe %s: %w", path, err)
 	}
 	return path, nil
+}
+
+func inputPipe(x *Executor, id string) string {
+	return filepath.Join(x.taskDir(pod.TaskID(id)), id+".stdin")
 }
 
 // runcRoot is where runc's notes about containers are: with our own, not in
@@ -193,7 +197,7 @@ func (x *Executor) kill(ctx context.Context, taskID string, sig syscall.Signal) 
 }
 
 // runcPrefixes are the steps that shim and runc put before what went wrong.
-var runcPrefixes = regexp.MustCompile(`^(failed to create shim task|failed to start shim|OCI runtime (create|start) failed|` +
+var runcPrefixes = regexp.MustCompile(`^(failed to create shim task|failed to start shim|OCI runtime (create|start|exec) failed|exec failed|` +
 	`runc (create|start) failed|unable to start container process|error during container init|` +
 	`failed to create task for container|cannot start a container that has stopped): `)
 

@@ -14,6 +14,7 @@ import (
 	"github.com/containerd/containerd/v2/pkg/oci"
 	continuity "github.com/containerd/continuity/fs"
 	"github.com/containerd/errdefs"
+	"github.com/muster/muster/internal/text"
 	"github.com/opencontainers/runtime-spec/specs-go"
 )
 
@@ -108,4 +109,15 @@ func memberships(account string) oci.SpecOpts {
 		}
 		return oci.WithAdditionalGIDs(account)(ctx, client, c, s)
 	}
+}
+
+// maxUser bounds the names that are looked up.
+const maxUser = 253
+
+// checkUser refuses what is no user, whatever the image's files say.
+func checkUser(name string) error {
+	if len(name) > maxUser {
+		return fmt.Errorf("user %s has %d bytes, at most %d are allowed: %w", text.Quote(name), len(name), maxUser, errdefs.ErrInvalidArgument)
+	}
+	return nil
 }

@@ -2,14 +2,12 @@ package containerd
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"time"
 
 	"github.com/containerd/containerd/api/services/tasks/v1"
 	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/containerd/errdefs"
-	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/executor/program"
@@ -78,12 +76,8 @@ const notExecuted = 255
 // unexecutable says why the program of a task that exited with notExecuted
 // cannot be executed, "" when nothing is wrong with it.
 func unexecutable(ctx context.Context, x *Executor, taskID string) (why string) {
-	c, err := x.containers().Get(ctx, taskID)
+	spec, err := storedSpec(ctx, x, taskID)
 	if err != nil {
-		return ""
-	}
-	var spec specs.Spec
-	if err := json.Unmarshal(c.Spec.GetValue(), &spec); err != nil {
 		return ""
 	}
 	layers, err := x.snapshots().Mounts(ctx, taskID)
@@ -91,7 +85,7 @@ func unexecutable(ctx context.Context, x *Executor, taskID string) (why string) 
 		return ""
 	}
 	_ = mount.WithReadonlyTempMount(ctx, layers, func(root string) error {
-		why = program.Unexecutable(root, &spec)
+		why = program.Unexecutable(root, spec)
 		return nil
 	})
 	return why

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -53,6 +54,7 @@ type process struct {
 	exit      executor.Exit
 	ended     chan struct{} // closed once exit is set
 	released  bool          // only logs are left
+	frozen    atomic.Bool
 }
 
 // New returns a runtime with nothing on it.
@@ -242,7 +244,7 @@ func (f *Fake) Signal(_ context.Context, t *clusterpb.Task) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	p, ok := f.tasks[t.GetId()]
-	if !ok || !p.running() || p.behaviour.IgnoreStop {
+	if !ok || !p.running() || p.behaviour.IgnoreStop || p.frozen.Load() {
 		return nil
 	}
 	exit := executor.Exit{Code: p.behaviour.StopCode}

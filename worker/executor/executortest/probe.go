@@ -60,7 +60,7 @@ func (f *Fake) Exec(ctx context.Context, taskID string, argv []string) (int32, s
 		return -1, "", fmt.Errorf("task %s is not running: %w", taskID, errdefs.ErrFailedPrecondition)
 	}
 	up, b := time.Since(p.startedAt), p.behaviour
-	if up < b.HealthyAfter || (b.UnhealthyAfter > 0 && up >= b.UnhealthyAfter) || slices.Contains(argv, b.Failing) {
+	if p.frozen.Load() || up < b.HealthyAfter || (b.UnhealthyAfter > 0 && up >= b.UnhealthyAfter) || slices.Contains(argv, b.Failing) {
 		return 1, cmp.Or(b.Output, "unhealthy"), nil
 	}
 	return 0, cmp.Or(b.Output, "healthy"), nil

@@ -1,0 +1,216 @@
+package containerd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"github.com/containerd/containerd/api/services/tasks/v1"
+	taskpb "github.com/containerd/containerd/api/types/task"
+	"github.com/containerd/errdefs"
+	"github.com/containerd/typeurl/v2"
+	"github.com/opencontainers/runtime-spec/specs-go"
+
+	"github.com/muster/muster/internal/archive"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+	"github.com/muster/muster/worker/executor"
+	"github.com/muster/muster/worker/executor/confinement"
+	"github.com/muster/muster/worker/executor/enter"
+	"github.com/muster/muster/worker/executor/session"
+)
+
+// inside implements executor.Inside.
+type inside struct{ x *Executor }
+
+// Inside returns the way into the containers of an executor. The executor's namespace
+// must be the default of its client.
+func Inside(x *Executor) executor.Inside { return inside{x} }
+
+func (in inside) ref(id, execID string) session.Ref {
+	return session.Ref{Tasks: in.x.tasks(), Container: id, Exec: execID}
+}
+
+// pid returns that of a running container's first process.
+func (in inside) pid(ctx context.Context, id string) (uint32, error) {
+	p, err := in.x.process(ctx, id)
+	if errdefs.IsNotFound(err) || err == nil && !running(p) {
+		return 0, fmt.Errorf("container %s is not running: %w", id, errdefs.ErrFailedPrecondition)
+	}
+	return p.GetPid(), err
+}
+
+func (in inside) enter(ctx context.Context, id string) (*enter.Container, error) {
+	pid, err := in.pid(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	spec, err := storedSpec(ctx, in.x, id)
+	if err != nil {
+		return nil, err
+	}
+	c, err := enter.Open(pid, spec)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := in.pid(ctx, id); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return c, nil
+}
+
+// Open implements executor.Inside.
+func (in inside) Open(ctx context.Context, sessionID string, start *insidepb.Start, progress func(string)) (executor.Process, error) {
+	ctx, id := in.x.inNamespace(ctx), start.GetContainerId()
+	switch {
+	case start.GetExec() != nil:
+		return in.exec(ctx, sessionID, start)
+	case start.GetDebug() != nil:
+		return in.debug(ctx, sessionID, start, progress)
+	case start.GetStdin():
+		return session.Attach(ctx, in.ref(id, ""), in.x.cfg.RunDir, inputPipe(in.x, id))
+	default:
+		return session.Attach(ctx, in.ref(id, ""), in.x.cfg.RunDir, "")
+	}
+}
+
+func (in inside) exec(ctx context.Context, execID string, start *insidepb.Start) (executor.Process, error) {
+	id := start.GetContainerId()
+	p, err := in.commandSpec(ctx, id, start.GetExec().GetCommand())
+	if err != nil {
+		return nil, err
+	}
+	p.ConsoleSize = consoleSize(start.GetSize())
+	spec, err := typeurl.MarshalAnyToProto(p)
+	if err != nil {
+		return nil, fmt.Errorf("encode the process: %w", err)
+	}
+	return startSession(ctx, session.Config{
+		Ref: in.ref(id, execID), TTY: p.Terminal, Stdin: start.GetStdin(), Detached: start.GetExec().GetDetached(),
+		Dir: filepath.Join(execDir(in.x.cfg.RunDir, id), execID), // where staleExecs looks
+		Create: func(ctx context.Context, io session.Stdio) error {
+			_, err := in.x.tasks().Exec(ctx, &tasks.ExecProcessRequest{
+				ContainerID: id, ExecID: execID, Spec: spec, Terminal: p.Terminal, Stdin: io.Stdin, Stdout: io.Stdout, Stderr: io.Stderr,
+			})
+			return native(err)
+		},
+		Delete: func(ctx context.Context) error {
+			_, err := in.x.tasks().DeleteProcess(ctx, &tasks.DeleteProcessRequest{ContainerID: id, ExecID: execID})
+			return native(err)
+		},
+	})
+}
+
+func startSession(ctx context.Context, cfg session.Config) (executor.Process, error) {
+	ctx, cancel := uncut(ctx)
+	defer cancel()
+	p, err := session.Start(ctx, cfg)
+	if err != nil {
+		return nil, reason(err)
+	}
+	return p, nil
+}
+
+// commandSpec is the container's process with what the command says otherwise.
+func (in inside) commandSpec(ctx context.Context, id string, cmd *insidepb.Command) (*specs.Process, error) {
+	spec, err := storedSpec(ctx, in.x, id)
+	if err != nil {
+		return nil, err
+	}
+	p := spec.Process
+	p.Args, p.Terminal, p.Cwd = cmd.GetArgs(), cmd.GetTty(), cmp.Or(cmd.GetDir(), p.Cwd)
+	p.Env = environment(&clusterpb.ContainerSpec{Tty: cmd.GetTty(), Env: cmd.GetEnv()}, p.Env, spec.Hostname)
+	if cmd.GetUser() != "" {
+		c, err := in.enter(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		defer c.Close()
+		if p.User, err = c.User(cmd.GetUser()); err != nil {
+			return nil, err
+		}
+	}
+	confinement.ApplyToCommand(p, cmd.GetPrivileged(), in.x.host.Machine)
+	return p, checkWords(p)
+}
+
+func consoleSize(size *insidepb.Size) *specs.Box {
+	return &specs.Box{Width: uint(size.GetColumns()), Height: uint(size.GetRows())}
+}
+
+// Kill implements executor.Inside.
+func (in inside) Kill(ctx context.Context, id string, sig syscall.Signal) error {
+	return in.x.kill(ctx, id, sig)
+}
+
+// Root implements executor.Inside.
+func (in inside) Root(ctx context.Context, id string) (archive.Root, error) {
+	c, err := in.enter(ctx, id)
+	if err != nil {
+		return archive.Root{}, err
+	}
+	defer c.Close()
+	return c.Root()
+}
+
+// Dial implements executor.Inside.
+func (in inside) Dial(ctx context.Context, id, addr string) (executor.Conn, error) {
+	c, err := in.enter(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	return c.Dial(ctx, addr)
+}
+
+// Processes implements executor.Inside.
+func (in inside) Processes(ctx context.Context, id string) (*insidepb.ListProcessesResponse, error) {
+	c, err := in.enter(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	pids, err := in.ref(id, "").Pids(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return c.Processes(pids), nil
+}
+
+// Freeze implements executor.Freezer.
+func (in inside) Freeze(ctx context.Context, id string) error {
+	p, err := in.x.process(ctx, id)
+	if err == nil && p.GetStatus() != taskpb.Status_PAUSED {
+		_, err = in.x.tasks().Pause(ctx, &tasks.PauseTaskRequest{ContainerID: id})
+	}
+	return native(err)
+}
+
+// Thaw implements executor.Freezer.
+func (in inside) Thaw(ctx context.Context, id string) error {
+	p, err := in.x.process(ctx, id)
+	if errdefs.IsNotFound(err) {
+		return in.thawOrphan(id)
+	}
+	if err == nil && p.GetStatus() == taskpb.Status_PAUSED {
+		_, err = in.x.tasks().Resume(ctx, &tasks.ResumeTaskRequest{ContainerID: id})
+	}
+	return native(err)
+}
+
+// thawOrphan thaws a container that containerd lost. With cgroups v1 it could not even
+// be killed otherwise.
+func (in inside) thawOrphan(id string) error {
+	path, thawed := filepath.Join(in.x.host.cgroups, "freezer", in.x.cgroup(id), "freezer.state"), "THAWED"
+	if in.x.host.Unified {
+		path, thawed = filepath.Join(in.x.host.cgroups, in.x.cgroup(id), "cgroup.freeze"), "0"
+	}
+	if !exists(path) {
+		return nil
+	}
+	return os.WriteFile(path, []byte(thawed), 0)
+}

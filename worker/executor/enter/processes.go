@@ -1,0 +1,85 @@
+package enter
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/prometheus/procfs"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/internal/text"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+)
+
+// These keep a list within one message. Lengths are in bytes.
+const (
+	maxProcesses = 2000
+	maxCommand   = 1 << 10
+	maxUserName  = 64
+)
+
+// Processes describes the container's processes, given their pids on the node. Those that
+// end meanwhile are left out.
+func (c *Container) Processes(pids []int) *insidepb.ListProcessesResponse {
+	shown := slices.Sorted(slices.Values(pids))[:min(len(pids), maxProcesses)]
+	list := &insidepb.ListProcessesResponse{Omitted: uint32(len(pids) - len(shown))}
+	names, inner := c.userNames(), make(map[uint32]uint32)
+	for _, pid := range shown {
+		if p, err := c.describe(pid, names); err == nil {
+			list.Processes, inner[p.GetNodePid()] = append(list.Processes, p), p.GetPid()
+		}
+	}
+	for _, p := range list.GetProcesses() {
+		p.ParentPid = inner[p.GetParentPid()]
+	}
+	slices.SortFunc(list.GetProcesses(), func(a, b *insidepb.Process) int { return cmp.Compare(a.GetPid(), b.GetPid()) })
+	return list
+}
+
+// describe reads a process from the node's /proc. The parent's pid is still the node's.
+func (c *Container) describe(pid int, names map[int]string) (*insidepb.Process, error) {
+	proc, err := procfs.NewProc(pid)
+	if err != nil {
+		return nil, err
+	}
+	stat, errStat := proc.Stat()
+	status, errStatus := proc.NewStatus()
+	if err := cmp.Or(errStat, errStatus); err != nil {
+		return nil, err
+	}
+	started, err := stat.StartTime()
+	if err != nil {
+		return nil, err
+	}
+	uid := c.ids().Inner(int(status.UIDs[1])) // the effective one
+	p := &insidepb.Process{
+		Pid: uint32(pid), NodePid: uint32(pid), ParentPid: uint32(stat.PPID), State: stat.State,
+		User:          text.Clean(cmp.Or(names[uid], strconv.Itoa(uid)), maxUserName),
+		Command:       text.Clean(cmp.Or(commandLine(pid), "["+stat.Comm+"]"), maxCommand),
+		StartedAt:     timestamppb.New(time.Unix(int64(started), 0)),
+		CpuTime:       durationpb.New(time.Duration(stat.CPUTime() * float64(time.Second))),
+		ResidentBytes: int64(status.VmRSS),
+	}
+	if len(status.NSpids) > 1 {
+		p.Pid = uint32(status.NSpids[1])
+	}
+	return p, nil
+}
+
+// commandLine returns the beginning of a process's arguments on one line.
+func commandLine(pid int) string {
+	f, err := os.Open(fmt.Sprintf("/proc/%d/cmdline", pid))
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	line, _ := io.ReadAll(io.LimitReader(f, maxCommand))
+	return strings.Join(strings.Fields(strings.ReplaceAll(string(line), "\x00", " ")), " ")
+}

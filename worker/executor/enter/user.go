@@ -1,0 +1,65 @@
+package enter
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/sys/user"
+	"github.com/opencontainers/runtime-spec/specs-go"
+
+	"github.com/muster/muster/internal/text"
+)
+
+// maxAccounts bounds /etc/passwd and /etc/group, in bytes.
+const maxAccounts = 4 << 20
+
+// accounts reads a file of users or groups as it is now. A missing one is empty.
+func (c *Container) accounts(path string) (io.Reader, error) {
+	root, err := c.Root()
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+	content, err := root.ReadFile(path, maxAccounts)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("read %s of the container: %w", path, err)
+	}
+	return bytes.NewReader(content), nil
+}
+
+// User looks up NAME|UID[:GROUP|GID]. An unknown name is InvalidArgument.
+func (c *Container) User(name string) (specs.User, error) {
+	users, errUsers := c.accounts("/etc/passwd")
+	groups, errGroups := c.accounts("/etc/group")
+	if err := cmp.Or(errUsers, errGroups); err != nil {
+		return specs.User{}, err
+	}
+	found, err := user.GetExecUser(name, nil, users, groups)
+	if err != nil {
+		return specs.User{}, fmt.Errorf("user %s: use numbers, or names from the container's /etc/passwd and /etc/group: %w", text.Quote(name), errdefs.ErrInvalidArgument)
+	}
+	u := specs.User{UID: uint32(found.Uid), GID: uint32(found.Gid), AdditionalGids: []uint32{uint32(found.Gid)}}
+	for _, gid := range found.Sgids {
+		if gid != found.Gid {
+			u.AdditionalGids = append(u.AdditionalGids, uint32(gid))
+		}
+	}
+	return u, nil
+}
+
+// userNames returns the names of the container's users by id, as far as they can be read.
+func (c *Container) userNames() map[int]string {
+	names := make(map[int]string)
+	if passwd, err := c.accounts("/etc/passwd"); err == nil {
+		_, _ = user.ParsePasswdFilter(passwd, func(u user.User) bool {
+			names[u.Uid] = cmp.Or(names[u.Uid], u.Name)
+			return false
+		})
+	}
+	return names
+}

@@ -1,0 +1,193 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/containerd/containerd/api/services/tasks/v1"
+	"github.com/containerd/errdefs/pkg/errgrpc"
+	"github.com/containerd/fifo"
+	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/worker/executor"
+)
+
+// hangUpGrace is the time between SIGHUP and SIGKILL.
+const hangUpGrace = 2 * time.Second
+
+// Config describes a command to start.
+type Config struct {
+	Ref
+	// Dir is made for its pipes, and removed with them.
+	Dir string
+	// Detached is for a command without input and output, which is never hung up.
+	TTY, Stdin, Detached bool
+	// Create makes the process without starting it. Delete frees it, and is also called
+	// when it could not be made.
+	Create func(context.Context, Stdio) error
+	Delete func(context.Context) error
+}
+
+// command is a process that was started for a session.
+type command struct {
+	Config
+	input
+	outlets []*outlet // stdout, and stderr if there is one
+	pid     int       // runc makes it the leader of a session and a process group
+	ended   atomic.Bool
+}
+
+// Start starts a command. ctx should not end half-way, as the shim goes on regardless.
+func Start(ctx context.Context, cfg Config) (executor.Process, error) {
+	c := &command{Config: cfg}
+	if err := c.start(ctx); err != nil {
+		c.ended.Store(true)
+		_ = c.Close(context.WithoutCancel(ctx))
+		return nil, classify(err)
+	}
+	return c, nil
+}
+
+func (c *command) start(ctx context.Context) error {
+	paths, err := makePipes(c.Config)
+	if err != nil {
+		return err
+	}
+	for _, path := range []string{paths.Stdout, paths.Stderr} {
+		if path == "" || c.Detached {
+			continue
+		}
+		o, err := openOutlet(path)
+		if err != nil {
+			return err
+		}
+		c.outlets = append(c.outlets, o)
+	}
+	if err := c.Create(ctx, paths); err != nil {
+		return err
+	}
+	started, err := c.Tasks.Start(ctx, &tasks.StartRequest{ContainerID: c.Container, ExecID: c.Exec})
+	if err != nil {
+		return errgrpc.ToNative(err)
+	}
+	if c.pid = int(started.GetPid()); c.pid <= 1 { // signals to its group would go to ours, or to all
+		return fmt.Errorf("containerd says that the process has the pid %d", c.pid)
+	}
+	if paths.Stdin == "" {
+		return nil
+	}
+	// This waits for the shim's end: input that is written and closed before would be lost.
+	if c.pipe, err = fifo.OpenFifo(ctx, paths.Stdin, unix.O_WRONLY, 0); err != nil {
+		return errors.Join(fmt.Errorf("open the input: %w", err), c.Signal(ctx, unix.SIGKILL))
+	}
+	return nil
+}
+
+// classify recognises that runc could not execute the program, which it tells only in words.
+func classify(err error) error {
+	_, rest, found := strings.Cut(err.Error(), `exec: "`)
+	if !found {
+		return err
+	}
+	return &executor.NotExecuted{
+		Reason:  `"` + strings.TrimSuffix(rest, ": unknown"),
+		Missing: strings.Contains(rest, "file not found") || strings.Contains(rest, "no such file"),
+	}
+}
+
+// CloseStdin implements executor.Process.
+func (c *command) CloseStdin(ctx context.Context) error {
+	if c.TTY || c.pipe == nil { // the shim would close the whole terminal
+		return nil
+	}
+	c.close()
+	_, err := c.Tasks.CloseIO(ctx, &tasks.CloseIORequest{ContainerID: c.Container, ExecID: c.Exec, Stdin: true})
+	return errgrpc.ToNative(err)
+}
+
+// Signal implements executor.Process. It goes to the process group, as Ctrl-C does.
+func (c *command) Signal(_ context.Context, sig syscall.Signal) error {
+	if c.ended.Load() {
+		return nil
+	}
+	if err := unix.Kill(-c.pid, sig); !errors.Is(err, unix.ESRCH) {
+		return err
+	}
+	return nil
+}
+
+// Wait implements executor.Process.
+func (c *command) Wait(ctx context.Context, out executor.Output) (int32, error) {
+	var copying sync.WaitGroup
+	emit := []func([]byte){out.Stdout, out.Stderr}
+	for i, o := range c.outlets {
+		copying.Go(func() { o.copyTo(emit[i]) })
+	}
+	code, err := c.exitStatus(ctx)
+	if err != nil && c.Detached {
+		return code, err
+	}
+	if err != nil {
+		code, err = c.hangUp(context.WithoutCancel(ctx))
+	}
+	c.ended.Store(true)
+	for _, o := range c.outlets {
+		o.end()
+	}
+	copying.Wait()
+	return code, err
+}
+
+// hangUp ends the command and what it has started, unless that has left its session.
+func (c *command) hangUp(ctx context.Context) (int32, error) {
+	ctx, cancel := context.WithTimeout(ctx, hangUpGrace+stepTimeout)
+	defer cancel()
+	grace, stop := context.WithTimeout(ctx, hangUpGrace)
+	defer stop()
+	c.signalSession(grace, unix.SIGHUP)
+	_, _ = c.exitStatus(grace)
+	c.signalSession(ctx, unix.SIGKILL)
+	return c.exitStatus(ctx)
+}
+
+// signalSession also reaches the jobs of a shell, which have process groups of their own.
+func (c *command) signalSession(ctx context.Context, sig syscall.Signal) {
+	groups := map[int]bool{c.pid: true}
+	pids, _ := c.Pids(ctx) // without containerd, the one group has to do
+	for _, pid := range pids {
+		session, errSession := unix.Getsid(pid)
+		group, errGroup := unix.Getpgid(pid)
+		if cmp.Or(errSession, errGroup) == nil && session == c.pid {
+			groups[group] = true
+		}
+	}
+	for group := range groups {
+		_ = unix.Kill(-group, sig)
+	}
+}
+
+// Close implements executor.Process.
+func (c *command) Close(ctx context.Context) error {
+	if !c.ended.Load() {
+		return nil // it was started detached, and is freed with its container
+	}
+	ctx, cancel := context.WithTimeout(ctx, freeTimeout)
+	defer cancel()
+	c.close()
+	for _, o := range c.outlets {
+		go o.discard()
+		defer o.file.Close()
+	}
+	return errors.Join(c.Delete(ctx), os.RemoveAll(c.Dir))
+}
+
+// freeTimeout is above the 10 s that a shim waits for pipes which others keep open.
+const freeTimeout = 15 * time.Second

@@ -1,0 +1,66 @@
+// Package session connects a user to a process that a shim of containerd runs: a
+// command in a container, a debug container, or a container's first process.
+package session
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/containerd/containerd/api/services/tasks/v1"
+	"github.com/containerd/errdefs"
+	"github.com/containerd/errdefs/pkg/errgrpc"
+
+	insidepb "github.com/muster/muster/proto/inside/v1"
+)
+
+const (
+	// stepTimeout bounds each call that is made after the user has gone.
+	stepTimeout = 5 * time.Second
+	// rewait is the pause before waiting again after containerd went away.
+	rewait = time.Second
+)
+
+// Ref names a process to containerd.
+type Ref struct {
+	// Tasks has the container's namespace as its default.
+	Tasks tasks.TasksClient
+	// Exec is empty for the first process of the container.
+	Container, Exec string
+}
+
+// Resize sets the size of the process's terminal, if it has one.
+func (r Ref) Resize(ctx context.Context, size *insidepb.Size) error {
+	_, err := r.Tasks.ResizePty(ctx, &tasks.ResizePtyRequest{ContainerID: r.Container, ExecID: r.Exec, Width: size.GetColumns(), Height: size.GetRows()})
+	return errgrpc.ToNative(err)
+}
+
+// Pids lists all processes of the container by their pids on the node.
+func (r Ref) Pids(ctx context.Context) (pids []int, err error) {
+	resp, err := r.Tasks.ListPids(ctx, &tasks.ListPidsRequest{ContainerID: r.Container})
+	if err != nil {
+		return nil, fmt.Errorf("list processes: %w", errgrpc.ToNative(err))
+	}
+	for _, p := range resp.GetProcesses() {
+		pids = append(pids, int(p.GetPid()))
+	}
+	return pids, nil
+}
+
+// exitStatus waits for the end of the process, also across a restart of containerd.
+func (r Ref) exitStatus(ctx context.Context) (int32, error) {
+	for {
+		resp, err := r.Tasks.Wait(ctx, &tasks.WaitRequest{ContainerID: r.Container, ExecID: r.Exec})
+		if err == nil {
+			return int32(resp.GetExitStatus()), nil
+		}
+		if !errdefs.IsUnavailable(err) && !errdefs.IsUnavailable(errgrpc.ToNative(err)) {
+			return -1, fmt.Errorf("wait for the process: %w", errgrpc.ToNative(err))
+		}
+		select {
+		case <-ctx.Done():
+			return -1, context.Cause(ctx)
+		case <-time.After(rewait):
+		}
+	}
+}

@@ -47,6 +47,8 @@ type Logs interface {
 type Config struct {
 	NodeID   string
 	Executor executor.Executor
+	// Freezer may be nil if no task is ever paused.
+	Freezer executor.Freezer
 	// State is the node's memory; the caller closes it after Run.
 	State *state.DB
 	Plane Plane

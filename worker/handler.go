@@ -126,7 +126,8 @@ func ahead(own, known *clusterpb.TaskStatus) bool {
 	if own.GetState() != known.GetState() {
 		return own.GetState() > known.GetState()
 	}
-	return own.GetUnready() != known.GetUnready() || own.GetState() == lifecycle.Starting && own.GetMessage() != known.GetMessage()
+	return own.GetUnready() != known.GetUnready() || own.GetPaused() != known.GetPaused() ||
+		own.GetState() == lifecycle.Starting && own.GetMessage() != known.GetMessage()
 }
 
 // Recorded implements agent.Handler.

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"maps"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -130,6 +131,13 @@ func (t *tasks) snapshot(id string) (s task.Snapshot) {
 		s = c.Snapshot()
 	}
 	return s
+}
+
+// Controllers returns the controllers of the node's tasks, by task id.
+func (w *Worker) Controllers() map[string]*task.Controller {
+	w.tasks.mu.Lock()
+	defer w.tasks.mu.Unlock()
+	return maps.Clone(w.tasks.byID)
 }
 
 func (t *tasks) has(id string) bool {

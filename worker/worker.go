@@ -82,7 +82,7 @@ func New(cfg Config) (*Worker, error) {
 func (w *Worker) newTasks(saved *state.Saved) *tasks {
 	t := &tasks{
 		cfg: task.Config{
-			Executor: w.cfg.Executor, Mesh: w.mesh, Log: w.cfg.Log,
+			Executor: w.cfg.Executor, Freezer: w.cfg.Freezer, Mesh: w.mesh, Log: w.cfg.Log,
 			Save: w.cfg.State.SaveStatus, Report: w.reports.Put,
 			Changed: func() { wake(w.mesh.due) },
 		},

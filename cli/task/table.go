@@ -80,9 +80,12 @@ func CurrentState(t *clusterpb.Task, now time.Time) string {
 		at = status.GetAt()
 	}
 	s := title(lifecycle.Name(status.GetState()))
-	if status.GetHealth().GetState() == clusterpb.HealthStatus_STATE_UNHEALTHY {
+	switch running := status.GetState() == lifecycle.Running; {
+	case status.GetHealth().GetState() == clusterpb.HealthStatus_STATE_UNHEALTHY:
 		s += " (unhealthy)"
-	} else if status.GetUnready() && status.GetState() == lifecycle.Running {
+	case running && status.GetPaused():
+		s += " (paused)"
+	case running && status.GetUnready():
 		s += " (not ready)"
 	}
 	if ago := render.Ago(at, now); ago != "" {
@@ -99,7 +102,7 @@ func CurrentState(t *clusterpb.Task, now time.Time) string {
 // it made room.
 func taskError(t *clusterpb.Task, noTrunc bool) render.Cell {
 	text := t.GetStatus().GetErr()
-	if t.GetStatus().GetUnready() {
+	if t.GetStatus().GetUnready() && !t.GetStatus().GetPaused() {
 		text = cmp.Or(t.GetStatus().GetMessage(), text)
 	}
 	text = strings.Join(strings.Fields(text), " ")

@@ -40,6 +40,7 @@ type Mesh interface {
 // Config is what the controllers of a node share.
 type Config struct {
 	Executor executor.Executor
+	Freezer  executor.Freezer
 	Mesh     Mesh
 	// Save remembers a status on this node; Report tells it to the managers.
 	// Neither may wait for a manager. They may keep the status.
@@ -63,6 +64,8 @@ type Controller struct {
 	unwanted, gone       chan struct{}
 	setUnwanted, setGone func()
 	ordered              chan struct{}
+	// pauses is read while the task is watched.
+	pauses chan pauseRequest
 
 	mu     sync.Mutex
 	task   *clusterpb.Task
@@ -89,6 +92,7 @@ func New(cfg Config, a *dispatchpb.TaskAssignment, status *clusterpb.TaskStatus)
 		cfg: cfg, id: t.GetId(), task: t, sources: a.GetSources(), status: withContainerState(t.GetSpec(), status),
 		log:     cfg.Log.With("task", t.GetId(), "service", t.GetServiceName()),
 		ordered: make(chan struct{}, 1), unwanted: make(chan struct{}), gone: make(chan struct{}),
+		pauses: make(chan pauseRequest),
 	}
 	c.memory = newMemory(func(s *clusterpb.TaskStatus) error { return cfg.Save(c.id, s) },
 		func() *clusterpb.TaskStatus { return c.Snapshot().Status })

@@ -161,6 +161,7 @@ func (c *Controller) finish(ctx context.Context, t *clusterpb.Task, next cluster
 		return
 	}
 	if !lifecycle.Ended(c.observed()) {
+		thawToStop(ctx, c)
 		c.end(ctx, t, next)
 	}
 	if ctx.Err() != nil {
@@ -184,7 +185,7 @@ func (c *Controller) end(ctx context.Context, t *clusterpb.Task, next clusterpb.
 		}
 	}
 	c.report(next, func(s *clusterpb.TaskStatus) {
-		s.Unready = false
+		s.Unready, s.Paused = false, false
 		if c.cause != nil && next != lifecycle.Shutdown {
 			s.Err, s.Failure = c.cause.Error(), failureOf(c.cause)
 		}

@@ -37,6 +37,9 @@ func obstacle(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (message string, f
 	if cause := recordedCause(s); cause != nil {
 		return "stopping: " + cmp.Or(cause.Error(), "the main container has completed"), true
 	}
+	if s.GetPaused() {
+		return "paused", true
+	}
 	if i, ok := pending(t, s); ok {
 		if i == 0 {
 			return "", true // the state of the task says it

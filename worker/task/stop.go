@@ -36,6 +36,7 @@ const (
 func (c *Controller) stop(ctx context.Context, t *clusterpb.Task, act action, next clusterpb.TaskState) {
 	c.processes[0].follow(ctx)
 	c.leave()
+	thawToStop(ctx, c)
 	if reached(t) && c.observed() == lifecycle.Running && !c.discarded() {
 		c.drain(ctx, t, act)
 	}

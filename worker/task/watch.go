@@ -25,9 +25,18 @@ type watcher struct {
 }
 
 // watch starts each container when its turn comes, and follows all of them until the
-// task has a cause to end or is unwanted.
+// task has a cause to end or is unwanted, or has been paused or unpaused.
 func (c *Controller) watch(ctx context.Context, t *clusterpb.Task) {
 	w := &watcher{Controller: c, of: t, events: make(chan func())}
+	w.refreeze(ctx)
+	if r := w.run(ctx); r != nil {
+		r.done <- w.setPaused(ctx, r.paused)
+	}
+}
+
+// run returns once no check runs any more, with the request that ended it, if one did.
+func (w *watcher) run(ctx context.Context) *pauseRequest {
+	c, t := w.Controller, w.of
 	defer w.wg.Wait()
 	watching, cancel := while(ctx, c.unwanted)
 	defer cancel()
@@ -51,8 +60,11 @@ func (c *Controller) watch(ctx context.Context, t *clusterpb.Task) {
 		case <-watching.Done():
 		case handle := <-w.events:
 			handle()
+		case r := <-c.pauses:
+			return &r
 		}
 	}
+	return nil
 }
 
 // post has the controller's goroutine call handle.
@@ -85,7 +97,7 @@ func (w *watcher) observe(ctx context.Context, i int) {
 		case <-ctx.Done():
 		}
 	})
-	if pod.At(w.of.GetSpec(), i).GetRole() != pod.Init {
+	if pod.At(w.of.GetSpec(), i).GetRole() != pod.Init && !w.Snapshot().Status.GetPaused() {
 		w.startChecks(ctx, i)
 	}
 }

@@ -1,0 +1,108 @@
+package task
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
+)
+
+const (
+	// freezeTimeout bounds freezing or thawing all containers of a task.
+	freezeTimeout = 20 * time.Second
+	// pauseNotice is the time that other nodes are given to hear that a task is paused.
+	pauseNotice = time.Second
+	// pauseDrain bounds how long its established connections may go on after that.
+	pauseDrain = 2 * time.Second
+)
+
+// pauseRequest asks the controller's goroutine to pause or unpause its task.
+type pauseRequest struct {
+	paused bool
+	done   chan<- error
+}
+
+// SetPaused freezes or thaws the task of a controller. A task that is not running, or is
+// stopping, is FailedPrecondition.
+func SetPaused(ctx context.Context, c *Controller, paused bool) error {
+	now := c.Snapshot()
+	refuse := func(state string) error {
+		return fmt.Errorf("task %s is %s: only a running one can be paused or unpaused: %w", pod.ShortName(now.Task), state, errdefs.ErrFailedPrecondition)
+	}
+	if state := now.Status.GetState(); state != lifecycle.Running {
+		return refuse(lifecycle.Name(state))
+	}
+	done := make(chan error, 1)
+	select {
+	case c.pauses <- pauseRequest{paused, done}:
+		return <-done
+	case <-c.unwanted:
+	case <-time.After(freezeTimeout): // it has failed, and managers have not noticed
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	return refuse("stopping")
+}
+
+// setPaused runs while no check does. The status says paused for all the time that a
+// process may be frozen, so a daemon that restarts checks none and forgets to thaw none.
+func (w *watcher) setPaused(ctx context.Context, paused bool) error {
+	if !paused {
+		err := eachRunning(ctx, w.Controller, w.cfg.Freezer.Thaw)
+		if err == nil {
+			w.update(func(s *clusterpb.TaskStatus) { s.Paused = false })
+		}
+		return err
+	}
+	served := w.Snapshot().Serving
+	w.update(func(s *clusterpb.TaskStatus) { s.Paused = true })
+	if served && reached(w.of) {
+		w.processes[0].within(ctx, pauseNotice)
+		w.idle(ctx, w.of, min(pauseDrain, spec.DrainTimeout(pod.Main(w.of.GetSpec()))))
+	}
+	if err := eachRunning(ctx, w.Controller, w.cfg.Freezer.Freeze); err != nil {
+		_ = w.setPaused(ctx, false) // failing that, it counts as paused
+		return fmt.Errorf("freeze task %s: %w", pod.ShortName(w.of), err)
+	}
+	return nil
+}
+
+// refreeze completes a pause that the daemon before may have left half done.
+func (w *watcher) refreeze(ctx context.Context) {
+	if !w.Snapshot().Status.GetPaused() {
+		return
+	}
+	if err := eachRunning(ctx, w.Controller, w.cfg.Freezer.Freeze); err != nil && ctx.Err() == nil {
+		w.log.Warn("a paused task may not be frozen", "err", err)
+	}
+}
+
+// thawToStop lets a paused task answer its connections and its stop signal.
+func thawToStop(ctx context.Context, c *Controller) {
+	if !c.Snapshot().Status.GetPaused() {
+		return
+	}
+	err := persist(ctx, forever, func(ctx context.Context) error { return eachRunning(ctx, c, c.cfg.Freezer.Thaw) })
+	if err != nil && ctx.Err() == nil {
+		c.log.Warn("cannot thaw a paused task: it will be killed", "err", err)
+	}
+}
+
+// eachRunning calls f for all containers that have not ended, and returns the first error.
+func eachRunning(ctx context.Context, c *Controller, f func(ctx context.Context, id string) error) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, freezeTimeout)
+	defer cancel()
+	for i, p := range c.processes {
+		if !pod.Ended(pod.StatusAt(c.Snapshot().Status, i)) {
+			err = cmp.Or(err, f(ctx, p.id))
+		}
+	}
+	return err
+}

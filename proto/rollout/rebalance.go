@@ -6,6 +6,8 @@ import (
 	"github.com/containerd/errdefs"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
 )
 
 // IsRebalancing reports whether tasks of the service are being moved to less loaded nodes.
@@ -16,16 +18,40 @@ func IsRebalancing(svc *clusterpb.Service) bool {
 // CheckRebalance tells why no rebalance of the service can begin now. An error is
 // errdefs.ErrFailedPrecondition.
 func CheckRebalance(svc *clusterpb.Service) error {
-	var why string
-	switch {
-	case svc.GetSpec().GetReplicated() == nil:
+	why := busy(svc)
+	if svc.GetSpec().GetReplicated() == nil {
 		why = "only tasks of a replicated service can move, not those of a global service or a job"
-	case !IsOver(svc.GetUpdate().GetState()):
-		why = "its rollout must be completed or rolled back first"
-	case IsRebalancing(svc):
-		why = "a rebalance is under way already"
-	default:
+	}
+	if why == "" {
 		return nil
 	}
 	return fmt.Errorf("cannot rebalance service %s: %s: %w", svc.GetSpec().GetName(), why, errdefs.ErrFailedPrecondition)
+}
+
+// CheckRestart tells why a task cannot be restarted now. svc is its service, or nil. An
+// error is errdefs.ErrFailedPrecondition.
+func CheckRestart(svc *clusterpb.Service, t *clusterpb.Task) error {
+	why := busy(svc)
+	switch {
+	case svc == nil || !lifecycle.Wanted(t):
+		why = "it has ended or is stopping"
+	case t.GetRun() > 0:
+		why = `it belongs to a job, which "muster service run" runs again`
+	case why == "":
+		return nil
+	}
+	return fmt.Errorf("cannot restart task %s: %s: %w", pod.ShortName(t), why, errdefs.ErrFailedPrecondition)
+}
+
+// busy tells what is replacing tasks of the service already, or "".
+func busy(svc *clusterpb.Service) string {
+	switch {
+	case !IsOver(svc.GetUpdate().GetState()):
+		return "its rollout must be completed or rolled back first"
+	case !IsRebalancing(svc):
+		return ""
+	case svc.GetRebalance().GetRestart() != "":
+		return "a task of the service is being restarted"
+	}
+	return "a rebalance is under way already"
 }

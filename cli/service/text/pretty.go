@@ -151,7 +151,7 @@ func (p layout) updateStatus(u *clusterpb.UpdateStatus, now time.Time) {
 func rebalanceStatus(p layout, s *clusterpb.Service) {
 	r, state := s.GetRebalance(), "completed"
 	switch {
-	case r == nil:
+	case r == nil || r.GetRestart() != "":
 		return
 	case rollout.IsRebalancing(s):
 		state = "moving"

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/muster/muster/manager/api/lookup"
+	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/credential"
@@ -16,16 +17,11 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Store is what the tasks' calls need of the replicated state.
-type Store interface {
-	State() *state.State
-}
-
 // Server implements TaskService.
 type Server struct {
 	controlpb.UnimplementedTaskServiceServer
 
-	Store Store
+	Store once.Store
 }
 
 var _ controlpb.TaskServiceServer = (*Server)(nil)

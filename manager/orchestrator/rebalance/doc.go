@@ -8,4 +8,7 @@
 // stopped. If it does not, it is removed and the rebalance ends. The scheduler
 // chooses each move when its turn has come, so there is no stored plan that could
 // go stale: all that a new leader needs is Service.rebalance.
+//
+// The restart of one task is such a move too, to wherever the scheduler places the
+// replacement. It is also for global services.
 package rebalance

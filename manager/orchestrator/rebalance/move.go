@@ -13,6 +13,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
@@ -43,19 +44,46 @@ func (p planner) next() []*raftpb.Change {
 	if why := dependency.Unmet(p.svc.GetSpec(), p.state); why != "" {
 		return p.end("a new task would be " + why)
 	}
+	if p.restarts() {
+		old, ok := p.state.Task(p.status.GetRestart())
+		if !ok || !lifecycle.Wanted(old) {
+			return p.end("the task has ended meanwhile")
+		}
+		return p.replace(old, "")
+	}
 	moves := scheduler.Moves(p.state, p.svc, 1, p.now)
 	if len(moves) == 0 {
 		return p.end("")
 	}
+	old, _ := p.state.Task(moves[0].GetTaskId())
+	return p.replace(old, moves[0].GetToNodeId())
+}
+
+// restarts reports whether the one move is the restart of a task.
+func (p planner) restarts() bool { return p.status.GetRestart() != "" }
+
+// replace begins to replace a task by one on that node, or on any if it is "".
+func (p planner) replace(old *clusterpb.Task, nodeID string) []*raftpb.Change {
 	slots := slot.Group(p.state.TasksOf(p.svc.GetId()))
-	s := slots[slices.IndexFunc(slots, func(s slot.Slot) bool { return s.Number == moves[0].GetSlot() })]
-	t := slot.Current(p.svc).Successor(p.id(), s, s.Serving(), p.now)
-	t.MoveTo, p.status.TaskId = moves[0].GetToNodeId(), t.GetId()
+	s := slots[slices.IndexFunc(slots, func(s slot.Slot) bool { return s.Number == old.GetSlot() })]
+	t := slot.Current(p.svc).Successor(p.id(), s, old, p.now)
+	t.MoveTo, p.status.TaskId = nodeID, t.GetId()
 	// The status comes first: if only a part is committed, no task is left unwatched.
-	if slot.Overlaps(p.svc) {
+	if slot.Overlaps(p.svc) && (!p.restarts() || mayShareNode(p.svc)) {
 		return append(p.record(), state.CreateTask(t))
 	}
-	return append(p.record(), stop(s.Serving()), state.CreateTask(slot.HoldBack(t)))
+	return append(p.record(), p.stop(old), state.CreateTask(slot.HoldBack(t)))
+}
+
+// mayShareNode reports whether a task and its replacement may run on one node. Two
+// databases must not write the same files, nor can two servers have one port of the node.
+// A service whose updates are start-first has said that it copes.
+func mayShareNode(svc *clusterpb.Service) bool {
+	t := svc.GetSpec().GetTask()
+	writes := slices.ContainsFunc(pod.Mounts(t), func(m *clusterpb.Mount) bool {
+		return !m.GetReadOnly() && (m.GetBind() != nil || m.GetVolume().GetVolume().GetName() != "")
+	})
+	return svc.GetSpec().GetUpdate().GetOrder() == clusterpb.UpdateConfig_ORDER_START_FIRST || !writes && network.Instead(t) != network.Host
 }
 
 // watch completes the move that t is the new task of, or gives it up.
@@ -69,11 +97,14 @@ func (p planner) watch(t *clusterpb.Task) (changes []*raftpb.Change, again time.
 			// Not kept as history: the restart policy would take it for the slot's last attempt.
 			changes = append(changes, slot.Desire(t, lifecycle.Remove, "its move was given up"))
 		}
-		return append(changes, p.end(fmt.Sprintf("moving %s: %s", pod.ShortName(t), failure))...), 0
+		if !p.restarts() {
+			failure = fmt.Sprintf("moving %s: %s", pod.ShortName(t), failure)
+		}
+		return append(changes, p.end(failure)...), 0
 	case wait > 0:
 		return nil, wait
 	case beside:
-		changes = append(changes, stop(old))
+		changes = append(changes, p.stop(old))
 	}
 	p.status.Moved++
 	p.status.TaskId = ""
@@ -102,7 +133,10 @@ func (p planner) trial(t *clusterpb.Task) (wait time.Duration, failure string) {
 	return wait, ""
 }
 
-func stop(old *clusterpb.Task) *raftpb.Change {
+func (p planner) stop(old *clusterpb.Task) *raftpb.Change {
+	if p.restarts() {
+		return slot.Desire(old, lifecycle.Shutdown, "restarted")
+	}
 	return slot.Desire(old, lifecycle.Shutdown, "moved to another node")
 }
 

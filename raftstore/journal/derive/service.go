@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
 )
 
 func serviceSubject(svc *clusterpb.Service) subject {
@@ -65,6 +66,12 @@ func specChanges(old, now *clusterpb.Service) attributes {
 func rebalanceEvents(d *diff, s subject, old, now *clusterpb.Service) {
 	r := now.GetRebalance()
 	switch was, is := rollout.IsRebalancing(old), rollout.IsRebalancing(now); {
+	case r.GetRestart() != "":
+		if t := latest(d, r.GetRestart(), (*state.State).Task); t != nil && is && !was {
+			d.add(taskSubject(d, t), "restart", "", nil)
+		} else if t != nil && was && r.GetErr() != "" {
+			d.add(taskSubject(d, t), "restart: failed", r.GetErr(), nil)
+		}
 	case is && !was:
 		d.add(s, "rebalance: started", "", attributes{"planned": number(r.GetPlanned())})
 	case was && !is:

@@ -37,6 +37,9 @@ const layers = `
 	proto/* < proto/usage < PROTO;
 
 	# What is about no part of a cluster.
+	NOTHING < internal/thread;
+	internal/text, internal/thread < internal/archive < worker/*, cli/*;
+	NOTHING < internal/chunk < worker/*, manager/api/*, cli/command;
 	NOTHING < internal/boltfile < raftstore, worker/*;
 	NOTHING < internal/histogram < raftstore, ingress/dns;
 	NOTHING < internal/quota < dispatcher/listen, ingress/gossip;
@@ -84,7 +87,8 @@ const layers = `
 	dispatcher/agent, ingress, ingress/dns/names < worker;
 	NOTHING < worker/init;
 	worker/*, ingress < worker/examine < cli/daemon/node;
-	internal/text < worker/volumes/archive < worker/*;
+	worker/task < worker/inside < cli/daemon/node;
+	worker/* < worker/executor/enter, worker/executor/session < worker/executor/containerd;
 	NOTHING < worker/executor/program < worker/executor/containerd;
 	PROTO < worker/executor/confinement, worker/executor/userns < worker/executor/containerd;
 

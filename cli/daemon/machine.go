@@ -59,6 +59,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		Plane:    plane,
 		Names:    names,
 		Executor: x,
+		Inside:   containerd.Inside(x),
 		Trace:    ingress.Trace{Plane: plane},
 		Images:   r.images,
 		Meter:    meter.New(r.cfg.CgroupParent),

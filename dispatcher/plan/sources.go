@@ -70,6 +70,11 @@ func (s *sources) of(nodeID string, tasks map[string]*clusterpb.Task) map[string
 	return byTask
 }
 
+// ImageSource returns the other nodes from which a node can fetch an image, or nil.
+func ImageSource(nodes iter.Seq[*clusterpb.Node], nodeID, ref string) *dispatchpb.ImageSource {
+	return newSources(nodes).lookup(nodeID, ref)
+}
+
 func sameSources(a, b []*dispatchpb.ImageSource) bool {
 	return slices.EqualFunc(a, b, func(a, b *dispatchpb.ImageSource) bool { return a == b || proto.Equal(a, b) })
 }

@@ -16,6 +16,7 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/worker/describe"
+	"github.com/muster/muster/worker/executor/executortest"
 	"github.com/muster/muster/worker/trouble"
 	"github.com/muster/muster/worker/volumes"
 )
@@ -39,6 +40,7 @@ func (l *life) machine(applied, named func(index uint64)) (*node.Machine, error)
 			fake: n.Runtime, volumes: kept, dead: l.host.dead, signal: func(t *clusterpb.Task) { n.cluster.signalled(n, t) },
 			fetch: kept.Fetch, hostname: n.Name,
 		},
+		Inside:   executortest.Inside{Fake: n.Runtime, Dir: filepath.Join(n.dir, "containers")},
 		Volumes:  kept,
 		Logs:     journal{n},
 		Describe: l.describeMachine,

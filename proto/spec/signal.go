@@ -16,7 +16,7 @@ const maxSignal = 64
 func Signal(name string) (syscall.Signal, error) {
 	s, err := signal.ParseSignal(name)
 	if err != nil || s < 1 || s > maxSignal {
-		return 0, invalid("stop signal %s: use a name such as SIGTERM or a number from 1 to %d", text.Quote(name), maxSignal)
+		return 0, invalid("signal %s: use a name such as SIGTERM or a number from 1 to %d", text.Quote(name), maxSignal)
 	}
 	return s, nil
 }

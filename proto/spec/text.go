@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"fmt"
 	"maps"
 	"net/netip"
 	"regexp"
@@ -139,7 +140,7 @@ func validateWords(c *clusterpb.ContainerSpec) error {
 	}
 	if s := c.GetStopSignal(); s != "" {
 		if _, err := Signal(s); err != nil {
-			return err
+			return fmt.Errorf("stop %w", err)
 		}
 	}
 	return nil

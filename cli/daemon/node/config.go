@@ -137,6 +137,8 @@ type Machine struct {
 	// Plane is the data plane, Executor runs tasks that are attached to it.
 	Plane    Plane
 	Executor executor.Executor
+	// Inside lets users into those tasks.
+	Inside executor.Inside
 	// Trace finds out what becomes of connections of its tasks.
 	Trace Trace
 	// Names is what tasks look up names by; nil when they cannot.

@@ -24,6 +24,7 @@ import (
 	"github.com/muster/muster/raftstore/transport"
 	"github.com/muster/muster/worker"
 	"github.com/muster/muster/worker/audit"
+	"github.com/muster/muster/worker/inside"
 	"github.com/muster/muster/worker/state"
 	"github.com/muster/muster/worker/stats"
 )
@@ -42,6 +43,7 @@ type member struct {
 	store   *raftstore.Store // nil on workers
 	manager *manager.Manager // nil on workers
 	worker  *worker.Worker
+	inside  *inside.Server
 	machine *Machine
 	gossip  *gossiper
 	events  *audit.Recorder
@@ -159,6 +161,7 @@ func (m *member) assembleWorker() (*state.DB, error) {
 		return nil, errors.Join(err, db.Close())
 	}
 	m.stats = stats.New(stats.Config{NodeName: m.node.cfg.Name, Tasks: m.worker.Observed, Meter: m.machine.Meter, Log: m.log.With("part", "stats")})
+	m.inside = &inside.Server{Runtime: m.machine.Inside, Controllers: m.worker.Controllers, Record: m.events.Record, Log: m.log.With("part", "inside")}
 	return db, nil
 }
 
@@ -179,6 +182,7 @@ func (m *member) run(ctx context.Context) error {
 	base.Go(func() error { return serve(inner, server, calls) })
 	base.Go(func() error { return serve(inner, strangers, asked) })
 	g.Go(func() error { return m.targets.Run(gctx) })
+	g.Go(func() error { return m.inside.Run(gctx) })
 	g.Go(func() error { return m.machine.Run(gctx) })
 	g.Go(func() error { return m.machine.Troubles.Run(gctx) })
 	g.Go(func() error { return m.machine.Plane.Run(gctx) })

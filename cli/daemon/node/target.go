@@ -1,20 +1,28 @@
 package node
 
 import (
+	"context"
 	"fmt"
+	"iter"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/dispatcher/plan"
 	"github.com/muster/muster/manager/forward"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/image"
+	insidepb "github.com/muster/muster/proto/inside/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"
+	"github.com/muster/muster/worker/inside"
 )
 
 // registerTargets registers what this node answers to calls that name it,
 // whether they come from its own socket or through a manager.
 func registerTargets(s grpc.ServiceRegistrar, m *member) {
+	insidepb.RegisterFinderServiceServer(s, finder(m))
+	insidepb.RegisterInsideServiceServer(s, m.inside)
 	statspb.RegisterStatsServiceServer(s, m.stats)
 	nodepb.RegisterTraceServiceServer(s, tracing{machine: m.machine})
 	registerWhy(s, m)
@@ -41,4 +49,33 @@ func route(m *member, kind error) grpc.StreamHandler {
 		return n, nil
 	}
 	return relay.Handler(m.manager.Handler())
+}
+
+// finder resolves the names of tasks and images by what this node knows.
+func finder(m *member) inside.Finder {
+	if m.store == nil {
+		return inside.Finder{
+			Tasks: m.inside.Tasks, Scope: " on this worker, which reaches only its own tasks",
+			Hostname: func(string) string { return m.node.cfg.Name },
+		}
+	}
+	return inside.Finder{
+		Tasks: func() iter.Seq[*clusterpb.Task] { return m.store.State().Tasks() },
+		Hostname: func(nodeID string) string {
+			n, _ := m.store.State().Node(nodeID)
+			return n.GetDescription().GetHostname()
+		},
+		Image: func(ctx context.Context, r *insidepb.FindImageRequest) (*insidepb.Image, error) {
+			now, name := m.store.State(), r.GetImage()
+			if ref, err := image.Parse(name); err != nil || !ref.IsPinned() {
+				resolved, err := m.node.cfg.Images.Resolve(ctx, now, name, r.GetRegistryAuth())
+				if err != nil {
+					return nil, err
+				}
+				name = resolved.GetPinned()
+			}
+			from := plan.ImageSource(now.Nodes(), r.GetNodeId(), name)
+			return &insidepb.Image{Reference: name, Digest: from.GetDigest(), Addrs: from.GetAddrs(), Loaded: from.GetLoaded()}, nil
+		},
+	}
 }

@@ -21,6 +21,7 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 	cfg := worker.Config{
 		NodeID:   m.identity().NodeID,
 		Executor: m.machine.Executor,
+		Freezer:  m.machine.Inside,
 		State:    db,
 		Plane:    m.machine.Plane,
 		Names:    m.machine.Names,

@@ -1,0 +1,72 @@
+package inside
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"path"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/text"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+	"github.com/muster/muster/proto/spec"
+)
+
+func invalid(format string, args ...any) error {
+	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), errdefs.ErrInvalidArgument)
+}
+
+// checkStart refuses a session that no container could have.
+func checkStart(start *insidepb.Start) error {
+	exec, debug := start.GetExec(), start.GetDebug()
+	switch args := exec.GetCommand().GetArgs(); {
+	case start.GetKind() == nil:
+		return invalid("a session begins with a start of exec, attach or debug")
+	case exec != nil && (len(args) == 0 || args[0] == ""):
+		return invalid("exec needs a command")
+	case exec.GetDetached() && start.GetStdin():
+		return invalid("a detached command has no input")
+	case debug != nil && debug.GetImage().GetReference() == "":
+		return invalid("debug needs an image")
+	}
+	return cmp.Or(checkCommand(commandOf(start)), checkSize(start.GetSize()))
+}
+
+// commandOf returns nil for a session that attaches.
+func commandOf(start *insidepb.Start) *insidepb.Command {
+	return cmp.Or(start.GetExec().GetCommand(), start.GetDebug().GetCommand())
+}
+
+func checkCommand(c *insidepb.Command) error {
+	if c.GetDir() != "" && !path.IsAbs(c.GetDir()) {
+		return invalid("working directory %s: use an absolute path", text.Quote(c.GetDir()))
+	}
+	for _, entry := range c.GetEnv() {
+		if strings.Index(entry, "=") < 1 {
+			return invalid("environment variable %s: use KEY=VALUE", text.Quote(entry))
+		}
+	}
+	return nil
+}
+
+func checkSize(s *insidepb.Size) error {
+	if max(s.GetColumns(), s.GetRows()) > math.MaxUint16 {
+		return invalid("terminal size %dx%d: at most %d each way", s.GetColumns(), s.GetRows(), math.MaxUint16)
+	}
+	return nil
+}
+
+// admits refuses a session that this container cannot have.
+func (c container) admits(start *insidepb.Start) error {
+	switch attach := start.GetAttach() != nil; {
+	case start.GetDebug() != nil:
+		return nil // it has a cgroup of its own, which is not frozen
+	case attach && !spec.KeepsLogs(c.task.GetSpec()):
+		return fmt.Errorf("cannot attach to %s: with the log driver none its output goes nowhere: %w", c, errdefs.ErrFailedPrecondition)
+	case attach && start.GetStdin() && !c.spec.GetStdin():
+		return fmt.Errorf("%s has no input: its service was not created with --stdin: %w", c, errdefs.ErrFailedPrecondition)
+	}
+	return c.checkNotPaused()
+}

@@ -1,0 +1,86 @@
+package inside
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/internal/archive"
+	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/text"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+)
+
+// withRoot calls f with a container's files, and names container and path in its error.
+func (s *Server) withRoot(ctx context.Context, id, path string, f func(container, archive.Root) error) error {
+	c, err := s.running(id)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, runtimeTimeout)
+	defer cancel()
+	root, err := s.Runtime.Root(ctx, c.id)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	if err = f(c, root); err == nil {
+		return nil
+	}
+	if err = fmt.Errorf("%s:%s: %w", c, path, err); errors.Is(err, fs.ErrNotExist) {
+		return errdefs.ErrNotFound.WithMessage(err.Error())
+	}
+	return errdefs.ErrFailedPrecondition.WithMessage(err.Error())
+}
+
+// StatPath describes a file of a container.
+func (s *Server) StatPath(ctx context.Context, r *insidepb.StatPathRequest) (*insidepb.StatPathResponse, error) {
+	var info fs.FileInfo
+	err := s.withRoot(ctx, r.GetContainerId(), r.GetPath(), func(_ container, root archive.Root) (err error) {
+		info, err = root.Stat(r.GetPath(), r.GetFollow())
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &insidepb.StatPathResponse{Mode: uint32(info.Mode()), SizeBytes: info.Size(), ModifiedAt: timestamppb.New(info.ModTime())}, nil
+}
+
+// ReadArchive streams a file or a directory of a container.
+func (s *Server) ReadArchive(r *insidepb.ReadArchiveRequest, stream insidepb.InsideService_ReadArchiveServer) error {
+	if r.GetName() == ".." || strings.Contains(r.GetName(), "/") {
+		return invalid(`name %s: use one element of a path, or "."`, text.Quote(r.GetName()))
+	}
+	ctx := stream.Context()
+	return s.withRoot(ctx, r.GetContainerId(), r.GetPath(), func(c container, root archive.Root) error {
+		s.record(ctx, c, "archive-path", "path", r.GetPath())
+		return chunk.Send(func(data []byte) error { return stream.Send(&insidepb.ReadArchiveResponse{Data: data}) },
+			func(w io.Writer) error { return root.Pack(w, r.GetPath(), r.GetName(), r.GetFollow()) })
+	})
+}
+
+// WriteArchive unpacks an archive in a container.
+func (s *Server) WriteArchive(stream insidepb.InsideService_WriteArchiveServer) error {
+	r, err := first(stream.Recv)
+	if err != nil {
+		return err
+	}
+	if r.GetPath() == "" || len(r.GetData()) > 0 {
+		return invalid("the first message of an archive has a path and no data")
+	}
+	ctx := stream.Context()
+	err = s.withRoot(ctx, r.GetContainerId(), r.GetPath(), func(c container, root archive.Root) error {
+		s.record(ctx, c, "extract-to-dir", "path", r.GetPath())
+		return root.Unpack(ctx, chunk.Receive(stream.Recv), r.GetPath(), archive.UnpackOptions{KeepOwners: r.GetKeepOwners()})
+	})
+	if err != nil {
+		return err
+	}
+	return stream.SendAndClose(&insidepb.WriteArchiveResponse{})
+}

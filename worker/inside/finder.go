@@ -1,0 +1,106 @@
+package inside
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+)
+
+// Finder implements FinderService.
+type Finder struct {
+	insidepb.UnimplementedFinderServiceServer
+
+	// Tasks are those that this node knows of. Scope is added to the error for a name that
+	// is not among them.
+	Tasks func() iter.Seq[*clusterpb.Task]
+	Scope string
+	// Hostname returns the name of a node.
+	Hostname func(nodeID string) string
+	// Image resolves an image. If it is nil, nodes take their own copy or the registry's.
+	Image func(context.Context, *insidepb.FindImageRequest) (*insidepb.Image, error)
+}
+
+// FindImage tells which content an image stands for and where a node can fetch it.
+func (f Finder) FindImage(ctx context.Context, r *insidepb.FindImageRequest) (*insidepb.FindImageResponse, error) {
+	if f.Image == nil {
+		return &insidepb.FindImageResponse{Image: &insidepb.Image{Reference: r.GetImage()}}, nil
+	}
+	image, err := f.Image(ctx, r)
+	return &insidepb.FindImageResponse{Image: image}, err
+}
+
+// FindContainer finds the container that a user names.
+func (f Finder) FindContainer(_ context.Context, r *insidepb.FindContainerRequest) (*insidepb.FindContainerResponse, error) {
+	name, container, _ := strings.Cut(r.GetTarget(), ":")
+	named := pod.Named(f.Tasks(), name, f.Hostname)
+	if len(named) == 0 {
+		return nil, errdefs.ErrNotFound.WithMessage("no task, and no service with tasks, is called " + text.Quote(name) + f.Scope)
+	}
+	t, err := choose(named, name, r.GetExact())
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, c := range t.GetSpec().GetContainers() {
+		if pod.ContainerName(c) == cmp.Or(container, pod.MainName) {
+			return &insidepb.FindContainerResponse{
+				NodeId: t.GetNodeId(), TaskId: t.GetId(), ContainerId: pod.ContainerID(t.GetId(), c.GetName()),
+				Name: pod.ShortName(t), Tty: c.GetTty(), Stdin: c.GetStdin(),
+			}, nil
+		}
+		names = append(names, pod.ContainerName(c))
+	}
+	return nil, fmt.Errorf("container %s: task %s has %s: %w", text.Quote(container), pod.ShortName(t), strings.Join(names, ", "), errdefs.ErrInvalidArgument)
+}
+
+// choose picks one of the tasks that a name stands for. While nothing changes it picks
+// the same one, so that a user's commands see each other's effects.
+func choose(tasks []*clusterpb.Task, name string, exact bool) (*clusterpb.Task, error) {
+	if len(tasks) > 1 && name != tasks[0].GetServiceName() && strings.HasPrefix(tasks[0].GetId(), name) {
+		return nil, fmt.Errorf("task %s is ambiguous: %d match; use the whole id: %w", text.Quote(name), len(tasks), errdefs.ErrInvalidArgument)
+	}
+	best := slices.MinFunc(tasks, func(a, b *clusterpb.Task) int {
+		return cmp.Or(cmp.Compare(fitness(b), fitness(a)), cmp.Compare(a.GetSlot(), b.GetSlot()), lifecycle.NewestFirst(a, b))
+	})
+	switch {
+	case fitness(best) == unreachable:
+		return nil, fmt.Errorf("task %s is not running: its state is %s: %w", pod.ShortName(best), lifecycle.Name(best.GetStatus().GetState()), errdefs.ErrFailedPrecondition)
+	case exact && slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool { return lifecycle.Wanted(t) && t.GetSlot() != best.GetSlot() }):
+		return nil, fmt.Errorf("service %s has several tasks: name one, such as %s: %w", best.GetServiceName(), pod.ShortName(best), errdefs.ErrInvalidArgument)
+	}
+	return best, nil
+}
+
+// How fit a task is to be chosen.
+const (
+	unreachable = iota
+	stopping
+	preparing
+	started
+	serving
+)
+
+func fitness(t *clusterpb.Task) int {
+	switch state := t.GetStatus().GetState(); {
+	case t.GetNodeId() == "" || lifecycle.Ended(state):
+		return unreachable
+	case !lifecycle.Wanted(t):
+		return stopping
+	case state < lifecycle.Starting:
+		return preparing
+	case !lifecycle.Serving(t):
+		return started
+	}
+	return serving
+}

@@ -1,0 +1,91 @@
+package inside
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/proto/call"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/port"
+	"github.com/muster/muster/worker/executor"
+)
+
+// ForwardPort carries one TCP connection into a task.
+func (s *Server) ForwardPort(stream insidepb.InsideService_ForwardPortServer) error {
+	r, err := first(stream.Recv)
+	if err != nil {
+		return err
+	}
+	if r.GetPort() == 0 || r.GetPort() > port.Max || len(r.GetData()) > 0 {
+		return invalid("port %d: the first message has a port from 1 to %d and no data", r.GetPort(), port.Max)
+	}
+	conn, err := s.dial(stream.Context(), r.GetContainerId(), strconv.Itoa(int(r.GetPort())))
+	if err != nil {
+		return err
+	}
+	context.AfterFunc(stream.Context(), func() { _ = conn.Close() }) // also when this returns
+	written := make(chan error, 1)
+	go func() {
+		_, err := io.Copy(conn, chunk.Receive(stream.Recv))
+		_ = conn.CloseWrite()
+		written <- err
+	}()
+	client := chunk.Writer(func(data []byte) error { return stream.Send(&insidepb.ForwardPortResponse{Data: data}) })
+	if _, err := io.Copy(client, conn); err != nil {
+		return err
+	}
+	return cmp.Or(stream.Send(&insidepb.ForwardPortResponse{Eof: true}), <-written)
+}
+
+// dial tries loopback and then the task's addresses: a program may listen on any one.
+func (s *Server) dial(ctx context.Context, id, number string) (executor.Conn, error) {
+	c, err := s.running(id)
+	if err := cmp.Or(err, c.checkNotPaused()); err != nil {
+		return nil, err
+	}
+	if s.forwards.add(call.From(ctx).String() + " " + id + " " + number) {
+		s.record(ctx, c, "port-forward", "port", number)
+	}
+	ctx, cancel := context.WithTimeout(ctx, runtimeTimeout)
+	defer cancel()
+	for _, ip := range append([]string{"127.0.0.1", "::1"}, network.Addresses(c.task.GetAttachments())...) {
+		conn, errDial := s.Runtime.Dial(ctx, id, net.JoinHostPort(ip, number))
+		if errDial == nil {
+			return conn, nil
+		}
+		err = cmp.Or(err, errDial)
+	}
+	return nil, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("port %s of %s: %v", number, c, err))
+}
+
+// recent keeps a browser's many connections from pushing other events out.
+type recent struct {
+	mu    sync.Mutex
+	since map[string]time.Time
+}
+
+// add reports whether the key is new within the last minute.
+func (r *recent) add(key string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.since, func(_ string, t time.Time) bool { return time.Since(t) >= time.Minute })
+	if _, known := r.since[key]; known {
+		return false
+	}
+	if r.since == nil {
+		r.since = make(map[string]time.Time)
+	}
+	r.since[key] = time.Now()
+	return true
+}

@@ -1,0 +1,183 @@
+// Package inside answers the calls with which users reach into the running tasks of a
+// node: exec, attach, debug, cp, port-forward, top, kill and pause. See DESIGN.md.
+package inside
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"log/slog"
+	"strconv"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/worker/executor"
+	"github.com/muster/muster/worker/task"
+)
+
+// runtimeTimeout bounds a question to a runtime that hangs.
+const runtimeTimeout = 30 * time.Second
+
+// Server implements InsideService.
+type Server struct {
+	insidepb.UnimplementedInsideServiceServer
+
+	Runtime executor.Inside
+	// Controllers returns those of the node's tasks, by task id.
+	Controllers func() map[string]*task.Controller
+	// Record makes an event of what the caller in ctx did to a task. It does not block.
+	Record func(ctx context.Context, taskID, action string, attributes map[string]string)
+	Log    *slog.Logger
+
+	sessions sessions
+	forwards recent
+}
+
+// Run removes what the sessions of an earlier daemon have left. When ctx is done it hangs
+// up all sessions.
+func (s *Server) Run(ctx context.Context) error {
+	_, err := backoff.Retry(ctx, func() (struct{}, error) { return struct{}{}, s.Runtime.Sweep(ctx, s.sessions.has) })
+	if err != nil && ctx.Err() == nil {
+		s.Log.WarnContext(ctx, "cannot remove old debug containers", "err", err)
+	}
+	<-ctx.Done()
+	s.sessions.shutDown()
+	return nil
+}
+
+// Tasks yields the node's tasks as the node itself sees them.
+func (s *Server) Tasks() iter.Seq[*clusterpb.Task] {
+	return func(yield func(*clusterpb.Task) bool) {
+		for _, c := range s.Controllers() {
+			if !yield(observed(c)) {
+				return
+			}
+		}
+	}
+}
+
+func observed(c *task.Controller) *clusterpb.Task {
+	now := c.Snapshot()
+	t := proto.CloneOf(now.Task)
+	t.Status = now.Status
+	return t
+}
+
+// container is a running container of one of the node's tasks.
+type container struct {
+	id   string
+	task *clusterpb.Task
+	spec *clusterpb.ContainerSpec
+}
+
+// String names it as users do.
+func (c container) String() string {
+	if c.spec.GetName() == "" {
+		return pod.ShortName(c.task)
+	}
+	return pod.ShortName(c.task) + ":" + c.spec.GetName()
+}
+
+// checkNotPaused refuses what would hang in a frozen container.
+func (c container) checkNotPaused() error {
+	if c.task.GetStatus().GetPaused() {
+		return fmt.Errorf("task %[1]s is paused: run \"muster unpause %[1]s\" first: %w", pod.ShortName(c.task), errdefs.ErrFailedPrecondition)
+	}
+	return nil
+}
+
+// running finds a container. No id reaches the runtime that has not passed here.
+func (s *Server) running(id string) (container, error) {
+	var t *clusterpb.Task
+	if controller := s.Controllers()[pod.TaskID(id)]; controller != nil {
+		t = observed(controller)
+	}
+	for i, one := range t.GetSpec().GetContainers() {
+		if pod.ContainerID(t.GetId(), one.GetName()) != id {
+			continue
+		}
+		c := container{id, t, one}
+		switch status := pod.StatusAt(t.GetStatus(), i); {
+		case status.GetState() == pod.Waiting:
+			return c, fmt.Errorf("%s has not started: %w", c, errdefs.ErrFailedPrecondition)
+		case pod.Ended(status):
+			return c, fmt.Errorf("%s has ended: %w", c, errdefs.ErrFailedPrecondition)
+		}
+		return c, nil
+	}
+	return container{}, errdefs.ErrNotFound.WithMessage("this node has no container " + text.Quote(id))
+}
+
+// record makes an event. The attributes are keys and values in turn.
+func (s *Server) record(ctx context.Context, c container, action string, attributes ...string) {
+	all := make(map[string]string)
+	for i := 0; i+1 < len(attributes); i += 2 {
+		all[attributes[i]] = attributes[i+1]
+	}
+	if c.spec.GetName() != "" {
+		all["container"] = c.spec.GetName()
+	}
+	s.Record(ctx, c.task.GetId(), action, all)
+}
+
+// first receives the message that opens a stream, and checks it as the gate checks requests.
+func first[M proto.Message](recv func() (M, error)) (M, error) {
+	m, err := recv()
+	if err != nil {
+		return m, err
+	}
+	return m, text.Check(m)
+}
+
+// ListProcesses lists a container's processes.
+func (s *Server) ListProcesses(ctx context.Context, r *insidepb.ListProcessesRequest) (*insidepb.ListProcessesResponse, error) {
+	c, err := s.running(r.GetContainerId())
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, runtimeTimeout)
+	defer cancel()
+	s.record(ctx, c, "top")
+	return s.Runtime.Processes(ctx, c.id)
+}
+
+// KillContainer sends a signal to a container's first process.
+func (s *Server) KillContainer(ctx context.Context, r *insidepb.KillContainerRequest) (*insidepb.KillContainerResponse, error) {
+	sig, err := spec.Signal(r.GetSignal())
+	if err != nil {
+		return nil, err
+	}
+	c, err := s.running(r.GetContainerId())
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, runtimeTimeout)
+	defer cancel()
+	s.record(ctx, c, "kill", "signal", strconv.Itoa(int(sig)))
+	return &insidepb.KillContainerResponse{}, s.Runtime.Kill(ctx, c.id, sig)
+}
+
+// PauseTask freezes or thaws a task.
+func (s *Server) PauseTask(ctx context.Context, r *insidepb.PauseTaskRequest) (*insidepb.PauseTaskResponse, error) {
+	c := s.Controllers()[r.GetTaskId()]
+	if c == nil {
+		return nil, errdefs.ErrNotFound.WithMessage("this node has no task " + text.Quote(r.GetTaskId()))
+	}
+	if err := task.SetPaused(ctx, c, r.GetPaused()); err != nil {
+		return nil, err
+	}
+	action := "unpause"
+	if r.GetPaused() {
+		action = "pause"
+	}
+	s.Record(ctx, r.GetTaskId(), action, nil)
+	return &insidepb.PauseTaskResponse{}, nil
+}

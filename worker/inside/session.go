@@ -1,0 +1,196 @@
+package inside
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/id"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/worker/executor"
+)
+
+// maxReason bounds why a program was not executed, in bytes.
+const maxReason = 1 << 10
+
+// session is a user's connection to a process. It outlives its call if the user detaches.
+type session struct {
+	server *Server
+	id     string
+	in     container
+	start  *insidepb.Start
+	out    output
+	hangUp context.CancelFunc
+
+	process executor.Process
+	started atomic.Bool // process is set
+}
+
+// OpenSession connects the caller to a process.
+func (s *Server) OpenSession(stream insidepb.InsideService_OpenSessionServer) error {
+	r, err := first(stream.Recv)
+	if err != nil {
+		return err
+	}
+	if err := checkStart(r.GetStart()); err != nil {
+		return err
+	}
+	c, err := s.running(r.GetStart().GetContainerId())
+	if err != nil {
+		return err
+	}
+	if err := c.admits(r.GetStart()); err != nil {
+		return err
+	}
+	one := &session{server: s, id: id.New(), in: c, start: r.GetStart(), out: output{stream: stream, lastProgress: time.Now()}}
+	defer one.out.close()
+	ended, err := one.open(stream.Context())
+	if failure, ok := errors.AsType[*executor.NotExecuted](err); ok {
+		one.out.exit(&insidepb.Exit{Code: failure.Code(), Err: text.Clean(failure.Reason, maxReason)})
+		return nil
+	}
+	if err != nil || one.start.GetExec().GetDetached() {
+		return err
+	}
+	return one.converse(stream, ended)
+}
+
+// open starts the process. ended receives once all of its output and its exit were sent.
+func (s *session) open(ctx context.Context) (_ <-chan error, err error) {
+	var life context.Context
+	life, s.hangUp = context.WithCancel(context.WithoutCancel(ctx))
+	if err := s.server.sessions.add(s); err != nil {
+		return nil, err
+	}
+	if s.process, err = s.server.Runtime.Open(ctx, s.id, s.start, s.out.progress); err != nil {
+		s.server.sessions.remove(s)
+		return nil, err
+	}
+	s.started.Store(true)
+	s.recordStart(ctx)
+	if size := s.start.GetSize(); s.attaches() && size != nil {
+		_ = s.process.Resize(ctx, size) // usable all the same
+	}
+	s.out.send(&insidepb.OpenSessionResponse{Kind: &insidepb.OpenSessionResponse_SessionId{SessionId: s.id}})
+	ended := make(chan error, 1)
+	go func() {
+		defer s.server.sessions.remove(s)
+		ended <- s.wait(life)
+		if err := s.process.Close(context.WithoutCancel(life)); err != nil && !errdefs.IsNotFound(err) {
+			s.server.Log.WarnContext(life, "cannot free the process of a session", "container", s.in.id, "err", err)
+		}
+	}()
+	return ended, nil
+}
+
+func (s *session) attaches() bool { return s.start.GetAttach() != nil }
+
+// recordStart names the program only: arguments and variables may hold passwords.
+func (s *session) recordStart(ctx context.Context) {
+	cmd, attributes := commandOf(s.start), []string{"execID", s.id}
+	if cmd.GetUser() != "" {
+		attributes = append(attributes, "user", cmd.GetUser())
+	}
+	if cmd.GetPrivileged() {
+		attributes = append(attributes, "privileged", "true")
+	}
+	switch {
+	case s.attaches():
+		s.server.record(ctx, s.in, "attach")
+	case s.start.GetDebug() != nil:
+		s.server.record(ctx, s.in, "debug", append(attributes, "debugImage", s.start.GetDebug().GetImage().GetReference())...)
+	default:
+		s.server.record(ctx, s.in, "exec_start: "+cmd.GetArgs()[0], attributes...)
+	}
+}
+
+func (s *session) wait(ctx context.Context) error {
+	code, err := s.process.Wait(ctx, &s.out)
+	if s.attaches() {
+		s.server.record(ctx, s.in, "detach")
+	} else if err == nil {
+		s.server.record(ctx, s.in, "exec_die", "execID", s.id, "exitCode", strconv.Itoa(int(code)))
+	}
+	if err == nil && !s.start.GetExec().GetDetached() {
+		s.out.exit(&insidepb.Exit{Code: code})
+	}
+	return err
+}
+
+// converse serves the client until the process ends or the client leaves.
+func (s *session) converse(stream insidepb.InsideService_OpenSessionServer, ended <-chan error) (err error) {
+	left := make(chan error, 1)
+	go func() {
+		if err := s.feed(stream); errors.Is(err, io.EOF) {
+			_ = s.process.CloseStdin(stream.Context()) // it may have ended
+		} else {
+			left <- err
+		}
+	}()
+	select {
+	case err = <-ended:
+		return err
+	case err = <-left:
+	case <-stream.Context().Done(): // feed may be waiting for the process to read
+		err = stream.Context().Err()
+	}
+	if err != nil || s.attaches() {
+		s.hangUp()
+	} else {
+		s.server.record(stream.Context(), s.in, "exec_detach", "execID", s.id)
+	}
+	return err
+}
+
+// feed passes on the client's input. It returns nil when the client detaches.
+func (s *session) feed(stream insidepb.InsideService_OpenSessionServer) error {
+	for {
+		r, err := stream.Recv()
+		_, isInput := r.GetKind().(*insidepb.OpenSessionRequest_Stdin)
+		switch {
+		case err != nil:
+			return err
+		case isInput && s.start.GetStdin():
+			_, _ = s.process.Write(r.GetStdin()) // a process may close its input and go on
+		case r.GetDetach() && s.start.GetDebug() == nil:
+			return nil
+		default:
+			return invalid("after its start a session takes only input, if that was announced, and detach, unless it debugs")
+		}
+	}
+}
+
+// ResizeSession sets the size of a session's terminal.
+func (s *Server) ResizeSession(ctx context.Context, r *insidepb.ResizeSessionRequest) (*insidepb.ResizeSessionResponse, error) {
+	if err := checkSize(r.GetSize()); err != nil {
+		return nil, err
+	}
+	one, err := s.sessions.started(r.GetSessionId())
+	if err != nil {
+		return nil, err
+	}
+	return &insidepb.ResizeSessionResponse{}, one.process.Resize(ctx, r.GetSize())
+}
+
+// SignalSession signals a session's process.
+func (s *Server) SignalSession(ctx context.Context, r *insidepb.SignalSessionRequest) (*insidepb.SignalSessionResponse, error) {
+	sig, err := spec.Signal(r.GetSignal())
+	if err != nil {
+		return nil, err
+	}
+	one, err := s.sessions.started(r.GetSessionId())
+	if err != nil {
+		return nil, err
+	}
+	if one.attaches() {
+		s.record(ctx, one.in, "kill", "signal", strconv.Itoa(int(sig)))
+	}
+	return &insidepb.SignalSessionResponse{}, one.process.Signal(ctx, sig)
+}

@@ -1,0 +1,86 @@
+package inside
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/text"
+)
+
+const (
+	// maxSessions bounds the sessions of a node, detached ones included.
+	maxSessions = 256
+	// shutDownTimeout is how long a daemon that stops waits for its sessions. The next one
+	// removes what is left.
+	shutDownTimeout = 3 * time.Second
+)
+
+// sessions are those of a node, each until its process is freed. The zero value has none.
+type sessions struct {
+	mu     sync.Mutex
+	byID   map[string]*session
+	closed bool
+	wg     sync.WaitGroup
+}
+
+func (all *sessions) add(s *session) error {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	switch {
+	case all.closed:
+		return fmt.Errorf("the daemon is stopping: %w", errdefs.ErrUnavailable)
+	case len(all.byID) >= maxSessions:
+		return fmt.Errorf("this node has %d sessions of exec, attach and debug, which is the limit: %w", maxSessions, errdefs.ErrResourceExhausted)
+	case all.byID == nil:
+		all.byID = make(map[string]*session)
+	}
+	all.byID[s.id] = s
+	all.wg.Add(1)
+	return nil
+}
+
+func (all *sessions) remove(s *session) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	s.hangUp()
+	delete(all.byID, s.id)
+	all.wg.Done()
+}
+
+func (all *sessions) has(id string) bool {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	return all.byID[id] != nil
+}
+
+// started returns a session that has a process.
+func (all *sessions) started(id string) (*session, error) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if s := all.byID[id]; s != nil && s.started.Load() {
+		return s, nil
+	}
+	return nil, fmt.Errorf("no session %s: %w", text.Quote(id), errdefs.ErrNotFound)
+}
+
+// shutDown hangs up all sessions and takes no new ones.
+func (all *sessions) shutDown() {
+	all.mu.Lock()
+	all.closed = true
+	for _, s := range all.byID {
+		s.hangUp()
+	}
+	all.mu.Unlock()
+	gone := make(chan struct{})
+	go func() {
+		defer close(gone)
+		all.wg.Wait()
+	}()
+	select {
+	case <-gone:
+	case <-time.After(shutDownTimeout):
+	}
+}

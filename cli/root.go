@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/help"
 	"github.com/muster/muster/cli/image"
+	"github.com/muster/muster/cli/inside"
 	"github.com/muster/muster/cli/network"
 	"github.com/muster/muster/cli/node"
 	"github.com/muster/muster/cli/service"
@@ -30,6 +31,7 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 		taskcmd.NewCommand(env), taskcmd.NewWaitCommand(env),
 		system.New(env), system.NewEventsCommand(env), system.NewInfoCommand(env), newVersionCommand(env),
 	)
+	root.AddCommand(inside.Commands(env)...)
 	root.AddCommand(more...)
 	root.Version = env.Version
 	root.SilenceErrors, root.SilenceUsage = true, true

@@ -29,6 +29,10 @@ type Env struct {
 	// Progress is never written to Out, which scripts read.
 	Screen func() (columns, rows int)
 
+	// Notify relays signals of the process to c until stop is called; nil where a
+	// command has no process of its own.
+	Notify func(c chan<- os.Signal, signals ...os.Signal) (stop func())
+
 	// LookupEnv reads a variable of the process's environment.
 	LookupEnv func(string) (string, bool)
 	// Now is the clock ages are counted from.

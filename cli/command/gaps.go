@@ -16,7 +16,6 @@ const notYet = "it is Docker's, and muster does not have it yet"
 // gaps are such commands, without the first word, and what to do instead, ""
 // where nothing stands for it.
 var gaps = map[string]string{
-	"attach":           `"muster service logs -f" shows what a service prints`,
 	"build":            loadIt,
 	"builder":          loadIt,
 	"buildx":           loadIt,
@@ -25,9 +24,7 @@ var gaps = map[string]string{
 	"compose":          `"muster service create" starts one service`,
 	"container":        `"muster service ps" and "muster node ps" list tasks`,
 	"context":          `--host names another daemon`,
-	"cp":               "",
 	"diff":             "",
-	"exec":             "",
 	"export":           "",
 	"image build":      loadIt,
 	"image history":    "",
@@ -38,7 +35,6 @@ var gaps = map[string]string{
 	"image save":       "",
 	"image tag":        loadIt,
 	"import":           "",
-	"kill":             "",
 	"login":            loginIt,
 	"logout":           loginIt,
 	"manifest":         "",
@@ -59,9 +55,7 @@ var gaps = map[string]string{
 	"swarm unlock":     "",
 	"swarm unlock-key": "",
 	"tag":              loadIt,
-	"top":              "",
 	"trust":            "",
-	"unpause":          "",
 }
 
 const (
@@ -84,6 +78,7 @@ var flagGaps = map[string][]string{
 	},
 	"network connect": {"driver-opt", "gw-priority", "link", "link-local-ip"},
 	"network create":  {"config-from", "config-only", "ipam-opt"},
+	"restart":         {"signal", "timeout"},
 	"node update":     {"role"},
 	"swarm init":      {"autolock", "external-ca", "max-snapshots", "snapshot-interval"},
 	"swarm update":    {"autolock", "external-ca", "max-snapshots", "snapshot-interval"},
@@ -94,7 +89,7 @@ var flagGaps = map[string][]string{
 }
 
 // shortGaps are the letters of such flags.
-var shortGaps = map[string]string{"": "cDl", "image ls": "a", "image pull": "a"}
+var shortGaps = map[string]string{"": "cDl", "image ls": "a", "image pull": "a", "restart": "st"}
 
 // flagReasons say more of such flags, by the command and the flag, where people
 // would look for another way to get the same.
@@ -104,6 +99,8 @@ var flagReasons = map[string]string{
 	"network connect --link":        "tasks in one network find each other by name",
 	"network create --config-from":  oneForAll,
 	"network create --config-only":  oneForAll,
+	"restart --signal":              "the service's --stop-signal applies",
+	"restart --timeout":             "the service's --stop-grace-period applies",
 }
 
 const oneForAll = "a network is the same on all nodes"

@@ -26,5 +26,9 @@ func run() int {
 	context.AfterFunc(ctx, stop)
 	env, closeConn := command.NewEnv(os.Stdin, os.Stdout, os.Stderr, version)
 	defer func() { _ = closeConn() }()
+	env.Notify = func(c chan<- os.Signal, signals ...os.Signal) func() {
+		signal.Notify(c, signals...)
+		return func() { signal.Stop(c) }
+	}
 	return cli.Run(ctx, env, os.Args[1:], daemon.NewCommand(version), daemon.NewLoggerCommand(), daemon.NewResolverCommand(), daemon.NewWireguardCommand())
 }

@@ -1,0 +1,37 @@
+package inside
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+)
+
+func newAttachCommand(env *command.Env) *cobra.Command {
+	var (
+		noStdin bool
+		s       = session{env: env, proxySignals: true}
+	)
+	cmd := &cobra.Command{
+		Use:   "attach [OPTIONS] TARGET",
+		Short: "Connect to the input and output of a task",
+		Long: "Connect to the output of a task's own process, and to its input if the service was created with --stdin. " +
+			"Ctrl-C goes to the process and may end the task. If the process ends, the exit status is its own.\n\n" + targetHelp,
+		Args:              command.ExactArgs(1),
+		ValidArgsFunction: command.Complete(env, 1, targetNames),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if s.target, err = find(cmd.Context(), env, args[0], anyTask); err != nil {
+				return err
+			}
+			s.tty = s.target.GetTty()
+			return s.run(cmd.Context(), &insidepb.Start{
+				Kind: &insidepb.Start_Attach{Attach: &insidepb.Attach{}}, Stdin: s.target.GetStdin() && !noStdin,
+			})
+		},
+	}
+	flags.On(cmd.Flags(), &noStdin, "no-stdin", "", "do not pass standard input on")
+	flags.Default(flags.Switch(cmd.Flags(), "sig-proxy", "", "pass signals on to a process without a terminal", flags.Into(&s.proxySignals)), "true")
+	addDetachKeys(cmd.Flags(), &s.detachKeys)
+	return cmd
+}

@@ -1,0 +1,87 @@
+package inside
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/noun"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+	"github.com/muster/muster/proto/spec"
+)
+
+// forEachTask completes a command that does the same to each task named, one after the
+// other, and prints the names of those that it has done it to.
+func forEachTask(env *command.Env, cmd *cobra.Command, do func(context.Context, target) error) *cobra.Command {
+	cmd.Long += "\n\n" + taskHelp
+	cmd.Args, cmd.ValidArgsFunction = command.MinArgs(1), command.Complete(env, 0, targetNames)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return noun.ForEach(args, func(name string) error {
+			t, err := find(cmd.Context(), env, name, exactTask)
+			if err != nil {
+				return err
+			}
+			if err := do(cmd.Context(), t); err != nil {
+				return err
+			}
+			fmt.Fprintln(env.Out, name)
+			return nil
+		})
+	}
+	return cmd
+}
+
+// checkWhole refuses the name of a sidecar where only a whole task can be meant.
+func (t target) checkWhole() error {
+	if t.GetContainerId() != t.GetTaskId() {
+		return command.Misusef("this command is for all containers of a task: write %s without :CONTAINER", t.GetName())
+	}
+	return nil
+}
+
+func newPauseCommand(env *command.Env) *cobra.Command {
+	return forEachTask(env, &cobra.Command{
+		Use:   "pause TASK...",
+		Short: "Freeze the processes of tasks",
+		Long:  "Freeze all processes of tasks. A paused task takes no traffic, is not checked for health, and keeps its slot.",
+	}, setPaused(true))
+}
+
+func newUnpauseCommand(env *command.Env) *cobra.Command {
+	return forEachTask(env, &cobra.Command{
+		Use:   "unpause TASK...",
+		Short: "Let paused tasks run again",
+		Long:  "Let paused tasks run and take traffic again.",
+	}, setPaused(false))
+}
+
+func setPaused(paused bool) func(context.Context, target) error {
+	return func(ctx context.Context, t target) error {
+		if err := t.checkWhole(); err != nil {
+			return err
+		}
+		_, err := t.client.PauseTask(t.on(ctx), &insidepb.PauseTaskRequest{TaskId: t.GetTaskId(), Paused: paused})
+		return err
+	}
+}
+
+func newKillCommand(env *command.Env) *cobra.Command {
+	signal := "KILL"
+	cmd := forEachTask(env, &cobra.Command{
+		Use:   "kill [OPTIONS] TASK[:CONTAINER]...",
+		Short: "Send a signal to tasks",
+		Long:  "Send a signal to the first process of tasks. If one ends, its service's restart policy decides what follows.",
+		PreRunE: func(*cobra.Command, []string) error {
+			_, err := spec.Signal(signal)
+			return err
+		},
+	}, func(ctx context.Context, t target) error {
+		_, err := t.client.KillContainer(t.on(ctx), &insidepb.KillContainerRequest{ContainerId: t.GetContainerId(), Signal: signal})
+		return err
+	})
+	flags.Default(flags.Var(cmd.Flags(), "signal", "s", "signal to send, by name or number", flags.Name, flags.Into(&signal)), signal)
+	return cmd
+}

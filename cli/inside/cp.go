@@ -1,0 +1,142 @@
+package inside
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/render"
+)
+
+type copyOptions struct{ keepOwners, follow, quiet bool }
+
+func newCopyCommand(env *command.Env) *cobra.Command {
+	var opts copyOptions
+	cmd := &cobra.Command{
+		Use:   "cp [OPTIONS] SOURCE DESTINATION",
+		Short: "Copy files into or out of a task",
+		Long: "Copy a file or a directory into or out of a task, or from one task to another. SOURCE and DESTINATION are " +
+			"TARGET:PATH, a path of this machine, or - for a tar archive on standard input or output. " +
+			"DIRECTORY/. copies what is in a directory.\n\n" + targetHelp,
+		Args:              command.ExactArgs(2),
+		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			copied, err := runCopy(cmd.Context(), env, parseLocation(args[0]), parseLocation(args[1]), opts)
+			if err == nil && env.Screen != nil && !opts.quiet && args[1] != "-" {
+				fmt.Fprintf(env.Err, "Copied %s to %s\n", render.Size(copied), command.Printable(args[1]))
+			}
+			return err
+		},
+	}
+	flags.On(cmd.Flags(), &opts.keepOwners, "archive", "a", "keep the numeric owners and groups of the files")
+	flags.On(cmd.Flags(), &opts.follow, "follow-link", "L", "follow a symbolic link at SOURCE")
+	flags.On(cmd.Flags(), &opts.quiet, "quiet", "q", "do not tell a terminal how much was copied")
+	return cmd
+}
+
+// location is an argument of cp. It has no target if it is on this machine.
+type location struct{ target, path string }
+
+// parseLocation reads [TARGET[:CONTAINER]:]PATH. A colon after a slash is part of the path.
+func parseLocation(arg string) location {
+	head, _, _ := strings.Cut(arg, "/")
+	at := strings.LastIndex(head, ":")
+	if at < 1 || strings.HasPrefix(arg, ".") {
+		return location{path: arg}
+	}
+	return location{arg[:at], arg[at+1:]}
+}
+
+func (l location) isStream() bool { return l == location{path: "-"} }
+
+// runCopy returns the size of the archive that it has passed.
+func runCopy(ctx context.Context, env *command.Env, src, dst location, opts copyOptions) (int64, error) {
+	switch {
+	case src.path == "" || dst.path == "":
+		return 0, command.Misusef("a path is empty: use TARGET:PATH, PATH or -")
+	case src.target == "" && dst.target == "":
+		return 0, command.Misusef("neither %q nor %q is in a task: write TARGET:PATH", src.path, dst.path)
+	case dst.isStream() && env.Width > 0:
+		return 0, command.Misusef("standard output is a terminal: redirect it, or name a path")
+	}
+	from, err := treeOf(ctx, env, src, anyTask)
+	if err != nil {
+		return 0, err
+	}
+	if dst.isStream() {
+		return 0, from.pack(ctx, env.Out, src.path, nameOf(src.path), opts.follow)
+	}
+	to, err := treeOf(ctx, env, dst, exactTask)
+	if err != nil {
+		return 0, err
+	}
+	in, at := &counter{Reader: env.In}, place{dst.path, "."}
+	if !src.isStream() {
+		if at, err = locate(ctx, from, to, src.path, dst.path, opts.follow); err != nil {
+			return 0, err
+		}
+		r, w := io.Pipe()
+		defer r.Close()
+		go func() { _ = w.CloseWithError(from.pack(ctx, w, src.path, at.name, opts.follow)) }()
+		in.Reader = r
+	}
+	err = to.unpack(ctx, in, at, opts.keepOwners)
+	return in.n, err
+}
+
+// place is where a copy goes: into dir, under a name, or with "." as the content of dir.
+type place struct{ dir, name string }
+
+// locate applies the rules of "docker cp", which are those of "cp -a".
+func locate(ctx context.Context, from, to tree, src, dst string, follow bool) (place, error) {
+	source, err := from.stat(ctx, src, follow)
+	if err != nil {
+		return place{}, err
+	}
+	// An earlier copy may have left a link on this machine that a container chose.
+	_, isLocal := to.(localTree)
+	there, err := to.stat(ctx, dst, !isLocal)
+	missing := errdefs.IsNotFound(err) || errors.Is(err, fs.ErrNotExist)
+	switch {
+	case err != nil && (!missing || !source.IsDir() && strings.HasSuffix(dst, "/")):
+		return place{}, err
+	case there&fs.ModeSymlink != 0:
+		return place{}, fmt.Errorf("%q is a symbolic link: remove it, or write %q to copy into the directory that it leads to", dst, dst+"/")
+	case there.IsDir():
+		return place{dst, nameOf(src)}, nil
+	case source.IsDir() && !missing:
+		return place{}, fmt.Errorf("cannot copy the directory %q to the file %q", src, dst)
+	}
+	dir, name := path.Split(strings.TrimRight(dst, "/"))
+	return place{cmp.Or(dir, "."), name}, nil
+}
+
+// nameOf is what a source is called in the directory that it is copied into.
+func nameOf(src string) string {
+	if name := path.Base(src); name != "/" && name != ".." {
+		return name
+	}
+	return "."
+}
+
+// counter counts the bytes that are read.
+type counter struct {
+	io.Reader
+	n int64
+}
+
+func (c *counter) Read(p []byte) (int, error) {
+	n, err := c.Reader.Read(p)
+	c.n += int64(n)
+	return n, err
+}

@@ -1,0 +1,71 @@
+package inside
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/login"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+)
+
+type debugOptions struct {
+	commandOptions
+	image     string
+	withLogin bool
+}
+
+func newDebugCommand(env *command.Env) *cobra.Command {
+	opts := debugOptions{image: "busybox:latest"}
+	cmd := &cobra.Command{
+		Use:   "debug [OPTIONS] TARGET [COMMAND [ARG...]]",
+		Short: "Run a container with tools beside a task",
+		Long: "Run a container of another image that shares a task's processes and network, for images without a shell. " +
+			"The task's files are under /proc/1/root. Without a command the image's own runs, in a terminal as with -it. " +
+			"The container is removed when the command or the connection ends.\n\n" + targetHelp + "\n\n" + commandExitHelp,
+		Args:              command.MinArgs(1),
+		ValidArgsFunction: command.Complete(env, 1, targetNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := opts.command(cmd, args[1:])
+			if err != nil {
+				return err
+			}
+			if _, typed := keyboard(env); typed && len(c.GetArgs()) == 0 && !cmd.Flags().Changed("tty") && !cmd.Flags().Changed("interactive") {
+				opts.interactive, c.Tty = true, true
+			}
+			return runDebug(cmd.Context(), env, args[0], c, opts)
+		},
+	}
+	opts.addFlags(cmd.Flags(), env)
+	flags.Default(flags.Var(cmd.Flags(), "image", "", "image with the tools", flags.Name, flags.Into(&opts.image)), opts.image)
+	flags.On(cmd.Flags(), &opts.withLogin, "with-registry-auth", "", "send the registry login to the task's node")
+	return cmd
+}
+
+func runDebug(ctx context.Context, env *command.Env, name string, c *insidepb.Command, opts debugOptions) error {
+	t, err := find(ctx, env, name, anyTask)
+	if err != nil {
+		return err
+	}
+	var auth string
+	if opts.withLogin {
+		if auth, err = login.For(ctx, env.Getenv, opts.image, env.Warn); err != nil {
+			return err
+		}
+	}
+	finder, err := command.Client(env, insidepb.NewFinderServiceClient)()
+	if err != nil {
+		return err
+	}
+	found, err := finder.FindImage(ctx, &insidepb.FindImageRequest{Image: opts.image, NodeId: t.GetNodeId(), RegistryAuth: auth})
+	if err != nil {
+		return err
+	}
+	s := session{env: env, target: t, tty: c.GetTty(), proxySignals: true}
+	return s.run(ctx, &insidepb.Start{
+		Kind:  &insidepb.Start_Debug{Debug: &insidepb.Debug{Command: c, Image: found.GetImage(), RegistryAuth: auth}},
+		Stdin: opts.interactive,
+	})
+}

@@ -1,0 +1,165 @@
+package inside
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/internal/chunk"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+)
+
+// maxConnections bounds those of one local port. More wait to be accepted.
+const maxConnections = 256
+
+func newForwardCommand(env *command.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:   "port-forward TARGET [[ADDRESS:]LOCAL:]REMOTE...",
+		Short: "Forward local TCP ports to a task",
+		Long: "Forward TCP ports of this machine to ports of a task, published or not, until interrupted. ADDRESS is 127.0.0.1 " +
+			"unless given. LOCAL is REMOTE unless given, and a free port if it is 0 or empty. " +
+			"TARGET is looked up for each connection, so forwarding goes on when a task is replaced.\n\n" + targetHelp,
+		Args:              command.MinArgs(2),
+		ValidArgsFunction: command.Complete(env, 1, targetNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var ports []portPair
+			for _, arg := range args[1:] {
+				p, err := parsePortPair(arg)
+				if err != nil {
+					return err
+				}
+				ports = append(ports, p)
+			}
+			return (&forwarder{env: env, name: args[0]}).run(cmd.Context(), ports)
+		},
+	}
+}
+
+type portPair struct {
+	local  netip.AddrPort
+	remote uint16
+}
+
+func parsePortPair(arg string) (portPair, error) {
+	local, remote := arg, arg
+	if at := strings.LastIndex(arg, ":"); at >= 0 {
+		local, remote = arg[:at], arg[at+1:]
+	}
+	if local = strings.TrimPrefix(local, "localhost:"); !strings.Contains(local, ":") {
+		local = "127.0.0.1:" + local
+	}
+	if strings.HasSuffix(local, ":") {
+		local += "0"
+	}
+	from, errLocal := netip.ParseAddrPort(local)
+	to, errRemote := strconv.ParseUint(remote, 10, 16)
+	if cmp.Or(errLocal, errRemote) != nil || to == 0 {
+		return portPair{}, command.Misusef("ports %q: use [[ADDRESS:]LOCAL:]REMOTE with TCP ports from 1 to 65535, such as 8080:80 or [::1]:8080:80", arg)
+	}
+	return portPair{from, uint16(to)}, nil
+}
+
+type forwarder struct {
+	env     *command.Env
+	name    string
+	warning sync.Mutex
+}
+
+func (f *forwarder) run(ctx context.Context, ports []portPair) error {
+	if _, err := find(ctx, f.env, f.name, anyTask); err != nil {
+		return err
+	}
+	var listeners []*net.TCPListener
+	for _, p := range ports {
+		l, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(p.local))
+		if err != nil {
+			return err
+		}
+		defer l.Close()
+		listeners = append(listeners, l)
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	for i, l := range listeners {
+		fmt.Fprintf(f.env.Out, "Forwarding %s to port %d of %s\n", l.Addr(), ports[i].remote, f.name)
+		context.AfterFunc(ctx, func() { _ = l.Close() })
+		g.Go(func() error { return f.serve(ctx, l, ports[i].remote) })
+	}
+	return g.Wait()
+}
+
+func (f *forwarder) serve(ctx context.Context, l *net.TCPListener, port uint16) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var connections errgroup.Group
+	connections.SetLimit(maxConnections)
+	defer func() {
+		cancel()
+		_ = connections.Wait()
+	}()
+	for {
+		conn, err := l.AcceptTCP()
+		if err != nil {
+			return cmp.Or(ctx.Err(), err)
+		}
+		connections.Go(func() error {
+			defer conn.Close()
+			defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+			if err := f.carry(ctx, conn, port); err != nil && !errors.Is(err, context.Canceled) {
+				_ = conn.SetLinger(0) // a reset, so that a part of an answer is not taken for all of it
+				f.warning.Lock()
+				defer f.warning.Unlock()
+				f.env.Warn(command.Text(err))
+			}
+			return nil
+		})
+	}
+}
+
+// carry forwards one connection until both sides have closed it. It returns
+// context.Canceled if the local side has broken off.
+func (f *forwarder) carry(ctx context.Context, conn *net.TCPConn, port uint16) error {
+	t, err := find(ctx, f.env, f.name, anyTask)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(t.on(ctx))
+	defer cancel()
+	stream, err := t.client.ForwardPort(ctx)
+	if err != nil {
+		return err
+	}
+	_ = stream.Send(&insidepb.ForwardPortRequest{ContainerId: t.GetContainerId(), Port: uint32(port)}) // Recv tells
+	go func() {
+		task := chunk.Writer(func(data []byte) error { return stream.Send(&insidepb.ForwardPortRequest{Data: data}) })
+		if _, err := io.Copy(task, conn); err != nil && !errors.Is(err, io.EOF) {
+			cancel()
+		}
+		_ = stream.CloseSend()
+	}()
+	for {
+		r, err := stream.Recv()
+		switch {
+		case errors.Is(err, io.EOF):
+			return nil
+		case err != nil:
+			return cmp.Or(ctx.Err(), err)
+		case r.GetEof():
+			err = conn.CloseWrite()
+		default:
+			_, err = conn.Write(r.GetData())
+		}
+		if err != nil {
+			return context.Canceled
+		}
+	}
+}

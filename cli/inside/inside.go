@@ -1,0 +1,75 @@
+// Package inside has the commands that reach into a running task on any node: exec,
+// attach, debug, cp, port-forward, top, pause, unpause, kill and restart.
+package inside
+
+import (
+	"context"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/proto/call"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+)
+
+const (
+	targetHelp = "TARGET is a task's ID, SERVICE.SLOT, or SERVICE for one of its tasks. Add :CONTAINER for a sidecar or an init container."
+	taskHelp   = "TASK is a task's ID, SERVICE.SLOT, or a SERVICE that has one task."
+)
+
+// Commands returns the commands.
+func Commands(env *command.Env) []*cobra.Command {
+	return []*cobra.Command{
+		newExecCommand(env), newAttachCommand(env), newDebugCommand(env), newCopyCommand(env), newForwardCommand(env),
+		newTopCommand(env), newPauseCommand(env), newUnpauseCommand(env), newKillCommand(env), newRestartCommand(env),
+	}
+}
+
+// choice says what a service of several tasks stands for.
+type choice bool
+
+const (
+	anyTask   choice = false // one of them
+	exactTask choice = true  // none: the user has to say which
+)
+
+// target is a container and the way to it.
+type target struct {
+	*insidepb.FindContainerResponse
+	client insidepb.InsideServiceClient
+}
+
+// on makes calls go to the target's node.
+func (t target) on(ctx context.Context) context.Context { return call.To(ctx, t.GetNodeId()) }
+
+func find(ctx context.Context, env *command.Env, name string, c choice) (target, error) {
+	if name == "" {
+		return target{}, command.Misusef("the name of the task is empty: use a task's ID, SERVICE.SLOT or SERVICE")
+	}
+	conn, err := env.Control()
+	if err != nil {
+		return target{}, err
+	}
+	found, err := insidepb.NewFinderServiceClient(conn).FindContainer(ctx, &insidepb.FindContainerRequest{Target: name, Exact: c == exactTask})
+	return target{found, insidepb.NewInsideServiceClient(conn)}, err
+}
+
+// targetNames lists services and their slots, for completion.
+func targetNames(ctx context.Context, env *command.Env) (names []string, err error) {
+	client, err := command.Client(env, controlpb.NewTaskServiceClient)()
+	if err != nil {
+		return nil, err
+	}
+	tasks, err := command.Tasks(ctx, client, &controlpb.ListTasksRequest{})
+	for _, t := range tasks {
+		if lifecycle.Wanted(t) {
+			names = append(names, t.GetServiceName(), pod.ShortName(t))
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names), err
+}

@@ -1,0 +1,81 @@
+package inside
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/cli/command"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/rollout"
+)
+
+// restartPoll is how often a restart is looked at.
+const restartPoll = 250 * time.Millisecond
+
+func newRestartCommand(env *command.Env) *cobra.Command {
+	return forEachTask(env, &cobra.Command{
+		Use:   "restart TASK...",
+		Short: "Replace tasks by new ones",
+		Long: "Replace tasks by new ones, one after the other. The old task stops once the new one has served for the service's " +
+			"--update-monitor period, and stays if the new one fails. It stops first if the two cannot run side by side: " +
+			"with --update-order stop-first, ports of the node, or a volume or bind mount that it writes.",
+	}, func(ctx context.Context, t target) error {
+		if err := t.checkWhole(); err != nil {
+			return err
+		}
+		conn, err := env.Control()
+		if err != nil {
+			return err
+		}
+		r, err := controlpb.NewTaskServiceClient(conn).RestartTask(ctx, &controlpb.RestartTaskRequest{Task: t.GetTaskId()})
+		if err != nil {
+			return err
+		}
+		if err = awaitRestart(ctx, conn, r.GetServiceId(), t); err != nil && ctx.Err() != nil {
+			return &command.StatusError{Status: command.ExitInterrupted, Err: errors.New("interrupted: the restart goes on in the background")}
+		}
+		return err
+	})
+}
+
+// awaitRestart needs no timeout: managers give the new task the service's progress deadline.
+func awaitRestart(ctx context.Context, conn grpc.ClientConnInterface, serviceID string, t target) error {
+	for {
+		r, err := controlpb.NewServiceServiceClient(conn).GetService(ctx, &controlpb.GetServiceRequest{Service: serviceID})
+		if err != nil {
+			return err
+		}
+		switch status := r.GetService().GetRebalance(); {
+		case status.GetRestart() != t.GetTaskId():
+			return checkReplaced(ctx, conn, t)
+		case status.GetErr() != "":
+			return fmt.Errorf("the restart of %s failed: %s", t.GetName(), status.GetErr())
+		case !rollout.IsRebalancing(r.GetService()):
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(restartPoll):
+		}
+	}
+}
+
+// checkReplaced judges a restart whose outcome the next one has overwritten already.
+func checkReplaced(ctx context.Context, conn grpc.ClientConnInterface, t target) error {
+	r, err := controlpb.NewTaskServiceClient(conn).GetTask(ctx, &controlpb.GetTaskRequest{Task: t.GetTaskId()})
+	switch {
+	case errdefs.IsNotFound(err):
+		return nil
+	case err == nil && lifecycle.Wanted(r.GetTask()):
+		return fmt.Errorf("the restart of %s failed: the old task runs on", t.GetName())
+	}
+	return err
+}

@@ -1,0 +1,183 @@
+package inside
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/containerd/errdefs"
+	mobyterm "github.com/moby/term"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/internal/chunk"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+)
+
+// controlTimeout bounds passing on a signal or a size.
+const controlTimeout = 5 * time.Second
+
+// session connects this process's streams, terminal and signals to a process in a task.
+type session struct {
+	env    *command.Env
+	target target
+	// tty says that the process has a terminal. detachKeys count only then, and
+	// proxySignals only otherwise.
+	tty          bool
+	detachKeys   []byte
+	proxySignals bool
+
+	stream insidepb.InsideService_OpenSessionClient
+	id     string
+	raw    bool // the user's terminal is in raw mode
+}
+
+// run returns when the process has ended or the user has detached.
+func (s *session) run(interruptible context.Context, start *insidepb.Start) error {
+	typed := s.tty && start.GetStdin()
+	if _, ok := keyboard(s.env); typed && !ok {
+		return command.Misusef("standard input is not a terminal: leave out -t, or attach with --no-stdin")
+	}
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(s.target.on(interruptible)))
+	defer cancel(nil)
+	ignoreInterrupts := context.AfterFunc(interruptible, func() { cancel(nil) })
+	defer ignoreInterrupts()
+	if err := s.open(ctx, start); err != nil {
+		return err
+	}
+	signals := make(chan os.Signal, 8)
+	switch {
+	case s.env.Notify == nil:
+	case s.tty:
+		defer s.env.Notify(signals, syscall.SIGWINCH)()
+	case s.proxySignals:
+		defer s.env.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2)()
+		ignoreInterrupts()
+	}
+	go func() { cancel(s.relay(ctx, signals)) }()
+	if s.raw = typed; s.raw {
+		restore, err := makeRaw(s.env)
+		if err != nil {
+			return err
+		}
+		defer restore()
+	}
+	if start.GetStdin() {
+		go s.sendInput(cancel)
+	}
+	for {
+		if done, err := s.receive(ctx); done {
+			return err
+		}
+	}
+}
+
+// open returns once the process runs.
+func (s *session) open(ctx context.Context, start *insidepb.Start) (err error) {
+	if s.stream, err = s.target.client.OpenSession(ctx); err != nil {
+		return err
+	}
+	start.ContainerId = s.target.GetContainerId()
+	if s.tty {
+		start.Size = terminalSize(s.env)
+	}
+	// io.EOF means that the call has ended; receiving tells why.
+	if err := s.stream.Send(&insidepb.OpenSessionRequest{Kind: &insidepb.OpenSessionRequest_Start{Start: start}}); err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	for done := false; !done && s.id == ""; {
+		done, err = s.receive(ctx)
+	}
+	return err
+}
+
+// receive acts on one message from the node.
+func (s *session) receive(ctx context.Context) (done bool, err error) {
+	r, err := s.stream.Recv()
+	switch {
+	case errors.Is(err, io.EOF): // detached
+		return true, nil
+	case ctx.Err() != nil:
+		return true, context.Cause(ctx)
+	case s.id != "" && errdefs.IsUnavailable(err):
+		return true, fmt.Errorf("the connection to %s was lost: %w", s.target.GetName(), err)
+	}
+	switch m := r.GetKind().(type) {
+	case *insidepb.OpenSessionResponse_SessionId:
+		s.id = m.SessionId
+	case *insidepb.OpenSessionResponse_Stdout:
+		_, err = s.env.Out.Write(m.Stdout)
+	case *insidepb.OpenSessionResponse_Stderr:
+		_, err = s.env.Err.Write(m.Stderr)
+	case *insidepb.OpenSessionResponse_Notice:
+		fmt.Fprintf(s.env.Err, "muster: %s\n", command.Printable(m.Notice))
+		if s.raw {
+			fmt.Fprint(s.env.Err, "\r")
+		}
+	case *insidepb.OpenSessionResponse_Exit:
+		return true, exitError(m.Exit)
+	}
+	return err != nil, err
+}
+
+func exitError(e *insidepb.Exit) error {
+	if e.GetCode() == 0 {
+		return nil
+	}
+	return &command.StatusError{Status: int(e.GetCode()), Err: errors.New(e.GetErr())}
+}
+
+// sendInput passes on standard input up to its end or the detach keys. If it cannot be
+// read the session fails, so that the process does not take a part for the whole.
+func (s *session) sendInput(fail context.CancelCauseFunc) {
+	in := s.env.In
+	if s.raw && len(s.detachKeys) > 0 {
+		in = mobyterm.NewEscapeProxy(in, s.detachKeys)
+	}
+	_, err := io.Copy(chunk.Writer(func(data []byte) error {
+		return s.stream.Send(&insidepb.OpenSessionRequest{Kind: &insidepb.OpenSessionRequest_Stdin{Stdin: data}})
+	}), in)
+	switch {
+	case err == nil:
+		_ = s.stream.CloseSend()
+	case errors.Is(err, mobyterm.EscapeError{}):
+		_ = s.stream.Send(&insidepb.OpenSessionRequest{Kind: &insidepb.OpenSessionRequest_Detach{Detach: true}})
+	case !errors.Is(err, io.EOF):
+		fail(fmt.Errorf("read standard input: %w", err))
+	}
+}
+
+// relay passes on signals. It gives up at the second request to end, so that the user
+// can leave a process that ignores them.
+func (s *session) relay(ctx context.Context, signals <-chan os.Signal) error {
+	for askedToEnd := false; ; {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case sig := <-signals:
+			ends := sig == syscall.SIGINT || sig == syscall.SIGTERM
+			if ends && askedToEnd {
+				return context.Canceled
+			}
+			askedToEnd = askedToEnd || ends
+			if err := s.signal(ctx, sig); ends && err != nil && !errdefs.IsNotFound(err) {
+				return fmt.Errorf("pass the signal on: %w", err)
+			}
+		}
+	}
+}
+
+func (s *session) signal(ctx context.Context, sig os.Signal) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
+	defer cancel()
+	if number, _ := sig.(syscall.Signal); number == syscall.SIGWINCH {
+		_, err = s.target.client.ResizeSession(ctx, &insidepb.ResizeSessionRequest{SessionId: s.id, Size: terminalSize(s.env)})
+	} else {
+		_, err = s.target.client.SignalSession(ctx, &insidepb.SignalSessionRequest{SessionId: s.id, Signal: strconv.Itoa(int(number))})
+	}
+	return err
+}

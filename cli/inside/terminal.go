@@ -1,0 +1,69 @@
+package inside
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	mobyterm "github.com/moby/term"
+	"github.com/spf13/pflag"
+	"golang.org/x/term"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+)
+
+const defaultDetachKeys = "ctrl-p,ctrl-q"
+
+func addDetachKeys(fs *pflag.FlagSet, keys *[]byte) {
+	*keys, _ = parseKeys(defaultDetachKeys)
+	kind := flags.Kind[[]byte]{Name: "keys", Parse: parseKeys}
+	flags.Default(flags.Var(fs, "detach-keys", "", `keys that leave a terminal and let the process run on; "" for none`, kind, flags.Into(keys)), defaultDetachKeys)
+}
+
+func parseKeys(s string) ([]byte, error) {
+	if s == "" {
+		return nil, nil
+	}
+	keys, err := mobyterm.ToBytes(s)
+	if err != nil || slices.Contains(strings.Split(s, ","), "") {
+		return nil, errors.New("must be characters or ctrl-LETTER, separated by commas, such as " + defaultDetachKeys)
+	}
+	return keys, nil
+}
+
+// keyboard returns the descriptor of standard input if that is a terminal.
+func keyboard(env *command.Env) (fd int, ok bool) {
+	f, isFile := env.In.(*os.File)
+	if !isFile {
+		return 0, false
+	}
+	return int(f.Fd()), term.IsTerminal(int(f.Fd()))
+}
+
+// terminalSize returns the size of the user's terminal, or nil.
+func terminalSize(env *command.Env) *insidepb.Size {
+	var columns, rows int
+	if fd, ok := keyboard(env); ok {
+		columns, rows, _ = term.GetSize(fd)
+	} else if env.Screen != nil {
+		columns, rows = env.Screen()
+	}
+	if columns == 0 {
+		return nil
+	}
+	return &insidepb.Size{Columns: uint32(columns), Rows: uint32(rows)}
+}
+
+// makeRaw has every key reach the process as it is typed, Ctrl-C included.
+func makeRaw(env *command.Env) (restore func(), err error) {
+	fd, _ := keyboard(env)
+	before, err := term.MakeRaw(fd)
+	if err != nil {
+		return nil, fmt.Errorf("set up the terminal: %w", err)
+	}
+	return func() { _ = term.Restore(fd, before) }, nil
+}

@@ -13,9 +13,11 @@ import (
 
 // findTask is [lookup.Task] that also takes SERVICE.SLOT for the newest task of a slot.
 func findTask(st *state.State, name string) (*clusterpb.Task, error) {
-	service, _, _ := strings.Cut(name, ".")
-	if svc, ok := st.ServiceByName(service); ok {
-		tasks := slices.DeleteFunc(slices.Collect(st.TasksOf(svc.GetId())), func(t *clusterpb.Task) bool { return pod.ShortName(t) != name })
+	if strings.Contains(name, ".") {
+		tasks := pod.Named(st.Tasks(), name, func(nodeID string) string {
+			n, _ := st.Node(nodeID)
+			return n.GetDescription().GetHostname()
+		})
 		if len(tasks) > 0 {
 			return slices.MinFunc(tasks, lifecycle.NewestFirst), nil
 		}

@@ -40,6 +40,7 @@ type Images interface {
 type Logs interface {
 	// Read calls emit for each message of a task's log that opts ask for, oldest
 	// first, and returns nil after the last. An error of emit ends the reading.
+	// While a pattern is searched for, messages without data are signs of progress.
 	Read(ctx context.Context, taskID string, opts *logspb.LogOptions, emit func(*logspb.LogMessage) error) error
 }
 

@@ -137,9 +137,10 @@ func (p *logPublisher) publish(ctx context.Context, conn grpc.ClientConnInterfac
 
 // taskLogs are the logs of several tasks, read all at the same time.
 type taskLogs struct {
-	merge   *logmerge.Merge
-	failed  chan string // why a task's logs cannot be read
-	readers sync.WaitGroup
+	merge     *logmerge.Merge
+	failed    chan string   // why a task's logs cannot be read
+	searching chan struct{} // a reader has made progress without finding a line
+	readers   sync.WaitGroup
 }
 
 // containerLog names the log of one container; the main one has no name.
@@ -171,7 +172,7 @@ func (p *logPublisher) readAll(ctx context.Context, sub *dispatchpb.LogSubscript
 			wanted = append(wanted, containerLog{id, name})
 		}
 	}
-	r := &taskLogs{merge: logmerge.New(0), failed: make(chan string, len(wanted))}
+	r := &taskLogs{merge: logmerge.New(0), failed: make(chan string, len(wanted)), searching: make(chan struct{}, 1)}
 	if sub.GetOptions().GetFollow() {
 		r.merge = logmerge.New(logWindow)
 	}
@@ -180,7 +181,7 @@ func (p *logPublisher) readAll(ctx context.Context, sub *dispatchpb.LogSubscript
 		r.readers.Go(func() {
 			// After the error: when all sources have ended, all errors are there.
 			defer source.Close()
-			if err := p.read(ctx, of, sub.GetOptions(), source); err != nil && ctx.Err() == nil {
+			if err := p.read(ctx, of, sub.GetOptions(), source, r.searching); err != nil && ctx.Err() == nil {
 				r.failed <- fmt.Sprintf("task %s: %v", pod.ContainerID(of.taskID, of.name), err)
 			}
 		})
@@ -208,6 +209,10 @@ func (r *taskLogs) pass(ctx context.Context, send func(*logspb.PublishLogsReques
 			continue
 		}
 		select {
+		case <-r.searching:
+			if err := send(&logspb.PublishLogsRequest{Searching: true}); err != nil {
+				return err
+			}
 		case <-r.merge.Changed():
 		case <-time.After(wait):
 		case <-ctx.Done():
@@ -225,11 +230,16 @@ func ended(stream logspb.LogsService_PublishLogsClient, err error) error {
 }
 
 // read passes one container's logs on; it waits when they are not sent as fast.
-func (p *logPublisher) read(ctx context.Context, of containerLog, opts *logspb.LogOptions, source *logmerge.Source) error {
+func (p *logPublisher) read(ctx context.Context, of containerLog, opts *logspb.LogOptions, source *logmerge.Source, searching chan struct{}) error {
 	if p.logs == nil {
 		return errNoLogs
 	}
 	return p.logs.Read(ctx, pod.ContainerID(of.taskID, of.name), opts, func(m *logspb.LogMessage) error {
+		if len(m.GetData()) == 0 {
+			source.Searching()
+			wake(searching)
+			return ctx.Err()
+		}
 		m.NodeId, m.TaskId, m.Container = p.nodeID, of.taskID, of.name
 		return source.Put(ctx, m)
 	})

@@ -204,15 +204,33 @@ func TestReaderIsToldThatItsLinesAreNotWanted(t *testing.T) {
 	cancel()
 	var got error
 	p := &logPublisher{nodeID: "n1", tasks: &tasks{}, logs: logsFunc(func(_ context.Context, _ string, _ *logspb.LogOptions, emit func(*logspb.LogMessage) error) error {
-		got = emit(&logspb.LogMessage{})
+		got = emit(&logspb.LogMessage{Data: []byte("a\n")})
 		return got
 	})}
 	source := logmerge.New(0).Join()
 	for source.Put(ctx, &logspb.LogMessage{Data: make([]byte, 16<<10)}) == nil {
 		continue // until there is no room
 	}
-	_ = p.read(ctx, containerLog{taskID: "t1"}, nil, source)
+	_ = p.read(ctx, containerLog{taskID: "t1"}, nil, source, nil)
 	if !errors.Is(got, context.Canceled) {
 		t.Errorf("the reader was told %v", got)
+	}
+}
+
+func TestProgressOfASearchIsPassedOn(t *testing.T) {
+	told := make(chan struct{})
+	p := &logPublisher{tasks: &tasks{}, logs: logsFunc(func(_ context.Context, _ string, _ *logspb.LogOptions, emit func(*logspb.LogMessage) error) error {
+		defer func() { <-told }()
+		return emit(&logspb.LogMessage{})
+	})}
+	err := p.readAll(t.Context(), &dispatchpb.LogSubscription{TaskIds: []string{"t1"}}).pass(t.Context(), func(req *logspb.PublishLogsRequest) error {
+		if !req.GetSearching() || len(req.GetMessages()) > 0 {
+			t.Errorf("sent %v", req)
+		}
+		close(told)
+		return nil
+	})
+	if err != nil {
+		t.Error(err)
 	}
 }

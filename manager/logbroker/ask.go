@@ -38,6 +38,7 @@ type ask struct {
 type answer struct {
 	tasks []string
 	lines *logmerge.Source
+	asked time.Time
 }
 
 // silent gives up what a node does not answer in time, and warns of it. Of whom
@@ -107,7 +108,7 @@ func (s *subscription) send(nodeID string, a *ask, list *[]string, later bool, n
 		return tasks
 	}
 	*list, a.at, a.warned = nil, now, false
-	a.pending = append(a.pending, &answer{tasks: tasks, lines: s.merge.Join()})
+	a.pending = append(a.pending, &answer{tasks: tasks, lines: s.merge.Join(), asked: now})
 	return nil
 }
 

@@ -324,3 +324,33 @@ func TestEveryNodeThatWasAskedIsToldOfTheEnd(t *testing.T) {
 		t.Error("those that publish are not told")
 	}
 }
+
+func TestNodeThatSearchesIsWaitedFor(t *testing.T) {
+	play(t, func(s *scene) {
+		r := s.subscribe(&controlpb.SubscribeLogsRequest{TaskIds: []string{"a"}, Options: &logspb.LogOptions{Tail: -1, Grep: "a"}})
+		stream := s.publish("n1")
+		for _, req := range []*logspb.PublishLogsRequest{{Searching: true}, {Searching: true}, {Messages: []*logspb.LogMessage{line("a", 1)}}} {
+			time.Sleep(answerTimeout - time.Second)
+			if err := stream.Send(req); err != nil {
+				s.t.Fatal(err)
+			}
+		}
+		finish(s.t, stream)
+		if lines, warnings, ended, err := r.view(); lines != "a1" || warnings != "" || !ended || err != nil {
+			t.Errorf("read %q, warned %q, ended %v with %v", lines, warnings, ended, err)
+		}
+	})
+}
+
+func TestNodeThatSearchesForEverIsGivenUp(t *testing.T) {
+	play(t, func(s *scene) {
+		r := s.subscribe(&controlpb.SubscribeLogsRequest{TaskIds: []string{"a"}, Options: &logspb.LogOptions{Tail: -1, Grep: "a"}})
+		stream := s.publish("n1")
+		for began := time.Now(); time.Since(began) < searchTimeout+2*answerTimeout; time.Sleep(answerTimeout / 2) {
+			_ = stream.Send(&logspb.PublishLogsRequest{Searching: true})
+		}
+		if _, warnings, ended, _ := r.view(); warnings == "" || !ended {
+			t.Errorf("warned %q, ended %v", warnings, ended)
+		}
+	})
+}

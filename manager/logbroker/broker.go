@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/loggrep"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 
@@ -101,6 +102,9 @@ func check(st *state.State, req *controlpb.SubscribeLogsRequest) error {
 	}
 	if len(req.GetServiceIds())+len(req.GetTaskIds()) == 0 {
 		return fmt.Errorf("logs of which services or tasks? none were named: %w", errdefs.ErrInvalidArgument)
+	}
+	if _, err := loggrep.Compile(req.GetOptions().GetGrep()); err != nil {
+		return fmt.Errorf("grep: %w", err)
 	}
 	return checkTimes(req.GetOptions())
 }

@@ -32,6 +32,8 @@ const (
 	askPeriod = time.Second
 	// answerTimeout bounds the wait for a node that was asked.
 	answerTimeout = 5 * time.Second
+	// searchTimeout bounds the wait for a node that says it is still searching.
+	searchTimeout = 2 * time.Minute
 )
 
 // subscription is one client's.
@@ -125,6 +127,9 @@ func (s *subscription) warn(text string) {
 func (s *subscription) put(ctx context.Context, nodeID string, a *answer, req *logspb.PublishLogsRequest) error {
 	if req.GetErr() != "" {
 		s.warn(req.GetErr())
+	}
+	if req.GetSearching() && s.req.GetOptions().GetGrep() != "" && time.Since(a.asked) < searchTimeout {
+		a.lines.Searching()
 	}
 	err := a.lines.Put(ctx, s.fresh(nodeID, req.GetMessages())...)
 	if errors.Is(err, logmerge.ErrDropped) {

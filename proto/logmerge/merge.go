@@ -56,6 +56,7 @@ type Source struct {
 
 type line struct {
 	*logspb.LogMessage
+	at int64 // the message's time in Unix nanoseconds, which are cheap to compare
 	// from is when the line began to wait: when it was printed, or when it came
 	// if the clock of its node is ahead.
 	from time.Time
@@ -111,15 +112,23 @@ func (s *Source) add(messages []*logspb.LogMessage, now time.Time) bool {
 		return false
 	}
 	for _, m := range messages {
-		from := now
-		if at := m.GetAt().AsTime(); at.Before(now) {
+		at, from := m.GetAt().AsTime(), now
+		if at.Before(now) {
 			from = at
 		}
-		s.lines = append(s.lines, line{m, from})
+		s.lines = append(s.lines, line{m, at.UnixNano(), from})
 		s.size += size(m)
 	}
 	signal(s.merge.changed)
 	return true
+}
+
+// Searching says that a source without lines is still looking for some: the wait
+// for it starts again.
+func (s *Source) Searching() {
+	s.merge.mu.Lock()
+	defer s.merge.mu.Unlock()
+	s.empty = time.Now()
 }
 
 // Close says that no more lines come.
@@ -187,7 +196,9 @@ func (m *Merge) Take(now time.Time) (lines []*logspb.LogMessage, wait time.Durat
 		}
 		lines = append(lines, first.pop(now))
 		taken += size(lines[len(lines)-1])
-		m.leave()
+		if len(first.lines) == 0 {
+			m.leave()
+		}
 	}
 	return lines, 0
 }
@@ -196,7 +207,7 @@ func (m *Merge) Take(now time.Time) (lines []*logspb.LogMessage, wait time.Durat
 // first; nil when there is no line.
 func (m *Merge) first() (first *Source) {
 	for _, s := range m.sources {
-		if len(s.lines) > 0 && (first == nil || s.lines[0].GetAt().AsTime().Before(first.lines[0].GetAt().AsTime())) {
+		if len(s.lines) > 0 && (first == nil || s.lines[0].at < first.lines[0].at) {
 			first = s
 		}
 	}
@@ -225,7 +236,9 @@ func (s *Source) pop(now time.Time) *logspb.LogMessage {
 	if len(s.lines) == 0 {
 		s.empty = now
 	}
-	signal(s.space)
+	if s.size < room/2 { // waking the source for every line would cost more than the line
+		signal(s.space)
+	}
 	return m
 }
 
@@ -234,7 +247,13 @@ func (m *Merge) leave() {
 	m.sources = slices.DeleteFunc(m.sources, func(s *Source) bool { return s.ended && len(s.lines) == 0 })
 }
 
-func size(m *logspb.LogMessage) int { return len(m.GetData()) + overhead }
+func size(m *logspb.LogMessage) int {
+	n := len(m.GetData()) + overhead
+	for name, value := range m.GetAttrs() {
+		n += len(name) + len(value)
+	}
+	return n
+}
 
 func signal(c chan<- struct{}) {
 	select {

@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// fileExt ends the names of log files: NUMBER.log, counting up.
+	// fileExt ends the names of log files: NUMBER.log. The number is that of the
+	// file's first record, counted from 1 over all files.
 	fileExt = ".log"
 	// endName is the file that says that a task will print no more.
 	endName = "ended"
@@ -20,7 +21,8 @@ const (
 // Dir is the directory of the tasks' logs.
 func Dir(stateDir string) string { return filepath.Join(stateDir, "logs") }
 
-func taskDir(stateDir, taskID string) string { return filepath.Join(Dir(stateDir), taskID) }
+// TaskDir is the directory of one task's logs.
+func TaskDir(stateDir, taskID string) string { return filepath.Join(Dir(stateDir), taskID) }
 
 // Tasks lists the tasks that have logs.
 func Tasks(stateDir string) ([]string, error) {
@@ -39,10 +41,25 @@ func Tasks(stateDir string) ([]string, error) {
 
 // Remove deletes the logs of a task.
 func Remove(stateDir, taskID string) error {
-	if err := os.RemoveAll(taskDir(stateDir, taskID)); err != nil {
+	if err := os.RemoveAll(TaskDir(stateDir, taskID)); err != nil {
 		return fmt.Errorf("remove logs of task %s: %w", taskID, err)
 	}
 	return nil
+}
+
+// Trim deletes the log files in dir that lie wholly before a position, as far as it
+// can, and returns the size of the others in bytes.
+func Trim(dir string, to Position) (size int64) {
+	numbers, _ := files(dir)
+	for _, n := range numbers {
+		if n < to.File {
+			_ = os.Remove(filePath(dir, n))
+		}
+		if info, err := os.Stat(filePath(dir, n)); err == nil {
+			size += info.Size()
+		}
+	}
+	return size
 }
 
 // files returns the numbers of the log files in dir, oldest first.
@@ -67,4 +84,11 @@ func files(dir string) ([]uint64, error) {
 
 func filePath(dir string, number uint64) string {
 	return filepath.Join(dir, strconv.FormatUint(number, 10)+fileExt)
+}
+
+// begun reports whether dir has a log file. That of a container which is only
+// prepared has none.
+func begun(dir string) bool {
+	numbers, _ := files(dir)
+	return len(numbers) > 0
 }

@@ -53,7 +53,7 @@ func TestLimits(t *testing.T) {
 		if got := p.read(t, id, all()); !strings.HasSuffix(got, "line number 249\n") {
 			t.Errorf("%s: the last line is missing", id)
 		}
-		if numbers, err := files(taskDir(p.StateDir, id)); err != nil || len(numbers) != task.want {
+		if numbers, err := files(TaskDir(p.StateDir, id)); err != nil || len(numbers) != task.want {
 			t.Errorf("%s: files %v, %v, want %d", id, numbers, err, task.want)
 		}
 		if err := RemovePipes(p.RunDir, id); err != nil {

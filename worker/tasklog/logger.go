@@ -185,8 +185,8 @@ func (l *logger) scan() error {
 		return err
 	}
 	for _, id := range ids {
-		if _, ok := l.sinks[id]; !ok {
-			if err := markEnded(taskDir(l.cfg.StateDir, id)); err != nil {
+		if _, ok := l.sinks[id]; !ok && begun(TaskDir(l.cfg.StateDir, id)) {
+			if err := markEnded(TaskDir(l.cfg.StateDir, id)); err != nil {
 				l.cfg.Log.Warn("cannot mark the end of logs", "task", id, "err", err)
 			}
 		}
@@ -289,6 +289,7 @@ func (l *logger) write(p *pipe, records []byte) {
 	if len(records) == 0 {
 		return
 	}
+	l.unfinished.forget(p) // what it holds now is the beginning of another line
 	s := l.sinks[p.taskID]
 	l.stored(p.taskID, s, s.write(records))
 }

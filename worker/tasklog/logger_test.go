@@ -288,7 +288,7 @@ func TestRotation(t *testing.T) {
 			t.Fatalf("line %d is %q, want %q", i, line, want)
 		}
 	}
-	numbers, err := files(taskDir(p.StateDir, "t1"))
+	numbers, err := files(TaskDir(p.StateDir, "t1"))
 	if err != nil || len(numbers) != 3 {
 		t.Errorf("files %v, %v, want three", numbers, err)
 	}
@@ -327,7 +327,7 @@ func TestFollowAcrossRotation(t *testing.T) {
 
 func TestSinceAndUntil(t *testing.T) {
 	p := newPlace(t)
-	dir := taskDir(p.StateDir, "t1")
+	dir := TaskDir(p.StateDir, "t1")
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		t.Fatal(err)
 	}
@@ -364,7 +364,7 @@ func TestSinceAndUntil(t *testing.T) {
 
 func TestHalfARecordIsPassedOver(t *testing.T) {
 	p := newPlace(t)
-	dir := taskDir(p.StateDir, "t1")
+	dir := TaskDir(p.StateDir, "t1")
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		t.Fatal(err)
 	}
@@ -385,7 +385,7 @@ func TestHalfARecordIsPassedOver(t *testing.T) {
 // prints, and its logs go on once there is a place for them.
 func TestLogsThatCannotBeStored(t *testing.T) {
 	p := newPlace(t)
-	dir := taskDir(p.StateDir, "t1")
+	dir := TaskDir(p.StateDir, "t1")
 	if err := os.MkdirAll(filepath.Dir(dir), 0o750); err != nil {
 		t.Fatal(err)
 	}

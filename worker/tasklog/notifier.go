@@ -3,6 +3,7 @@ package tasklog
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 
@@ -72,15 +73,14 @@ func (n *notifier) tell(w *watch, c change) {
 	if n.watch != w {
 		return
 	}
-	for wd, subscriptions := range n.of {
-		if wd != c.wd && c.mask&unix.IN_Q_OVERFLOW == 0 {
-			continue
-		}
-		for _, s := range subscriptions {
-			select {
-			case s.news <- struct{}{}:
-			default:
-			}
+	concerned := n.of[c.wd]
+	if c.mask&unix.IN_Q_OVERFLOW != 0 {
+		concerned = slices.Concat(slices.Collect(maps.Values(n.of))...)
+	}
+	for _, s := range concerned {
+		select {
+		case s.news <- struct{}{}:
+		default:
 		}
 	}
 }

@@ -1,16 +1,17 @@
 package tasklog
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/proto/loggrep"
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
@@ -27,22 +28,22 @@ type Reader struct {
 // read, or when following once the task has ended, its logs are deleted, or ctx
 // is done. A task without logs has no messages; when following they are
 // waited for. An error of emit ends the reading and is returned.
+//
+// While a pattern is searched for, messages without data are signs of progress.
 func (r *Reader) Read(ctx context.Context, taskID string, o *logspb.LogOptions, emit func(*logspb.LogMessage) error) error {
-	if o.GetUntil() != nil && o.GetFollow() {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, o.GetUntil().AsTime())
-		defer cancel()
-	}
-	if o.GetFollow() {
-		if ok, err := awaitDir(ctx, &r.notifier, Dir(r.StateDir), taskID); !ok {
-			return err
+	dir := TaskDir(r.StateDir, taskID)
+	f := &follower{dir: dir, taskID: taskID, o: o, emit: emit, records: scanner{dir: dir}}
+	defer f.records.close()
+	if o.GetGrep() != "" {
+		pattern, err := loggrep.Compile(o.GetGrep())
+		if err != nil {
+			return fmt.Errorf("grep: %w", err)
 		}
+		f.grep = &grep{pattern: pattern}
 	}
-	f := &follower{notifier: &r.notifier, dir: taskDir(r.StateDir, taskID), taskID: taskID, o: o, emit: emit}
-	defer f.close()
-	err := f.run(ctx)
-	if errors.Is(err, errUntil) {
-		return nil
+	err := f.run(ctx, &r.notifier)
+	if err == nil || errors.Is(err, errUntil) {
+		err = f.flush()
 	}
 	if err != nil {
 		return fmt.Errorf("read logs of task %s: %w", taskID, err)
@@ -77,168 +78,127 @@ func awaitDir(ctx context.Context, n *notifier, parent, name string) (bool, erro
 	return true, nil
 }
 
-// follower reads the files of one task, one after another.
+// follower emits the part of one task's log that was asked for.
 type follower struct {
-	dir    string
-	taskID string
-	o      *logspb.LogOptions
-	emit   func(*logspb.LogMessage) error
+	dir     string
+	taskID  string
+	o       *logspb.LogOptions
+	emit    func(*logspb.LogMessage) error
+	records scanner
 
-	notifier *notifier
-	watch    *subscription
-	file     *os.File
-	lines    *bufio.Reader
-	number   uint64
-	// torn is the beginning of a record that is being written.
-	torn []byte
+	grep     *grep // nil without a pattern
+	searched int   // bytes since the last sign of progress
+	caughtUp bool  // all that was there at the start is read
 }
 
-func (f *follower) run(ctx context.Context) error {
-	if f.o.GetFollow() {
-		// Watching begins before reading, so that nothing falls between.
-		var err error
-		f.watch, err = f.notifier.subscribe(f.dir)
-		if errors.Is(err, unix.ENOENT) {
-			return nil
-		}
-		if err != nil {
+func (f *follower) run(ctx context.Context, n *notifier) error {
+	if !f.o.GetFollow() {
+		if err := f.seek(); err != nil {
 			return err
 		}
+		return f.scan(f.take)
 	}
-	number, offset, err := seekTail(f.dir, f.o)
-	if errors.Is(err, os.ErrNotExist) {
+	if f.o.GetUntil() != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, f.o.GetUntil().AsTime())
+		defer cancel()
+	}
+	if ok, err := awaitDir(ctx, n, filepath.Dir(f.dir), f.taskID); !ok {
+		return err
+	}
+	// Watching begins before reading, so that nothing falls between.
+	watch, err := n.subscribe(f.dir)
+	if errors.Is(err, unix.ENOENT) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	if number > 0 {
-		if err := f.open(number, offset); err != nil {
-			return err
-		}
+	defer func() { _ = watch.close() }()
+	if err := f.seek(); err != nil {
+		return err
 	}
 	for {
 		// Asked before reading: what comes before the mark is then read.
 		ended := exists(filepath.Join(f.dir, endName))
-		if err := f.readAll(); err != nil {
+		if err := f.scan(f.take); err != nil {
 			return err
 		}
-		if ended || !f.o.GetFollow() || ctx.Err() != nil || !exists(f.dir) {
+		if ended || ctx.Err() != nil || !exists(f.dir) {
 			return nil //nolint:nilerr // whoever reads has enough
 		}
-		f.watch.wait(ctx)
+		f.caughtUp = true
+		watch.wait(ctx)
 	}
 }
 
-// readAll reads to the end of the newest file.
-func (f *follower) readAll() error {
-	for {
-		next, err := f.next()
-		if err != nil {
-			return err
-		}
-		// The file is complete once there is a next one, so it is read to its
-		// end after looking for it.
-		if err := f.readFile(); err != nil || next == 0 {
-			return err
-		}
-		if err := f.open(next, 0); err != nil {
-			return err
-		}
+// seek skips what comes before the tail that was asked for.
+func (f *follower) seek() (err error) {
+	if f.grep != nil && f.o.GetTail() > 0 {
+		return f.seekMatches(f.o.GetTail())
 	}
-}
-
-// next is the number of the file after the open one, 0 when there is none.
-func (f *follower) next() (uint64, error) {
-	numbers, err := files(f.dir)
+	f.records.at.File, f.records.at.Offset, err = seekTail(f.dir, f.o)
 	if errors.Is(err, os.ErrNotExist) {
-		return 0, nil
-	}
-	if err != nil {
-		return 0, err
-	}
-	for _, n := range numbers {
-		if n > f.number {
-			return n, nil
-		}
-	}
-	return 0, nil
-}
-
-func (f *follower) open(number uint64, offset int64) error {
-	f.closeFile()
-	file, err := os.Open(filePath(f.dir, number))
-	if errors.Is(err, os.ErrNotExist) {
-		// Rotated away meanwhile; the next one is found by its number.
-		f.number = number
 		return nil
 	}
-	if err != nil {
-		return err
-	}
-	if _, err := file.Seek(offset, io.SeekStart); err != nil {
-		return errors.Join(err, file.Close())
-	}
-	f.file, f.number, f.torn = file, number, nil
-	f.lines = bufio.NewReaderSize(file, 32<<10)
-	return nil
+	return err
 }
 
-// readFile emits every whole record up to the end of the open file.
-func (f *follower) readFile() error {
-	if f.file == nil {
-		return nil
-	}
-	for {
-		line, err := f.lines.ReadSlice('\n')
-		f.torn = append(f.torn, line...)
-		if errors.Is(err, bufio.ErrBufferFull) {
-			continue
-		}
+// scan calls each for the messages of the time that was asked for, up to where
+// the log ends now: a task may print faster than it is read.
+func (f *follower) scan(each func(*logspb.LogMessage) error) error {
+	for end := endOf(f.dir); f.records.at.before(end); {
+		record, err := f.records.next()
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		record := f.torn[:len(f.torn)-1]
-		f.torn = f.torn[:0]
-		if err := f.record(record); err != nil {
+		if err := f.progress(len(record)); err != nil {
+			return err
+		}
+		m, err := parseRecord(record)
+		if err != nil {
+			continue // torn by a crash
+		}
+		switch at := m.GetAt().AsTime(); {
+		case late(at, f.o):
+			return errUntil
+		case early(at, f.o):
+			continue
+		}
+		m.TaskId = f.taskID
+		if err := each(m); err != nil {
 			return err
 		}
 	}
+	return nil
 }
 
-// record emits one record if it was asked for. What a crash left half-written
-// is passed over.
-func (f *follower) record(line []byte) error {
-	m, err := parseRecord(line)
-	if err != nil {
-		return nil //nolint:nilerr // half of a record
+// take emits a message, unless a pattern holds it back or leaves it out.
+func (f *follower) take(m *logspb.LogMessage) error {
+	if f.grep == nil {
+		return f.emit(m)
 	}
-	at := m.GetAt().AsTime()
-	if early(at, f.o) {
+	return f.emitAll(f.grep.add(m, f.records.at))
+}
+
+// flush emits the matching lines that never ended.
+func (f *follower) flush() error {
+	if f.grep == nil {
 		return nil
 	}
-	if late(at, f.o) {
-		return errUntil
-	}
-	m.TaskId = f.taskID
-	return f.emit(m)
+	return f.emitAll(slices.Concat(f.grep.finish(stdout, f.records.at), f.grep.finish(stderr, f.records.at)))
 }
 
-func (f *follower) closeFile() {
-	if f.file != nil {
-		_ = f.file.Close()
-		f.file = nil
+func (f *follower) emitAll(messages []*logspb.LogMessage) error {
+	for _, m := range messages {
+		if err := f.emit(m); err != nil {
+			return err
+		}
 	}
-}
-
-func (f *follower) close() {
-	f.closeFile()
-	if f.watch != nil {
-		_ = f.watch.close()
-	}
+	return nil
 }
 
 func exists(path string) bool {

@@ -51,7 +51,8 @@ func parseRecord(line []byte) (*logspb.LogMessage, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &logspb.LogMessage{At: timestamppb.New(at), Stream: stdout, Data: bytes.Clone(line[headLen:])}
+	data := append(make([]byte, 0, len(line)-headLen+1), line[headLen:]...) // with room for the newline
+	m := &logspb.LogMessage{At: timestamppb.New(at), Stream: stdout, Data: data}
 	if bytes.HasPrefix(line[len(timeFormat):], []byte(" stderr ")) {
 		m.Stream = stderr
 	}
@@ -63,7 +64,8 @@ func parseRecord(line []byte) (*logspb.LogMessage, error) {
 
 // recordTime reads when a record was written.
 func recordTime(line []byte) (time.Time, error) {
-	at, err := time.Parse(timeFormat, string(line[:min(len(line), len(timeFormat))]))
+	// timeFormat is a case of RFC 3339, which package time parses several times faster.
+	at, err := time.Parse(time.RFC3339Nano, string(line[:min(len(line), len(timeFormat))]))
 	if err != nil {
 		return at, fmt.Errorf("record: %w", err)
 	}

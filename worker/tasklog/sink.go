@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 )
@@ -12,17 +13,22 @@ import (
 type sink struct {
 	dir     string
 	maxSize int64
-	keep    uint64
+	keep    int
 
 	file   *os.File // nil while there is none that can be written
 	number uint64
 	size   int64
 	pipes  int    // streams that have not ended
 	told   string // why nothing could be stored, as was logged last
+
+	// inherited is how many bytes the file had when it was opened, written how many
+	// records were added since.
+	inherited int64
+	written   uint64
 }
 
 func newSink(stateDir, taskID string, l Limits) *sink {
-	return &sink{dir: taskDir(stateDir, taskID), maxSize: l.MaxSize, keep: uint64(l.MaxFiles)}
+	return &sink{dir: TaskDir(stateDir, taskID), maxSize: l.MaxSize, keep: l.MaxFiles}
 }
 
 // begin goes on with the newest file of the task, or begins the first.
@@ -64,7 +70,7 @@ func (s *sink) open() error {
 		}
 		size++
 	}
-	s.file, s.size = f, size
+	s.file, s.size, s.inherited, s.written = f, size, size, 0
 	return nil
 }
 
@@ -103,6 +109,7 @@ func (s *sink) append(records []byte) error {
 		if err != nil {
 			return err
 		}
+		s.written += uint64(bytes.Count(records[:n], []byte("\n")))
 		records = records[n:]
 	}
 	return nil
@@ -118,10 +125,14 @@ func fit(records []byte, room int64) int {
 
 // rotate goes on to the next file and deletes what is too old.
 func (s *sink) rotate() error {
-	old := s.file
-	s.number++
+	inherited, err := countRecords(io.NewSectionReader(s.file, 0, s.inherited))
+	if err != nil {
+		return err
+	}
+	old, number := s.file, s.number
+	s.number += inherited + s.written
 	if err := s.open(); err != nil {
-		s.number--
+		s.number = number
 		return err
 	}
 	_ = old.Close()
@@ -129,14 +140,26 @@ func (s *sink) rotate() error {
 	if err != nil {
 		return err
 	}
-	for _, n := range numbers {
-		if n+s.keep <= s.number {
-			if err := os.Remove(filePath(s.dir, n)); err != nil {
-				return err
-			}
+	for _, n := range numbers[:max(0, len(numbers)-s.keep)] {
+		if err := os.Remove(filePath(s.dir, n)); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+func countRecords(r io.Reader) (count uint64, err error) {
+	var buf [16 << 10]byte
+	for {
+		n, err := r.Read(buf[:])
+		count += uint64(bytes.Count(buf[:n], []byte("\n")))
+		if errors.Is(err, io.EOF) {
+			return count, nil
+		}
+		if err != nil {
+			return 0, fmt.Errorf("count the records of a log: %w", err)
+		}
+	}
 }
 
 // end says that the task prints no more and closes the file.

@@ -14,9 +14,10 @@ type splitter struct {
 	rest []byte
 }
 
-// split appends the records of data to out.
+// split appends the records of data to out. Their times are a nanosecond apart, so
+// that a reader who was interrupted among them can resume by time.
 func (s *splitter) split(out []byte, at time.Time, data []byte) []byte {
-	for len(data) > 0 {
+	for ; len(data) > 0; at = at.Add(time.Nanosecond) {
 		end := bytes.IndexByte(data, '\n')
 		room := maxLine - len(s.rest)
 		switch {

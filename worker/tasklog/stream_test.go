@@ -29,10 +29,11 @@ func TestSplit(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := splitter{stream: stderr}
 			var out []byte
+			now := func() time.Time { return time.Unix(1, int64(strings.Count(string(out), "\n"))) }
 			for _, r := range tt.reads {
-				out = s.split(out, time.Unix(1, 2), []byte(r))
+				out = s.split(out, now(), []byte(r))
 			}
-			out = s.finish(out, time.Unix(1, 2))
+			out = s.finish(out, now())
 			if got := format(t, string(out)); got != tt.want {
 				t.Errorf("records %q, want %q", got, tt.want)
 			}
@@ -49,7 +50,7 @@ func format(t *testing.T, out string) string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if m.GetStream() != stderr || !m.GetAt().AsTime().Equal(time.Unix(1, 2)) {
+		if m.GetStream() != stderr || !m.GetAt().AsTime().Equal(time.Unix(1, int64(len(words)))) {
 			t.Errorf("record %q has stream %v and time %v", line, m.GetStream(), m.GetAt().AsTime())
 		}
 		text := line[headLen:]
@@ -84,5 +85,20 @@ func TestMessageHasTheBytesOfTheTask(t *testing.T) {
 	}
 	if diff := cmp.Diff(printed, string(got)); diff != "" {
 		t.Errorf("-printed +read\n%s", diff)
+	}
+}
+
+// A program that writes in blocks always leaves the beginning of a line, but not the same.
+func TestEachLineWaitsForItsOwnEnd(t *testing.T) {
+	s := newSink(t.TempDir(), "t1", Limits{MaxSize: 1 << 20, MaxFiles: 1})
+	defer func() { _ = s.end() }()
+	l, p := &logger{sinks: map[string]*sink{"t1": s}}, &pipe{taskID: "t1"}
+	for i := range 4 {
+		now := time.Unix(0, 0).Add(time.Duration(i) * unfinishedFor / 2)
+		l.write(p, p.split(nil, now, []byte("end\nbeginning")))
+		l.unfinished.note(p, now)
+		if len(l.unfinished.due(now)) > 0 {
+			t.Fatalf("line %d is cut as soon as it began", i)
+		}
 	}
 }

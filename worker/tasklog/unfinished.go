@@ -16,7 +16,7 @@ type unfinished struct {
 // note keeps what a pipe holds after it was read.
 func (u *unfinished) note(p *pipe, now time.Time) {
 	if len(p.rest) == 0 {
-		delete(u.since, p)
+		u.forget(p)
 		return
 	}
 	if u.since == nil {
@@ -30,6 +30,8 @@ func (u *unfinished) note(p *pipe, now time.Time) {
 	}
 	u.since[p] = now
 }
+
+func (u *unfinished) forget(p *pipe) { delete(u.since, p) }
 
 // due returns the pipes that have held the beginning of a line for long enough,
 // and forgets them.

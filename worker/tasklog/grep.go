@@ -1,0 +1,92 @@
+package tasklog
+
+import (
+	"bytes"
+	"errors"
+
+	"github.com/muster/muster/proto/loggrep"
+	logspb "github.com/muster/muster/proto/logs/v1"
+)
+
+const (
+	// maxPieces is how many pieces of a line are matched together: up to 1 MiB.
+	maxPieces = 64
+	// progressBytes is how much is searched between two signs of progress.
+	progressBytes = 64 << 10
+)
+
+// grep selects the lines that match a pattern. The pieces of a line are matched
+// together, and all of them are selected or none.
+type grep struct {
+	pattern loggrep.Pattern
+	// from is the end of the first line that may be selected.
+	from Position
+	// held are the pieces of unfinished lines, by stream.
+	held [stderr + 1][]*logspb.LogMessage
+}
+
+// add takes the message that ends at a position. If it completes a line that is
+// selected, add returns that line's messages, valid until the next call.
+func (g *grep) add(m *logspb.LogMessage, end Position) []*logspb.LogMessage {
+	stream := m.GetStream()
+	g.held[stream] = append(g.held[stream], m)
+	if !bytes.HasSuffix(m.GetData(), []byte("\n")) && len(g.held[stream]) < maxPieces {
+		return nil
+	}
+	return g.finish(stream, end)
+}
+
+// finish ends the line of a stream, and returns its messages if it is selected.
+func (g *grep) finish(stream logspb.LogMessage_Stream, end Position) []*logspb.LogMessage {
+	pieces := g.held[stream]
+	g.held[stream] = pieces[:0]
+	if len(pieces) == 0 || end.before(g.from) {
+		return nil
+	}
+	var line []byte
+	for _, m := range pieces {
+		line = append(line, m.GetData()...)
+	}
+	if !g.pattern.Match(line) {
+		return nil
+	}
+	return pieces
+}
+
+// seekMatches has the follower select only the last n matching lines and those
+// that come later. That takes a pass of its own: keeping the lines instead of
+// their positions could take as much memory as the log is long.
+func (f *follower) seekMatches(n int64) error {
+	search := grep{pattern: f.grep.pattern}
+	var last []Position
+	err := f.scan(func(m *logspb.LogMessage) error {
+		if search.add(m, f.records.at) != nil {
+			last = append(last, f.records.at)
+			last = last[max(0, int64(len(last))-n):]
+		}
+		return nil
+	})
+	if err != nil && !errors.Is(err, errUntil) {
+		return err
+	}
+	f.grep.from = f.records.at
+	if len(last) > 0 {
+		f.grep.from = last[0]
+	}
+	f.records.close()
+	f.records = scanner{dir: f.dir}
+	return nil
+}
+
+// progress counts bytes that were searched, and now and then emits a message
+// without data, so that a long search is not taken for a node that hangs.
+func (f *follower) progress(n int) error {
+	if f.grep == nil || f.caughtUp {
+		return nil
+	}
+	if f.searched += n; f.searched < progressBytes {
+		return nil
+	}
+	f.searched = 0
+	return f.emit(&logspb.LogMessage{TaskId: f.taskID})
+}

@@ -6,6 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -26,6 +29,8 @@ type Options struct {
 	NoTaskIDs  bool
 	Raw        bool
 	Details    bool
+	// Single says that all lines are of one container, which then is not named.
+	Single bool
 }
 
 // Printer writes log messages: standard output to Out, standard error to Err.
@@ -44,8 +49,12 @@ type Printer struct {
 	Printing []string
 
 	width int // of the widest prefix so far, to line messages up
-	// open is the stream whose last piece did not end its line.
-	open *stream
+	// origins are the names in prefixes, made once for each stream.
+	origins map[stream]string
+	// current is the stream of the last message, open whether its line has not ended.
+	current stream
+	open    bool
+	pending []byte // for the writer of current
 }
 
 type stream struct {
@@ -71,10 +80,8 @@ func (p *Printer) Copy(ctx context.Context, in controlpb.LogService_SubscribeLog
 		if r.GetWarning() != "" {
 			p.Warn(r.GetWarning())
 		}
-		for _, m := range r.GetMessages() {
-			if err := p.Print(ctx, m); err != nil {
-				return err
-			}
+		if err := p.Print(ctx, r.GetMessages()...); err != nil {
+			return err
 		}
 	}
 }
@@ -104,27 +111,42 @@ func (p *Printer) WarnOfGone(ctx context.Context, tasks []string) {
 // goneTimeout bounds the questions that WarnOfGone asks.
 const goneTimeout = 5 * time.Second
 
-// Print writes one message. A piece of a longer line is continued without a
-// prefix by the next piece, unless another stream comes between. It fails when
-// nobody can read what is written any more.
-func (p *Printer) Print(ctx context.Context, m *logspb.LogMessage) error {
-	if at := m.GetAt().AsTime(); at.After(p.Last) {
-		p.Last = at
+// Print writes messages, in as few writes as their order allows. A piece of a longer
+// line is continued without a prefix by the next piece, unless another stream comes
+// between. It fails when nobody can read what is written any more.
+func (p *Printer) Print(ctx context.Context, messages ...*logspb.LogMessage) error {
+	for _, m := range messages {
+		if at := m.GetAt().AsTime(); at.After(p.Last) {
+			p.Last = at
+		}
+		from := stream{m.GetTaskId(), m.GetContainer(), m.GetStream()}
+		if p.open && from != p.current {
+			p.pending, p.open = append(p.pending, '\n'), false
+		}
+		if from.kind != p.current.kind {
+			if err := p.flush(); err != nil {
+				return err
+			}
+		}
+		p.current = from
+		if !p.open {
+			p.pending = p.appendPrefix(ctx, p.pending, m)
+		}
+		p.pending = append(p.pending, m.GetData()...)
+		p.open = !p.verbatim() && !bytes.HasSuffix(m.GetData(), []byte("\n"))
 	}
-	from := stream{m.GetTaskId(), m.GetContainer(), m.GetStream()}
-	if p.open != nil && *p.open != from {
-		p.endLine()
+	return p.flush()
+}
+
+// verbatim reports whether the output is the container's own bytes.
+func (p *Printer) verbatim() bool { return p.Single && !p.Timestamps && !p.Details }
+
+func (p *Printer) flush() error {
+	if len(p.pending) == 0 {
+		return nil
 	}
-	var b bytes.Buffer
-	if p.open == nil {
-		b.WriteString(p.prefix(ctx, m))
-	}
-	p.open = nil
-	b.Write(m.GetData())
-	if !bytes.HasSuffix(m.GetData(), []byte("\n")) {
-		p.open = &from
-	}
-	if _, err := p.writer(from).Write(b.Bytes()); err != nil {
+	_, err := p.writer(p.current).Write(p.pending)
+	if p.pending = p.pending[:0]; err != nil {
 		return fmt.Errorf("write what tasks print: %w", err)
 	}
 	return nil
@@ -132,9 +154,9 @@ func (p *Printer) Print(ctx context.Context, m *logspb.LogMessage) error {
 
 // endLine ends a line of which no more pieces come.
 func (p *Printer) endLine() {
-	if p.open != nil {
-		fmt.Fprintln(p.writer(*p.open))
-		p.open = nil
+	if p.open {
+		fmt.Fprintln(p.writer(p.current))
+		p.open = false
 	}
 }
 
@@ -149,26 +171,42 @@ func (p *Printer) writer(s stream) io.Writer {
 // and lines that are sorted as text are sorted by time.
 const timeFormat = "2006-01-02T15:04:05.000000000Z07:00"
 
-// prefix is what goes before a line: its time, then where it comes from.
-func (p *Printer) prefix(ctx context.Context, m *logspb.LogMessage) string {
-	var b strings.Builder
+// appendPrefix appends what goes before a line of the current stream: its time, then
+// where it comes from.
+func (p *Printer) appendPrefix(ctx context.Context, b []byte, m *logspb.LogMessage) []byte {
 	if p.Timestamps {
-		b.WriteString(m.GetAt().AsTime().Format(timeFormat) + " ")
+		b = append(m.GetAt().AsTime().AppendFormat(b, timeFormat), ' ')
 	}
 	if p.Details {
-		fmt.Fprintf(&b, "node=%s,service=%s,task=%s", m.GetNodeId(), m.GetServiceId(), m.GetTaskId())
-		if m.GetContainer() != "" {
-			b.WriteString(",container=" + command.Printable(m.GetContainer()))
+		b = append(append(b, p.details(m)...), ' ')
+	}
+	if p.Raw || p.Single {
+		return b
+	}
+	origin, ok := p.origins[p.current]
+	if !ok {
+		if p.origins == nil {
+			p.origins = make(map[stream]string)
 		}
-		b.WriteString(" ")
+		origin = p.from(ctx, m)
+		p.origins[p.current], p.width = origin, max(p.width, len(origin))
 	}
-	if p.Raw {
-		return b.String()
+	return fmt.Appendf(b, "%-*s    | ", p.width, origin)
+}
+
+// details are the ids of a message and its attributes, escaped as Docker does.
+func (p *Printer) details(m *logspb.LogMessage) string {
+	var pairs []string
+	if !p.Single {
+		pairs = []string{"node=" + m.GetNodeId(), "service=" + m.GetServiceId(), "task=" + m.GetTaskId()}
+		if m.GetContainer() != "" {
+			pairs = append(pairs, "container="+url.QueryEscape(m.GetContainer()))
+		}
 	}
-	from := p.from(ctx, m)
-	p.width = max(p.width, len(from))
-	fmt.Fprintf(&b, "%-*s    | ", p.width, from)
-	return b.String()
+	for _, name := range slices.Sorted(maps.Keys(m.GetAttrs())) {
+		pairs = append(pairs, url.QueryEscape(name)+"="+url.QueryEscape(m.GetAttrs()[name]))
+	}
+	return strings.Join(pairs, ",")
 }
 
 // from is SERVICE.SLOT.TASK[/CONTAINER]@NODE.

@@ -78,6 +78,16 @@ func TestPrint(t *testing.T) {
 			messages: []*logspb.LogMessage{message("t1", out, "\r10%"), message("t1", out, "\r20%"), message("t1", out, "\n"), message("t1", out, "done\n")},
 			wantOut:  "\r10%\r20%\ndone\n",
 		},
+		"a single container, byte for byte": {
+			options:  Options{Single: true},
+			messages: []*logspb.LogMessage{message("t1", out, "a"), message("t1", err, "no\n"), message("t1", out, "b")},
+			wantOut:  "ab", wantErr: "no\n",
+		},
+		"attributes": {
+			options:  Options{Single: true, Details: true},
+			messages: []*logspb.LogMessage{{At: timestamppb.New(noon), Data: []byte("a\n"), Attrs: map[string]string{"tag": "x,y", "ZONE": "1"}}},
+			wantOut:  "ZONE=1,tag=x%2Cy a\n",
+		},
 		"a piece at the end": {options: Options{Raw: true}, messages: []*logspb.LogMessage{message("t1", out, long)}, wantOut: long + "\n"},
 	}
 	for name, tt := range tests {

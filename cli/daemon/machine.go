@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/worker/describe"
 	"github.com/muster/muster/worker/executor/containerd"
 	"github.com/muster/muster/worker/files"
+	"github.com/muster/muster/worker/logship"
 	"github.com/muster/muster/worker/meter"
-	"github.com/muster/muster/worker/tasklog"
 	"github.com/muster/muster/worker/trouble"
 	"github.com/muster/muster/worker/volumes"
 )
@@ -33,6 +33,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 	}
 	kept := volumes.New(filepath.Join(r.cfg.StateDir, "volumes"))
 	kept.Fetch = r.fetch
+	logs := newShipper(r.cfg, r.log)
 	cfg := containerd.Config{
 		Client:       r.client,
 		StateDir:     r.cfg.StateDir,
@@ -44,6 +45,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		Images:       r.images,
 		Files:        files.New(filepath.Join(r.cfg.RunDir, "secrets"), r.fetch),
 		Volumes:      kept,
+		Logs:         logs,
 		Devices:      r.cfg.catalog(),
 		Init:         first,
 		Log:          r.log.With("part", "executor"),
@@ -64,11 +66,11 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		Images:   r.images,
 		Meter:    meter.New(r.cfg.CgroupParent),
 		Volumes:  kept,
-		Logs:     &tasklog.Reader{StateDir: r.cfg.StateDir},
+		Logs:     logs,
 		Describe: r.describe,
-		Troubles: trouble.New(r.log.With("part", "trouble"), r.checks(plane, names, x)...),
-		Run:      func(ctx context.Context) error { return r.runChildren(ctx, names) },
-		Release:  func(ctx context.Context) error { return r.release(ctx, x) },
+		Troubles: trouble.New(r.log.With("part", "trouble"), r.checks(plane, names, x, logs)...),
+		Run:      func(ctx context.Context) error { return r.runChildren(ctx, names, logs) },
+		Release:  func(ctx context.Context) error { return r.release(ctx, x, logs) },
 	}, nil
 }
 
@@ -96,6 +98,7 @@ func (r *runtime) describe(ctx context.Context, given describe.Given) (*clusterp
 
 // release frees what only containers need. containerd stays: it also keeps the
 // images.
-func (r *runtime) release(ctx context.Context, x *containerd.Executor) error {
+func (r *runtime) release(ctx context.Context, x *containerd.Executor, logs *logship.Shipper) error {
+	logs.Drain(ctx)
 	return errors.Join(x.RemoveCgroups(), r.stopIdleChildren(ctx), r.encryption.stop(ctx))
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/worker/executor/containerd"
 	"github.com/muster/muster/worker/files"
 	"github.com/muster/muster/worker/images"
+	"github.com/muster/muster/worker/logship"
 	"github.com/muster/muster/worker/supervise"
 	"github.com/muster/muster/worker/tasklog"
 )
@@ -103,6 +104,12 @@ func newLogger(cfg Config, log *slog.Logger) (*supervise.Child, error) {
 	}), nil
 }
 
+// newShipper makes what runs the log drivers, in this process.
+func newShipper(cfg Config, log *slog.Logger) *logship.Shipper {
+	limits := tasklog.Limits{MaxSize: int64(cfg.LogMaxSize), MaxFiles: int(cfg.LogMaxFiles)}
+	return logship.New(logship.Config{StateDir: cfg.StateDir, Limits: limits, Log: log.With("part", "logship")})
+}
+
 // run keeps our containerd running until ctx is done. It is stopped then, so
 // that the next daemon starts the one it comes with; its containers belong to
 // their shims.
@@ -117,7 +124,7 @@ func (r *runtime) run(ctx context.Context) error {
 
 // runChildren keeps the logger and the resolver of tasks running until ctx is
 // done. They stay as long as there may be containers.
-func (r *runtime) runChildren(ctx context.Context, names names) error {
+func (r *runtime) runChildren(ctx context.Context, names names, logs *logship.Shipper) error {
 	logger, err := newLogger(r.cfg, r.log)
 	if err != nil {
 		return err
@@ -128,6 +135,7 @@ func (r *runtime) runChildren(ctx context.Context, names names) error {
 	}
 	g, running := errgroup.WithContext(ctx)
 	g.Go(func() error { return logger.Run(running) })
+	g.Go(func() error { return logs.Run(running) })
 	g.Go(func() error { return resolver.Run(running) })
 	g.Go(func() error { return names.Run(running) })
 	g.Go(func() error { return r.encryption.run(running) })

@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/ingress"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/worker/executor/containerd"
+	"github.com/muster/muster/worker/logship"
 	"github.com/muster/muster/worker/trouble"
 )
 
@@ -18,7 +19,7 @@ import (
 const obstaclePeriod = time.Minute
 
 // checks are what tells whether the node can do its work.
-func (r *runtime) checks(plane *ingress.Plane, names names, x *containerd.Executor) []trouble.Check {
+func (r *runtime) checks(plane *ingress.Plane, names names, x *containerd.Executor, logs *logship.Shipper) []trouble.Check {
 	near := ingress.Neighbourhood{Plane: plane}
 	return []trouble.Check{
 		{Name: "containerd", Look: r.answers, Cause: whypb.Cause_CAUSE_CONTAINERD_HUNG},
@@ -32,6 +33,7 @@ func (r *runtime) checks(plane *ingress.Plane, names names, x *containerd.Execut
 		{Name: "encrypted networks", Look: func(context.Context) error { return ingress.Unencrypted(plane) }, Warning: true},
 		{Name: "published port", Look: plane.Shadowed, Warning: true},
 		{Name: "tasks", Look: func(ctx context.Context) error { return containerd.Lost(ctx, x, obstaclePeriod) }, Period: obstaclePeriod, Warning: true},
+		{Name: "log drivers", Look: logs.Trouble, Warning: true},
 		{Name: "CDI specs", Look: r.cfg.catalog().Check, Period: obstaclePeriod, Warning: true},
 		{Name: "firewall", Look: plane.Obstructed, Period: obstaclePeriod, Warning: true},
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/logdriver"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
 )
@@ -60,7 +61,7 @@ func logDriver(d *clusterpb.LogDriver) *swarm.Driver {
 	if d == nil {
 		return nil
 	}
-	return &swarm.Driver{Name: cmp.Or(d.GetName(), spec.LogDrivers()[0]), Options: d.GetOptions()}
+	return &swarm.Driver{Name: logdriver.Name(d), Options: d.GetOptions()}
 }
 
 func restartPolicy(r *clusterpb.RestartPolicy) *RestartPolicy {

@@ -14,6 +14,12 @@ import (
 // Name is what a task is called: SERVICE.SLOT.ID.
 func Name(t *clusterpb.Task) string { return ShortName(t) + "." + TaskID(t.GetId()) }
 
+// FullName is what a container of a task is called: the task's [Name], followed by
+// .CONTAINER unless it is the main one.
+func FullName(t *clusterpb.Task, c *clusterpb.ContainerSpec) string {
+	return ContainerID(Name(t), c.GetName())
+}
+
 // ShortName is what people call a task: SERVICE.SLOT.
 func ShortName(t *clusterpb.Task) string { return t.GetServiceName() + "." + Slot(t) }
 

@@ -1,71 +1,68 @@
 package spec
 
 import (
-	"maps"
-	"slices"
+	"fmt"
 	"strconv"
 	"strings"
 
-	"github.com/docker/go-units"
-
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/logdriver"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/template"
 )
 
-// noLogs is the log driver that keeps nothing.
-const noLogs = "none"
-
-const (
-	minLogSize  = 16 << 10 // no line is cut that is shorter
-	maxLogFiles = 1000
-)
-
-// LogDrivers are the names of what can become of that which tasks print.
-func LogDrivers() []string { return []string{"json-file", "local", noLogs} }
+// maxLogTag is where a tag is cut, in bytes.
+const maxLogTag = 1 << 10
 
 // KeepsLogs reports whether anything is kept of what tasks of t print.
-func KeepsLogs(t *clusterpb.TaskSpec) bool { return t.GetLog().GetName() != noLogs }
+func KeepsLogs(t *clusterpb.TaskSpec) bool { return t.GetLog().GetName() != logdriver.None }
 
 // LogLimits returns how large a log file of a task may be, in bytes, and how many
 // there may be; 0 is what holds for all tasks of its node.
 func LogLimits(d *clusterpb.LogDriver) (size int64, files int) {
-	size, err := units.RAMInBytes(d.GetOptions()["max-size"])
+	c, _ := logdriver.Parse(d) // what is not valid sets no limits
+	return c.MaxSize, c.MaxFiles
+}
+
+// LogTag fills in the log option "tag" for the first container of a task (see
+// [pod.Narrow]), whose image has that digest. It is empty without the option.
+func LogTag(t *clusterpb.Task, node template.Node, imageDigest string) (string, error) {
+	c := pod.Main(t.GetSpec())
+	_, hash, _ := strings.Cut(imageDigest, ":")
+	values := valuesOf(t, node)
+	values.Container = &template.Container{
+		ID: id.Short(t.GetId()), FullID: t.GetId(), Name: pod.FullName(t, c),
+		ImageID: id.Short(hash), ImageFullID: imageDigest, ImageName: c.GetImage(),
+		Hostname: node.Hostname, DaemonName: "muster",
+	}
+	tag, err := template.New(values).Expand(tagTemplate(t.GetSpec()))
 	if err != nil {
-		size = 0 // it is -1
+		return "", fmt.Errorf("log option tag: %w", err)
 	}
-	files, _ = strconv.Atoi(d.GetOptions()["max-file"]) // 0 likewise
-	return size, files
+	return text.Clean(tag, maxLogTag), nil
 }
 
-func validateLog(d *clusterpb.LogDriver) error {
-	if name := d.GetName(); name != "" && !slices.Contains(LogDrivers(), name) {
-		return invalid("log driver %s: use %s", text.Quote(name), strings.Join(LogDrivers(), ", "))
+func tagTemplate(t *clusterpb.TaskSpec) string { return t.GetLog().GetOptions()[logdriver.TagOption] }
+
+func validateLog(s *clusterpb.ServiceSpec) error {
+	if _, err := logdriver.Parse(s.GetTask().GetLog()); err != nil {
+		return err
 	}
-	size, files := LogLimits(d)
-	for _, key := range slices.Sorted(maps.Keys(d.GetOptions())) {
-		value := text.Quote(d.GetOptions()[key])
-		switch {
-		case key != "max-size" && key != "max-file":
-			return invalid("log option %s: use max-size or max-file", text.Quote(key))
-		case d.GetName() == noLogs:
-			return invalid("log option %s: the log driver none keeps nothing", key)
-		case key == "max-size" && (size < minLogSize || size > maxMemory):
-			return invalid("log option max-size %s: use %dk or more, such as 10m", value, minLogSize>>10)
-		case key == "max-file" && (files < 1 || files > maxLogFiles):
-			return invalid("log option max-file %s: use 1 to %d", value, maxLogFiles)
-		}
-	}
-	return nil
+	t, node := example(s)
+	_, err := LogTag(t, node, "")
+	return err
 }
 
-// logMeaning is a log driver in its one form: nil when all is as on the node.
+// logMeaning is a log driver with its name and limits spelled out. It changes d.
 func logMeaning(d *clusterpb.LogDriver) *clusterpb.LogDriver {
-	size, files := LogLimits(d)
-	switch {
-	case d.GetName() == noLogs:
-		return &clusterpb.LogDriver{Name: noLogs}
-	case size == 0 && files == 0:
+	if logdriver.Name(d) == logdriver.Local && len(d.GetOptions()) == 0 {
 		return nil
 	}
-	return &clusterpb.LogDriver{Options: map[string]string{"max-size": strconv.FormatInt(size, 10), "max-file": strconv.Itoa(files)}}
+	size, files := LogLimits(d)
+	d.Name = logdriver.Name(d)
+	logdriver.Set(d, "max-size", strconv.FormatInt(size, 10))
+	logdriver.Set(d, "max-file", strconv.Itoa(files))
+	return d
 }

@@ -25,3 +25,21 @@ func TestLogLimits(t *testing.T) {
 		t.Errorf("no driver: %d bytes, %d files", size, files)
 	}
 }
+
+func TestLogTag(t *testing.T) {
+	for tag, want := range map[string]string{
+		"":                                 "",
+		"{{.DaemonName}}/{{.ID}}":          "muster/0123456789ab",
+		"{{.Name}}@{{.Hostname}}":          "web.1.0123456789abcdefghijklmno.proxy@node",
+		"{{.ImageName}} {{.ImageID}}":      "envoy:1 fedcba987654",
+		"{{.Service.Name}}.{{.Task.Slot}}": "web.1",
+	} {
+		task, node := example(&clusterpb.ServiceSpec{Name: "web", Task: &clusterpb.TaskSpec{
+			Containers: []*clusterpb.ContainerSpec{{Name: "proxy", Image: "envoy:1"}},
+			Log:        &clusterpb.LogDriver{Options: map[string]string{"tag": tag}},
+		}})
+		if got, err := LogTag(task, node, "sha256:fedcba9876543210"); err != nil || got != want {
+			t.Errorf("%s: got %q, %v; want %q", tag, got, err, want)
+		}
+	}
+}

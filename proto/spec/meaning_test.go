@@ -86,7 +86,7 @@ func TestSameTask(t *testing.T) {
 		"one network more":         {in(front), in(front, back), false},
 		"other names in a network": {in(back), in(called), true},
 		"the node's own logs, by two names": {
-			func(s *clusterpb.TaskSpec) { s.Log = &clusterpb.LogDriver{Name: "json-file"} }, nil, true,
+			func(s *clusterpb.TaskSpec) { s.Log = &clusterpb.LogDriver{Name: "local"} }, nil, true,
 		},
 		"a size of logs, written twice": {
 			func(s *clusterpb.TaskSpec) {
@@ -96,8 +96,10 @@ func TestSameTask(t *testing.T) {
 				s.Log = &clusterpb.LogDriver{Options: map[string]string{"max-size": "1024k"}}
 			}, true,
 		},
-		"fewer log files": {nil, func(s *clusterpb.TaskSpec) { s.Log = &clusterpb.LogDriver{Options: map[string]string{"max-file": "1"}} }, false},
-		"no logs":         {nil, func(s *clusterpb.TaskSpec) { s.Log = &clusterpb.LogDriver{Name: "none"} }, false},
+		"fewer log files":    {nil, func(s *clusterpb.TaskSpec) { s.Log = &clusterpb.LogDriver{Options: map[string]string{"max-file": "1"}} }, false},
+		"another log driver": {nil, func(s *clusterpb.TaskSpec) { s.Log = &clusterpb.LogDriver{Name: "json-file"} }, false},
+		"a log tag":          {nil, func(s *clusterpb.TaskSpec) { s.Log = &clusterpb.LogDriver{Options: map[string]string{"tag": "a"}} }, false},
+		"no logs":            {nil, func(s *clusterpb.TaskSpec) { s.Log = &clusterpb.LogDriver{Name: "none"} }, false},
 		"another placement": {nil, func(s *clusterpb.TaskSpec) {
 			s.Placement = &clusterpb.Placement{Constraints: []string{"node.role==worker"}}
 		}, false},

@@ -55,7 +55,7 @@ func ValidateService(s *clusterpb.ServiceSpec) error {
 		validateResources("reservation", s.GetTask().GetReservations()),
 		validateGeneric(s.GetTask()),
 		validateRestart(s.GetTask().GetRestart()),
-		validateLog(s.GetTask().GetLog()),
+		validateLog(s),
 		validateConfinement(s.GetTask()),
 		validateShares(s.GetTask().GetLimits(), s.GetTask().GetReservations()),
 		validatePlacement(s.GetName(), s.GetTask().GetPlacement()),

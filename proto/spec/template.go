@@ -70,7 +70,7 @@ func hasTemplates(t *clusterpb.TaskSpec) bool { return anyTemplate(t, template.H
 
 // anyTemplate reports whether is holds for any text that can be a template.
 func anyTemplate(t *clusterpb.TaskSpec, is func(string) bool) bool {
-	return is(t.GetHostname()) ||
+	return is(t.GetHostname()) || is(tagTemplate(t)) ||
 		slices.ContainsFunc(t.GetContainers(), func(c *clusterpb.ContainerSpec) bool { return slices.ContainsFunc(c.GetEnv(), is) }) ||
 		slices.ContainsFunc(pod.Mounts(t), func(m *clusterpb.Mount) bool { return anyText(m, is) })
 }

@@ -61,8 +61,12 @@ func (v Values) checkField(n *parse.FieldNode) error {
 		}
 		return nil
 	}
-	if !slices.Contains(strings.Fields(fields), n.String()) {
-		return fmt.Errorf("there is no %s: use one of %s", n, fields)
+	known := fields
+	if v.Container != nil {
+		known = containerFields + " " + fields
+	}
+	if !slices.Contains(strings.Fields(known), n.String()) {
+		return fmt.Errorf("there is no %s: use one of %s", n, known)
 	}
 	return nil
 }

@@ -5,6 +5,8 @@ type Values struct {
 	Service Service
 	Node    Node
 	Task    Task
+	// Container is set for the tags of log drivers only.
+	*Container
 
 	calls map[string]Call
 	// anyLabel: which labels the service has is not known yet.
@@ -35,6 +37,16 @@ type Platform struct {
 type Task struct {
 	ID, Name, Slot string
 }
+
+// Container has the fields of Docker's log tags. Hostname is the node's.
+type Container struct {
+	ID, FullID, Name                string
+	ImageID, ImageFullID, ImageName string
+	Hostname, DaemonName            string
+}
+
+// containerFields are the names of what Container has.
+const containerFields = ".ID .FullID .Name .ImageID .ImageFullID .ImageName .Hostname .DaemonName"
 
 // fields are the names of what Values has, but for labels.
 const fields = ".Service.ID .Service.Name .Service.Labels .Node.ID .Node.Hostname " +

@@ -46,7 +46,8 @@ type Executor interface {
 	// snapshot, network. Logs stay.
 	Release(ctx context.Context, taskID string) error
 
-	// Remove releases the task and deletes its logs.
+	// Remove releases the task and deletes its logs. Those that its log driver has yet
+	// to deliver go later, and List shows the task until then.
 	Remove(ctx context.Context, taskID string) error
 
 	// List returns every container that has left a trace on this node, running or

@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/cli/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/logdriver"
 	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/proto/resource"
 	"github.com/muster/muster/proto/spec"
@@ -151,17 +152,21 @@ func (e *Edits) network() {
 
 // logs defines what is kept of what tasks print.
 func (e *Edits) logs() {
-	driver := flags.OneOf(spec.LogDrivers(), map[string]string{"json-file": "json-file", "local": "local", "none": "none"})
-	usage := "where output is kept: json-file or local (files on each task's node), or none"
+	names := make(map[string]string)
+	for _, name := range logdriver.Names() {
+		names[name] = name
+	}
+	driver := flags.OneOf(logdriver.Names(), names)
+	usage := "where output goes: local, json-file, journald, syslog, fluentd, otlp or none"
 	if e.update {
 		usage += "; its options begin anew"
 	}
 	e.byDefault(e.grouped(flags.Var(e.fs, "log-driver", "", usage, driver, func(name string) {
 		// First, so that options given beside it are its own, wherever they stand.
 		e.first = append(e.first, func(s *Spec) { task(s).Log = &clusterpb.LogDriver{Name: name} })
-	})), "json-file")
-	flags.Repeatable(one(e, "log-opt", "", "option of the log files: max-size=SIZE of each or max-file=COUNT", flags.Pair,
-		func(s *Spec, kv [2]string) { put(&part(&task(s).Log).Options, kv) }))
+	})), logdriver.Local)
+	flags.Repeatable(one(e, "log-opt", "", "option of the log driver, such as max-size=10m or syslog-address=tcp://HOST", flags.Pair,
+		func(s *Spec, kv [2]string) { logdriver.Set(part(&task(s).Log), kv[0], kv[1]) }))
 }
 
 // resources defines limits and reservations.

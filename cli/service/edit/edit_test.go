@@ -279,7 +279,7 @@ func TestUpdate(t *testing.T) {
 			"Resources.Limits.BlkioDeviceReadBps: [/dev/sda:1048576] -> ", "Resources.MemorySwappiness: 5 -> ",
 		}},
 		"another log option": {"--log-opt max-file=2", []string{`LogDriver.Options.max-file:  -> "2"`}},
-		"another log driver": {"--log-driver local", []string{"LogDriver.Name: json-file -> local", `LogDriver.Options.max-size: "1m" -> `}},
+		"another log driver": {"--log-driver syslog", []string{"LogDriver.Name: local -> syslog", `LogDriver.Options.max-size: "1m" -> `}},
 		"another check":      {"--health-tcp 80", []string{`ContainerSpec.Healthcheck.TCP:  -> 80`, `ContainerSpec.Healthcheck.Test: ["CMD-SHELL" "true"] -> `}},
 		"no check": {"--no-healthcheck", []string{
 			"ContainerSpec.Healthcheck.Interval: 9s -> ", `ContainerSpec.Healthcheck.Test: ["CMD-SHELL" "true"] -> ["NONE"]`,
@@ -331,7 +331,7 @@ func TestMisuse(t *testing.T) {
 		"bool":               {false, []string{"--read-only=maybe"}, `--read-only "maybe": must be true or false`},
 		"no check, a check":  {false, []string{"--no-healthcheck", "--health-cmd", "x"}, "--no-healthcheck and --health-cmd cannot be used together"},
 		"two checks":         {false, []string{"--health-tcp", "1", "--health-http", "1"}, "cannot be used together"},
-		"log driver":         {false, []string{"--log-driver", "syslog"}, `--log-driver "syslog": must be json-file, local or none`},
+		"log driver":         {false, []string{"--log-driver", "gelf"}, `--log-driver "gelf": must be local, json-file, journald, syslog, fluentd, otlp or none`},
 		"log option":         {false, []string{"--log-opt", "max-size"}, `--log-opt "max-size": must be KEY=VALUE`},
 		"flag of update":     {false, []string{"--env-add", "A=1"}, "unknown flag: --env-add"},
 		"flag of create":     {true, []string{"--env", "A=1"}, "unknown flag: --env"},

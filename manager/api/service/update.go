@@ -13,6 +13,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/credential"
+	"github.com/muster/muster/proto/logdriver"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
@@ -72,6 +73,7 @@ func (s *Server) next(ctx context.Context, st *state.State, r *controlpb.UpdateS
 		return nil, nil, err
 	}
 	credential.Keep(want, svc.GetSpec())
+	logdriver.KeepCredentials(want.GetTask().GetLog(), svc.GetSpec().GetTask().GetLog())
 	images, err := s.resolve(ctx, st, svc, want, r.GetResolve())
 	if err == nil && r.GetKeepImageVolumes() {
 		err = keepImageVolumes(want, images)

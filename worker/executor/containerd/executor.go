@@ -30,6 +30,7 @@ import (
 	"github.com/muster/muster/worker/executor/userns"
 	"github.com/muster/muster/worker/files"
 	"github.com/muster/muster/worker/images"
+	"github.com/muster/muster/worker/logship"
 	"github.com/muster/muster/worker/volumes"
 )
 
@@ -79,6 +80,8 @@ type Config struct {
 	Files *files.Store
 	// Volumes keep what outlives them.
 	Volumes *volumes.Store
+	// Logs runs the log drivers.
+	Logs *logship.Shipper
 	// Devices are those that CDI describes.
 	Devices devices.Catalog
 	// Init is the program that is the first process of containers that ask for

@@ -19,6 +19,7 @@ import (
 
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/images"
+	"github.com/muster/muster/worker/logship"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -134,10 +135,15 @@ func (x *Executor) create(ctx context.Context, t *clusterpb.Task, img *images.Im
 	if err != nil {
 		return err
 	}
+	labels := x.labels(t, img)
+	err = x.cfg.Logs.Add(logship.Container{Task: t, Node: x.node, ImageDigest: img.Digest.String(), Labels: labels, Env: runs.Process.Env})
+	if err != nil {
+		return err
+	}
 	err = retried(ctx, func() error {
 		_, err := x.containers().Create(ctx, containers.Container{
 			ID:          t.GetId(),
-			Labels:      x.labels(t, img),
+			Labels:      labels,
 			Extensions:  map[string]typeurl.Any{checkExtension: check},
 			Image:       img.Name,
 			Runtime:     containers.RuntimeInfo{Name: runtimeName},

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -29,6 +30,7 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 	"github.com/muster/muster/worker/files"
 	"github.com/muster/muster/worker/images"
+	"github.com/muster/muster/worker/logship"
 	"github.com/muster/muster/worker/tasklog"
 	"github.com/muster/muster/worker/volumes"
 
@@ -123,6 +125,7 @@ func (n *node) open(t testing.TB) {
 		Images:       n.images,
 		Files:        files.New(filepath.Join(n.dir, "run", "secrets"), fetchFile),
 		Volumes:      volumes.New(filepath.Join(n.dir, "state", "volumes")),
+		Logs:         logship.New(logship.Config{StateDir: filepath.Join(n.dir, "state"), Log: slog.Default()}),
 		Init:         filepath.Join(needs.Runtime(t), "muster-init"),
 	})
 	if err != nil {

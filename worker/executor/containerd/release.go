@@ -128,7 +128,7 @@ func (x *Executor) Remove(ctx context.Context, taskID string) error {
 	if err := x.Release(ctx, taskID); err != nil {
 		return err
 	}
-	return tasklog.Remove(x.cfg.StateDir, taskID)
+	return x.cfg.Logs.Remove(taskID)
 }
 
 // RemoveCgroups removes the parent cgroup that tasks were put under, in every

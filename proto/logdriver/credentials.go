@@ -1,0 +1,80 @@
+package logdriver
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"strings"
+
+	"golang.org/x/net/http/httpguts"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+const (
+	endpointOption = "otlp-endpoint"
+	headersOption  = "otlp-headers"
+)
+
+// Set sets an option: among the credentials of d if it may hold one.
+func Set(d *clusterpb.LogDriver, key, value string) {
+	to := &d.Options
+	if key == headersOption {
+		to = &d.Credentials
+	}
+	if *to == nil {
+		*to = make(map[string]string)
+	}
+	(*to)[key] = value
+}
+
+// KeepCredentials carries the credentials of old over to next if that has none:
+// readers never see them, so a spec that was read and written back lacks them.
+// Another receiver does not get them.
+func KeepCredentials(next, old *clusterpb.LogDriver) {
+	same := Name(next) == Name(old) && next.GetOptions()[endpointOption] == old.GetOptions()[endpointOption]
+	if next != nil && same && len(next.GetCredentials()) == 0 {
+		next.Credentials = maps.Clone(old.GetCredentials())
+	}
+}
+
+// allOptions joins options and credentials, and refuses either in the other's place.
+func allOptions(d *clusterpb.LogDriver) (map[string]string, error) {
+	all := maps.Collect(maps.All(d.GetOptions()))
+	if _, ok := all[headersOption]; ok {
+		return nil, fmt.Errorf("log option %s: pass it among the driver's credentials, which are never shown", headersOption)
+	}
+	for key, value := range d.GetCredentials() {
+		if key != headersOption {
+			return nil, fmt.Errorf("log credential %s: use %s", text.Quote(key), headersOption)
+		}
+		all[key] = value
+	}
+	return all, nil
+}
+
+// quoteOption names an option in an error, with its value unless that may hold
+// a credential.
+func quoteOption(key, value string) string {
+	if key == headersOption || strings.ContainsAny(value, "@?") {
+		return key
+	}
+	return key + " " + text.Quote(value)
+}
+
+// parseHeaders reads the format of OTEL_EXPORTER_OTLP_HEADERS.
+func parseHeaders(s string) (map[string]string, error) {
+	headers := make(map[string]string)
+	for pair := range strings.FieldsFuncSeq(s, func(r rune) bool { return r == ',' }) {
+		name, escaped, ok := strings.Cut(pair, "=")
+		name = strings.TrimSpace(name)
+		value, err := url.PathUnescape(strings.TrimSpace(escaped))
+		if !ok || err != nil || !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
+			return nil, errors.New("use NAME=VALUE[,NAME=VALUE], with %2C for a comma and %25 for a percent sign")
+		}
+		headers[name] = value
+	}
+	return headers, nil
+}

@@ -1,0 +1,143 @@
+// Package logdriver defines the log drivers and their options. Managers refuse
+// what [Parse] refuses, and nodes act on the [Config] that it returns.
+package logdriver
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// Names of the drivers.
+const (
+	Local    = "local"
+	JSONFile = "json-file"
+	Journald = "journald"
+	Syslog   = "syslog"
+	Fluentd  = "fluentd"
+	OTLP     = "otlp"
+	None     = "none"
+)
+
+// Names lists the drivers.
+func Names() []string { return []string{Local, JSONFile, Journald, Syslog, Fluentd, OTLP, None} }
+
+// Name returns the name of a driver; the default is [Local].
+func Name(d *clusterpb.LogDriver) string { return cmp.Or(d.GetName(), Local) }
+
+// TagOption is the option that holds a template; see spec.LogTag.
+const TagOption = "tag"
+
+// Formats of syslog messages.
+const (
+	RFC3164      = "rfc3164"
+	RFC5424      = "rfc5424"
+	RFC5424Micro = "rfc5424micro"
+)
+
+// Config is a driver with its options parsed and their defaults filled in.
+type Config struct {
+	Name string
+	// MaxSize is the size of a log file in bytes, MaxFiles their number for one
+	// container. 0 is the node's own setting.
+	MaxSize  int64
+	MaxFiles int
+	// Labels and Env select the attributes that are added to each line.
+	Labels, Env Selector
+
+	// Address is the receiver's. TLS applies if the address asks for it.
+	Address Address
+	TLS     TLS
+	// Timeout bounds one attempt to deliver; RetryWait is the first pause after one fails.
+	Timeout, RetryWait time.Duration
+	// Compress asks for gzip: of json-file's rotated files, and of otlp's requests.
+	Compress bool
+
+	// Facility (0 to 23) and Format are syslog's. An empty format depends on the address.
+	Facility int
+	Format   string
+	// RequestAck and SubSecond are fluentd's.
+	RequestAck, SubSecond bool
+	// Headers are otlp's. They may hold credentials.
+	Headers map[string]string
+}
+
+// TLS says how to verify a receiver and to identify to it. The files are PEM files
+// on the node; without CAFile the node's own roots are trusted.
+type TLS struct {
+	CAFile, CertFile, KeyFile string
+	SkipVerify                bool
+}
+
+// Parse checks a driver and its options; nil is the default driver. Errors are
+// invalid arguments and quote no credentials.
+func Parse(d *clusterpb.LogDriver) (Config, error) {
+	c := defaults(Name(d))
+	if err := c.parse(d); err != nil {
+		return Config{}, fmt.Errorf("%w: %w", err, errdefs.ErrInvalidArgument)
+	}
+	return c, nil
+}
+
+func defaults(name string) Config {
+	c := Config{Name: name, Timeout: 10 * time.Second, RetryWait: 250 * time.Millisecond}
+	switch name {
+	case Journald:
+		c.Address = Address{Network: "unixgram", Target: "/run/systemd/journal/socket"}
+	case Syslog:
+		c.Address = Address{Network: "unixgram", Target: "/dev/log"}
+		c.Facility = slices.Index(strings.Fields(facilities), "daemon")
+	case Fluentd:
+		c.Address = Address{Network: "tcp", Target: "127.0.0.1:" + fluentdPort}
+	case OTLP:
+		c.Address = Address{Network: "http", Target: "http://127.0.0.1:4318" + otlpPath}
+	}
+	return c
+}
+
+func (c *Config) parse(d *clusterpb.LogDriver) error {
+	if !slices.Contains(Names(), c.Name) {
+		return fmt.Errorf("log driver %s: use %s", text.Quote(c.Name), strings.Join(Names(), ", "))
+	}
+	given, err := allOptions(d)
+	if err != nil {
+		return err
+	}
+	known := c.options()
+	for _, key := range slices.Sorted(maps.Keys(given)) {
+		set, ok := known[key]
+		if !ok {
+			return fmt.Errorf("log option %s: %s", text.Quote(key), c.whyUnknown(key))
+		}
+		if err := set(given[key]); err != nil {
+			return fmt.Errorf("log option %s: %w", quoteOption(key, given[key]), err)
+		}
+	}
+	switch {
+	case c.TLS != TLS{} && !c.Address.TLS:
+		return fmt.Errorf("log options for TLS need an address that uses TLS, not %s", c.Address)
+	case (c.TLS.CertFile == "") != (c.TLS.KeyFile == ""):
+		return fmt.Errorf("log options %[1]s-tls-cert and %[1]s-tls-key: use both or neither", c.Name)
+	}
+	return nil
+}
+
+// whyUnknown explains an option that the driver lacks.
+func (c *Config) whyUnknown(key string) string {
+	if c.Name == None {
+		return "the log driver none keeps nothing"
+	}
+	switch key {
+	case "max-buffer-size", "fluentd-buffer-limit", "fluentd-max-retries", "cache-disabled", "cache-max-size", "cache-max-file":
+		return "lines wait in the task's log files until they are delivered; use max-size and max-file to limit those"
+	}
+	return "the driver " + c.Name + " takes " + strings.Join(slices.Sorted(maps.Keys(c.options())), ", ")
+}

@@ -1,0 +1,153 @@
+package logdriver
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/docker/go-units"
+)
+
+const (
+	minSize  = 16 << 10 // no line is cut that is shorter
+	maxSize  = 1 << 50
+	maxFiles = 1000
+)
+
+// facilities are those of syslog, in the order of their numbers (RFC 5424, 6.2.1).
+const facilities = "kern user mail daemon auth syslog lpr news uucp cron authpriv ftp ntp audit alert clock " +
+	"local0 local1 local2 local3 local4 local5 local6 local7"
+
+// option stores a value, or says what is allowed.
+type option func(value string) error
+
+// options returns those of the driver, each of which sets its field of c.
+func (c *Config) options() map[string]option {
+	all := map[string]option{
+		"max-size":     into(&c.MaxSize, parseSize),
+		"max-file":     into(&c.MaxFiles, parseFiles),
+		TagOption:      func(string) error { return nil }, // only the whole spec tells whether it is valid
+		"labels":       into(&c.Labels.names, parseList),
+		"labels-regex": into(&c.Labels.pattern, regexp.Compile),
+		"env":          into(&c.Env.names, parseList),
+		"env-regex":    into(&c.Env.pattern, regexp.Compile),
+		"mode":         neverBlocks("non-blocking"),
+	}
+	switch c.Name {
+	case None:
+		return nil
+	case JSONFile:
+		all["compress"] = into(&c.Compress, parseBool)
+	case Syslog:
+		all["syslog-address"] = into(&c.Address, parseSyslogAddress)
+		all["syslog-facility"] = into(&c.Facility, parseFacility)
+		all["syslog-format"] = into(&c.Format, parseFormat)
+		c.addTLSOptions(all)
+	case Fluentd:
+		all["fluentd-address"] = into(&c.Address, parseFluentdAddress)
+		all["fluentd-async"] = neverBlocks("true")
+		all["fluentd-request-ack"] = into(&c.RequestAck, parseBool)
+		all["fluentd-sub-second-precision"] = into(&c.SubSecond, parseBool)
+		all["fluentd-retry-wait"] = into(&c.RetryWait, parseDuration)
+		all["fluentd-write-timeout"] = into(&c.Timeout, parseDuration)
+		c.addTLSOptions(all)
+	case OTLP:
+		all[endpointOption] = into(&c.Address, parseEndpoint)
+		all[headersOption] = into(&c.Headers, parseHeaders)
+		all["otlp-timeout"] = into(&c.Timeout, parseDuration)
+		all["compress"] = into(&c.Compress, parseBool)
+		c.addTLSOptions(all)
+	}
+	return all
+}
+
+func (c *Config) addTLSOptions(all map[string]option) {
+	all[c.Name+"-tls-ca-cert"] = into(&c.TLS.CAFile, parsePath)
+	all[c.Name+"-tls-cert"] = into(&c.TLS.CertFile, parsePath)
+	all[c.Name+"-tls-key"] = into(&c.TLS.KeyFile, parsePath)
+	all[c.Name+"-tls-skip-verify"] = into(&c.TLS.SkipVerify, parseBool)
+}
+
+func into[T any](field *T, parse func(string) (T, error)) option {
+	return func(s string) (err error) {
+		*field, err = parse(s)
+		return err
+	}
+}
+
+// neverBlocks accepts the one value of an option of Docker that says what always holds here.
+func neverBlocks(only string) option {
+	return func(s string) error {
+		if s != only {
+			return fmt.Errorf("use %s; no log driver ever blocks a task", only)
+		}
+		return nil
+	}
+}
+
+func parseSize(s string) (int64, error) {
+	n, err := units.RAMInBytes(s)
+	if err != nil || n < minSize || n > maxSize {
+		return 0, fmt.Errorf("use %dk or more, such as 10m", minSize>>10)
+	}
+	return n, nil
+}
+
+func parseFiles(s string) (int, error) {
+	n, err := strconv.Atoi(s)
+	if err != nil || n < 1 || n > maxFiles {
+		return 0, fmt.Errorf("use 1 to %d", maxFiles)
+	}
+	return n, nil
+}
+
+func parseList(s string) ([]string, error) {
+	if strings.Contains(s, "=") {
+		return nil, errors.New("use names without values, separated by commas")
+	}
+	return strings.FieldsFunc(s, func(r rune) bool { return r == ',' || r == ' ' }), nil
+}
+
+func parseBool(s string) (bool, error) {
+	b, err := strconv.ParseBool(s)
+	if err != nil {
+		return false, errors.New("use true or false")
+	}
+	return b, nil
+}
+
+func parseDuration(s string) (time.Duration, error) {
+	d, err := time.ParseDuration(s)
+	if err != nil || d < 10*time.Millisecond || d > 10*time.Minute {
+		return 0, errors.New("use a duration from 10ms to 10m")
+	}
+	return d, nil
+}
+
+func parsePath(s string) (string, error) {
+	if !path.IsAbs(s) {
+		return "", errors.New("use the absolute path of a file on the nodes")
+	}
+	return s, nil
+}
+
+func parseFacility(s string) (int, error) {
+	for n, name := range strings.Fields(facilities) {
+		if s == name || s == strconv.Itoa(n) {
+			return n, nil
+		}
+	}
+	return 0, errors.New("use 0 to 23 or one of " + facilities)
+}
+
+func parseFormat(s string) (string, error) {
+	if formats := []string{RFC3164, RFC5424, RFC5424Micro}; !slices.Contains(formats, s) {
+		return "", errors.New("use " + strings.Join(formats, ", "))
+	}
+	return s, nil
+}

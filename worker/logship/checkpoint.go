@@ -1,0 +1,76 @@
+package logship
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	logspb "github.com/muster/muster/proto/logs/v1"
+	"github.com/muster/muster/worker/logship/driver"
+	"github.com/muster/muster/worker/tasklog"
+)
+
+// checkpointName is the file beside a container's log that holds its checkpoint.
+const checkpointName = "delivered"
+
+// checkpoint says how far a log has been delivered. Its size is fixed, so that one
+// write replaces it, even on a full disk.
+type checkpoint struct {
+	At             tasklog.Position
+	Stdout, Stderr openLine
+}
+
+// openLine is a line of which some pieces were delivered, or none if Pieces is 0.
+type openLine struct {
+	Began  int64 // in Unix nanoseconds
+	Pieces uint32
+}
+
+// loadCheckpoint returns the beginning of the log if there is no checkpoint to be
+// read: lines are sent twice rather than lost.
+func loadCheckpoint(dir string) (c checkpoint) {
+	raw, _ := os.ReadFile(filepath.Join(dir, checkpointName))
+	if _, err := binary.Decode(raw, binary.LittleEndian, &c); err != nil {
+		return checkpoint{}
+	}
+	return c
+}
+
+func (c checkpoint) save(dir string) error {
+	f, err := os.OpenFile(filepath.Join(dir, checkpointName), os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	return errors.Join(binary.Write(f, binary.LittleEndian, c), f.Close())
+}
+
+// advance returns the lines of a container's next batch, and the checkpoint after them.
+func (c checkpoint) advance(containerID string, b tasklog.Batch) ([]driver.Line, checkpoint) {
+	if b.Missed > 0 {
+		c = checkpoint{} // the ends of the open lines are gone
+	}
+	c.At = b.End
+	lines := make([]driver.Line, len(b.Messages))
+	for i, m := range b.Messages {
+		text, ends := bytes.CutSuffix(m.GetData(), []byte("\n"))
+		l := driver.Line{At: m.GetAt().AsTime(), Stderr: m.GetStream() == logspb.LogMessage_STREAM_STDERR, Text: text}
+		open := &c.Stdout
+		if l.Stderr {
+			open = &c.Stderr
+		}
+		if open.Pieces == 0 {
+			open.Began = l.At.UnixNano()
+		}
+		if open.Pieces++; open.Pieces > 1 || !ends {
+			l.Piece = &driver.Piece{ID: fmt.Sprintf("%s-%d-%x", containerID, m.GetStream(), open.Began), Ordinal: int(open.Pieces), Last: ends}
+		}
+		if ends {
+			*open = openLine{}
+		}
+		lines[i] = l
+	}
+	return lines, c
+}

@@ -1,0 +1,114 @@
+// Package driver speaks the protocols of log receivers. A [Driver] makes one attempt
+// to deliver a batch; buffering and retrying are up to package logship.
+package driver
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/logdriver"
+)
+
+// Driver delivers the lines of one container. It is for one goroutine.
+type Driver interface {
+	// Send returns nil once the receiver has the lines, as far as the protocol can
+	// tell. After an error some may have arrived, and all can be sent again, unless
+	// it is a [*RejectedError].
+	Send(ctx context.Context, lines []Line) error
+	// Close frees the connection. A later Send makes a new one.
+	Close()
+}
+
+// RejectedError says that a receiver will never accept some lines of a batch. It
+// has the others.
+type RejectedError struct {
+	Lines  int
+	Reason string
+	// TooLarge says that it may accept them after all, if fewer are sent at a time.
+	TooLarge bool
+}
+
+func (e *RejectedError) Error() string { return "rejected by the receiver: " + e.Reason }
+
+// Line is a line of output, or a piece of one.
+type Line struct {
+	At     time.Time
+	Stderr bool
+	// Text has no newline.
+	Text []byte
+	// Piece is nil for a whole line.
+	Piece *Piece
+}
+
+// Piece tells a receiver how to join the pieces of a line.
+type Piece struct {
+	// ID is the same for all pieces of a line; Ordinal counts them from 1.
+	ID      string
+	Ordinal int
+	Last    bool
+}
+
+func (l Line) stream() string {
+	if l.Stderr {
+		return "stderr"
+	}
+	return "stdout"
+}
+
+// severity is syslog's "error" or "informational", as in Docker.
+func (l Line) severity() int {
+	if l.Stderr {
+		return 3
+	}
+	return 6
+}
+
+// continued reports whether another piece of the line follows.
+func (l Line) continued() bool { return l.Piece != nil && !l.Piece.Last }
+
+// Source describes the container whose lines are sent.
+type Source struct {
+	ID, Name, Image string
+	// Service and Node are names.
+	Service, Node string
+	// Tag is the option "tag" filled in, or empty.
+	Tag string
+	// Attrs are the labels and environment variables that the options select.
+	Attrs map[string]string
+}
+
+// Details returns the attributes, and among them the tag if one is set.
+func (s Source) Details() map[string]string {
+	details := maps.Collect(maps.All(s.Attrs))
+	if s.Tag != "" {
+		details["tag"] = s.Tag
+	}
+	return details
+}
+
+// tag defaults to the short id, as in Docker.
+func (s Source) tag() string { return cmp.Or(s.Tag, id.Short(s.ID)) }
+
+// New returns the driver that cfg names, without connecting. json-file writes into
+// dir, and needs the limits of cfg set.
+func New(cfg logdriver.Config, src Source, dir string) (Driver, error) {
+	switch cfg.Name {
+	case logdriver.JSONFile:
+		return newJSONFile(cfg, src, dir), nil
+	case logdriver.Journald:
+		return newJournald(cfg, src), nil
+	case logdriver.Syslog:
+		return newSyslog(cfg, src), nil
+	case logdriver.Fluentd:
+		return newFluentd(cfg, src), nil
+	case logdriver.OTLP:
+		return newOTLP(cfg, src), nil
+	}
+	return nil, fmt.Errorf("the log driver %s has no receiver: %w", cfg.Name, errdefs.ErrInvalidArgument)
+}

@@ -1,0 +1,176 @@
+package driver
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/proto/logdriver"
+)
+
+const (
+	// refusalWait is how long a new TCP connection is watched before it is used. A
+	// proxy without a backend accepts and then closes it, and TLS 1.3 refuses a
+	// client's certificate only after the handshake.
+	refusalWait = 200 * time.Millisecond
+	// udpBurst datagrams are followed by a pause of udpPause, in which the receiver
+	// can empty its buffer, or its host report a closed port.
+	udpBurst = 100
+	udpPause = 10 * time.Millisecond
+)
+
+var errClosed = errors.New("the receiver closed the connection")
+
+// socket is a connection to a receiver that is made when it is needed.
+type socket struct {
+	cfg  logdriver.Config
+	conn net.Conn     // nil while there is none
+	tcp  *net.TCPConn // conn or what lies under it; nil on other networks
+}
+
+// use calls f while there is a connection. A failure closes it.
+func (s *socket) use(ctx context.Context, f func() error) error {
+	if s.tcp != nil && !established(s.tcp) {
+		s.Close()
+	}
+	if s.conn == nil {
+		if err := s.dial(ctx); err != nil {
+			s.Close()
+			return err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
+	defer cancel()
+	conn := s.conn
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	err := f()
+	if timedOut := !stop(); timedOut || err != nil {
+		s.Close()
+	}
+	if err != nil && ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return err
+}
+
+func (s *socket) dial(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
+	defer cancel()
+	var dialer net.Dialer
+	if s.conn, err = dialer.DialContext(ctx, s.cfg.Address.Network, s.cfg.Address.Target); err != nil {
+		return err
+	}
+	var isTCP bool
+	if s.tcp, isTCP = s.conn.(*net.TCPConn); !isTCP {
+		return nil
+	}
+	if s.cfg.Address.TLS {
+		config, err := tlsConfig(s.cfg.TLS)
+		if err != nil {
+			return err
+		}
+		config.ServerName, _, _ = net.SplitHostPort(s.cfg.Address.Target)
+		secure := tls.Client(s.conn, config)
+		if err := secure.HandshakeContext(ctx); err != nil {
+			return err
+		}
+		s.conn = secure
+	}
+	return s.awaitRefusal(refusalWait)
+}
+
+// awaitRefusal returns nil if the receiver stays silent for d, as it should.
+func (s *socket) awaitRefusal(d time.Duration) error {
+	if err := s.conn.SetReadDeadline(time.Now().Add(d)); err != nil {
+		return err
+	}
+	switch _, err := s.conn.Read(make([]byte, 1)); {
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return s.conn.SetReadDeadline(time.Time{})
+	case errors.Is(err, io.EOF):
+		return errClosed
+	case err == nil:
+		return errors.New("the receiver speaks another protocol, or asks for a login")
+	default:
+		return err
+	}
+}
+
+// write sends messages that the receiver does not acknowledge.
+func (s *socket) write(ctx context.Context, messages ...[]byte) error {
+	return s.use(ctx, func() error {
+		if s.datagrams() {
+			return s.writeDatagrams(messages)
+		}
+		if _, err := s.conn.Write(slices.Concat(messages...)); err != nil || s.tcp == nil {
+			return err
+		}
+		return awaitAcknowledged(s.tcp)
+	})
+}
+
+func (s *socket) datagrams() bool {
+	return s.cfg.Address.Network == "udp" || s.cfg.Address.Network == "unixgram"
+}
+
+func (s *socket) writeDatagrams(messages [][]byte) error {
+	for burst := range slices.Chunk(messages, udpBurst) {
+		for _, m := range burst {
+			if _, err := s.conn.Write(m); err != nil {
+				return err
+			}
+		}
+		if s.cfg.Address.Network == "udp" {
+			if err := s.awaitRefusal(udpPause); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Close implements Driver.
+func (s *socket) Close() {
+	if s.conn != nil {
+		_ = s.conn.Close()
+	}
+	s.conn, s.tcp = nil, nil
+}
+
+// awaitAcknowledged waits until the receiver's kernel has all that was written, or
+// the connection is closed. A write alone also succeeds when the network is down.
+func awaitAcknowledged(c *net.TCPConn) error {
+	for pause := time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
+		info, err := tcpInfo(c)
+		switch {
+		case err != nil:
+			return err
+		case info.State != unix.BPF_TCP_ESTABLISHED:
+			return errClosed
+		case info.Unacked == 0 && info.Notsent_bytes == 0:
+			return nil
+		}
+		<-time.After(pause)
+	}
+}
+
+func established(c *net.TCPConn) bool {
+	info, err := tcpInfo(c)
+	return err == nil && info.State == unix.BPF_TCP_ESTABLISHED
+}
+
+func tcpInfo(c *net.TCPConn) (info *unix.TCPInfo, err error) {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	closed := raw.Control(func(fd uintptr) { info, err = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO) })
+	return info, errors.Join(closed, err)
+}

@@ -1,0 +1,56 @@
+package driver
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"os"
+
+	"github.com/muster/muster/proto/logdriver"
+)
+
+// maxPEM is the size of the largest file of certificates, in bytes.
+const maxPEM = 4 << 20
+
+// tlsConfig reads the files each time, so that a new connection uses a renewed certificate.
+func tlsConfig(o logdriver.TLS) (*tls.Config, error) {
+	config := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: o.SkipVerify} //nolint:gosec // only if the user asks for it
+	if o.CAFile != "" {
+		roots, err := readPEM(o.CAFile)
+		if err != nil {
+			return nil, err
+		}
+		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(roots) {
+			return nil, fmt.Errorf("%s holds no certificate", o.CAFile)
+		}
+	}
+	if o.CertFile == "" {
+		return config, nil
+	}
+	cert, err := readPEM(o.CertFile)
+	if err != nil {
+		return nil, err
+	}
+	key, err := readPEM(o.KeyFile)
+	if err != nil {
+		return nil, err
+	}
+	pair, err := tls.X509KeyPair(cert, key)
+	if err != nil {
+		return nil, fmt.Errorf("%s and %s: %w", o.CertFile, o.KeyFile, err)
+	}
+	config.Certificates = []tls.Certificate{pair}
+	return config, nil
+}
+
+// readPEM refuses devices and pipes, which could hang the daemon or fill its memory.
+func readPEM(path string) ([]byte, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() || info.Size() == 0 || info.Size() > maxPEM {
+		return nil, fmt.Errorf("%s is not a PEM file", path)
+	}
+	return os.ReadFile(path)
+}

@@ -1,0 +1,219 @@
+package logship
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+
+	"github.com/muster/muster/proto/logdriver"
+	"github.com/muster/muster/worker/logship/driver"
+	"github.com/muster/muster/worker/tasklog"
+)
+
+const (
+	// gather is the pause after a batch that was not full, so that a container that
+	// prints steadily does not cause a request for each line.
+	gather = 100 * time.Millisecond
+	// maxRetryWait is the longest pause between two attempts, unless the first is longer.
+	maxRetryWait = 5 * time.Second
+	// stopGrace is how long a batch on its way may take when the daemon stops. One
+	// that is interrupted is sent again.
+	stopGrace = time.Second
+)
+
+// Reasons why lines are dropped.
+const (
+	rotated   = "the log files were rotated before they were delivered"
+	rejected  = "the receiver rejected them"
+	abandoned = "their task was removed and the receiver did not take them in time"
+)
+
+// forwarder ships the log of one container.
+type forwarder struct {
+	source driver.Source
+	cfg    logdriver.Config
+	driver driver.Driver
+	dir    string
+	reader *tasklog.Reader
+	health *health
+	// removed is closed when the container is removed, after deadline and size are set.
+	removed chan struct{}
+	// deadline is when delivery is given up; size is that of the files, in bytes.
+	deadline time.Time
+	size     int64
+
+	// The rest belongs to run.
+	done    checkpoint
+	unsaved bool // the last attempt to save done has failed
+	// portion is the most lines to send at a time. It is halved when that is too much
+	// for the receiver, and grows by one with each success.
+	portion int
+}
+
+// run ships lines until ctx is done, or until the container is removed and its log
+// is no longer needed, which it reports.
+func (f *forwarder) run(ctx context.Context) (finished bool) {
+	defer f.driver.Close()
+	shipping, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+	present, gone := context.WithCancel(shipping)
+	defer gone()
+	go func() {
+		select {
+		case <-f.removed:
+			gone()
+			pause(shipping, time.Until(f.deadline))
+			giveUp()
+		case <-shipping.Done():
+		}
+	}()
+	if f.retry(shipping, func() error { return f.follow(shipping, present) }) == nil {
+		return true
+	}
+	if ctx.Err() != nil {
+		return false
+	}
+	f.abandon()
+	return true
+}
+
+func (f *forwarder) isRemoved() bool {
+	select {
+	case <-f.removed:
+		return true
+	default:
+		return false
+	}
+}
+
+// follow returns nil once the container is removed and all is delivered. present
+// is done with ctx, and also when the container is removed.
+func (f *forwarder) follow(ctx, present context.Context) error {
+	cursor := f.reader.Cursor(f.source.ID, f.done.At)
+	defer cursor.Close()
+	for {
+		removed := f.isRemoved() // asked before reading, so that the last lines are read
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		batch, err := cursor.Next()
+		if err != nil {
+			return err
+		}
+		f.health.clear(f.source)
+		switch {
+		case batch.End != f.done.At:
+			err = f.deliver(ctx, batch)
+		case !batch.Idle:
+			err = cursor.Wait(ctx)
+		case removed:
+			return nil
+		default: // it may yet start, or start again
+			f.driver.Close()
+			err = cursor.Wait(present)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// deliver sends a batch until the receiver has it, and moves the checkpoint past it.
+func (f *forwarder) deliver(ctx context.Context, batch tasklog.Batch) error {
+	lines, next := f.done.advance(f.source.ID, batch)
+	if batch.Missed > 0 {
+		notice := driver.Line{At: time.Now(), Stderr: true, Text: fmt.Appendf(nil, "muster: %d lines dropped: %s", batch.Missed, rotated)}
+		if len(lines) > 0 {
+			notice.At = lines[0].At
+		}
+		lines = slices.Insert(lines, 0, notice)
+	}
+	for len(lines) > 0 {
+		err := f.retry(ctx, func() (err error) {
+			lines, err = f.send(ctx, lines)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	f.health.drop(f.source, batch.Missed, rotated, "")
+	f.done = next
+	err := next.save(f.dir)
+	if err != nil && !f.unsaved {
+		f.health.log.WarnContext(ctx, "cannot record which lines were delivered: a restart repeats them", "container", f.source.Name, "err", err)
+	}
+	f.unsaved = err != nil
+	if len(batch.Messages) > 0 && !batch.More && !batch.Idle {
+		pause(ctx, gather)
+	}
+	return nil
+}
+
+// send makes one attempt and returns the lines that remain. Those that can never be
+// delivered are dropped, so that they do not hold up the rest.
+func (f *forwarder) send(ctx context.Context, lines []driver.Line) ([]driver.Line, error) {
+	sending, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() {
+		pause(sending, stopGrace)
+		cancel()
+	})()
+	n := min(len(lines), f.portion)
+	err := f.driver.Send(sending, lines[:n])
+	switch rejection, isRejected := errors.AsType[*driver.RejectedError](err); {
+	case isRejected && rejection.TooLarge && n > 1:
+		f.portion = n / 2
+		return lines, nil
+	case isRejected:
+		f.health.drop(f.source, uint64(rejection.Lines), rejected, rejection.Reason)
+	case errors.Is(err, context.DeadlineExceeded):
+		f.portion = max(1, n/2)
+		return lines, err
+	case err != nil:
+		return lines, err
+	}
+	f.portion = max(f.portion, n+1)
+	return lines[n:], nil
+}
+
+// retry calls attempt until it succeeds or ctx is done, and reports its failures.
+func (f *forwarder) retry(ctx context.Context, attempt func() error) error {
+	b := backoff.NewExponentialBackOff()
+	b.InitialInterval, b.MaxInterval = f.cfg.RetryWait, max(f.cfg.RetryWait, maxRetryWait)
+	for ; ctx.Err() == nil; pause(ctx, b.NextBackOff()) {
+		err := attempt()
+		if err == nil {
+			f.health.clear(f.source)
+			return nil
+		}
+		if ctx.Err() == nil {
+			f.health.fail(f.source, describe(f.cfg, err))
+		}
+	}
+	return ctx.Err()
+}
+
+// abandon counts the lines that were not delivered as dropped.
+func (f *forwarder) abandon() {
+	cursor := f.reader.Cursor(f.source.ID, f.done.At)
+	defer cursor.Close()
+	var lines uint64
+	for more := true; more; {
+		batch, _ := cursor.Next() // what cannot be read cannot be counted
+		lines, more = lines+batch.Missed+uint64(len(batch.Messages)), batch.More
+	}
+	f.health.clear(f.source)
+	f.health.drop(f.source, lines, abandoned, "")
+}
+
+func pause(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}

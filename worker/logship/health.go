@@ -1,0 +1,139 @@
+package logship
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/logdriver"
+	"github.com/muster/muster/worker/logship/driver"
+)
+
+const (
+	// dropsShownFor is how long drops are reported after the last one of a service.
+	dropsShownFor = time.Hour
+	// dropsLoggedEvery limits the daemon's log to a line a minute for each service.
+	dropsLoggedEvery = time.Minute
+	// maxFindings is how many problems are named, maxReason the bytes of each reason.
+	maxFindings = 3
+	maxReason   = 300
+)
+
+// health collects what goes wrong with shipping, for the operator.
+type health struct {
+	log *slog.Logger
+
+	mu      sync.Mutex
+	failing map[string]string // findings by container
+	drops   map[string]*drops // by service
+}
+
+// drops are the lines that a service has lost recently.
+type drops struct {
+	lines, unlogged uint64
+	firstReason     string
+	reason, detail  string // of the last
+	last, logged    time.Time
+}
+
+func newHealth(log *slog.Logger) *health {
+	return &health{log: log, failing: make(map[string]string), drops: make(map[string]*drops)}
+}
+
+// describe words a failure alike for all attempts and containers, without local
+// ports: every change of a node's warnings is a write to the cluster's state.
+func describe(cfg logdriver.Config, err error) string {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
+		err = op.Err
+	}
+	if dns, ok := errors.AsType[*net.DNSError](err); ok {
+		err = errors.New("cannot resolve " + dns.Name)
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = fmt.Errorf("no answer within %s", cfg.Timeout)
+	}
+	if cfg.Address == (logdriver.Address{}) {
+		return fmt.Sprintf("%s: %v", cfg.Name, err)
+	}
+	return fmt.Sprintf("%s at %s: %v", cfg.Name, cfg.Address, err)
+}
+
+func (h *health) fail(src driver.Source, reason string) {
+	reason = text.Clean(reason, maxReason)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if _, known := h.failing[src.ID]; !known {
+		h.log.Warn("cannot deliver logs: will retry", "container", src.Name, "err", reason)
+	}
+	h.failing[src.ID] = fmt.Sprintf("service %s: %s", src.Service, reason)
+}
+
+func (h *health) clear(src driver.Source) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	delete(h.failing, src.ID)
+}
+
+// drop counts lines that are lost. reason is a constant; detail is the receiver's text.
+func (h *health) drop(src driver.Source, lines uint64, reason, detail string) {
+	if lines == 0 {
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	d := h.drops[src.Service]
+	if d == nil {
+		d = &drops{firstReason: reason}
+		h.drops[src.Service] = d
+	}
+	d.lines, d.unlogged, d.last = d.lines+lines, d.unlogged+lines, time.Now()
+	d.reason, d.detail = reason, text.Clean(detail, maxReason)
+	h.logDrops(src.Service, d)
+}
+
+func (h *health) logDrops(service string, d *drops) {
+	if d.unlogged > 0 && time.Since(d.logged) >= dropsLoggedEvery {
+		h.log.Warn("log lines dropped", "service", service, "lines", d.unlogged, "reason", d.reason, "detail", d.detail)
+		d.unlogged, d.logged = 0, time.Now()
+	}
+}
+
+// String gives only the order of magnitude, so that the node's warning seldom changes
+// while lines keep being dropped.
+func (d *drops) String() string {
+	least := uint64(1)
+	for least <= d.lines/10 {
+		least *= 10
+	}
+	return fmt.Sprintf("%d or more lines dropped: %s", least, d.firstReason)
+}
+
+// Trouble says which services' lines cannot be delivered now, and how many were
+// dropped of services that lost some within the last hour. It is nil if all is well.
+func (s *Shipper) Trouble(context.Context) error {
+	h := s.health
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	maps.DeleteFunc(h.drops, func(_ string, d *drops) bool { return time.Since(d.last) > dropsShownFor })
+	findings := slices.Compact(slices.Sorted(maps.Values(h.failing)))
+	for _, service := range slices.Sorted(maps.Keys(h.drops)) {
+		d := h.drops[service]
+		h.logDrops(service, d)
+		findings = append(findings, fmt.Sprintf("service %s: %s", service, d))
+	}
+	if len(findings) == 0 {
+		return nil
+	}
+	if more := len(findings) - maxFindings; more > 0 {
+		findings = append(findings[:maxFindings], fmt.Sprintf("%d more in the daemon's log", more))
+	}
+	return errors.New(strings.Join(findings, "; "))
+}

@@ -1,0 +1,222 @@
+// Package logship runs the log drivers. It reads the files that package tasklog
+// writes, sends their lines to receivers and records how far it got, so that a
+// receiver can never block a task: see DESIGN.md.
+package logship
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	logspb "github.com/muster/muster/proto/logs/v1"
+	"github.com/muster/muster/worker/logship/driver"
+	"github.com/muster/muster/worker/tasklog"
+)
+
+// The undelivered log of a removed container is kept for keepRemoved. If there are
+// too many of those, or the node leaves its cluster, it only gets lastChance.
+const (
+	keepRemoved     = time.Hour
+	lastChance      = 5 * time.Second
+	maxRemoved      = 1000
+	maxRemovedBytes = 1 << 30
+)
+
+// Config is what a Shipper needs. All fields are required.
+type Config struct {
+	// StateDir is that of the executor.
+	StateDir string
+	// Limits are the node's, for json-file in services that set none.
+	Limits tasklog.Limits
+	Log    *slog.Logger
+}
+
+// Shipper ships the logs of a node's containers. Its methods may be called at the
+// same time, for one container one after another.
+type Shipper struct {
+	cfg    Config
+	reader *tasklog.Reader
+	health *health
+	added  chan struct{} // wakes Run
+
+	mu         sync.Mutex
+	forwarders map[string]*forwarder // by container
+	unstarted  []*forwarder
+}
+
+// New returns a shipper that, once it runs, goes on where the last one stopped.
+// Damaged files do not keep the node from working: they are logged.
+func New(cfg Config) *Shipper {
+	s := &Shipper{
+		cfg: cfg, reader: &tasklog.Reader{StateDir: cfg.StateDir}, health: newHealth(cfg.Log),
+		added: make(chan struct{}, 1), forwarders: make(map[string]*forwarder),
+	}
+	ids, err := tasklog.Tasks(cfg.StateDir)
+	if err != nil {
+		cfg.Log.Error("cannot resume log drivers", "err", err)
+	}
+	for _, id := range ids {
+		r, err := loadRoute(s.dir(id))
+		if err == nil {
+			err = s.forward(r)
+		}
+		if err != nil {
+			cfg.Log.Error("cannot resume a log driver", "container", id, "err", err)
+		}
+	}
+	return s
+}
+
+func (s *Shipper) dir(id string) string { return tasklog.TaskDir(s.cfg.StateDir, id) }
+
+// Add sets up the log driver of a container, without contacting its receiver. It
+// may be repeated.
+func (s *Shipper) Add(c Container) error {
+	r, err := routeOf(c)
+	if err != nil || !r.forwards() && len(r.Source.Details()) == 0 {
+		return err
+	}
+	if err := r.save(s.dir(r.Source.ID)); err != nil {
+		return fmt.Errorf("store the settings of the log driver: %w", err)
+	}
+	return s.forward(r)
+}
+
+// forward gives a route a forwarder, if it needs one and has none.
+func (s *Shipper) forward(r route) error {
+	cfg, err := r.config()
+	if err != nil || !r.forwards() {
+		return err
+	}
+	cfg.MaxSize, cfg.MaxFiles = cmp.Or(cfg.MaxSize, s.cfg.Limits.MaxSize), cmp.Or(cfg.MaxFiles, s.cfg.Limits.MaxFiles)
+	dir := s.dir(r.Source.ID)
+	f := &forwarder{
+		source: r.Source, cfg: cfg, dir: dir, reader: s.reader, health: s.health,
+		removed: make(chan struct{}), done: loadCheckpoint(dir), portion: math.MaxInt32,
+	}
+	if f.driver, err = driver.New(cfg, r.Source, dir); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.forwarders[r.Source.ID] == nil {
+		s.forwarders[r.Source.ID], s.unstarted = f, append(s.unstarted, f)
+	}
+	select {
+	case s.added <- struct{}{}:
+	default:
+	}
+	return nil
+}
+
+// Run ships lines until ctx is done. It is called once.
+func (s *Shipper) Run(ctx context.Context) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-s.added:
+		}
+		s.mu.Lock()
+		for _, f := range s.unstarted {
+			wg.Go(func() {
+				if f.run(ctx) {
+					s.discard(f)
+				}
+			})
+		}
+		s.unstarted = nil
+		s.mu.Unlock()
+	}
+}
+
+// discard deletes a forwarder and its log. A log that stays is found by the worker's
+// next search for leftovers.
+func (s *Shipper) discard(f *forwarder) {
+	s.mu.Lock()
+	delete(s.forwarders, f.source.ID)
+	s.mu.Unlock()
+	if err := tasklog.Remove(s.cfg.StateDir, f.source.ID); err != nil {
+		s.cfg.Log.Error("cannot remove a log", "container", f.source.Name, "err", err)
+	}
+}
+
+// Remove deletes the log of a container that has stopped for good: at once, or in
+// the background when its last lines are delivered. It may be repeated, and must be
+// if the log is still there after a restart.
+func (s *Shipper) Remove(id string) error {
+	dir := s.dir(id)
+	if s.markRemoved(id, tasklog.Trim(dir, loadCheckpoint(dir).At)) {
+		return nil
+	}
+	return tasklog.Remove(s.cfg.StateDir, id)
+}
+
+// markRemoved tells the forwarder of a container, and reports whether there is one.
+func (s *Shipper) markRemoved(id string, size int64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f := s.forwarders[id]
+	if f == nil || !f.deadline.IsZero() {
+		return f != nil
+	}
+	count, total := 1, size
+	for _, other := range s.forwarders {
+		if !other.deadline.IsZero() {
+			count, total = count+1, total+other.size
+		}
+	}
+	keep := keepRemoved
+	if count > maxRemoved || total > maxRemovedBytes {
+		keep = lastChance
+	}
+	f.deadline, f.size = time.Now().Add(keep), size
+	close(f.removed)
+	return true
+}
+
+// Drain delivers what it can within five seconds and deletes the logs. It is for a
+// node that leaves its cluster, after Run has returned and all containers are removed.
+func (s *Shipper) Drain(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, lastChance)
+	defer cancel()
+	s.mu.Lock()
+	all := slices.Collect(maps.Values(s.forwarders))
+	s.mu.Unlock()
+	var wg sync.WaitGroup
+	for _, f := range all {
+		wg.Go(func() {
+			if !f.run(ctx) {
+				f.abandon()
+			}
+			s.discard(f)
+		})
+	}
+	wg.Wait()
+}
+
+// Read is [tasklog.Reader.Read], and adds the container's attributes if they are asked for.
+func (s *Shipper) Read(ctx context.Context, id string, o *logspb.LogOptions, emit func(*logspb.LogMessage) error) error {
+	if !o.GetDetails() {
+		return s.reader.Read(ctx, id, o, emit)
+	}
+	// Not before the first line: a container that is followed may not exist yet.
+	details := sync.OnceValues(func() (map[string]string, error) {
+		r, err := loadRoute(s.dir(id))
+		return r.Source.Details(), err
+	})
+	return s.reader.Read(ctx, id, o, func(m *logspb.LogMessage) (err error) {
+		if m.Attrs, err = details(); err != nil {
+			return err
+		}
+		return emit(m)
+	})
+}

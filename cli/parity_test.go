@@ -197,6 +197,9 @@ func (p *parity) runs(s source, line string, words []string) bool {
 	if strings.HasPrefix(s.path, "service/edit/") {
 		return words[0] == "service" && (words[1] == "create" || words[1] == "update")
 	}
+	if strings.Contains(line, "service "+words[0]) || strings.Contains(line, `"service", "`+words[0]) {
+		return false // "service logs" is not "logs"
+	}
 	return strings.Contains(line, strings.Join(words, " ")) || strings.Contains(line, `"`+strings.Join(words, `", "`)+`"`)
 }
 

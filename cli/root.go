@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/cli/help"
 	"github.com/muster/muster/cli/image"
 	"github.com/muster/muster/cli/inside"
+	"github.com/muster/muster/cli/logs"
 	"github.com/muster/muster/cli/network"
 	"github.com/muster/muster/cli/node"
 	"github.com/muster/muster/cli/service"
@@ -28,7 +29,7 @@ import (
 func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	root := command.Group("muster", "Run containers on a cluster",
 		swarm.New(env), node.New(env), service.New(env), network.New(env), file.NewSecret(env), file.NewConfig(env), volume.New(env), image.New(env),
-		taskcmd.NewCommand(env), taskcmd.NewWaitCommand(env),
+		logs.NewCommand(env), taskcmd.NewCommand(env), taskcmd.NewWaitCommand(env),
 		system.New(env), system.NewEventsCommand(env), system.NewInfoCommand(env), newVersionCommand(env),
 	)
 	root.AddCommand(inside.Commands(env)...)

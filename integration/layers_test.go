@@ -33,6 +33,7 @@ const layers = `
 	proto/cluster/v1, proto/logs/v1 < proto/*/v1 < WIRE;
 	WIRE < proto/id < proto/* < proto/dependency, proto/rollout, proto/spec < proto/docker < PROTO;
 	proto/*, internal/text < proto/event < proto/docker;
+	WIRE, internal/text < proto/logdriver < proto/spec;
 	WIRE < proto/docker/dockertest;
 	proto/* < proto/usage < PROTO;
 
@@ -85,6 +86,7 @@ const layers = `
 	# The node agent.
 	PROTO < worker/* < worker/task, worker/executor/containerd < worker;
 	dispatcher/agent, ingress, ingress/dns/names < worker;
+	PROTO < worker/logship/driver, worker/tasklog < worker/logship < worker/*;
 	NOTHING < worker/init;
 	worker/*, ingress < worker/examine < cli/daemon/node;
 	worker/task < worker/inside < cli/daemon/node;
@@ -99,6 +101,7 @@ const layers = `
 	cli/render < cli/eventstream < cli/task;
 	PROTO < cli/login;
 	cli/render < cli/why < cli/*, cli/service;
+	cli/logprint < cli/logs < cli/service;
 	cli/logprint, cli/login < cli/* < cli;
 	cli/flags, cli/help, cli/render < cli/service/edit, cli/service/text < cli/service;
 	cli/logprint, cli/login, cli/noun, cli/progress < cli/service < cli;

@@ -10,7 +10,9 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/pod"
 )
 
 // completeTimeout bounds how long a shell waits for names.
@@ -140,4 +142,19 @@ func VolumeNames(ctx context.Context, env *Env) ([]string, error) {
 		names = append(names, v.GetVolume().GetSpec().GetName())
 	}
 	return names, nil
+}
+
+// TargetNames lists the services that have tasks, and their slots.
+func TargetNames(ctx context.Context, env *Env) (names []string, err error) {
+	client, err := Client(env, controlpb.NewTaskServiceClient)()
+	if err != nil {
+		return nil, err
+	}
+	tasks, err := Tasks(ctx, client, &controlpb.ListTasksRequest{})
+	for _, t := range tasks {
+		if lifecycle.Wanted(t) {
+			names = append(names, t.GetServiceName(), pod.ShortName(t))
+		}
+	}
+	return names, err
 }

@@ -19,7 +19,7 @@ func newAttachCommand(env *command.Env) *cobra.Command {
 		Long: "Connect to the output of a task's own process, and to its input if the service was created with --stdin. " +
 			"Ctrl-C goes to the process and may end the task. If the process ends, the exit status is its own.\n\n" + targetHelp,
 		Args:              command.ExactArgs(1),
-		ValidArgsFunction: command.Complete(env, 1, targetNames),
+		ValidArgsFunction: command.Complete(env, 1, command.TargetNames),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if s.target, err = find(cmd.Context(), env, args[0], anyTask); err != nil {
 				return err

@@ -17,7 +17,7 @@ import (
 // other, and prints the names of those that it has done it to.
 func forEachTask(env *command.Env, cmd *cobra.Command, do func(context.Context, target) error) *cobra.Command {
 	cmd.Long += "\n\n" + taskHelp
-	cmd.Args, cmd.ValidArgsFunction = command.MinArgs(1), command.Complete(env, 0, targetNames)
+	cmd.Args, cmd.ValidArgsFunction = command.MinArgs(1), command.Complete(env, 0, command.TargetNames)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return noun.ForEach(args, func(name string) error {
 			t, err := find(cmd.Context(), env, name, exactTask)

@@ -26,7 +26,7 @@ func newDebugCommand(env *command.Env) *cobra.Command {
 			"The task's files are under /proc/1/root. Without a command the image's own runs, in a terminal as with -it. " +
 			"The container is removed when the command or the connection ends.\n\n" + targetHelp + "\n\n" + commandExitHelp,
 		Args:              command.MinArgs(1),
-		ValidArgsFunction: command.Complete(env, 1, targetNames),
+		ValidArgsFunction: command.Complete(env, 1, command.TargetNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := opts.command(cmd, args[1:])
 			if err != nil {

@@ -25,7 +25,7 @@ func newExecCommand(env *command.Env) *cobra.Command {
 		Long: "Run a command in a task, on whichever node that is. If the connection is lost, the command is ended.\n\n" +
 			targetHelp + "\n\n" + commandExitHelp,
 		Args:              command.MinArgs(2),
-		ValidArgsFunction: command.Complete(env, 1, targetNames),
+		ValidArgsFunction: command.Complete(env, 1, command.TargetNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := opts.command(cmd, args[1:])
 			if err != nil {

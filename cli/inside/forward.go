@@ -31,7 +31,7 @@ func newForwardCommand(env *command.Env) *cobra.Command {
 			"unless given. LOCAL is REMOTE unless given, and a free port if it is 0 or empty. " +
 			"TARGET is looked up for each connection, so forwarding goes on when a task is replaced.\n\n" + targetHelp,
 		Args:              command.MinArgs(2),
-		ValidArgsFunction: command.Complete(env, 1, targetNames),
+		ValidArgsFunction: command.Complete(env, 1, command.TargetNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var ports []portPair
 			for _, arg := range args[1:] {

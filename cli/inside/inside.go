@@ -4,16 +4,12 @@ package inside
 
 import (
 	"context"
-	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/proto/call"
-	controlpb "github.com/muster/muster/proto/control/v1"
 	insidepb "github.com/muster/muster/proto/inside/v1"
-	"github.com/muster/muster/proto/lifecycle"
-	"github.com/muster/muster/proto/pod"
 )
 
 const (
@@ -56,20 +52,4 @@ func find(ctx context.Context, env *command.Env, name string, c choice) (target,
 	}
 	found, err := insidepb.NewFinderServiceClient(conn).FindContainer(ctx, &insidepb.FindContainerRequest{Target: name, Exact: c == exactTask})
 	return target{found, insidepb.NewInsideServiceClient(conn)}, err
-}
-
-// targetNames lists services and their slots, for completion.
-func targetNames(ctx context.Context, env *command.Env) (names []string, err error) {
-	client, err := command.Client(env, controlpb.NewTaskServiceClient)()
-	if err != nil {
-		return nil, err
-	}
-	tasks, err := command.Tasks(ctx, client, &controlpb.ListTasksRequest{})
-	for _, t := range tasks {
-		if lifecycle.Wanted(t) {
-			names = append(names, t.GetServiceName(), pod.ShortName(t))
-		}
-	}
-	slices.Sort(names)
-	return slices.Compact(names), err
 }

@@ -41,7 +41,7 @@ func newTopCommand(env *command.Env) *cobra.Command {
 		Short:             "List the processes of a task",
 		Long:              "List the processes of a task, with the PIDs and users that they have in its container.\n\n" + targetHelp,
 		Args:              command.ExactArgs(1),
-		ValidArgsFunction: command.Complete(env, 1, targetNames),
+		ValidArgsFunction: command.Complete(env, 1, command.TargetNames),
 	})
 }
 

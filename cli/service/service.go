@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/logs"
 	"github.com/muster/muster/cli/progress"
 	"github.com/muster/muster/cli/why"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -23,7 +24,7 @@ func New(env *command.Env) *cobra.Command {
 		newExplainCommand(env),
 		newHistoryCommand(env),
 		newInspectCommand(env),
-		newLogsCommand(env),
+		logs.NewServiceCommand(env),
 		newListCommand(env),
 		newPauseCommand(env),
 		newPromoteCommand(env),

@@ -1,0 +1,107 @@
+package logs
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+)
+
+type containerOptions struct {
+	options
+	previous bool
+}
+
+// NewCommand returns "logs", the counterpart of Docker's command for a container.
+func NewCommand(env *command.Env) *cobra.Command {
+	var opts containerOptions
+	cmd := &cobra.Command{
+		Use:   "logs [OPTIONS] TASK|SERVICE[.SLOT][:CONTAINER]",
+		Short: "Show the output of a container",
+		Long: `Show the output of a task's main container, or of the one that is named. A slot stands for the task that runs in it, or else the last that ran; a service stands for all of its slots.
+
+"muster service logs" shows all containers of all attempts, and follows new tasks too.`,
+		Args:              command.ExactArgs(1),
+		ValidArgsFunction: command.Complete(env, 1, command.TargetNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			opts.target = args[0]
+			return runContainer(cmd.Context(), env, &opts)
+		},
+	}
+	fs := cmd.Flags()
+	opts.define(env, fs)
+	flags.On(fs, &opts.Details, "details", "", "show the tag, labels and variables that --log-opt adds to each line")
+	flags.On(fs, &opts.previous, "previous", "p", "show the latest task of the slot that has ended")
+	return cmd
+}
+
+func runContainer(ctx context.Context, env *command.Env, opts *containerOptions) error {
+	name, container, _ := strings.Cut(opts.target, ":")
+	service, _, inService := strings.Cut(name, ".")
+	if service == "" {
+		return command.Misusef("%q: must be TASK or SERVICE[.SLOT], with or without :CONTAINER", opts.target)
+	}
+	s, err := find(ctx, env, service)
+	if err != nil {
+		return err
+	}
+	if err := s.resolve(ctx); err != nil {
+		return err
+	}
+	if inService {
+		if s.tasks = pod.Named(slices.Values(s.tasks), name, s.names.Node); len(s.tasks) == 0 {
+			return fmt.Errorf("no task is called %s: %w", name, errdefs.ErrNotFound)
+		}
+	}
+	if err := s.checkContainer("container", container); err != nil {
+		return err
+	}
+	s.service, s.tasks = nil, latestAttempts(s.tasks, opts.previous, opts.part.GetFollow())
+	switch {
+	case len(s.tasks) == 0 && opts.previous:
+		return fmt.Errorf("no task of %s has run and ended: %w", name, errdefs.ErrNotFound)
+	case len(s.tasks) == 0:
+		return fmt.Errorf("no task of %s has started: %w", name, errdefs.ErrFailedPrecondition)
+	}
+	opts.part.Container, opts.Single = cmp.Or(container, pod.MainName), len(s.tasks) == 1
+	return s.show(ctx, env, &opts.options)
+}
+
+// latestAttempts returns one task of each slot: the newest that runs, or else the
+// newest that has run. With previous it is always the latter. With follow, a slot
+// that has neither is represented by a task that may yet start.
+func latestAttempts(tasks []*clusterpb.Task, previous, follow bool) (chosen []*clusterpb.Task) {
+	tasks = slices.SortedFunc(slices.Values(tasks), lifecycle.NewestFirst)
+	taken := make(map[string]bool)
+	choose := func(fits func(*clusterpb.Task) bool) {
+		for _, t := range tasks {
+			if slot := pod.Slot(t); !taken[slot] && fits(t) {
+				taken[slot], chosen = true, append(chosen, t)
+			}
+		}
+	}
+	if !previous {
+		choose(func(t *clusterpb.Task) bool { return started(t) && !ended(t) })
+	}
+	choose(func(t *clusterpb.Task) bool { return started(t) && ended(t) })
+	if follow && !previous {
+		choose(func(t *clusterpb.Task) bool { return !ended(t) })
+	}
+	return chosen
+}
+
+func started(t *clusterpb.Task) bool {
+	return slices.ContainsFunc(t.GetStatus().GetContainers(), func(c *clusterpb.ContainerStatus) bool { return c.GetState() != pod.Waiting })
+}
+
+func ended(t *clusterpb.Task) bool { return lifecycle.Ended(t.GetStatus().GetState()) }

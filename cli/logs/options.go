@@ -1,0 +1,53 @@
+// Package logs has the commands that show what tasks print: "logs" and "service logs".
+package logs
+
+import (
+	"strconv"
+
+	"github.com/spf13/pflag"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/logprint"
+	"github.com/muster/muster/proto/loggrep"
+	logspb "github.com/muster/muster/proto/logs/v1"
+)
+
+// options are what both commands have.
+type options struct {
+	logprint.Options
+	target string
+	part   logspb.LogOptions // of each container's log
+}
+
+func (o *options) define(env *command.Env, fs *pflag.FlagSet) {
+	o.part.Tail = -1
+	flags.On(fs, &o.part.Follow, "follow", "f", "keep showing new lines as they come")
+	flags.On(fs, &o.Timestamps, "timestamps", "t", "show the time of each line")
+	flags.Default(flags.Var(fs, "tail", "n", `number of lines to show from the end of each task's log, or "all"`, tailKind(), flags.Into(&o.part.Tail)), "all")
+	moment := flags.Kind[*timestamppb.Timestamp]{Name: "time", Parse: func(s string) (*timestamppb.Timestamp, error) {
+		t, err := logprint.ParseTime(s, env.Now())
+		return timestamppb.New(t), err
+	}}
+	flags.Var(fs, "since", "", "show lines after a time (2026-01-02T15:04:05Z) or of the last while (42m)", moment, flags.Into(&o.part.Since))
+	flags.Var(fs, "until", "", "show lines before a time (2026-01-02T15:04:05Z) or before a while ago (42m)", moment, flags.Into(&o.part.Until))
+	pattern := flags.Kind[string]{Name: "regexp", Parse: func(s string) (string, error) {
+		_, err := loggrep.Compile(s)
+		return s, err
+	}}
+	flags.Var(fs, "grep", "", "show only lines that match a regular expression; --tail counts those", pattern, flags.Into(&o.part.Grep))
+}
+
+func tailKind() flags.Kind[int64] {
+	return flags.Kind[int64]{Name: "lines", Parse: func(s string) (int64, error) {
+		if s == "all" {
+			return -1, nil
+		}
+		n, err := strconv.ParseInt(s, 10, 64)
+		if err != nil || n < 0 {
+			return 0, command.Misusef(`must be a number of lines, 0 or more, or "all"`)
+		}
+		return n, nil
+	}}
+}

@@ -1,0 +1,109 @@
+package logs
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/logprint"
+	"github.com/muster/muster/cli/task"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/pod"
+)
+
+// selection is whose logs are shown: a service with its present and future tasks or,
+// without a service, just the tasks.
+type selection struct {
+	conn    grpc.ClientConnInterface
+	service *clusterpb.Service
+	tasks   []*clusterpb.Task
+	names   task.Names
+}
+
+// find selects the service, or else the task, with that name or id.
+func find(ctx context.Context, env *command.Env, name string) (*selection, error) {
+	conn, err := env.Control()
+	if err != nil {
+		return nil, err
+	}
+	s := &selection{conn: conn}
+	r, err := controlpb.NewServiceServiceClient(conn).GetService(ctx, &controlpb.GetServiceRequest{Service: name})
+	if errdefs.IsNotFound(err) {
+		t, err := s.getTask(ctx, name)
+		if errdefs.IsNotFound(err) {
+			return nil, fmt.Errorf("no service or task is called %s: %w", name, errdefs.ErrNotFound)
+		}
+		s.tasks = []*clusterpb.Task{t}
+		return s, err
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.service = r.GetService()
+	s.tasks, err = command.Tasks(ctx, controlpb.NewTaskServiceClient(conn), &controlpb.ListTasksRequest{ServiceIds: []string{s.service.GetId()}})
+	if err != nil {
+		return nil, fmt.Errorf("list tasks: %w", err)
+	}
+	return s, nil
+}
+
+func (s *selection) getTask(ctx context.Context, id string) (*clusterpb.Task, error) {
+	r, err := controlpb.NewTaskServiceClient(s.conn).GetTask(ctx, &controlpb.GetTaskRequest{Task: id})
+	return r.GetTask(), err
+}
+
+// resolve has names shown instead of ids.
+func (s *selection) resolve(ctx context.Context) (err error) {
+	s.names, err = task.Resolve(ctx, controlpb.NewNodeServiceClient(s.conn))
+	return err
+}
+
+// checkContainer refuses a container that neither the service nor a task has. what
+// says how the user gave it.
+func (s *selection) checkContainer(what, name string) error {
+	names := make(map[string]bool)
+	add := func(spec *clusterpb.TaskSpec) {
+		for _, c := range spec.GetContainers() {
+			names[pod.ContainerName(c)] = true
+		}
+	}
+	add(s.service.GetSpec().GetTask())
+	for _, t := range s.tasks {
+		add(t.GetSpec())
+	}
+	if name != "" && !names[name] {
+		return command.Misusef("%s %q: must be one of %s", what, name, strings.Join(slices.Sorted(maps.Keys(names)), ", "))
+	}
+	return nil
+}
+
+// show prints the logs.
+func (s *selection) show(ctx context.Context, env *command.Env, opts *options) error {
+	known := make(map[string]*clusterpb.Task)
+	for _, t := range s.tasks {
+		known[t.GetId()] = t
+	}
+	opts.part.Details = opts.Details
+	request := &controlpb.SubscribeLogsRequest{Options: &opts.part}
+	if s.service != nil {
+		request.ServiceIds = []string{s.service.GetId()}
+	} else {
+		request.TaskIds = slices.Sorted(maps.Keys(known))
+	}
+	printer := &logprint.Printer{Out: env.Out, Err: env.Err, Options: opts.Options, Names: s.names, Tasks: known, Lookup: s.getTask}
+	err := copyLogs(ctx, controlpb.NewLogServiceClient(s.conn), printer, request)
+	if ctx.Err() != nil {
+		return &command.StatusError{Status: command.ExitInterrupted, Err: context.Canceled}
+	}
+	if err != nil {
+		return fmt.Errorf("read logs of %s: %w", opts.target, err)
+	}
+	return nil
+}

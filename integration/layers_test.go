@@ -35,7 +35,7 @@ const layers = `
 	proto/*, internal/text < proto/event < proto/docker;
 	WIRE, internal/text < proto/logdriver < proto/spec;
 	WIRE < proto/docker/dockertest;
-	proto/* < proto/usage < PROTO;
+	proto/*, internal/text < proto/usage < PROTO;
 
 	# What is about no part of a cluster.
 	NOTHING < internal/thread;

@@ -9,12 +9,11 @@ import (
 
 	"github.com/containerd/errdefs"
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
-	"github.com/muster/muster/proto/page"
 	statspb "github.com/muster/muster/proto/stats/v1"
 )
 
@@ -24,16 +23,6 @@ const (
 	// parallel is how many nodes are asked at a time.
 	parallel = 64
 )
-
-// List returns all pages of one node's answer to request, which names no page.
-func List(ctx context.Context, client statspb.StatsServiceClient, request *statspb.ListStatsRequest) ([]*statspb.TaskStats, error) {
-	return page.All(func(token string) ([]*statspb.TaskStats, string, error) {
-		next := proto.CloneOf(request)
-		next.PageToken = token
-		r, err := client.ListStats(ctx, next)
-		return r.GetTasks(), r.GetNextPageToken(), err
-	})
-}
 
 // Gather asks several nodes at once through a manager, and returns their tasks in the
 // order of the nodes. Each node that is down, fails or takes more than 5 s is left out
@@ -69,6 +58,12 @@ func ask(ctx context.Context, client statspb.StatsServiceClient, n *clusterpb.No
 	tasks, err := List(ctx, client, request)
 	if errdefs.IsDeadlineExceeded(err) {
 		return nil, errdefs.ErrUnavailable.WithMessage("it did not answer in time")
+	}
+	// A node speaks only for itself, and only of what it was asked.
+	tasks = slices.DeleteFunc(tasks, func(t *statspb.TaskStats) bool { return !Selects(request, t) })
+	for _, t := range tasks {
+		t.NodeId, t.NodeName = n.GetId(), cmp.Or(n.GetDescription().GetHostname(), t.GetNodeName())
+		text.CleanMessage(t)
 	}
 	return tasks, err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -48,6 +49,12 @@ func (byName) ListStats(ctx context.Context, r *statspb.ListStatsRequest, _ ...g
 		return nil, ctx.Err()
 	case node == "fails":
 		return nil, errors.New("refused")
+	case node == "endless":
+		return &statspb.ListStatsResponse{NextPageToken: fmt.Sprint(r.GetPageToken() != "true")}, nil
+	case node == "floods":
+		return &statspb.ListStatsResponse{Tasks: []*statspb.TaskStats{{Samples: make([]*statspb.Sample, 5)}}}, nil
+	case node == "lies":
+		return &statspb.ListStatsResponse{Tasks: []*statspb.TaskStats{{ServiceId: "db"}, {ServiceId: "web", ServiceName: "\x1b[J", NodeId: "other"}}}, nil
 	case r.GetPageToken() == "":
 		return &statspb.ListStatsResponse{Tasks: []*statspb.TaskStats{{TaskId: node + "1"}}, NextPageToken: "more"}, nil
 	default:
@@ -74,6 +81,16 @@ the tasks of node fails are left out: refused
 the tasks of node hangs are left out: it did not answer in time`
 		if got := fmt.Sprint(errors.Join(warnings...)); got != want {
 			t.Errorf("warnings:\n%s", got)
+		}
+	})
+}
+
+func TestGatherDoesNotTrustNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tasks, warnings := Gather(t.Context(), byName{},
+			[]*clusterpb.Node{{Id: "endless"}, {Id: "floods"}, {Id: "lies"}}, &statspb.ListStatsRequest{ServiceIds: []string{"web"}})
+		if len(warnings) != 2 || len(tasks) != 1 || tasks[0].GetNodeId() != "lies" || strings.Contains(tasks[0].GetServiceName(), "\x1b") {
+			t.Errorf("tasks %v, warnings %v", tasks, warnings)
 		}
 	})
 }

@@ -77,10 +77,13 @@ func readFile(path string) (string, error) {
 	var buf [4096]byte
 	for text.Len() < maxFile {
 		n, err := unix.Read(fd, buf[:])
-		if n <= 0 {
-			return text.String(), err
+		if err != nil {
+			return "", err
 		}
 		text.Write(buf[:n])
+		if n < len(buf)/2 { // the kernel gives all the lines that fit, so there are no more
+			break
+		}
 	}
 	return text.String(), nil
 }

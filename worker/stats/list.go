@@ -26,18 +26,23 @@ func (s *Sampler) ListStats(_ context.Context, r *statspb.ListStatsRequest) (*st
 	if err = cmp.Or(err, validate(r)); err != nil {
 		return nil, err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	if !s.lock() {
+		return nil, fmt.Errorf("reading cgroups has taken more than %s: %w", lockTimeout, errdefs.ErrUnavailable)
+	}
+	defer s.unlock()
 	tasks, next := page.Cut(p, slices.Values(s.find(r)),
 		func(t *task) string { return t.about.GetTaskId() },
 		func(t *task) *statspb.TaskStats { return s.view(t, r) })
 	return &statspb.ListStatsResponse{Tasks: tasks, NextPageToken: next}, nil
 }
 
-// Running measures all tasks that run, and returns each with its last two samples.
+// Running measures all tasks that run, and returns each with its last two samples;
+// none while an earlier measurement hangs.
 func (s *Sampler) Running() (tasks []*statspb.TaskStats) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	if !s.lock() {
+		return nil
+	}
+	defer s.unlock()
 	all := &statspb.ListStatsRequest{}
 	for _, t := range s.find(all) {
 		tasks = append(tasks, s.view(t, all))
@@ -59,15 +64,11 @@ func validateSpan(name string, span *durationpb.Duration) error {
 	return nil
 }
 
-// find measures the tasks that r asks for, and returns them ordered by id. s.mu is held.
+// find measures the tasks that r asks for, and returns them ordered by id. s is locked.
 func (s *Sampler) find(r *statspb.ListStatsRequest) (found []*task) {
-	selected := func(t *statspb.TaskStats) bool {
-		return len(r.GetServiceIds())+len(r.GetTaskIds()) == 0 ||
-			slices.Contains(r.GetServiceIds(), t.GetServiceId()) || slices.Contains(r.GetTaskIds(), t.GetTaskId())
-	}
-	s.refresh(selected)
+	s.refresh(r)
 	for _, t := range s.tasks {
-		if t.series != nil && selected(t.about) && (r.GetEnded() || !t.about.GetEnded()) {
+		if t.series != nil && usage.Selects(r, t.about) && (r.GetEnded() || !t.about.GetEnded()) {
 			found = append(found, t)
 		}
 	}

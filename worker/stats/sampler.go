@@ -6,8 +6,9 @@ import (
 	"iter"
 	"log/slog"
 	"slices"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -19,8 +20,15 @@ import (
 // thousands in an hour.
 const maxEnded = 500
 
+// parallel is how many tasks are measured at a time.
+const parallel = 4
+
+// lockTimeout is how long a caller waits for the measurements of others.
+const lockTimeout = 3 * time.Second
+
 // Meter reads the counters of a machine; meter.Meter is one. Its samples have no time,
 // and belong to the caller. fs.ErrNotExist means that the container has just gone.
+// It must be safe for concurrent use.
 type Meter interface {
 	// Container measures container i of a task, without the network.
 	Container(t *clusterpb.Task, i int) (*statspb.Sample, error)
@@ -46,21 +54,22 @@ type Sampler struct {
 	cfg   Config
 	epoch time.Time // from which points count their time
 
-	mu    sync.Mutex
-	tasks map[string]*task
+	locked chan struct{} // guards tasks; see lock
+	tasks  map[string]*task
 }
 
 // New returns a sampler, which measures only when asked unless it is run.
 func New(cfg Config) *Sampler {
-	return &Sampler{cfg: cfg, epoch: time.Now(), tasks: make(map[string]*task)}
+	return &Sampler{cfg: cfg, epoch: time.Now(), locked: make(chan struct{}, 1), tasks: make(map[string]*task)}
 }
 
 // Run measures all tasks every usage.Period until ctx is done.
 func (s *Sampler) Run(ctx context.Context) error {
 	for {
-		s.mu.Lock()
-		s.refresh(func(*statspb.TaskStats) bool { return true })
-		s.mu.Unlock()
+		if s.lock() {
+			s.refresh(&statspb.ListStatsRequest{})
+			s.unlock()
+		}
 		select {
 		case <-ctx.Done():
 			return nil
@@ -69,9 +78,25 @@ func (s *Sampler) Run(ctx context.Context) error {
 	}
 }
 
-// refresh measures the selected tasks, and notes which have ended. s.mu is held.
-func (s *Sampler) refresh(selected func(*statspb.TaskStats) bool) {
+// lock reports whether it got the sampler within lockTimeout. A read that hangs in the
+// kernel cannot be cancelled, but others need not pile up behind it.
+func (s *Sampler) lock() bool {
+	select {
+	case s.locked <- struct{}{}:
+		return true
+	case <-time.After(lockTimeout):
+		return false
+	}
+}
+
+func (s *Sampler) unlock() { <-s.locked }
+
+// refresh measures the tasks that r selects, and notes which have ended. s is locked.
+func (s *Sampler) refresh(r *statspb.ListStatsRequest) {
 	statuses := make(map[string]*clusterpb.TaskStatus, len(s.tasks))
+	// A scrape waits for all of them, and each takes the kernel some 100 µs.
+	var measuring errgroup.Group
+	measuring.SetLimit(parallel)
 	for of, status := range s.cfg.Tasks {
 		statuses[of.GetId()] = status
 		if lifecycle.Ended(status.GetState()) {
@@ -82,15 +107,18 @@ func (s *Sampler) refresh(selected func(*statspb.TaskStats) bool) {
 			t = newTask(s.cfg, of)
 			s.tasks[of.GetId()] = t
 		}
-		now := time.Since(s.epoch)
-		if !selected(t.about) || t.series != nil && !t.series.due(now) {
+		if !usage.Selects(r, t.about) || t.series != nil && !t.series.due(time.Since(s.epoch)) {
 			continue
 		}
-		if err := t.measure(s.cfg.Meter, of, status, now); err != nil && !t.logged {
-			t.logged = true
-			s.cfg.Log.Warn("cannot measure what a task uses", "task", of.GetId(), "err", err)
-		}
+		measuring.Go(func() error {
+			if err := t.measure(s.cfg.Meter, of, status, time.Since(s.epoch)); err != nil && !t.logged {
+				t.logged = true
+				s.cfg.Log.Warn("cannot measure what a task uses", "task", of.GetId(), "err", err)
+			}
+			return nil
+		})
 	}
+	_ = measuring.Wait() // failures were logged
 	s.retire(statuses)
 }
 

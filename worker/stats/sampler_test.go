@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -26,8 +27,9 @@ type machine struct {
 	*Sampler
 	t     *testing.T
 	has   []*clusterpb.Task
-	reads int
+	reads atomic.Int64
 	err   error
+	takes time.Duration
 	log   strings.Builder
 }
 
@@ -47,7 +49,8 @@ func (m *machine) each(yield func(*clusterpb.Task, *clusterpb.TaskStatus) bool) 
 }
 
 func (m *machine) Container(*clusterpb.Task, int) (*statspb.Sample, error) {
-	m.reads++
+	m.reads.Add(1)
+	time.Sleep(m.takes)
 	return &statspb.Sample{CpuNanos: uint64(time.Since(m.epoch)), MemoryBytes: 100}, m.err
 }
 
@@ -127,8 +130,8 @@ func TestFrequentCallsShareMeasurements(t *testing.T) {
 		}
 		m.want(nil, "a 500ms 0s")
 		m.want(over(time.Minute, 0), "a 15s 5s 0s")
-		if m.reads != 31 {
-			t.Errorf("%d measurements in 15 s", m.reads)
+		if m.reads.Load() != 31 {
+			t.Errorf("%d measurements in 15 s", m.reads.Load())
 		}
 	})
 }
@@ -150,8 +153,8 @@ func TestOnlySelectedTasksAreMeasured(t *testing.T) {
 		m.start("b", "db")
 		m.start("a", "web")
 		m.want(&statspb.ListStatsRequest{ServiceIds: []string{"web"}, TaskIds: []string{"c"}}, "a 0s c 0s")
-		if m.reads != 2 {
-			t.Errorf("%d measurements", m.reads)
+		if m.reads.Load() != 2 {
+			t.Errorf("%d measurements", m.reads.Load())
 		}
 		first, _ := m.ListStats(m.t.Context(), &statspb.ListStatsRequest{PageSize: 2})
 		m.want(&statspb.ListStatsRequest{PageToken: first.GetNextPageToken()}, "c 0s")
@@ -211,6 +214,19 @@ func TestAFailureIsLoggedOnceAndMakesNoSample(t *testing.T) {
 		if got := m.log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "broken") {
 			t.Errorf("log: %s", got)
 		}
+	})
+}
+
+func TestAReadThatHangsHoldsUpNoOtherCaller(t *testing.T) {
+	onMachine(t, func(m *machine) {
+		m.start("a", "web")
+		m.takes = time.Minute
+		go m.Running()
+		synctest.Wait()
+		if _, err := m.ListStats(m.t.Context(), nil); !errdefs.IsUnavailable(err) || m.Running() != nil {
+			t.Errorf("error %v, want no tasks and Unavailable", err)
+		}
+		time.Sleep(m.takes)
 	})
 }
 

@@ -103,6 +103,7 @@ const layers = `
 	cli/render < cli/why < cli/*, cli/service;
 	cli/logprint < cli/logs < cli/service;
 	cli/logprint, cli/login < cli/* < cli;
+	cli/noun < cli/stats < cli/service;
 	cli/flags, cli/help, cli/render < cli/service/edit, cli/service/text < cli/service;
 	cli/logprint, cli/login, cli/noun, cli/progress < cli/service < cli;
 

@@ -89,6 +89,20 @@ func NodeNamesAndSelf(ctx context.Context, env *Env) ([]string, error) {
 	return append(names, Self), err
 }
 
+// ServiceNames lists the names of all services.
+func ServiceNames(ctx context.Context, env *Env) ([]string, error) {
+	conn, err := env.Control()
+	if err != nil {
+		return nil, err
+	}
+	all, err := Services(ctx, controlpb.NewServiceServiceClient(conn))
+	var names []string
+	for _, s := range all {
+		names = append(names, s.GetService().GetSpec().GetName())
+	}
+	return names, err
+}
+
 // NetworkNames lists the names of the networks that services can be in.
 func NetworkNames(ctx context.Context, env *Env) ([]string, error) {
 	conn, err := env.Control()

@@ -49,7 +49,6 @@ var gaps = map[string]string{
 	"search":           "",
 	"stack":            `"muster service create" starts one service`,
 	"start":            `"muster service scale SERVICE=1" starts tasks`,
-	"stats":            "",
 	"stop":             `"muster service scale SERVICE=0" stops tasks`,
 	"swarm ca":         "",
 	"swarm unlock":     "",

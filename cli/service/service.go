@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/logs"
 	"github.com/muster/muster/cli/progress"
+	"github.com/muster/muster/cli/stats"
 	"github.com/muster/muster/cli/why"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/job"
@@ -37,6 +38,7 @@ func New(env *command.Env) *cobra.Command {
 		newRunCommand(env),
 		newRunsCommand(env),
 		newScaleCommand(env),
+		stats.NewTop(env),
 		newUpdateCommand(env),
 		newWaitCommand(env),
 		why.NewCommand(env, whypb.Kind_KIND_SERVICE),

@@ -12,6 +12,7 @@
 //	                                 exit=STATUS after a second or after=DURATION,
 //	                                 start=DURATION and stop=DURATION that they take
 //	join NODE FILE                   join m1's cluster by the token in a file
+//	use SERVICE CORES MIB [BYTES]    say what each of its tasks uses, and sends a second
 //	pass DURATION                    let time pass
 //	crash NODE                       cut the power of a machine
 //
@@ -32,5 +33,5 @@
 // command fails. Output that is shown must be what the command prints, where "…"
 // stands for any text and alone on a line for any lines. A token that is written
 // MSTR-1-… is the one last printed, tasks of app:broken fail at once, and those of
-// import:1.0 complete.
+// import:1.0 complete. Each task of the service storefront uses half a core and 64 MiB.
 package scripts

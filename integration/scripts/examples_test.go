@@ -71,6 +71,7 @@ func TestExamples(t *testing.T) {
 					n.Runtime.Script("app:broken", executortest.Behaviour{ExitAfter: time.Second, Exit: executor.Exit{Code: 1}})
 					n.Runtime.Script("import:1.0", executortest.Behaviour{ExitAfter: time.Second})
 				}
+				cluster.SetUsage(c, "storefront", cluster.Usage{Cores: 0.5, MemoryBytes: 64 << 20, Received: 2000, Sent: 50000})
 				r := &reader{ctx: ctx, cluster: c, files: make(map[string]string)}
 				for _, b := range blocks {
 					r.try(c.T(), b)

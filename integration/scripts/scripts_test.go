@@ -24,7 +24,9 @@ func TestScripts(t *testing.T) {
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(file, ".txtar"), func(t *testing.T) {
 			t.Parallel()
-			cluster.Run(t, cluster.Config{Managers: 1, Workers: 2, Idle: 1, Mixed: true, Generic: offered(), Devices: installed()}, func(ctx context.Context, c *cluster.Cluster) {
+			cfg := cluster.Config{Managers: 1, Workers: 2, Idle: 1, Mixed: true, Generic: offered(), Devices: installed()}
+			cfg.KeepStats = file == "stats.txtar"
+			cluster.Run(t, cfg, func(ctx context.Context, c *cluster.Cluster) {
 				s := story{ctx, c}
 				testscript.RunT(inline{c.T()}, testscript.Params{Files: []string{file}, Cmds: s.commands()})
 			})
@@ -78,6 +80,7 @@ func (s story) commands() map[string]func(*testscript.TestScript, bool, []string
 		"muster": {"muster [@NODE] STATUS ARGS... [< FILE]", 2, s.muster},
 		"join":   {"join NODE FILE", 2, s.join},
 		"image":  {"image NAME [KEY=VALUE...]", 1, s.image},
+		"use":    {"use SERVICE CORES MIB [BYTES]", 3, s.use},
 		"pass":   {"pass DURATION", 1, s.pass},
 		"crash":  {"crash NODE", 1, s.crash},
 	} {
@@ -161,6 +164,17 @@ func (s story) image(ts *testscript.TestScript, _ bool, args []string) {
 	for _, n := range s.cluster.Nodes {
 		n.Runtime.Script(args[0], b)
 	}
+}
+
+// use says what each task of a service uses.
+func (s story) use(ts *testscript.TestScript, _ bool, args []string) {
+	n := make([]float64, len(args))
+	for i, arg := range args[1:] {
+		var err error
+		n[i], err = strconv.ParseFloat(arg, 64)
+		ts.Check(err)
+	}
+	cluster.SetUsage(s.cluster, args[0], cluster.Usage{Cores: n[0], MemoryBytes: uint64(n[1]) << 20, Sent: n[2]})
 }
 
 func (s story) pass(ts *testscript.TestScript, _ bool, args []string) {

@@ -1,0 +1,132 @@
+package stats
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/muster/muster/cli/command"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	statspb "github.com/muster/muster/proto/stats/v1"
+	"github.com/muster/muster/proto/usage"
+)
+
+// query is what a command asks the nodes.
+type query struct {
+	conn grpc.ClientConnInterface
+	// nodes are those of the cluster, or this one alone if local is set.
+	nodes []*clusterpb.Node
+	local bool
+	// A task is selected if it matches any of these, or if all are empty.
+	nodeIDs, serviceIDs, taskIDs []string
+	// taskHosts are the ids of the nodes that have the tasks of taskIDs, and serviceHosts
+	// of those that run tasks of serviceIDs.
+	taskHosts, serviceHosts []string
+	// These are those of a ListStatsRequest.
+	ended        bool
+	window, step time.Duration
+}
+
+// answer is what the nodes said.
+type answer struct {
+	tasks    []*statspb.TaskStats // ordered by name
+	asked    int
+	warnings []error // one for each node that did not answer
+}
+
+func (q *query) listNodes(ctx context.Context) error {
+	views, err := command.Nodes(ctx, controlpb.NewNodeServiceClient(q.conn))
+	if err != nil {
+		return err
+	}
+	q.nodes = nil
+	for _, v := range views {
+		q.nodes = append(q.nodes, v.GetNode())
+	}
+	return nil
+}
+
+// locateServices finds out where the services run, so that no other node is waited for.
+func (q *query) locateServices(ctx context.Context) error {
+	if len(q.serviceIDs) == 0 {
+		return nil
+	}
+	tasks, err := command.Tasks(ctx, controlpb.NewTaskServiceClient(q.conn), &controlpb.ListTasksRequest{ServiceIds: q.serviceIDs})
+	if err != nil {
+		return err
+	}
+	q.serviceHosts = nil
+	for _, t := range tasks {
+		if !lifecycle.Ended(t.GetStatus().GetState()) {
+			q.serviceHosts = append(q.serviceHosts, t.GetNodeId())
+		}
+	}
+	return nil
+}
+
+// mayHaveTasks reports whether a node that was not named has to be asked. Nodes
+// remember ended tasks that managers have forgotten.
+func (q *query) mayHaveTasks(nodeID string) bool {
+	return len(q.nodeIDs)+len(q.serviceIDs)+len(q.taskIDs) == 0 || q.ended && len(q.serviceIDs) > 0 ||
+		slices.Contains(q.serviceHosts, nodeID) || slices.Contains(q.taskHosts, nodeID)
+}
+
+// refreshNodes learns of nodes and tasks that came or went. While no manager leads, a stream
+// goes on with those that it knows.
+func (q *query) refreshNodes(ctx context.Context) {
+	if q.local {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_, _ = q.listNodes(ctx), q.locateServices(ctx)
+}
+
+// first is ask, but it waits a second for the rates of tasks that were never measured
+// before, and fails if no node answers.
+func (q *query) first(ctx context.Context) (answer, error) {
+	if err := q.locateServices(ctx); err != nil {
+		return answer{}, err
+	}
+	a := q.ask(ctx)
+	if slices.ContainsFunc(a.tasks, func(t *statspb.TaskStats) bool { return !t.GetEnded() && len(t.GetSamples()) < 2 }) {
+		if err := pause(ctx, time.Second); err != nil {
+			return a, err
+		}
+		a = q.ask(ctx)
+	}
+	if ctx.Err() == nil && len(a.warnings) == a.asked {
+		return a, errors.Join(a.warnings...)
+	}
+	return a, ctx.Err()
+}
+
+func (q *query) ask(ctx context.Context) (a answer) {
+	var whole, partly []*clusterpb.Node
+	for _, n := range q.nodes {
+		if slices.Contains(q.nodeIDs, n.GetId()) {
+			whole = append(whole, n)
+		} else if q.mayHaveTasks(n.GetId()) {
+			partly = append(partly, n)
+		}
+	}
+	gather := func(nodes []*clusterpb.Node, serviceIDs, taskIDs []string) {
+		tasks, warnings := usage.Gather(ctx, statspb.NewStatsServiceClient(q.conn), nodes, &statspb.ListStatsRequest{
+			ServiceIds: serviceIDs, TaskIds: taskIDs, Ended: q.ended, Window: durationpb.New(q.window), Step: durationpb.New(q.step),
+		})
+		a.tasks, a.asked, a.warnings = append(a.tasks, tasks...), a.asked+len(nodes), append(a.warnings, warnings...)
+	}
+	gather(whole, nil, nil)
+	gather(partly, q.serviceIDs, q.taskIDs)
+	slices.SortStableFunc(a.tasks, func(x, y *statspb.TaskStats) int {
+		return cmp.Or(cmp.Compare(x.GetServiceName(), y.GetServiceName()), cmp.Compare(x.GetSlot(), y.GetSlot()))
+	})
+	return a
+}

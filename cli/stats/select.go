@@ -1,0 +1,72 @@
+package stats
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/noun"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+)
+
+// newQuery selects the tasks that the arguments name; all without any.
+func newQuery(ctx context.Context, env *command.Env, args []string) (*query, error) {
+	conn, err := env.Control()
+	if err != nil {
+		return nil, err
+	}
+	q := &query{conn: conn, local: slices.Equal(args, []string{command.Self})}
+	if q.local {
+		id, err := command.NodeID(ctx, env, command.Self)
+		q.nodes = []*clusterpb.Node{{Id: id}}
+		return q, err
+	}
+	if err := q.listNodes(ctx); err != nil {
+		return nil, err
+	}
+	return q, noun.ForEach(args, func(name string) error { return q.add(ctx, env, name) })
+}
+
+// add selects a service, else a node, else a task. The name of a node goes before the
+// beginning of a service's id.
+func (q *query) add(ctx context.Context, env *command.Env, name string) error {
+	isNode := name == command.Self ||
+		slices.ContainsFunc(q.nodes, func(n *clusterpb.Node) bool { return n.GetDescription().GetHostname() == name })
+	svc, err := q.service(ctx, name)
+	if err == nil && (!isNode || svc.GetSpec().GetName() == name) {
+		q.serviceIDs = append(q.serviceIDs, svc.GetId())
+		return nil
+	}
+	if !isNode && !errdefs.IsNotFound(err) {
+		return err
+	}
+	if id, err := command.NodeID(ctx, env, name); !errdefs.IsNotFound(err) {
+		q.nodeIDs = append(q.nodeIDs, id)
+		return err
+	}
+	if id, host, err := q.task(ctx, name); !errdefs.IsNotFound(err) {
+		q.taskIDs, q.taskHosts = append(q.taskIDs, id), append(q.taskHosts, host)
+		return err
+	}
+	return fmt.Errorf("no service, node or task is called %q: %w", name, errdefs.ErrNotFound)
+}
+
+func (q *query) service(ctx context.Context, name string) (*clusterpb.Service, error) {
+	r, err := controlpb.NewServiceServiceClient(q.conn).GetService(ctx, &controlpb.GetServiceRequest{Service: name})
+	return r.GetService(), err
+}
+
+// task finds any task by its id, and one that runs as SERVICE.SLOT.
+func (q *query) task(ctx context.Context, name string) (id, nodeID string, err error) {
+	r, err := controlpb.NewTaskServiceClient(q.conn).GetTask(ctx, &controlpb.GetTaskRequest{Task: name})
+	if !errdefs.IsNotFound(err) {
+		return r.GetTask().GetId(), r.GetTask().GetNodeId(), err
+	}
+	found, err := insidepb.NewFinderServiceClient(q.conn).FindContainer(ctx, &insidepb.FindContainerRequest{Target: name})
+	return found.GetTaskId(), found.GetNodeId(), err
+}

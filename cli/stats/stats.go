@@ -1,0 +1,152 @@
+// Package stats has the commands that show what tasks use: "stats" and "service top".
+package stats
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/proto/usage"
+)
+
+const (
+	// refreshPeriod is the pause between two tables of a stream.
+	refreshPeriod = 2 * time.Second
+	clearScreen   = "\x1b[H\x1b[J"
+)
+
+type options struct {
+	all, noStream, noTrunc bool
+	format                 string
+	since, step            time.Duration
+}
+
+// New returns the stats command.
+func New(env *command.Env) *cobra.Command {
+	var o options
+	cmd := &cobra.Command{
+		Use:   "stats [OPTIONS] [SERVICE|NODE|TASK...]",
+		Short: "Show the resource usage of tasks",
+		Long: `Show the resource usage of tasks: all of the cluster, or those that are named.
+
+A node that does not answer is left out with a warning. "muster stats self" asks only
+this node, and so works on a worker and without a leader.`,
+		ValidArgsFunction: command.Complete(env, 0, names),
+		RunE:              func(cmd *cobra.Command, args []string) error { return o.run(cmd.Context(), env, args) },
+	}
+	fs := cmd.Flags()
+	flags.On(fs, &o.all, "all", "a", "also show the tasks that ended within the last hour")
+	flags.On(fs, &o.noStream, "no-stream", "", "print one table and exit")
+	flags.On(fs, &o.noTrunc, "no-trunc", "", "do not truncate output")
+	fs.StringVar(&o.format, "format", "", `output format: table, "table TEMPLATE", json, raw or a Go template`)
+	flags.Var(fs, "since", "", "print the history of this long a time, up to 1h, and exit", span, flags.Into(&o.since))
+	flags.Default(flags.Var(fs, "step", "", "time that a line of the history covers", span, flags.Into(&o.step)), usage.Period.String())
+	return cmd
+}
+
+// span is a length of time that a node's history can tell of.
+var span = flags.Kind[time.Duration]{Name: "duration", Parse: func(s string) (time.Duration, error) {
+	d, err := time.ParseDuration(s)
+	if err != nil || d < usage.Period || d > usage.Retention {
+		return 0, errors.New("want a duration from 10s to 1h")
+	}
+	return d, nil
+}}
+
+func names(ctx context.Context, env *command.Env) ([]string, error) {
+	services, err := command.ServiceNames(ctx, env)
+	if err != nil {
+		return nil, err
+	}
+	nodes, err := command.NodeNamesAndSelf(ctx, env)
+	return append(services, nodes...), err
+}
+
+func (o options) table() render.Table {
+	if o.since > 0 {
+		return historyTable
+	}
+	return currentTable
+}
+
+func (o options) run(ctx context.Context, env *command.Env, args []string) error {
+	if o.step > 0 && o.since == 0 {
+		return command.Misusef("--step needs --since")
+	}
+	if err := o.table().Check(o.format); err != nil {
+		return err
+	}
+	q, err := newQuery(ctx, env, args)
+	if err != nil {
+		return err
+	}
+	q.ended, q.window, q.step = o.all, o.since, o.step
+	first, err := q.first(ctx)
+	if err != nil {
+		return err
+	}
+	if o.since == 0 && !o.noStream {
+		return o.stream(ctx, env, q, first)
+	}
+	defer first.warn(env, nil)
+	if o.since > 0 {
+		return historyTable.Write(env.Out, o.format, historyRows(first.tasks, o.noTrunc))
+	}
+	return currentTable.Write(env.Out, o.format, currentRows(first.tasks, o.noTrunc))
+}
+
+// stream prints a, and new answers until ctx is done. On a terminal a table replaces
+// the one before.
+func (o options) stream(ctx context.Context, env *command.Env, q *query, a answer) error {
+	redraws := env.Width > 0 && env.Screen != nil && (o.format == "" || strings.HasPrefix(o.format, "table"))
+	var shown []string // the warnings that are still to be seen
+	for ctx.Err() == nil {
+		var frame bytes.Buffer // written at once, so that it does not flicker
+		if redraws {
+			frame.WriteString(clearScreen)
+			shown = nil
+		}
+		if err := currentTable.Write(&frame, o.format, currentRows(a.tasks, o.noTrunc)); err != nil {
+			return err
+		}
+		if _, err := frame.WriteTo(env.Out); err != nil {
+			return err
+		}
+		shown = a.warn(env, shown)
+		if err := pause(ctx, refreshPeriod); err != nil {
+			return err
+		}
+		q.refreshNodes(ctx)
+		a = q.ask(ctx)
+	}
+	return ctx.Err()
+}
+
+// warn prints the warnings of an answer but for those that were shown, and returns all.
+func (a answer) warn(env *command.Env, shown []string) (all []string) {
+	for _, err := range a.warnings {
+		text := command.Text(err)
+		if !slices.Contains(shown, text) {
+			env.Warn(text)
+		}
+		all = append(all, text)
+	}
+	return all
+}
+
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
+}

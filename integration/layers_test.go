@@ -110,6 +110,11 @@ const layers = `
 	# The composition root: the only place that knows every part.
 	cli, manager, worker, dispatcher/listen, ingress/gossip, raftstore/transport < cli/daemon/node < cli/daemon < cli/muster;
 
+	# Metrics: the parts count, and only these packages know Prometheus.
+	internal/histogram < internal/metric < manager/metrics, cli/daemon/metrics;
+	manager/control < manager/metrics < manager;
+	dispatcher/mtls, ingress/dns, internal/quota < cli/daemon/metrics < cli/daemon/node;
+
 	# What tests alone use.
 	NOTHING < internal/goldentest;
 	raftstore < raftstore/storetest;

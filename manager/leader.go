@@ -52,8 +52,10 @@ func (m *Manager) lead(term context.Context) error {
 	// A node runs with the values of the call that made it a member. Events must not
 	// name that caller as the cause of all that the leader does.
 	term = call.NewContext(term, call.Principal{Kind: call.Anonymous})
+	running := controllers()
+	m.running.Store(&running)
 	g, term := errgroup.WithContext(term)
-	g.Go(func() error { return control.Run(term, m.cfg.Store, m.cfg.Log, controllers()...) })
+	g.Go(func() error { return control.Run(term, m.cfg.Store, m.cfg.Log, running...) })
 	g.Go(func() error { return m.dispatcher.Lead(term) })
 	g.Go(func() error {
 		return whereabouts.Run(term, whereabouts.Config{Store: m.cfg.Store, Node: m.cfg.Node, Log: m.cfg.Log.With("part", "whereabouts")})

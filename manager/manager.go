@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
@@ -15,9 +16,11 @@ import (
 	"github.com/muster/muster/manager/api/events"
 	"github.com/muster/muster/manager/api/service"
 	"github.com/muster/muster/manager/ca"
+	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/forward"
 	"github.com/muster/muster/manager/logbroker"
 	"github.com/muster/muster/manager/membership"
+	"github.com/muster/muster/manager/metrics"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	"github.com/muster/muster/manager/orchestrator/update"
 	"github.com/muster/muster/manager/scheduler"
@@ -62,6 +65,8 @@ type Manager struct {
 	broker     *logbroker.Broker
 	inside     *forward.Inside // what only the leader answers
 	director   director
+	// running are the controllers of the last term that this manager led.
+	running atomic.Pointer[[]*control.Controller]
 }
 
 // New returns a manager that does nothing until it is run.
@@ -114,6 +119,16 @@ func tally(st *state.State, svc *clusterpb.Service) (desired, completed uint32) 
 
 // Handler hands calls on to the leader, which may be this manager.
 func (m *Manager) Handler() grpc.StreamHandler { return forward.Handler(m.director.direct) }
+
+// Metrics returns a new exporter of this manager's figures.
+func (m *Manager) Metrics() *metrics.Exporter {
+	return metrics.New(metrics.Config{Store: m.cfg.Store, Dispatcher: m.dispatcher.Load, Tally: tally, Controllers: func() []*control.Controller {
+		if running := m.running.Load(); running != nil {
+			return *running
+		}
+		return nil
+	}})
+}
 
 // Suspect is the hint of gossip that a node does not answer.
 func (m *Manager) Suspect(nodeID string) { m.dispatcher.Suspect(nodeID) }

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 	"gopkg.in/yaml.v3"
 
+	"github.com/muster/muster/cli/daemon/metrics"
 	"github.com/muster/muster/cli/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/resource"
@@ -44,6 +45,8 @@ type Config struct {
 	PluginDir string
 	// GossipPort is the membership port, tcp and udp.
 	GossipPort uint16
+	// Metrics says where /metrics is served, and to whom.
+	Metrics metrics.Config
 	// LogLevel is debug, info, warn or error; LogFormat is text or json.
 	LogLevel, LogFormat string
 	// LogMaxSize is the size in bytes at which a task's log file is rotated;
@@ -71,6 +74,9 @@ func (c *Config) AddFlags(set *pflag.FlagSet) {
 	set.StringVar(&c.CgroupParent, "cgroup-parent", "/muster", "cgroup to put containers under")
 	set.StringVar(&c.HostsDir, "registry-dir", "/etc/muster/certs.d", "directory with registry settings, REGISTRY/hosts.toml")
 	set.Uint16Var(&c.GossipPort, "gossip-port", 7946, "membership port, TCP and UDP")
+	set.StringVar(&c.Metrics.Addr, "metrics-addr", "", "serve /metrics for Prometheus over HTTPS at `[ip]:port`")
+	set.StringVar(&c.Metrics.TokenFile, "metrics-token-file", "", "`file` with the bearer token that admits to /metrics")
+	set.StringVar(&c.Metrics.ClientCA, "metrics-client-ca", "", "PEM `file` with the CAs whose client certificates admit to /metrics")
 	set.StringVar(&c.LogLevel, "log-level", "info", "log level: debug, info, warn or error")
 	set.StringVar(&c.LogFormat, "log-format", "text", "log format: text or json")
 	c.LogMaxSize = 10 << 20
@@ -286,6 +292,14 @@ func (c *Config) Logger() *slog.Logger {
 
 // Socket is where the daemon answers the client.
 func (c *Config) Socket() string { return filepath.Join(c.RunDir, "muster.sock") }
+
+// httpPorts are the ports on which the daemon serves HTTP.
+func (c *Config) httpPorts() (ports []uint32) {
+	if port := c.Metrics.Port(); port != 0 {
+		ports = append(ports, port)
+	}
+	return ports
+}
 
 // netnsDir is where the network namespaces of tasks are.
 func (c *Config) netnsDir() string { return filepath.Join(c.RunDir, "netns") }

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/muster/muster/cli/daemon/metrics"
 	"github.com/muster/muster/cli/daemon/node"
 	"github.com/muster/muster/ingress/gossip"
 	"github.com/muster/muster/manager/resolver"
@@ -19,6 +20,9 @@ import (
 // Run runs the daemon until ctx is done or something it cannot do without
 // fails. Containers keep running.
 func Run(ctx context.Context, cfg Config, version string) (err error) {
+	if err := cfg.Metrics.Validate(); err != nil {
+		return err
+	}
 	state, err := hold("state", cfg.StateDir, 0o700)
 	if err != nil {
 		return err
@@ -41,12 +45,15 @@ func Run(ctx context.Context, cfg Config, version string) (err error) {
 	if err != nil {
 		return err
 	}
+	exporter := metrics.New(cfg.Metrics, log.With("part", "metrics"))
 	n = node.New(node.Config{
 		Name: cfg.Name, Version: version, Labels: cfg.labels(), Generic: cfg.generic(), StateDir: cfg.StateDir,
 		Network:    tcp{},
 		GossipPort: cfg.GossipPort,
 		Gossip:     func(c gossip.Config) (node.Gossip, error) { return gossip.New(c) },
 		Machine:    r.machine,
+		Metrics:    exporter,
+		HTTPPorts:  cfg.httpPorts(),
 		KeepStats:  true,
 		PluginDir:  cfg.PluginDir,
 		Content:    images.NewPeerServer(r.images),
@@ -57,6 +64,9 @@ func Run(ctx context.Context, cfg Config, version string) (err error) {
 	defer stop()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return r.run(ctx) })
+	if exporter != nil {
+		g.Go(func() error { return exporter.Run(ctx) })
+	}
 	g.Go(func() error { return sock.keep(ctx) })
 	g.Go(func() error { return n.ServeLocal(ctx, sock, &local{Local: node.Local{Node: n}, runtime: r}) })
 	g.Go(func() error { return n.Run(ctx) })

@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/dns"
 	"github.com/muster/muster/ingress/wireguard"
+	"github.com/muster/muster/internal/histogram"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/worker/describe"
 	"github.com/muster/muster/worker/executor/containerd"
@@ -71,6 +72,9 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		Troubles: trouble.New(r.log.With("part", "trouble"), r.checks(plane, names, x, logs)...),
 		Run:      func(ctx context.Context) error { return r.runChildren(ctx, names, logs) },
 		Release:  func(ctx context.Context) error { return r.release(ctx, x, logs) },
+
+		MeshSyncs: func() histogram.Counts { return ingress.SyncTimes(plane) },
+		DNSStats:  names.Stats,
 	}, nil
 }
 

@@ -18,6 +18,12 @@ func Serving(t *clusterpb.Task) bool {
 	return t.GetDesired() == Running && t.GetStatus().GetState() == Running && !t.GetStatus().GetUnready()
 }
 
+// CountsAsRunning reports whether a task on node n is among the running replicas that
+// are shown for its service.
+func CountsAsRunning(t *clusterpb.Task, n *clusterpb.Node) bool {
+	return Serving(t) && !t.GetCanary() && !Down(n)
+}
+
 // Unready reports whether the task has served and is to run on, but takes no
 // connections for now.
 func Unready(t *clusterpb.Task) bool {

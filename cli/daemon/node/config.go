@@ -7,8 +7,11 @@ import (
 	"net/netip"
 	"path/filepath"
 
+	"github.com/muster/muster/cli/daemon/metrics"
 	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/ingress/dns"
 	"github.com/muster/muster/ingress/gossip"
+	"github.com/muster/muster/internal/histogram"
 	"github.com/muster/muster/manager/api/service"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -59,6 +62,8 @@ type Config struct {
 	Images service.Images
 	// KeepStats has tasks measured every few seconds, not only when somebody asks.
 	KeepStats bool
+	// Metrics serves the figures of the node while it is a member; may be nil.
+	Metrics *metrics.Server
 
 	Log *slog.Logger
 }
@@ -147,6 +152,9 @@ type Machine struct {
 	Images worker.Images
 	// Meter tells what its tasks use.
 	Meter stats.Meter
+	// MeshSyncs and DNSStats are figures of Plane and Names; needed only with Config.Metrics.
+	MeshSyncs func() histogram.Counts
+	DNSStats  func() dns.Stats
 	// Volumes are what outlives tasks.
 	Volumes *volumes.Store
 	// Logs are the logs of the node's tasks; nil when it keeps none.

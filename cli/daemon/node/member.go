@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/cli/daemon/metrics"
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/manager"
@@ -189,6 +190,9 @@ func (m *member) run(ctx context.Context) error {
 	if m.node.cfg.KeepStats {
 		g.Go(func() error { return m.stats.Run(gctx) })
 	}
+	if exporter := m.node.cfg.Metrics; exporter != nil {
+		g.Go(func() error { return exporter.Export(gctx, exported(m)) })
+	}
 	// The manager outlives the worker, whose good-bye it may be the one to record.
 	managing, resign := context.WithCancel(context.WithoutCancel(gctx))
 	g.Go(func() error {
@@ -279,3 +283,20 @@ func (m *member) isManager() bool { return m.identity().Role == clusterpb.NodeRo
 
 // trouble is what keeps this node from working, or nil.
 func (m *member) trouble() error { return m.holder.Current().Check(time.Now()) }
+
+// exported is where /metrics finds the figures of a member's parts.
+func exported(m *member) metrics.Member {
+	e := metrics.Member{Name: m.node.cfg.Name, Version: m.node.cfg.Version, Credentials: m.holder.Current}
+	e.Figures = func() metrics.Figures {
+		troubles, warnings := m.machine.Troubles.Now()
+		return metrics.Figures{
+			Troubles: len(troubles), Warnings: len(warnings) + len(m.gossip.warnings()), Unrecorded: m.worker.Unrecorded(),
+			MeshIndex: m.machine.Plane.Index(), MeshRepairs: m.machine.Plane.Repairs(), MeshSyncs: m.machine.MeshSyncs(),
+			DNS: m.machine.DNSStats(), Tasks: m.stats.Running(),
+		}
+	}
+	if m.manager != nil {
+		e.Manager = m.manager.Metrics()
+	}
+	return e
+}

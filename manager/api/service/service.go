@@ -67,7 +67,7 @@ func (s *Server) view(st *state.State, svc *clusterpb.Service) *controlpb.Servic
 	v.Desired, v.Completed = s.Tally(st, svc)
 	for t := range st.TasksOf(svc.GetId()) {
 		n, _ := st.Node(t.GetNodeId())
-		if lifecycle.Serving(t) && !t.GetCanary() && !lifecycle.Down(n) {
+		if lifecycle.CountsAsRunning(t, n) {
 			v.Running++
 		}
 	}

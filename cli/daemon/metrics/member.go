@@ -1,0 +1,71 @@
+package metrics
+
+import (
+	"context"
+
+	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/ingress/dns"
+	"github.com/muster/muster/internal/histogram"
+	"github.com/muster/muster/internal/metric"
+	statspb "github.com/muster/muster/proto/stats/v1"
+)
+
+// Member is where the figures of a node in a cluster come from. All but Manager is required.
+type Member struct {
+	Name, Version string
+	Credentials   func() *mtls.Credentials
+	// Figures returns those of the node now.
+	Figures func() Figures
+	// Manager is nil on a worker.
+	Manager Manager
+}
+
+// Manager exports the figures of a control plane; manager/metrics has one.
+type Manager interface {
+	// Run counts until ctx is done.
+	Run(ctx context.Context) error
+	Collect(out metric.Out)
+}
+
+// Figures are those that every node has.
+type Figures struct {
+	// Troubles counts what keeps the node from its work, Warnings what else is wrong.
+	Troubles, Warnings int
+	// Unrecorded is how many statuses of tasks wait for a manager.
+	Unrecorded int
+	// MeshIndex is the log index that the kernel holds, MeshRepairs how many things had
+	// drifted there, and MeshSyncs how long it took to change it.
+	MeshIndex, MeshRepairs uint64
+	MeshSyncs              histogram.Counts
+	DNS                    dns.Stats
+	// Tasks are those that run, ordered by id.
+	Tasks []*statspb.TaskStats
+}
+
+func (m *Member) collect(out metric.Out) {
+	c, f := m.Credentials(), m.Figures()
+	out.Gauge("muster_node_info", "Always 1; the labels describe this node.", "node", "node_id", "role", "version").
+		Set(1, m.Name, c.Identity.NodeID, mtls.RoleName(c.Identity.Role), m.Version)
+	expires, issued := c.Certificate.Leaf.NotAfter, c.Certificate.Leaf.NotBefore.Add(mtls.Backdate)
+	out.Gauge("muster_certificate_expiry_timestamp_seconds", "When this node's certificate expires.").Set(float64(expires.Unix()))
+	out.Gauge("muster_certificate_lifetime_seconds", "For how long it was issued.").Set(expires.Sub(issued).Seconds())
+	out.Gauge("muster_node_troubles", "Faults that keep this node from its work.").Set(float64(f.Troubles))
+	out.Gauge("muster_node_warnings", "Faults with which this node still works.").Set(float64(f.Warnings))
+	out.Gauge("muster_worker_queue_depth", "Statuses of tasks that wait for a manager to record them.").Set(float64(f.Unrecorded))
+
+	out.Gauge("muster_mesh_applied_index", "Log index of the last change that the kernel holds.").Set(float64(f.MeshIndex))
+	out.Counter("muster_mesh_repairs_total", "Rules, routes and devices that had drifted and were repaired.").Set(float64(f.MeshRepairs))
+	out.Histogram("muster_mesh_sync_duration_seconds", "Time to bring a change into the kernel.", f.MeshSyncs)
+
+	queries := out.Counter("muster_dns_queries_total", "DNS queries of tasks by result.", "result")
+	queries.Set(float64(f.DNS.Cluster), "cluster")
+	queries.Set(float64(f.DNS.Forwarded), "forwarded")
+	queries.Set(float64(f.DNS.Failed), "failed")
+	queries.Set(float64(f.DNS.Refused), "refused")
+	out.Histogram("muster_dns_forward_duration_seconds", "Time to answer a query about a name outside the cluster.", f.DNS.Upstream)
+
+	collectTasks(out, f.Tasks)
+	if m.Manager != nil {
+		m.Manager.Collect(out)
+	}
+}

@@ -1,0 +1,159 @@
+// Package metrics serves a daemon's /metrics to Prometheus, over TLS with the node's
+// certificate. It uses no global registry, since tests run many nodes in one process.
+package metrics
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/muster/muster/internal/metric"
+	"github.com/muster/muster/internal/quota"
+)
+
+// Bounds of what clients take of the daemon.
+const (
+	maxConnections, maxConnectionsEach = 128, 16
+	maxScrapes                         = 4
+	maxHeader                          = 8 << 10
+	readTimeout, writeTimeout          = 10 * time.Second, 30 * time.Second
+)
+
+// Server serves the metrics of one daemon.
+type Server struct {
+	cfg    Config
+	log    *slog.Logger
+	member atomic.Pointer[Member] // nil while the node is in no cluster
+	warned atomic.Int64           // the minute of the last warning
+}
+
+// New returns a server for a valid configuration; nil if it has no address.
+func New(cfg Config, log *slog.Logger) *Server {
+	if cfg.Addr == "" {
+		return nil
+	}
+	return &Server{cfg: cfg, log: log}
+}
+
+// Export has the metrics of m served until ctx is done.
+func (s *Server) Export(ctx context.Context, m Member) error {
+	s.member.Store(&m)
+	defer s.member.Store(nil)
+	if m.Manager != nil {
+		return m.Manager.Run(ctx)
+	}
+	<-ctx.Done()
+	return nil
+}
+
+// Run listens and answers until ctx is done.
+func (s *Server) Run(ctx context.Context) error {
+	l, err := new(net.ListenConfig).Listen(ctx, "tcp", s.cfg.Addr)
+	if err != nil {
+		return fmt.Errorf("--metrics-addr: %w", err)
+	}
+	return s.serve(ctx, l)
+}
+
+func (s *Server) serve(ctx context.Context, l net.Listener) error {
+	mux := http.NewServeMux()
+	mux.Handle("GET /metrics", s.guard(s.handler()))
+	server := &http.Server{
+		Handler: mux, ConnState: limitConnections(),
+		ReadHeaderTimeout: readTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout, MaxHeaderBytes: maxHeader,
+		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug), // anybody can fail a handshake
+	}
+	// A certificate is verified once for a connection, which would outlast its expiry.
+	server.SetKeepAlivesEnabled(false)
+	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
+	defer stop()
+	err := server.Serve(tls.NewListener(l, &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: s.tlsConfig}))
+	if !errors.Is(err, http.ErrServerClosed) {
+		return fmt.Errorf("serve metrics: %w", err)
+	}
+	return nil
+}
+
+func (s *Server) handler() http.Handler {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(
+		collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+		metric.Collector(func(out metric.Out) {
+			if m := s.member.Load(); m != nil {
+				m.collect(out)
+			}
+		}),
+	)
+	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{EnableOpenMetrics: true, MaxRequestsInFlight: maxScrapes})
+}
+
+func (s *Server) tlsConfig(*tls.ClientHelloInfo) (*tls.Config, error) {
+	m := s.member.Load()
+	if m == nil {
+		return nil, errors.New("this node has no certificate: it is in no cluster")
+	}
+	authorities, err := s.cfg.authorities()
+	s.warn(err)
+	c := &tls.Config{
+		MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true,
+		Certificates: []tls.Certificate{m.Credentials().Certificate}, ClientCAs: authorities,
+	}
+	if s.cfg.ClientCA != "" {
+		c.ClientAuth = tls.VerifyClientCertIfGiven
+	}
+	return c, nil
+}
+
+func (s *Server) guard(next http.Handler) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		admitted, err := s.cfg.admits(r)
+		s.warn(err)
+		if !admitted {
+			w.Header().Set("WWW-Authenticate", "Bearer")
+			http.Error(w, "show the token of --metrics-token-file, or a certificate signed by --metrics-client-ca", http.StatusUnauthorized)
+			return
+		}
+		next.ServeHTTP(w, r)
+	}
+}
+
+// warn logs why a file cannot be used, at most once a minute: any request reads it.
+func (s *Server) warn(err error) {
+	if minute := time.Now().Unix() / 60; err != nil && s.warned.Swap(minute) != minute {
+		s.log.Warn("scrapes are refused", "err", err)
+	}
+}
+
+// limitConnections returns an http.Server.ConnState that closes those beyond the bounds.
+func limitConnections() func(net.Conn, http.ConnState) {
+	var mu sync.Mutex
+	open, releases := quota.New(maxConnections, maxConnectionsEach), make(map[net.Conn]func())
+	return func(conn net.Conn, state http.ConnState) {
+		mu.Lock()
+		defer mu.Unlock()
+		if release := releases[conn]; release != nil && state == http.StateClosed {
+			release()
+			delete(releases, conn)
+		}
+		if state != http.StateNew {
+			return
+		}
+		if release, ok := open.Take(quota.Source(conn)); ok {
+			releases[conn] = release
+		} else {
+			_ = conn.Close()
+		}
+	}
+}

@@ -1,0 +1,78 @@
+# For promtool test rules.
+rule_files: [../../../../docs/monitoring/alerts.yml]
+tests:
+  - name: no alert fires for what is harmless
+    interval: 1m
+    input_series:
+      - {series: 'muster_raft_has_leader', values: 1x30}
+      - {series: 'muster_raft_member_reachable', values: 1x30}
+      - {series: 'muster_raft_term', values: 2x20 9x9}
+      - {series: 'muster_raft_fsync_duration_seconds_bucket{le="0.128"}', values: 0+10x30}
+      - {series: 'muster_raft_fsync_duration_seconds_bucket{le="0.512"}', values: 0+10x30}
+      - {series: 'muster_raft_fsync_duration_seconds_bucket{le="+Inf"}', values: 0+10x30}
+      - {series: 'up{job="muster"}', values: 1x30}
+      - {series: 'muster_node_ready', values: 1x30}
+      - {series: 'muster_certificate_expiry_timestamp_seconds', values: 2600x30}
+      - {series: 'muster_certificate_lifetime_seconds', values: 3600x30}
+      - {series: 'muster_service_running_tasks', values: 0x30}
+      - {series: 'muster_service_desired_tasks', values: 3x30}
+      - {series: 'muster_service_is_job', values: 1x30}
+      - {series: 'muster_service_rollout_paused', values: 0x30}
+      - {series: 'muster_service_task_failures_total', values: 9x20 10x9}
+      - {series: 'muster_service_oom_failures_total', values: 1x30}
+      - {series: 'muster_task_memory_working_set_bytes', values: 80x30}
+      - {series: 'muster_task_memory_limit_bytes', values: 100x30}
+      - {series: 'muster_task_cpu_cfs_throttled_periods_total', values: 0+60x30}
+      - {series: 'muster_task_cpu_cfs_periods_total', values: 0+600x30}
+      - {series: 'muster_mesh_repairs_total', values: 0x20 50x9}
+      - {series: 'muster_dns_queries_total{result="failed"}', values: 0+1x30}
+      - {series: 'muster_dns_forward_duration_seconds_count', values: 0+100x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: []
+  - name: every alert fires for its fault
+    interval: 1m
+    input_series:
+      - {series: 'muster_raft_has_leader', values: 0x30}
+      - {series: 'muster_raft_member_reachable', values: 0x30}
+      - {series: 'muster_raft_term', values: 2+1x30}
+      - {series: 'muster_raft_fsync_duration_seconds_bucket{le="0.128"}', values: 0+5x30}
+      - {series: 'muster_raft_fsync_duration_seconds_bucket{le="0.512"}', values: 0+10x30}
+      - {series: 'muster_raft_fsync_duration_seconds_bucket{le="+Inf"}', values: 0+10x30}
+      - {series: 'up{job="muster"}', values: 0x30}
+      - {series: 'muster_node_ready', values: 0x30}
+      - {series: 'muster_certificate_expiry_timestamp_seconds', values: 2000x30}
+      - {series: 'muster_certificate_lifetime_seconds', values: 3600x30}
+      - {series: 'muster_service_running_tasks', values: 0x30}
+      - {series: 'muster_service_desired_tasks', values: 3x30}
+      - {series: 'muster_service_is_job', values: 0x30}
+      - {series: 'muster_service_rollout_paused', values: 1x30}
+      - {series: 'muster_service_task_failures_total', values: 0+1x30}
+      - {series: 'muster_service_oom_failures_total', values: 0x20 1x9}
+      - {series: 'muster_task_memory_working_set_bytes', values: 95x30}
+      - {series: 'muster_task_memory_limit_bytes', values: 100x30}
+      - {series: 'muster_task_cpu_cfs_throttled_periods_total', values: 0+500x30}
+      - {series: 'muster_task_cpu_cfs_periods_total', values: 0+600x30}
+      - {series: 'muster_mesh_repairs_total', values: 0+1x30}
+      - {series: 'muster_dns_queries_total{result="failed"}', values: 0+20x30}
+      - {series: 'muster_dns_forward_duration_seconds_count', values: 0+100x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="MusterNoLeader"}', value: 1}
+          - {labels: '{alertname="MusterManagerUnreachable"}', value: 1}
+          - {labels: '{alertname="MusterFrequentElections"}', value: 1}
+          - {labels: '{alertname="MusterSlowDisk"}', value: 1}
+          - {labels: '{alertname="MusterScrapeFailing"}', value: 1}
+          - {labels: '{alertname="MusterNodeNotReady"}', value: 1}
+          - {labels: '{alertname="MusterCertificateExpiring"}', value: 1}
+          - {labels: '{alertname="MusterServiceDegraded"}', value: 1}
+          - {labels: '{alertname="MusterRolloutPaused"}', value: 1}
+          - {labels: '{alertname="MusterTasksFailing"}', value: 1}
+          - {labels: '{alertname="MusterOutOfMemory"}', value: 1}
+          - {labels: '{alertname="MusterMemoryNearLimit"}', value: 1}
+          - {labels: '{alertname="MusterCPUThrottled"}', value: 1}
+          - {labels: '{alertname="MusterMeshDrifting"}', value: 1}
+          - {labels: '{alertname="MusterDNSFailing"}', value: 1}

@@ -1,0 +1,119 @@
+# Alert rules for muster; see ../metrics.md. Rules about what the leader exports drop
+# the label instance, so that an alert stays the same when another manager leads.
+groups:
+  - name: muster
+    rules:
+      - alert: MusterNoLeader
+        expr: muster_raft_has_leader == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Manager {{ $labels.instance }} knows no leader"
+          description: "Tasks keep running, but nothing can be changed or replaced. Bring back a majority of the managers."
+
+      - alert: MusterManagerUnreachable
+        expr: muster_raft_member_reachable == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Manager {{ $labels.node }} does not answer the leader"
+          description: "The cluster has less margin until it loses its quorum. Run: muster node why {{ $labels.node }}"
+
+      - alert: MusterFrequentElections
+        expr: changes(muster_raft_term[15m]) > 3
+        labels: {severity: warning}
+        annotations:
+          summary: "Manager {{ $labels.instance }} has seen more than 3 elections in 15 minutes"
+          description: "Check the disks of the managers and the network between them."
+
+      - alert: MusterSlowDisk
+        expr: histogram_quantile(0.99, rate(muster_raft_fsync_duration_seconds_bucket[5m])) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of manager {{ $labels.instance }} takes over 250 ms to sync"
+          description: "Every change waits for it, and a leader steps down at 1.25 s."
+
+      - alert: MusterScrapeFailing
+        expr: up{job="muster"} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot be scraped"
+          description: "If it is the leader, the alerts about nodes and services are silent."
+
+      - alert: MusterNodeNotReady
+        expr: max without (instance) (muster_node_ready) == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.node }} is not ready"
+          description: "Run: muster node why {{ $labels.node }}"
+
+      - alert: MusterCertificateExpiring
+        expr: muster_certificate_expiry_timestamp_seconds - time() < 0.1 * muster_certificate_lifetime_seconds
+        labels: {severity: critical}
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} was not renewed in time"
+          description: "Check that the node reaches a manager and that its clock is right."
+
+      - alert: MusterServiceDegraded
+        expr: max without (instance) (muster_service_running_tasks < muster_service_desired_tasks unless muster_service_is_job == 1)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Service {{ $labels.service }} has fewer tasks than it should"
+          description: "Run: muster service why {{ $labels.service }}"
+
+      - alert: MusterRolloutPaused
+        expr: max without (instance) (muster_service_rollout_paused) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The rollout of service {{ $labels.service }} is paused"
+          description: "Run: muster service why {{ $labels.service }}"
+
+      - alert: MusterTasksFailing
+        expr: sum without (instance) (increase(muster_service_task_failures_total[15m])) > 5
+        labels: {severity: warning}
+        annotations:
+          summary: "Tasks of service {{ $labels.service }} keep failing"
+          description: "Run: muster service why {{ $labels.service }}"
+
+      - alert: MusterOutOfMemory
+        expr: sum without (instance) (increase(muster_service_oom_failures_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A task of service {{ $labels.service }} was killed for lack of memory"
+          description: "Raise --limit-memory, or look for a leak. Run: muster service why {{ $labels.service }}"
+
+      - alert: MusterMemoryNearLimit
+        expr: muster_task_memory_working_set_bytes / muster_task_memory_limit_bytes > 0.9
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Task {{ $labels.service }}.{{ $labels.slot }} uses over 90 % of its memory limit"
+          description: "Raise --limit-memory, or look for a leak."
+
+      - alert: MusterCPUThrottled
+        expr: rate(muster_task_cpu_cfs_throttled_periods_total[5m]) / rate(muster_task_cpu_cfs_periods_total[5m]) > 0.5
+        for: 15m
+        labels: {severity: info}
+        annotations:
+          summary: "Task {{ $labels.service }}.{{ $labels.slot }} is at its CPU limit most of the time"
+          description: "Raise --limit-cpu, or add replicas."
+
+      - alert: MusterMeshDrifting
+        expr: changes(muster_mesh_repairs_total[15m]) > 3
+        labels: {severity: warning}
+        annotations:
+          summary: "Something on {{ $labels.instance }} keeps changing the rules or routes of muster"
+          description: "Look for a firewall that reloads. Run on the node: muster node doctor"
+
+      - alert: MusterDNSFailing
+        expr: rate(muster_dns_queries_total{result="failed"}[5m]) / ignoring (result) rate(muster_dns_forward_duration_seconds_count[5m]) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Over 5 % of the DNS queries that {{ $labels.instance }} forwards fail"
+          description: "Check the servers in the node's /etc/resolv.conf."

@@ -1,0 +1,17 @@
+# Scrapes a muster cluster; see ../metrics.md. Files are looked for beside this one.
+global:
+  scrape_interval: 15s
+  evaluation_interval: 15s
+
+rule_files: [alerts.yml]
+
+scrape_configs:
+  - job_name: muster
+    scheme: https
+    authorization:
+      credentials_file: metrics.token
+    tls_config:
+      ca_file: muster-ca.pem
+      server_name: muster-node # every node's certificate is good for this name
+    static_configs:
+      - targets: ["192.0.2.10:9323", "192.0.2.11:9323"] # every node

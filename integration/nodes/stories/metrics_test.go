@@ -1,0 +1,197 @@
+package stories
+
+import (
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/muster/muster/integration/needs"
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/pack"
+)
+
+const metricsToken = "0123456789abcdef"
+
+// TestStatsAndMetrics: what real containers use reaches "muster stats" on another node,
+// and a real Prometheus that is set up as docs/metrics.md says.
+func TestStatsAndMetrics(t *testing.T) {
+	t.Parallel()
+	needs.Programs(t, "prometheus", "promtool")
+	p := prometheus{dir: t.TempDir()}
+	c := fleet.Start(t, 2, 1, "--metrics-addr", ":9323", "--metrics-token-file", p.put(t, "metrics.token", metricsToken))
+	manager, worker := c.Nodes[0], c.Nodes[1]
+	p.start(t, c)
+	c.Load(pack.Busybox("busybox:latest"))
+	manager.MustMuster("network", "create", "back")
+	// It holds 20 MiB, loses a process that wants more, serves 1 MB, and spins.
+	manager.MustMuster("service", "create", "-q", "--name", "busy", "--constraint", "node.role==worker", "-p", "8080:80", "--network", "back",
+		"--limit-cpu", "0.1", "--limit-memory", "40m", "busybox", "sh", "-c",
+		"dd if=/dev/zero of=/dev/shm/held bs=1M count=20; dd if=/dev/zero of=/dev/null bs=100M count=1; nslookup -type=a busy; "+
+			"dd if=/dev/zero of=/mb bs=1000000 count=1; httpd -h /; while :; do :; done")
+	manager.MustMuster("service", "create", "-d", "--name", "greedy", "--constraint", "node.role==manager", "--restart-delay", "1s",
+		"--limit-memory", "20m", "busybox", "dd", "if=/dev/zero", "of=/dev/null", "bs=100M", "count=1")
+
+	t.Run("stats", func(t *testing.T) {
+		nodes.Eventually(t, "a download", fleet.Converge, func() error {
+			_, err := c.Clients[0].Get(fmt.Sprintf("http://%s:8080/mb", manager.Addr))
+			return err
+		})
+		want := regexp.MustCompile(`^busy.1 node2 1?\d\.\d\d% 2[\d.]+MiB / 40MiB [\d.]+k?B / [\d.]+MB pids 2 throttled [1-9][\d.]+% oom 1\n$`)
+		nodes.Eventually(t, want.String(), fleet.Converge, func() error {
+			if out := manager.MustMuster("stats", "--no-stream", "busy", "--format",
+				"{{.Name}} {{.Node}} {{.CPUPerc}} {{.MemUsage}} {{.NetIO}} pids {{.PIDs}} throttled {{.Throttled}} oom {{.OOMKills}}"); !want.MatchString(out) {
+				return fmt.Errorf("it prints %q", out)
+			}
+			return nil
+		})
+	})
+	t.Run("no service can take the port", func(t *testing.T) {
+		if r := manager.Muster("service", "create", "-d", "-p", "9323:80", "busybox"); !strings.Contains(r.Stderr, "listens on it") {
+			t.Errorf("%+v", r)
+		}
+	})
+	t.Run("every part counts", func(t *testing.T) {
+		p.await(t, "sum(up) == 2", "muster_dispatcher_sessions == 2", "sum(muster_node_ready) == 2",
+			"muster_raft_commit_index > 0", "muster_raft_fsync_duration_seconds_sum > 0", "muster_scheduling_delay_seconds_sum > 0",
+			"muster_mesh_sync_duration_seconds_sum > 0", `muster_dns_queries_total{result="cluster"} > 0`,
+			`rate(muster_task_cpu_usage_seconds_total{service="busy",slot="1",node="node2"}[1m]) > 0`)
+	})
+	t.Run("an alert fires", func(t *testing.T) {
+		p.await(t, `ALERTS{alertname="MusterOutOfMemory",alertstate="firing",service="greedy"}`)
+	})
+	t.Run("promtool accepts the metrics", func(t *testing.T) {
+		lintMetrics(t, manager)
+		lintMetrics(t, worker)
+	})
+	t.Run("the documents name the metrics that exist", func(t *testing.T) {
+		name, page := regexp.MustCompile(`\bmuster_\w+`), document(t, "metrics.md")
+		p.await(t, name.FindAllString(document(t, "monitoring/alerts.yml")+document(t, "monitoring/grafana.json"), -1)...)
+		for _, family := range name.FindAllString(page, -1) {
+			p.await(t, family+" or "+family+"_bucket")
+		}
+		families, err := p.in.Get(prometheusAPI + "metadata")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, family := range name.FindAllString(families, -1) {
+			if !strings.Contains(page, family) {
+				t.Errorf("docs/metrics.md lacks %s", family)
+			}
+		}
+	})
+	t.Run("every panel has data", func(t *testing.T) {
+		var dashboard struct {
+			Panels []struct{ Targets []struct{ Expr string } }
+		}
+		variables := strings.NewReplacer("$job", "muster", "$service", ".+", "$__rate_interval", "1m")
+		if err := json.Unmarshal([]byte(variables.Replace(document(t, "monitoring/grafana.json"))), &dashboard); err != nil || len(dashboard.Panels) == 0 {
+			t.Fatal("no panels:", err)
+		}
+		for _, panel := range dashboard.Panels {
+			for _, target := range panel.Targets {
+				p.await(t, target.Expr)
+			}
+		}
+	})
+	t.Run("a stopped daemon costs a warning, and its successor measures on", func(t *testing.T) {
+		worker.Stop()
+		if r := manager.Muster("stats", "--no-stream"); r.Exit != 0 || !strings.Contains(r.Stderr, "the tasks of node node2 are left out") {
+			t.Errorf("%+v", r)
+		}
+		worker.Start()
+		nodes.Eventually(t, "the counters of before", fleet.Converge, func() error {
+			if r := worker.Muster("stats", "--no-stream", "--format", "{{.NetIO}}", "self"); !strings.HasSuffix(r.Stdout, "MB\n") {
+				return fmt.Errorf("%+v", r)
+			}
+			return nil
+		})
+	})
+}
+
+func document(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("../../../docs", name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+func lintMetrics(t *testing.T, n *nodes.Node) {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://127.0.0.1:9323/metrics", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.Header.Set("Authorization", "Bearer "+metricsToken)
+	resp, err := (&http.Transport{DialContext: n.Dial, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}).RoundTrip(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	lint := exec.CommandContext(t.Context(), "promtool", "check", "metrics")
+	lint.Stdin = resp.Body
+	if out, err := lint.CombinedOutput(); err != nil {
+		t.Errorf("%s: %v:\n%s", n.Name, err, out)
+	}
+}
+
+const prometheusAPI = "http://127.0.0.1:9090/api/v1/"
+
+// prometheus is a server on a machine beside the cluster.
+type prometheus struct {
+	dir string
+	in  *nodes.Namespace
+}
+
+func (p *prometheus) put(t *testing.T, name, content string) (path string) {
+	t.Helper()
+	path = filepath.Join(p.dir, name)
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func (p *prometheus) start(t *testing.T, c *fleet.Fleet) {
+	t.Helper()
+	p.in = &c.Clients[0].Namespace
+	here := strings.NewReplacer("15s", "1s", "192.0.2.10", c.Nodes[0].Addr.String(), "192.0.2.11", c.Nodes[1].Addr.String(),
+		"/var/lib/muster", c.Nodes[1].StateDir())
+	config := p.put(t, "prometheus.yml", here.Replace(document(t, "monitoring/prometheus.yml")))
+	p.put(t, "alerts.yml", document(t, "monitoring/alerts.yml"))
+	takeRoot := here.Replace(regexp.MustCompile(`(?m)^awk .*`).FindString(document(t, "metrics.md")))
+	if out, err := nodes.Output(t.Context(), "sh", "-c", "cd "+p.dir+" && "+takeRoot+" && promtool check config "+config); err != nil {
+		t.Fatal(err, out)
+	}
+	server := p.in.Command(t.Context(), "prometheus", "--config.file", config, "--storage.tsdb.path", filepath.Join(p.dir, "data"),
+		"--web.listen-address", "127.0.0.1:9090", "--log.level", "warn")
+	server.Stderr = t.Output()
+	if err := server.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = server.Wait() }) // it was killed
+}
+
+// await waits until each query has had a result.
+func (p *prometheus) await(t *testing.T, queries ...string) {
+	t.Helper()
+	for _, query := range queries {
+		nodes.Eventually(t, query, fleet.Converge, func() error {
+			body, err := p.in.Get(prometheusAPI + "query?query=" + url.QueryEscape(query))
+			if err == nil && !strings.Contains(body, `"value"`) {
+				return fmt.Errorf("the answer is %s", body)
+			}
+			return err
+		})
+	}
+}

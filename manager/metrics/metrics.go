@@ -1,0 +1,80 @@
+// Package metrics exports the figures of a manager to Prometheus.
+//
+// Each manager exports those of its own raft member. Only the leader exports those of
+// the cluster: a sum over all nodes then counts nothing twice, and a manager that is
+// cut off does not report an outdated state.
+package metrics
+
+import (
+	"github.com/muster/muster/internal/metric"
+	"github.com/muster/muster/manager/control"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Config is where the figures come from. All fields are required.
+type Config struct {
+	Store *raftstore.Store
+	// Dispatcher returns the number of sessions, and of statuses that wait.
+	Dispatcher func() (sessions, statuses int)
+	// Controllers returns those of the last term that this manager led.
+	Controllers func() []*control.Controller
+	// Tally is how many tasks of a service should run, and how many have completed.
+	Tally func(*state.State, *clusterpb.Service) (desired, completed uint32)
+}
+
+// Exporter exports the figures of one manager.
+type Exporter struct {
+	cfg      Config
+	progress *progress
+}
+
+// New returns an exporter. It counts what happens to tasks only while it is run.
+func New(cfg Config) *Exporter { return &Exporter{cfg: cfg, progress: newProgress()} }
+
+// Collect exports the figures as they are now.
+func (e *Exporter) Collect(out metric.Out) {
+	leads := e.cfg.Store.IsLeader()
+	collectRaft(out, e.cfg.Store, leads)
+	if !leads {
+		return
+	}
+	st := e.cfg.Store.State()
+	collectNodes(out, st)
+	collectTasks(out, st)
+	e.collectServices(out, st)
+	e.collectQueues(out)
+	out <- e.progress.scheduling
+	out <- e.progress.starting
+}
+
+func collectRaft(out metric.Out, store *raftstore.Store, leads bool) {
+	s := raftstore.StatsOf(store)
+	leader, _ := store.Leader()
+	out.Gauge("muster_raft_is_leader", "Whether this manager leads.").Set(metric.Bool(leads))
+	out.Gauge("muster_raft_has_leader", "Whether this manager knows a leader.").Set(metric.Bool(leader != ""))
+	out.Gauge("muster_raft_term", "Raft term; it rises with each election.").Set(float64(s.Term))
+	out.Gauge("muster_raft_last_index", "Last entry in this manager's log.").Set(float64(s.LastIndex))
+	out.Gauge("muster_raft_commit_index", "Last entry known to be on a majority.").Set(float64(s.CommitIndex))
+	out.Gauge("muster_raft_applied_index", "Last entry applied to the state.").Set(float64(s.AppliedIndex))
+	out.Gauge("muster_raft_log_bytes", "Size of the entries in the log.").Set(float64(s.LogBytes))
+	out.Gauge("muster_raft_proposals_pending", "Proposals that wait for their outcome.").Set(float64(s.Pending))
+	out.Histogram("muster_raft_commit_duration_seconds", "Time from a proposal to its outcome.", s.Proposals)
+	out.Histogram("muster_raft_fsync_duration_seconds", "Time to append to the log and sync it to disk.", s.Writes)
+	reachable := out.Gauge("muster_raft_member_reachable", "Whether a manager answers the leader.", "node", "node_id")
+	for id, answers := range store.Reachable() {
+		n, _ := store.State().Node(id)
+		reachable.Set(metric.Bool(answers), n.GetDescription().GetHostname(), id)
+	}
+}
+
+func (e *Exporter) collectQueues(out metric.Out) {
+	sessions, statuses := e.cfg.Dispatcher()
+	out.Gauge("muster_dispatcher_sessions", "Nodes that have a session with the leader.").Set(float64(sessions))
+	out.Gauge("muster_dispatcher_queue_depth", "Statuses from nodes that wait to be proposed.").Set(float64(statuses))
+	depth := out.Gauge("muster_controller_queue_depth", "Objects that a controller is working on or has to retry.", "controller")
+	for _, c := range e.cfg.Controllers() {
+		depth.Set(float64(c.Backlog()), c.Name)
+	}
+}

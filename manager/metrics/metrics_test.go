@@ -1,0 +1,97 @@
+package metrics
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/muster/muster/internal/metric"
+	"github.com/muster/muster/manager/control"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/state"
+	"github.com/muster/muster/raftstore/storetest"
+)
+
+// scrape returns what e exports, which must have these lines.
+func scrape(t *testing.T, e *Exporter, lines ...string) string {
+	t.Helper()
+	registry, w := prometheus.NewRegistry(), httptest.NewRecorder()
+	registry.MustRegister(metric.Collector(e.Collect))
+	promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil))
+	for _, line := range lines {
+		if !strings.Contains(w.Body.String(), "\nmuster_"+line+"\n") {
+			t.Fatalf("no %s in:\n%s", line, w.Body)
+		}
+	}
+	return w.Body.String()
+}
+
+func TestTheLeaderCountsTheStepsOfATask(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := storetest.New(t)
+		e := New(Config{
+			Store:       store,
+			Dispatcher:  func() (int, int) { return 3, 7 },
+			Controllers: func() []*control.Controller { return []*control.Controller{{Name: "fill"}} },
+			Tally:       func(*state.State, *clusterpb.Service) (uint32, uint32) { return 2, 0 },
+		})
+		go func() { _ = e.Run(t.Context()) }()
+		step := func(changes ...*raftpb.Change) {
+			t.Helper()
+			time.Sleep(2 * time.Second)
+			if err := store.Propose(t.Context(), changes...); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+		}
+		step(
+			state.PutNode(&raftpb.PutNode{Id: "n", Role: clusterpb.NodeRole_NODE_ROLE_WORKER, Spec: &clusterpb.NodeSpec{}}),
+			state.PutService(&raftpb.PutService{Id: "s", Spec: &clusterpb.ServiceSpec{Name: "web"}}),
+			state.CreateTask(&clusterpb.Task{Id: "t", ServiceId: "s", Slot: 1, Desired: lifecycle.Running}),
+		)
+		scrape(t, e, "raft_is_leader 1", "raft_commit_duration_seconds_count 1", "raft_proposals_pending 0",
+			"dispatcher_sessions 3", "dispatcher_queue_depth 7", `controller_queue_depth{controller="fill"} 0`,
+			`nodes{state="unknown"} 1`, `tasks{state="new"} 1`, `tasks{state="running"} 0`,
+			`service_desired_tasks{service="web"} 2`, `service_running_tasks{service="web"} 0`, `service_oom_failures_total{service="web"} 0`)
+
+		step(state.AssignTask("t", "n", nil))
+		step(state.ObserveTask("t", &clusterpb.TaskStatus{State: lifecycle.Running}))
+		scrape(t, e, `tasks{state="running"} 1`, `service_running_tasks{service="web"} 1`)
+
+		step(state.ObserveTask("t", &clusterpb.TaskStatus{State: lifecycle.Failed, Containers: []*clusterpb.ContainerStatus{{OomKilled: true}}}))
+		step(state.SetDesired("t", lifecycle.Shutdown, ""))
+		scrape(t, e, "scheduling_delay_seconds_sum 2", "start_delay_seconds_sum 4",
+			`service_task_failures_total{service="web"} 1`, `service_oom_failures_total{service="web"} 1`)
+
+		step(state.DeleteService("s"))
+		if text := scrape(t, e, "services 0"); strings.Contains(text, "web") || e.progress.failuresOf("s") != (failures{}) {
+			t.Errorf("something is left of the service:\n%s", text)
+		}
+	})
+}
+
+func TestAFollowerExportsOnlyItsRaftMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, link := raft.NewInmemTransport("m1")
+		store, err := raftstore.Open(t.Context(), raftstore.Config{ID: "m1", Transport: link})
+		if err != nil {
+			t.Fatal(err)
+		}
+		go func() { _ = store.Run(t.Context()) }()
+		for line := range strings.Lines(scrape(t, New(Config{Store: store}), "raft_is_leader 0", "raft_has_leader 0")) {
+			if !strings.Contains(line, "muster_raft_") {
+				t.Errorf("it exports %s", line)
+			}
+		}
+	})
+}

@@ -1,0 +1,111 @@
+package metrics
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Run counts what happens to tasks while this manager leads, until ctx is done.
+func (e *Exporter) Run(ctx context.Context) error {
+	store := e.cfg.Store
+	sub := store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindTask || r.Kind == state.KindService })
+	defer sub.Close()
+	seen := make(map[string]*clusterpb.Task)
+	for t := range store.State().Tasks() {
+		seen[t.GetId()] = t
+	}
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-sub.C:
+		}
+		changed := sub.Take()
+		st, leads := store.State(), store.IsLeader()
+		for ref := range changed {
+			if ref.Kind == state.KindService {
+				e.progress.prune(st, ref.ID)
+				continue
+			}
+			t, exists := st.Task(ref.ID)
+			if !exists {
+				delete(seen, ref.ID)
+				continue
+			}
+			if leads {
+				e.progress.count(seen[ref.ID], t)
+				e.progress.prune(st, t.GetServiceId()) // a task outlives its service
+			}
+			seen[ref.ID] = t
+		}
+	}
+}
+
+// progress counts the steps that tasks take.
+type progress struct {
+	scheduling, starting prometheus.Histogram
+
+	mu       sync.Mutex
+	failures map[string]failures // by the id of the service
+}
+
+type failures struct{ all, oom float64 }
+
+func newProgress() *progress {
+	delay := func(name, help string) prometheus.Histogram {
+		return prometheus.NewHistogram(prometheus.HistogramOpts{Name: name, Help: help, Buckets: prometheus.ExponentialBuckets(0.005, 2, 17)})
+	}
+	return &progress{
+		scheduling: delay("muster_scheduling_delay_seconds", "Time from the creation of a task until it has a node."),
+		starting:   delay("muster_start_delay_seconds", "Time from the creation of a task until it runs."),
+		failures:   make(map[string]failures),
+	}
+}
+
+// count counts the steps from was, which is nil for a new task, to is.
+func (p *progress) count(was, is *clusterpb.Task) {
+	// Two leaders' clocks may differ.
+	age := func(at *timestamppb.Timestamp) float64 {
+		return max(0, at.AsTime().Sub(is.GetCreatedAt().AsTime()).Seconds())
+	}
+	if was.GetNodeId() == "" && is.GetNodeId() != "" {
+		p.scheduling.Observe(age(is.GetStatus().GetAppliedAt()))
+	}
+	if was.GetRunningAt() == nil && is.GetRunningAt() != nil {
+		p.starting.Observe(age(is.GetRunningAt()))
+	}
+	if lifecycle.IsFailure(was.GetStatus().GetState()) || !lifecycle.IsFailure(is.GetStatus().GetState()) {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	f := p.failures[is.GetServiceId()]
+	f.all++
+	if slices.ContainsFunc(is.GetStatus().GetContainers(), (*clusterpb.ContainerStatus).GetOomKilled) {
+		f.oom++
+	}
+	p.failures[is.GetServiceId()] = f
+}
+
+// prune forgets the failures of a service if it is gone.
+func (p *progress) prune(st *state.State, serviceID string) {
+	if _, exists := st.Service(serviceID); !exists {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		delete(p.failures, serviceID)
+	}
+}
+
+func (p *progress) failuresOf(serviceID string) failures {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.failures[serviceID]
+}

@@ -53,6 +53,7 @@ var optional = map[string]string{
 	"MoveNodeRequest.remote_addr":           "a manager that the node knows",
 	"PullImageRequest.registry_auth":        "no login",
 	"RunServiceRequest.args":                "the job's own",
+	"SetAutoscaleRequest.policy":            "autoscaling is switched off",
 }
 
 // requests calls f with the name of each method that is asked one request, and

@@ -8,6 +8,7 @@ import (
 	"iter"
 	"strings"
 
+	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
@@ -49,6 +50,9 @@ func Unmet(s *clusterpb.ServiceSpec, c Cluster) string {
 func isMet(d *clusterpb.Dependency, svc *clusterpb.Service, c Cluster) bool {
 	if done := job.Current(svc.GetJob()).GetState() == job.Completed; done || d.GetCondition() == Completed {
 		return done
+	}
+	if autoscale.Asleep(svc) { // the dependent's first connection starts it, and waits for it
+		return true
 	}
 	for t := range c.TasksOf(svc.GetId()) {
 		n, _ := c.Node(t.GetNodeId())

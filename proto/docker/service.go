@@ -27,6 +27,8 @@ type Service struct {
 	AnonymousVolumes []string `json:",omitempty"`
 	// PausedToZero tells that no task runs until the service is resumed.
 	PausedToZero bool `json:",omitempty"`
+	// Autoscale is set while the cluster chooses the number of replicas.
+	Autoscale *Autoscale `json:",omitempty"`
 }
 
 // ServiceSpec is what the user asked for.
@@ -57,6 +59,7 @@ func ServiceOf(s *clusterpb.Service) Service {
 		Endpoint:     Endpoint{Spec: endpointSpec(s.GetSpec()), Ports: PortsOf(s.GetPorts()), VirtualIPs: virtualIPs(s)},
 		UpdateStatus: updateStatus(s.GetUpdate()),
 		PausedToZero: s.GetPausedToZero(),
+		Autoscale:    AutoscaleOf(s, nil),
 	}
 	out.AnonymousVolumes = spec.AnonymousVolumes(s)
 	if spec.IsJob(s.GetSpec()) {

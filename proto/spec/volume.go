@@ -128,7 +128,7 @@ func NextTasks(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes it
 		if !yield(after(&clusterpb.Task{Slot: 1})) || !hasTemplates(svc.GetSpec().GetTask()) {
 			return
 		}
-		for _, t := range slices.AppendSeq(furtherSlots(svc.GetSpec(), nodes), tasks) {
+		for _, t := range slices.AppendSeq(furtherSlots(svc, nodes), tasks) {
 			if t.GetDesired() < lifecycle.Remove && !yield(after(t)) {
 				return
 			}
@@ -137,9 +137,11 @@ func NextTasks(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes it
 }
 
 // furtherSlots returns a bare task for each slot after the first. A scheduled job may keep
-// no task between its runs, so if it is global, each node counts as a slot.
-func furtherSlots(s *clusterpb.ServiceSpec, nodes iter.Seq[*clusterpb.Node]) (slots []*clusterpb.Task) {
-	for slot := uint32(2); slot <= Replicas(s); slot++ {
+// no task between its runs, so if it is global, each node counts as a slot. An autoscaled
+// service may come back to any slot up to its maximum.
+func furtherSlots(svc *clusterpb.Service, nodes iter.Seq[*clusterpb.Node]) (slots []*clusterpb.Task) {
+	s := svc.GetSpec()
+	for slot := uint32(2); slot <= max(Replicas(s), svc.GetAutoscale().GetPolicy().GetMax()); slot++ {
 		slots = append(slots, &clusterpb.Task{Slot: slot})
 	}
 	if IsGlobal(s) && job.IsScheduled(s) {

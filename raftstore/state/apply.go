@@ -114,6 +114,8 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // as long as ther
 		return setRebalanceStatus(tx, k.SetRebalanceStatus)
 	case *raftpb.Change_PauseService:
 		return pauseService(tx, k.PauseService)
+	case *raftpb.Change_AutoscaleService:
+		return autoscaleService(tx, k.AutoscaleService)
 	case *raftpb.Change_SetJobStatus:
 		return setJobStatus(tx, k.SetJobStatus)
 	case *raftpb.Change_CreateTask:

@@ -25,7 +25,7 @@ var shown = []string{
 	"service.created_at", "service.updated_at", "service.history.created_at",
 	"service.job.checked_at", "service.job.next_at", // times of the calendar, which must not fire twice
 	"service.job.skipped_at", "service.job.runs.scheduled_at", "service.job.queue.scheduled_at",
-	"service.update.started_at", "service.update.completed_at",
+	"service.update.started_at", "service.update.completed_at", "service.autoscale.decisions.at",
 	"task.status.at", "task.status.health.log.start", "task.status.health.log.end", // by the node's clock
 	"task.status.containers.started_at", "task.status.containers.finished_at", // likewise
 	"task.status.containers.health.log.start", "task.status.containers.health.log.end",

@@ -225,6 +225,9 @@ func (tx *tx) respec(old *clusterpb.Service, next *raftpb.PutService) (*clusterp
 	}
 	svc := shallow(old)
 	svc.Spec, svc.Images, svc.Restarts = next.GetSpec(), next.GetImages(), next.GetRestarts()
+	if old.GetAutoscale() != nil { // a rollback brings back a spec, but not the load of its time
+		svc.Spec = withReplicas(svc.GetSpec(), spec.Replicas(old.GetSpec()))
+	}
 	svc.Ports, svc.Virtual, svc.Files = ports, virtual, files
 	svc.Version = tx.index
 	svc.UpdatedAt = timestamppb.New(tx.now)
@@ -321,4 +324,52 @@ func pauseService(tx *tx, p *raftpb.PauseService) error {
 // have been asked to stop.
 func isStopped(tx *tx, svc *clusterpb.Service) bool {
 	return svc.GetPausedToZero() && !slices.ContainsFunc(slices.Collect(tx.tasks.with(taskByService, svc.GetId())), lifecycle.Wanted)
+}
+
+// maxDecisions is how many of the autoscaler's decisions a service keeps.
+const maxDecisions = 10
+
+// AutoscaleService gives svc a policy and a number of replicas, with the reason if that
+// is another. A nil policy switches autoscaling off and leaves the replicas. It is a
+// conflict when the service has changed since it was read.
+func AutoscaleService(svc *clusterpb.Service, policy *clusterpb.AutoscalePolicy, replicas uint32, reason string) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_AutoscaleService{AutoscaleService: &raftpb.AutoscaleService{
+		Id: svc.GetId(), Version: svc.GetVersion(), Policy: policy, Replicas: replicas, Reason: reason,
+	}}}
+}
+
+// autoscaleService adds nothing to the history, where a busy hour would push out the
+// specs that users want to roll back to.
+func autoscaleService(tx *tx, a *raftpb.AutoscaleService) error {
+	old, ok := tx.services.get(a.GetId())
+	if !ok {
+		return refuse(notFound, "service %s is gone", a.GetId())
+	}
+	if err := checkVersion("service "+old.GetSpec().GetName(), old.GetVersion(), a.GetVersion()); err != nil {
+		return err
+	}
+	svc := shallow(old)
+	svc.Version, svc.Autoscale = tx.index, nil
+	if a.GetPolicy() != nil {
+		decisions := old.GetAutoscale().GetDecisions()
+		if from := spec.Replicas(old.GetSpec()); from != a.GetReplicas() {
+			svc.Spec = withReplicas(old.GetSpec(), a.GetReplicas())
+			decisions = append(slices.Clip(decisions), &clusterpb.ScaleDecision{
+				At: timestamppb.New(tx.now), From: from, To: a.GetReplicas(), Reason: a.GetReason(),
+			})
+		}
+		svc.Autoscale = &clusterpb.Autoscale{Policy: a.GetPolicy(), Decisions: decisions[max(0, len(decisions)-maxDecisions):]}
+	}
+	if next := rollout.Respecified(old, svc.GetSpec()); next != old.GetUpdate() {
+		svc.Update = next
+		svc.Update.Version = tx.index
+	}
+	set(tx, &tx.services, svc)
+	return nil
+}
+
+func withReplicas(s *clusterpb.ServiceSpec, n uint32) *clusterpb.ServiceSpec {
+	s = shallow(s)
+	spec.SetReplicas(s, n)
+	return s
 }

@@ -528,7 +528,7 @@ func (x *MeasureTrafficRequest) GetAddresses() []string {
 
 type MeasureTrafficResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// traffic is by address. One that nobody has called lately is left out.
+	// traffic is by address. One that nobody has called lately may be left out.
 	Traffic       map[string]*Traffic `protobuf:"bytes,1,rep,name=traffic,proto3" json:"traffic,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -576,7 +576,7 @@ type Traffic struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// connections are the open ones of TCP.
 	Connections uint32 `protobuf:"varint,1,opt,name=connections,proto3" json:"connections,omitempty"`
-	// idle is how long ago the last flow of any protocol ended; 0 while there is one.
+	// idle is for how long no flow of any protocol has begun; 0 while one is open.
 	Idle          *durationpb.Duration `protobuf:"bytes,2,opt,name=idle,proto3" json:"idle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

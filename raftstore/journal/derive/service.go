@@ -3,6 +3,7 @@ package derive
 import (
 	"cmp"
 
+	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/docker"
 	"github.com/muster/muster/proto/event"
@@ -45,6 +46,7 @@ func serviceEvents(d *diff, old, now *clusterpb.Service) {
 	if why := now.GetUpdate().GetBlocked(); why != "" && why != old.GetUpdate().GetBlocked() {
 		d.add(s, "blocked", why, nil)
 	}
+	autoscaleEvents(d, s, old, now)
 	rebalanceEvents(d, s, old, now)
 	runEvents(d, s, old.GetJob(), now.GetJob())
 }
@@ -61,6 +63,22 @@ func specChanges(old, now *clusterpb.Service) attributes {
 	}
 	a.changed(changed)
 	return a
+}
+
+func autoscaleEvents(d *diff, s subject, old, now *clusterpb.Service) {
+	was, is := autoscale.Policy(old), autoscale.Policy(now)
+	if was != nil && is == nil {
+		d.add(s, "autoscale: off", "", nil)
+	} else if changed := fields(was, is); len(changed) > 0 {
+		a := attributes{"policy": autoscale.Summary(is)}
+		a.changed(changed)
+		d.add(s, "autoscale: set", "", a)
+	}
+	a := attributes{}
+	a.compare("replicas", number(spec.Replicas(old.GetSpec())), number(spec.Replicas(now.GetSpec())))
+	if decisions := now.GetAutoscale().GetDecisions(); len(a) > 0 && len(decisions) > 0 {
+		d.add(s, "autoscale", decisions[len(decisions)-1].GetReason(), a)
+	}
 }
 
 func rebalanceEvents(d *diff, s subject, old, now *clusterpb.Service) {

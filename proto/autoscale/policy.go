@@ -1,0 +1,92 @@
+// Package autoscale holds the rules about autoscaled services that several parts
+// share: which policies are valid, their defaults, and when a connection starts a
+// replica. They are pure. How many replicas a load needs is manager/autoscale's rule.
+package autoscale
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/port"
+	"github.com/muster/muster/proto/spec"
+)
+
+// The defaults are those of Kubernetes' HorizontalPodAutoscaler.
+const (
+	DefaultInterval   = 15 * time.Second
+	DefaultDownWindow = 5 * time.Minute
+)
+
+// The names of measurements.
+const (
+	CPU         = "cpu"
+	Memory      = "memory"
+	Connections = "connections"
+	Metric      = "metric"
+)
+
+// Policy returns the policy of a service, or nil if it is not autoscaled.
+func Policy(svc *clusterpb.Service) *clusterpb.AutoscalePolicy { return svc.GetAutoscale().GetPolicy() }
+
+// Interval is the time between measurements.
+func Interval(p *clusterpb.AutoscalePolicy) time.Duration {
+	return cmp.Or(p.GetInterval().AsDuration(), DefaultInterval)
+}
+
+// DownWindow is for how long all measurements must have called for fewer replicas.
+func DownWindow(p *clusterpb.AutoscalePolicy) time.Duration {
+	if p.GetDownWindow() == nil {
+		return DefaultDownWindow
+	}
+	return p.GetDownWindow().AsDuration()
+}
+
+// Clamp brings a number of replicas within the policy's bounds.
+func Clamp(p *clusterpb.AutoscalePolicy, replicas uint32) uint32 {
+	return min(max(replicas, p.GetMin()), p.GetMax())
+}
+
+// OnDemand reports whether nodes hold connections to the service while none of its
+// tasks takes any, instead of refusing them.
+func OnDemand(svc *clusterpb.Service) bool {
+	p := Policy(svc)
+	return p != nil && p.GetMin() == 0 && !svc.GetPausedToZero() && hasStableAddress(svc.GetSpec())
+}
+
+// Asleep reports whether the service has no replicas, and a connection starts one.
+func Asleep(svc *clusterpb.Service) bool { return OnDemand(svc) && spec.Replicas(svc.GetSpec()) == 0 }
+
+// hasStableAddress reports whether clients have something to call while the service
+// has no task: a port of the mesh, or a virtual address.
+func hasStableAddress(s *clusterpb.ServiceSpec) bool {
+	inNetwork := len(s.GetTask().GetNetworks()) > 0 && network.Instead(s.GetTask()) == ""
+	onEveryNode := func(p *clusterpb.Port) bool { return !port.HasHostMode(p) }
+	return slices.ContainsFunc(s.GetPorts(), onEveryNode) || inNetwork && spec.HasVirtual(s)
+}
+
+// FullCPU is what counts as 100 % for a task, in billionths of a core.
+func FullCPU(t *clusterpb.TaskSpec) int64 {
+	const oneCore = 1e9
+	return cmp.Or(allotted(t, (*clusterpb.Resources).GetNanoCpus), oneCore)
+}
+
+// FullMemory is what counts as 100 % for a task, in bytes; 0 if its spec does not say.
+func FullMemory(t *clusterpb.TaskSpec) int64 {
+	return allotted(t, (*clusterpb.Resources).GetMemoryBytes)
+}
+
+// allotted adds up the limit, or else the reservation, of the main container and of
+// each sidecar. It is 0 if the main container has neither.
+func allotted(t *clusterpb.TaskSpec, amount func(*clusterpb.Resources) int64) (sum int64) {
+	for i, c := range t.GetContainers() {
+		one := pod.NarrowSpec(t, i)
+		if i == 0 || sum > 0 && c.GetRole() == clusterpb.ContainerSpec_ROLE_SIDECAR {
+			sum += cmp.Or(amount(one.GetLimits()), amount(one.GetReservations()))
+		}
+	}
+	return sum
+}

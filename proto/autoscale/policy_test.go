@@ -1,0 +1,45 @@
+package autoscale
+
+import (
+	"testing"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+func TestFullCPU(t *testing.T) {
+	cpus := func(n int64) *clusterpb.Resources { return &clusterpb.Resources{NanoCpus: n} }
+	alone := []*clusterpb.ContainerSpec{{}}
+	several := []*clusterpb.ContainerSpec{
+		{},
+		{Role: clusterpb.ContainerSpec_ROLE_INIT, Limits: cpus(100)},
+		{Role: clusterpb.ContainerSpec_ROLE_SIDECAR, Reservations: cpus(10)},
+	}
+	for want, task := range map[int64]*clusterpb.TaskSpec{
+		2:   {Containers: alone, Limits: cpus(2), Reservations: cpus(1)},
+		1:   {Containers: alone, Reservations: cpus(1)},
+		12:  {Containers: several, Limits: cpus(2)},
+		1e9: {Containers: several},
+	} {
+		if got := FullCPU(task); got != want {
+			t.Errorf("%v: %d, want %d", task, got, want)
+		}
+	}
+}
+
+func TestOnDemandNeedsAnAddress(t *testing.T) {
+	in := func(network string) *clusterpb.TaskSpec {
+		return &clusterpb.TaskSpec{Networks: []*clusterpb.AttachmentSpec{{Network: network}}}
+	}
+	for s, want := range map[*clusterpb.ServiceSpec]bool{
+		{Ports: []*clusterpb.Port{{Target: 80}}}:                                 true,
+		{Ports: []*clusterpb.Port{{Target: 80, Mode: clusterpb.Port_MODE_HOST}}}: false,
+		{Task: in("back")}: true,
+		{Task: in("host")}: false,
+		{Task: in("back"), EndpointMode: clusterpb.ServiceSpec_ENDPOINT_MODE_DNSRR}: false,
+	} {
+		svc := &clusterpb.Service{Spec: s, Autoscale: &clusterpb.Autoscale{Policy: &clusterpb.AutoscalePolicy{Max: 1}}}
+		if got := OnDemand(svc); got != want {
+			t.Errorf("%v: %v, want %v", s, got, want)
+		}
+	}
+}

@@ -97,7 +97,8 @@ func byNetwork(attachments []Attachment) map[string][]netip.Addr {
 func (p Port) key() portKey { return portKey{p.Protocol, p.Published} }
 
 func (p Port) equal(o Port) bool {
-	return p.Protocol == o.Protocol && p.Published == o.Published && p.HostMode == o.HostMode && p.sameLimits(o) && slices.Equal(p.Endpoints, o.Endpoints)
+	return p.Protocol == o.Protocol && p.Published == o.Published && p.HostMode == o.HostMode && p.OnDemand == o.OnDemand &&
+		p.sameLimits(o) && slices.Equal(p.Endpoints, o.Endpoints)
 }
 
 func (p Port) leadsTo() (addrs []netip.Addr) {
@@ -108,7 +109,7 @@ func (p Port) leadsTo() (addrs []netip.Addr) {
 }
 
 func (s Service) equal(o Service) bool {
-	return s.Network == o.Network && slices.Equal(s.Virtual, o.Virtual) && slices.Equal(s.Endpoints, o.Endpoints)
+	return s.Network == o.Network && s.OnDemand == o.OnDemand && slices.Equal(s.Virtual, o.Virtual) && slices.Equal(s.Endpoints, o.Endpoints)
 }
 
 // differingServices returns the services that differ, and those which lead to an

@@ -7,6 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/ingress/census"
 	"github.com/muster/muster/ingress/ruleset"
 )
 
@@ -96,8 +97,8 @@ func holdsSet(id ruleset.ID, name string) check {
 // measured adds what f takes of a core to what the plane has spent.
 func measured(p *Plane, f func(*kernel) bool) (is bool) {
 	err := p.in(func(k *kernel) error {
-		began := threadTime()
-		defer func() { p.spent.Add(int64(threadTime() - began)) }()
+		began := census.ThreadTime()
+		defer func() { p.spent.Add(int64(census.ThreadTime() - began)) }()
 		is = f(k)
 		return nil
 	})

@@ -13,15 +13,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/ingress/census"
 	"github.com/muster/muster/ingress/conntrack"
 	"github.com/muster/muster/ingress/ruleset"
-)
-
-// The kernel's TCP states in which data may still flow (linux/netfilter/nf_conntrack_tcp.h).
-const (
-	tcpSynSent   = 1
-	tcpCloseWait = 5
-	tcpTimeWait  = 7
 )
 
 // Connections counts the TCP connections that still lead to the addresses of a
@@ -29,8 +23,12 @@ const (
 // in, but for those of the task to itself. It is what a drain waits to become
 // zero. UDP has no connections and is not counted. Where the node has many flows
 // it takes seconds, see package census.
-func (p *Plane) Connections(ctx context.Context, addrs []netip.Addr) (int, error) {
-	return p.census.Count(ctx, addrs)
+func (p *Plane) Connections(ctx context.Context, addrs []netip.Addr) (total int, err error) {
+	counts, err := p.census.Count(ctx, addrs)
+	for _, n := range counts {
+		total += n
+	}
+	return total, err
 }
 
 // connections counts the TCP connections to each of the addresses: those whose
@@ -41,8 +39,8 @@ func connections(in func(func(*kernel) error) error, addrs []netip.Addr) (n map[
 	runtime.LockOSThread() // its time is measured
 	defer runtime.UnlockOSThread()
 	err = in(func(*kernel) error {
-		began := threadTime()
-		defer func() { cost = threadTime() - began }()
+		began := census.ThreadTime()
+		defer func() { cost = census.ThreadTime() - began }()
 		return eachFlow(conntrack.Filter{Protocol: unix.IPPROTO_TCP, Servers: addrs}, func(f *conntrack.Flow) {
 			if connected(f) {
 				n[f.Server.Addr()]++
@@ -52,20 +50,11 @@ func connections(in func(func(*kernel) error) error, addrs []netip.Addr) (n map[
 	return n, cost, err
 }
 
-// threadTime is how long the calling thread has used a core.
-func threadTime() time.Duration {
-	var t unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t); err != nil {
-		return 0
-	}
-	return time.Duration(t.Nano())
-}
-
 // connected reports whether the flow is a TCP connection that data may still
 // flow on, and of somebody else than the task: one that calls its own service
 // may be its own client for as long as it runs.
 func connected(f *conntrack.Flow) bool {
-	return f.TCPState >= tcpSynSent && f.TCPState <= tcpCloseWait && f.Client != f.Server.Addr()
+	return f.IsOpen() && f.Client != f.Server.Addr()
 }
 
 // eachFlow calls do for each flow that matches. The flow is good until do returns.
@@ -92,8 +81,8 @@ func sweepFlows(ctx context.Context, p *Plane) {
 			continue // the kernel holds nothing yet
 		}
 		err := p.in(func(k *kernel) error {
-			began := threadTime()
-			defer func() { wait = max(p.cfg.Resync, timerShare*(threadTime()-began)) }()
+			began := census.ThreadTime()
+			defer func() { wait = max(p.cfg.Resync, timerShare*(census.ThreadTime()-began)) }()
 			return cutStaleFlows(k, nil, latest)
 		})
 		if err != nil && ctx.Err() == nil {
@@ -311,7 +300,7 @@ func (s *stale) isGone(a netip.Addr) bool {
 // are many thousands of these where clients make connections for each request,
 // and each makes way for a new connection from the same port. Not so one that the
 // server reset before the kernel was told to forget these (planForwarding).
-func over(f *conntrack.Flow) bool { return f.TCPState == tcpTimeWait }
+func over(f *conntrack.Flow) bool { return f.TCPState == conntrack.TCPTimeWait }
 
 func (s *stale) isTaskAddr(a netip.Addr) bool {
 	for _, p := range s.subnets {

@@ -76,7 +76,7 @@ func TestStaleOfGuard(t *testing.T) {
 // TestStaleStates: what both sides have ended is left alone, see over.
 func TestStaleStates(t *testing.T) {
 	s := newStale(example(), nil)
-	for state, want := range map[uint8]bool{tcpSynSent: true, 3: true, tcpCloseWait: true, tcpTimeWait - 1: true, tcpTimeWait: false, tcpTimeWait + 1: true} {
+	for state, want := range map[uint8]bool{conntrack.TCPSynSent: true, 3: true, conntrack.TCPCloseWait: true, conntrack.TCPTimeWait - 1: true, conntrack.TCPTimeWait: false, conntrack.TCPTimeWait + 1: true} {
 		if got := s.is(flow(6, "10.77.0.101:8111", "10.88.0.99:80", state)); got != want {
 			t.Errorf("in state %d: stale %v, want %v", state, got, want)
 		}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/muster/muster/ingress/census"
+	"github.com/muster/muster/ingress/hold"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/wireguard"
 	"github.com/muster/muster/internal/histogram"
@@ -40,6 +41,9 @@ type Config struct {
 	// Applied, if set, is called with the index of each Want once the kernel
 	// holds it. It must not block for long.
 	Applied func(index uint64)
+	// Wake is told for which services connections wait, see [hold.Config]. Required
+	// when a port or a service is OnDemand.
+	Wake func(ctx context.Context, serviceIDs []string) error
 	// Log is where to log; slog.Default() if nil.
 	Log *slog.Logger
 }
@@ -72,7 +76,8 @@ type Plane struct {
 	networks []Network // for which it was looked what the machine reaches by itself
 	zoneless bool      // the kernel has no conntrack zones
 
-	census *census.Census
+	census *census.Census[int]
+	holder *hold.Holder
 
 	mu       sync.Mutex
 	told     chan struct{}    // closed by the next Set
@@ -112,6 +117,7 @@ func New(cfg Config) *Plane {
 	cfg.Encryption.Netns, cfg.Encryption.Log = cfg.Netns, cfg.Log
 	p.encryption = wireguard.New(cfg.Encryption)
 	p.watcher.encryption = p.encryption.Look
+	p.holder = hold.New(hold.Config{Netns: cfg.Netns, Wake: cfg.Wake, Log: cfg.Log})
 	p.census = census.New(func(addrs []netip.Addr) (map[netip.Addr]int, time.Duration, error) {
 		return connections(p.in, addrs)
 	})
@@ -149,6 +155,9 @@ func (p *Plane) Repairs() uint64 { return p.repairs.Load() }
 
 // SyncTimes is how long each attempt took to make the kernel hold what it should.
 func SyncTimes(p *Plane) histogram.Counts { return p.syncs.Counts() }
+
+// HoldTrouble returns why connections to services at zero are not held, or nil.
+func HoldTrouble(p *Plane) error { return p.holder.Trouble() }
 
 // alone waits until nobody else changes what the kernel holds, or looks at all of
 // it.

@@ -31,7 +31,7 @@ func (p *Plane) Remove(ctx context.Context) error {
 // Sysctls stay: others may rely on them by now.
 func (k *kernel) remove() error {
 	for _, fam := range tableFamilies(k.ipv6) {
-		for _, name := range []string{ruleset.Mesh, ruleset.Zones} {
+		for _, name := range []string{ruleset.Mesh, ruleset.Zones, ruleset.Calls} {
 			if err := ruleset.Remove(ruleset.ID{Family: fam, Name: name}); err != nil {
 				return err
 			}

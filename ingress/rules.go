@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/nftables"
 
+	"github.com/muster/muster/ingress/hold"
 	"github.com/muster/muster/ingress/ruleset"
 )
 
@@ -38,27 +39,9 @@ func planTable(t *ruleset.Table, w *Want, f facts) *ruleset.Table {
 	for _, g := range w.Guards {
 		r.putGuard(g)
 	}
-	limits := limited(w, r.v6)
-	for key, endpoints := range published(w, r.v6) {
-		if l, ok := limits[key]; ok {
-			r.PutLimitedPort(key.proto, key.port, endpoints, l.at, l.clients)
-		} else {
-			r.PutPort(key.proto, key.port, endpoints)
-		}
-		for _, e := range endpoints {
-			if r.here[e.Addr()] {
-				r.PutTarget(key.proto, e)
-			}
-		}
-	}
-	for virtual, endpoints := range balanced(w, r.v6) {
-		r.PutVirtual(virtual, endpoints)
-		for _, e := range endpoints {
-			if r.here[e] {
-				r.PutItself(e, virtual)
-			}
-		}
-	}
+	waiting := onHold(w)
+	r.putPorts(w, waiting)
+	r.putVirtual(w, waiting)
 	return r.Table
 }
 
@@ -69,6 +52,67 @@ type rules struct {
 	networks map[string]Network
 	subnets  []netip.Prefix      // see subnets
 	here     map[netip.Addr]bool // addresses of tasks on this node
+}
+
+// onHold returns where connections wait for an endpoint, with the id of the service.
+func onHold(w *Want) map[hold.Destination]string {
+	if w == nil {
+		return nil
+	}
+	m := make(map[hold.Destination]string)
+	for _, p := range w.Ports {
+		if p.OnDemand != "" && len(p.Endpoints) == 0 {
+			m[hold.Destination{Protocol: p.Protocol, Port: p.Published}] = p.OnDemand
+		}
+	}
+	for _, s := range w.Services.All() {
+		if s.OnDemand != "" && len(s.Endpoints) == 0 {
+			for _, a := range s.Virtual {
+				m[hold.Destination{Virtual: a.Unmap()}] = s.OnDemand
+			}
+		}
+	}
+	return m
+}
+
+// putPorts says where published ports lead.
+func (r *rules) putPorts(w *Want, waiting map[hold.Destination]string) {
+	limits := limited(w, r.v6)
+	for key, endpoints := range published(w, r.v6) {
+		l, isLimited := limits[key]
+		if !isLimited {
+			l = unlimited(r.v6)
+		}
+		switch {
+		case waiting[hold.Destination{Protocol: key.proto, Port: key.port}] != "":
+			ruleset.HoldPort(r.Table, key.proto, key.port, l.at, l.clients)
+		case isLimited:
+			r.PutLimitedPort(key.proto, key.port, endpoints, l.at, l.clients)
+		default:
+			r.PutPort(key.proto, key.port, endpoints)
+		}
+		for _, e := range endpoints {
+			if r.here[e.Addr()] {
+				r.PutTarget(key.proto, e)
+			}
+		}
+	}
+}
+
+// putVirtual says where virtual addresses lead.
+func (r *rules) putVirtual(w *Want, waiting map[hold.Destination]string) {
+	for virtual, endpoints := range balanced(w, r.v6) {
+		if waiting[hold.Destination{Virtual: virtual}] != "" {
+			ruleset.HoldVirtual(r.Table, virtual)
+			continue
+		}
+		r.PutVirtual(virtual, endpoints)
+		for _, e := range endpoints {
+			if r.here[e] {
+				r.PutItself(e, virtual)
+			}
+		}
+	}
 }
 
 // answering returns the addresses that published ports lead to.
@@ -189,23 +233,29 @@ type limits struct {
 	clients []netip.Prefix
 }
 
-// limited returns the limits of those ports that are not for everybody, or not at
-// all addresses of the family.
-func limited(w *Want, v6 bool) map[portKey]limits {
-	m := make(map[portKey]limits)
+// unlimited is for everybody, at all addresses of the family.
+func unlimited(v6 bool) limits {
 	all := netip.PrefixFrom(netip.IPv4Unspecified(), 0)
 	if v6 {
 		all = netip.PrefixFrom(netip.IPv6Unspecified(), 0)
 	}
+	return limits{at: all, clients: []netip.Prefix{all}}
+}
+
+// limited returns the limits of those ports that are not for everybody, or not at
+// all addresses of the family.
+func limited(w *Want, v6 bool) map[portKey]limits {
+	m := make(map[portKey]limits)
+	all := unlimited(v6)
 	for _, p := range w.Ports {
-		l := limits{at: all, clients: []netip.Prefix{all}}
+		l := all
 		if p.At.IsValid() && p.At.Addr().Is6() == v6 {
 			l.at = p.At
 		}
 		if len(p.Allow) > 0 {
 			l.clients = outermost(slices.DeleteFunc(slices.Clone(p.Allow), func(c netip.Prefix) bool { return c.Addr().Is6() != v6 }))
 		}
-		if l.at != all || len(p.Allow) > 0 {
+		if l.at != all.at || len(p.Allow) > 0 {
 			m[p.key()] = l
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/muster/muster/ingress/census"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/ruleset"
 )
@@ -86,6 +87,7 @@ func runBeside(ctx context.Context, p *Plane) (wait func()) {
 	var wg sync.WaitGroup
 	wg.Go(func() { p.watcher.run(ctx) })
 	wg.Go(func() { p.encryption.Run(ctx) })
+	wg.Go(func() { p.holder.Run(ctx) })
 	wg.Go(func() { sweepFlows(ctx, p) })
 	wg.Go(func() { discoverPaths(ctx, p) })
 	return wg.Wait
@@ -150,8 +152,8 @@ func (p *Plane) applyWant(ctx context.Context, w *Want, full bool) (lost, err er
 	}
 	defer release()
 	do := func(k *kernel) (err error) {
-		began := threadTime()
-		defer func() { p.spent.Add(int64(threadTime() - began)) }()
+		began := census.ThreadTime()
+		defer func() { p.spent.Add(int64(census.ThreadTime() - began)) }()
 		lost, err = p.applyKernel(ctx, k, w, full)
 		return err
 	}
@@ -198,6 +200,7 @@ func (p *Plane) applyKernel(ctx context.Context, k *kernel, w *Want, full bool) 
 		return lost, err
 	}
 	p.known, p.held, p.knew = s.known, w, f
+	p.holder.Replace(onHold(s.was), onHold(s.is))
 	if s.was == nil || movesFlows(s.have, s.want, s.tables) {
 		err = cutStaleFlows(k, s.was, func() *Want { return s.is })
 	}

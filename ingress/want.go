@@ -111,6 +111,8 @@ type Service struct {
 	// Endpoints are the addresses there of those tasks that should get new
 	// connections: IPv4 and IPv6, in any order. Without any the service refuses.
 	Endpoints []netip.Addr
+	// OnDemand is as in Port.
+	OnDemand string
 }
 
 // Guard says who may call tasks on this node in one network, where that is not
@@ -182,6 +184,9 @@ type Port struct {
 	HostMode bool
 	// Endpoints are those that should get new connections: healthy and not draining.
 	Endpoints []Endpoint
+	// OnDemand, if set, is the id of a service that a connection starts: while there
+	// is no endpoint, connections are held and not refused, and Config.Wake is called.
+	OnDemand string
 }
 
 // Endpoint is where a task listens. An address that is not valid is one that

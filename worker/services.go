@@ -23,6 +23,9 @@ type service struct {
 
 func newService(s *dispatchpb.MeshService) *service {
 	k := ingress.Service{Network: s.GetNetworkId(), Virtual: parseAddrs(slices.Concat(s.GetVirtual(), s.GetFormer()))}
+	if s.GetOnDemand() {
+		k.OnDemand = s.GetServiceId()
+	}
 	for _, e := range s.GetEndpoints() {
 		k.Endpoints = append(k.Endpoints, parseAddrs(e.GetAddresses())...)
 	}

@@ -102,6 +102,9 @@ func takes(e endpointed, nodeID string, tasks map[string]task.Snapshot) bool {
 func meshPorts(h *held, tasks map[string]task.Snapshot, nodeID string) (ports []ingress.Port) {
 	for _, p := range slices.SortedFunc(maps.Values(h.ports), port.Compare) {
 		meshed := published(p)
+		if p.GetOnDemand() {
+			meshed.OnDemand = p.GetServiceId()
+		}
 		for _, e := range p.GetEndpoints() {
 			if !takes(e, nodeID, tasks) {
 				continue

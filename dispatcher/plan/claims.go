@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/sharded"
+	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/network"
@@ -107,7 +108,8 @@ func claimsOf(v View, serviceID string) []claim {
 	svc, _ := v.Service(serviceID) // nil when it was removed and its tasks go
 	for _, p := range svc.GetPorts() {
 		if port.IsMeshed(p) {
-			at(p).declared = true
+			c := at(p)
+			c.declared, c.port.OnDemand = true, autoscale.OnDemand(svc)
 		}
 	}
 	for t := range taking(v, svc, serviceID) {

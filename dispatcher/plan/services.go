@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/sharded"
+	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/network"
@@ -59,7 +60,7 @@ func servicesOf(v View, id string) []*dispatchpb.MeshService {
 			n, _ := v.Network(networkID)
 			found[networkID] = &dispatchpb.MeshService{
 				ServiceId: id, NetworkId: networkID, Name: svc.GetSpec().GetName(), Aliases: aliases(), Ports: listening(svc.GetPorts()),
-				Local: n.GetSpec().GetLocal(),
+				Local: n.GetSpec().GetLocal(), OnDemand: autoscale.OnDemand(svc),
 			}
 		}
 		return found[networkID]

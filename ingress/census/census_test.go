@@ -38,8 +38,8 @@ func TestCensus(t *testing.T) {
 			wg.Go(func() {
 				for ctx.Err() == nil {
 					asked := time.Now()
-					n, err := c.Count(ctx, []netip.Addr{a, netip.MustParseAddr("fd00::1")})
-					if err == nil && (n != 0 && n != 3 || n != 0 && asked.After(ended)) {
+					counts, err := c.Count(ctx, []netip.Addr{a, netip.MustParseAddr("fd00::1")})
+					if n := counts[a]; err == nil && (n != 0 && n != 3 || n != 0 && asked.After(ended)) {
 						t.Errorf("%d connections, asked %v after they ended", n, asked.Sub(ended))
 					}
 					select {
@@ -73,11 +73,11 @@ func TestCensusGoesByItsCost(t *testing.T) {
 			for _, a := range addrs {
 				list = append(list, netip.MustParseAddr(a))
 			}
-			n, err := c.Count(t.Context(), list)
+			counts, err := c.Count(t.Context(), list)
 			if err != nil {
 				t.Error(err)
 			}
-			return n
+			return counts[list[0]]
 		}
 		start := time.Now()
 		if n := ask("::ffff:10.128.0.1"); n != 1 {

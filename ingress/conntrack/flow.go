@@ -24,6 +24,17 @@ type Flow struct {
 	key key
 }
 
+// Some of the kernel's TCP states, in the order in which a connection passes them.
+const (
+	TCPSynSent     = 1
+	TCPEstablished = 3
+	TCPCloseWait   = 5
+	TCPTimeWait    = 7
+)
+
+// IsOpen reports whether the flow is a TCP connection on which data may still flow.
+func (f *Flow) IsOpen() bool { return f.TCPState >= TCPSynSent && f.TCPState <= TCPCloseWait }
+
 // key names a flow to the kernel. Its parts are attributes as the kernel gave
 // them, and lie in the buffer that the flow was read from. The id tells a flow
 // from a later one of the same addresses and ports.

@@ -180,7 +180,9 @@ func (w writer) rebuild(want *Table, create bool) error {
 			return fmt.Errorf("set %s: %w", name, err)
 		}
 	}
-	w.addChains(want, slices.Sorted(maps.Keys(want.Chains)))
+	if err := w.addChains(want, slices.Sorted(maps.Keys(want.Chains))); err != nil {
+		return err
+	}
 	for name, set := range want.Sets {
 		if err := w.elements(set, set.Elements, w.c.SetAddElements); err != nil {
 			return fmt.Errorf("add to set %s: %w", name, err)
@@ -192,7 +194,9 @@ func (w writer) rebuild(want *Table, create bool) error {
 // update keeps the order that references demand: chains before the elements
 // that name them, and an element away before its key comes with another value.
 func (w writer) update(changes Changes, want *Table) error {
-	w.addChains(want, changes.AddChains)
+	if err := w.addChains(want, changes.AddChains); err != nil {
+		return err
+	}
 	for name, es := range changes.DelElements {
 		if want.Sets[name].hasEnds() {
 			continue
@@ -236,7 +240,7 @@ func (w writer) refill(changes Changes, want *Table) error {
 	return nil
 }
 
-func (w writer) addChains(want *Table, names []string) {
+func (w writer) addChains(want *Table, names []string) error {
 	chains := make(map[string]*nftables.Chain)
 	for _, name := range names {
 		c := want.Chains[name]
@@ -244,12 +248,17 @@ func (w writer) addChains(want *Table, names []string) {
 	}
 	for _, name := range names {
 		for _, r := range want.Chains[name].Rules {
+			exprs, err := supported(r)
+			if err != nil {
+				return fmt.Errorf("chain %s: %w", name, err)
+			}
 			w.c.AddRule(&nftables.Rule{
-				Table: w.t, Chain: chains[name], Exprs: r.Exprs,
+				Table: w.t, Chain: chains[name], Exprs: exprs,
 				UserData: userdata.AppendString(nil, userdata.TypeComment, r.Tag),
 			})
 		}
 	}
+	return nil
 }
 
 func (w writer) elements(s *Set, es map[Element]string, do func(*nftables.Set, []nftables.SetElement) error) error {

@@ -55,7 +55,7 @@ func Droppers(hook *nftables.ChainHook) ([]Dropper, error) {
 	return found, nil
 }
 
-func ours(t *nftables.Table) bool { return t.Name == Mesh || t.Name == Zones }
+func ours(t *nftables.Table) bool { return t.Name == Mesh || t.Name == Zones || t.Name == Calls }
 
 // refusesAll reports whether a rule drops or refuses whatever reaches it.
 func refusesAll(exprs []expr.Any) bool {

@@ -24,6 +24,11 @@ func (t *Table) PutLimitedPort(proto byte, published uint16, endpoints []netip.A
 	for slot, e := range endpoints {
 		t.put(Endpoints, key+string(native(uint32(slot+limitedSlot))), endpointBytes(e))
 	}
+	putLimits(t, key, at, clients)
+}
+
+// putLimits says at which addresses the port of a key answers, and whom.
+func putLimits(t *Table, key string, at netip.Prefix, clients []netip.Prefix) {
 	put := func(set string, p netip.Prefix) {
 		e := Element{Key: key + string(p.Masked().Addr().AsSlice()), Last: key + string(lastAddr(p).AsSlice())}
 		t.Sets[set].Elements[e] = ""
@@ -42,13 +47,18 @@ const limitedSlot = 1
 // is told so: a port that is silent among others that answer is no secret, but
 // who should have been let in waits for it.
 func limitedBalancer(f family, endpoints int) *Chain {
-	rules := append([]Rule{
-		rule(f.nft, "by another address", port(), []expr.Any{f.addr(true, 2), in(PortAddresses, true)}, verdict(expr.VerdictReturn)),
-	}, forbid(f, "not for this client", append(port(), f.addr(false, 2), in(PortClients, true))...)...)
+	rules := limit(f)
 	if endpoints == 0 {
 		return &Chain{Rules: append(rules, refuse(f)...)}
 	}
 	return &Chain{Rules: append(rules, spread(f, endpoints, limitedSlot)...)}
+}
+
+// limit lets only those packets go on that a limited port is for.
+func limit(f family) []Rule {
+	return append([]Rule{
+		rule(f.nft, "by another address", port(), []expr.Any{f.addr(true, 2), in(PortAddresses, true)}, verdict(expr.VerdictReturn)),
+	}, forbid(f, "not for this client", append(port(), f.addr(false, 2), in(PortClients, true))...)...)
 }
 
 // calledPorts match what is sent to a published port by an address at which it

@@ -13,6 +13,7 @@ import (
 const (
 	Mesh  = "muster"       // what carries connections to tasks
 	Zones = "muster_zones" // what keeps those of different ingress nodes apart
+	Calls = "muster_calls" // what notes when tasks were last called, once that is asked
 )
 
 // ID tells the tables of a kernel apart.

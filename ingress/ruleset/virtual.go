@@ -58,7 +58,7 @@ func publishVirtual(f family, n Names) []Rule {
 // virtualBalancer spreads connections evenly over the endpoints of a virtual
 // address, see balancer. It is for those in the address's network alone.
 func virtualBalancer(f family, endpoints int) *Chain {
-	foreign := rule(f.nft, "another network's", f.pair(), []expr.Any{in(Together, true)}, f.prohibit())
+	foreign := otherNetworks(f)
 	if endpoints == 0 {
 		return &Chain{Rules: append([]Rule{foreign}, refuse(f)...)}
 	}
@@ -72,4 +72,9 @@ func virtualBalancer(f family, endpoints int) *Chain {
 		}),
 		rule(f.nft, "the slot has just gone", verdict(expr.VerdictDrop)),
 	}}
+}
+
+// otherNetworks refuses who calls a virtual address from outside its network.
+func otherNetworks(f family) Rule {
+	return rule(f.nft, "another network's", f.pair(), []expr.Any{in(Together, true)}, f.prohibit())
 }

@@ -1,0 +1,57 @@
+package hold
+
+import (
+	"encoding/binary"
+	"net/netip"
+
+	"golang.org/x/sys/unix"
+)
+
+// Destination is what clients call: a virtual address, or else a published port.
+type Destination struct {
+	Virtual  netip.Addr
+	Protocol byte // as unix.IPPROTO_TCP
+	Port     uint16
+}
+
+// packet is one that waits in the kernel.
+type packet struct {
+	id uint32 // the kernel's
+	// address and port are the two things that it may be for.
+	address, port Destination
+}
+
+// parse reads where an IPv4 or IPv6 packet goes; what it is too short for stays zero.
+// TCP, UDP and SCTP all have the port at the same place.
+func parse(id uint32, b []byte) packet {
+	p := packet{id: id}
+	var protocol byte
+	var header int
+	switch {
+	case len(b) >= 20 && b[0]>>4 == 4:
+		p.address.Virtual, protocol, header = netip.AddrFrom4([4]byte(b[16:])), b[9], int(b[0]&0x0f)*4
+	case len(b) >= 40 && b[0]>>4 == 6:
+		p.address.Virtual, protocol, header = netip.AddrFrom16([16]byte(b[24:])), b[6], 40
+		for isExtension(protocol) && len(b) >= header+2 {
+			protocol, header = b[header], header+8+int(b[header+1])*8
+		}
+	default:
+		return p
+	}
+	if len(b) >= header+4 {
+		p.port = Destination{Protocol: protocol, Port: binary.BigEndian.Uint16(b[header+2:])}
+	}
+	return p
+}
+
+// isExtension reports whether an IPv6 header leads on to another. Fragments were put
+// together before.
+func isExtension(header byte) bool {
+	return header == unix.IPPROTO_HOPOPTS || header == unix.IPPROTO_ROUTING || header == unix.IPPROTO_DSTOPTS
+}
+
+// hasPort reports whether the packet is for a port that could be published.
+func (p packet) hasPort() bool {
+	protocol := p.port.Protocol
+	return protocol == unix.IPPROTO_TCP || protocol == unix.IPPROTO_UDP || protocol == unix.IPPROTO_SCTP
+}

@@ -1,0 +1,91 @@
+package ingress
+
+import (
+	"context"
+	"net/netip"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/ingress/hold"
+)
+
+// TestHeldUntilThereIsAnEndpoint: a datagram is sent once, so its answer shows that the
+// packet itself was held.
+func TestHeldUntilThereIsAnEndpoint(t *testing.T) {
+	l := newLab(t, 2, false)
+	l.patience = 30 * time.Second
+	n, woken := l.nodes[0], make(chan string, 100)
+	n.plane.holder = hold.New(hold.Config{Netns: n.netns, Log: n.plane.log, Wake: func(_ context.Context, ids []string) error {
+		for _, id := range ids {
+			woken <- id
+		}
+		return nil
+	}})
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	running.Go(func() { n.plane.holder.Run(t.Context()) })
+	l.apply()
+	peer, stranger, a := l.task(0, "peer", "front"), l.task(0, "stranger"), l.task(1, "a", "front")
+	lead := func(id string, to ...Task) []netip.Addr {
+		l.ports, l.services = nil, nil
+		l.publish(8001, to...)
+		virtual := l.service(250, to...)
+		l.ports[0].OnDemand, l.ports[1].OnDemand, l.services[0].OnDemand = id, id, id
+		return virtual
+	}
+	virtual := lead("web", a)
+	l.apply() // the task's own node takes connections from here on
+	apply := func() {
+		t.Helper()
+		n.plane.Set(l.want(0))
+		if err := n.plane.apply(t.Context(), false); err != nil {
+			t.Fatal(err)
+		}
+	}
+	four, six := netip.AddrPortFrom(virtual[0], 80).String(), netip.AddrPortFrom(virtual[1], 80).String()
+
+	for _, tt := range []struct{ from, network, to string }{
+		{l.client, "tcp", "10.77.0.101:8001"}, // first, as it is sent again if the queue is not open yet
+		{l.client, "udp", "10.77.0.101:8001"},
+		{l.client, "udp", "[fd77::101]:8001"},
+		{n.netns, "udp", "127.0.0.1:8001"},
+		{l.of(peer), "udp", four},
+		{l.of(peer), "tcp", six},
+	} {
+		id, answer := tt.network+" to "+tt.to, make(chan string, 1)
+		lead(id)
+		apply()
+		running.Go(func() { answer <- l.get(tt.from, tt.network, tt.to) })
+		for asked := ""; asked != id; {
+			select {
+			case asked = <-woken:
+			case got := <-answer:
+				t.Fatalf("%s was not held: %s", id, got)
+			}
+		}
+		lead(id, a)
+		apply()
+		if got := <-answer; !strings.HasPrefix(got, "a saw ") {
+			t.Errorf("%s: %s", id, got)
+		}
+	}
+
+	lead("web")
+	l.limit(netip.Prefix{}, netip.MustParsePrefix("192.0.2.0/24"))
+	for from, to := range map[string]string{l.client: "10.77.0.101:8001", l.of(stranger): four} {
+		if got := l.get(from, "tcp", to); !strings.Contains(got, forbidden[0]) {
+			t.Errorf("who may not call %s: %s", to, got)
+		}
+	}
+	if lines := l.diff(0); len(lines) > 0 {
+		t.Errorf("the kernel differs: %q", lines)
+	}
+	l.in(n.netns, "nft", "list", "table", "ip", "muster")
+	lead("")
+	apply()
+	if got := l.get(l.client, "tcp", "10.77.0.101:8001"); got != "refused" {
+		t.Errorf("no longer on demand: %s", got)
+	}
+}

@@ -1,0 +1,66 @@
+package ruleset
+
+import (
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// calledSet has the addresses of tasks to which a flow began within callMemory. Packets
+	// fill it, so its elements are never compared with anything.
+	calledSet  = "called"
+	callMemory = 2 * time.Hour
+)
+
+// NewCalls returns the table that notes when a flow to each task last began. tasks is
+// as in Names. The node's own flows count only by a published port: others are health checks.
+func NewCalls(fam nftables.TableFamily, tasks string) *Table {
+	f := familyOf(fam)
+	note := func(why string, which []expr.Any) Rule {
+		return rule(fam, why, ctAny(expr.CtKeySTATE, ctNew), oif(tasks), which, []expr.Any{
+			f.addr(true, 0), &expr.Dynset{SrcRegKey: reg(0), SetName: calledSet, Operation: unix.NFT_DYNSET_OP_UPDATE},
+		})
+	}
+	fromOthers := []expr.Any{
+		&expr.Fib{Register: reg(0), ResultADDRTYPE: true, FlagSADDR: true}, match(expr.CmpOpNeq, native(typeLocal)),
+	}
+	return &Table{
+		ID: ID{Family: fam, Name: Calls},
+		Sets: map[string]*Set{
+			calledSet: {Spec: nftables.Set{Name: calledSet, KeyType: f.addrType, Dynamic: true, HasTimeout: true, Timeout: callMemory}},
+		},
+		Chains: map[string]*Chain{"note": {
+			Type: nftables.ChainTypeFilter, Hook: nftables.ChainHookPostrouting, Priority: nftables.ChainPriorityFilter,
+			Rules: []Rule{
+				note("called by others than the node", fromOthers),
+				note("called by a published port", ctAny(expr.CtKeySTATUS, ctDNAT)),
+			},
+		}},
+	}
+}
+
+// LastCalls reads the table of NewCalls: how long ago each address was last called, if
+// that was within two hours. It works in the network namespace of the calling thread.
+func LastCalls(fam nftables.TableFamily) (map[netip.Addr]time.Duration, error) {
+	c, err := open()
+	if err != nil {
+		return nil, err
+	}
+	defer c.CloseLasting() //nolint:errcheck // nothing is buffered
+	elements, err := c.GetSetElements(&nftables.Set{Table: &nftables.Table{Name: Calls, Family: fam}, Name: calledSet})
+	if err != nil {
+		return nil, fmt.Errorf("list nftables set %s: %w", calledSet, err)
+	}
+	ago := make(map[netip.Addr]time.Duration, len(elements))
+	for _, e := range elements {
+		if a, ok := netip.AddrFromSlice(e.Key); ok {
+			ago[a] = max(0, callMemory-e.Expires)
+		}
+	}
+	return ago, nil
+}

@@ -1,0 +1,91 @@
+package ruleset
+
+import (
+	"encoding/binary"
+	"errors"
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"github.com/google/nftables/xt"
+	"golang.org/x/sys/unix"
+)
+
+// HoldQueue is the number of the netfilter queue in which packets wait for an endpoint.
+const HoldQueue = 4789
+
+var errNoQueue = errors.New("the kernel has neither nft_queue nor xt_NFQUEUE")
+
+// HoldPort is PutLimitedPort for a port without endpoints whose new connections wait in
+// HoldQueue. Those of other clients are refused as ever.
+func HoldPort(t *Table, proto byte, published uint16, at netip.Prefix, clients []netip.Prefix) {
+	const chain = "l_hold"
+	if f := familyOf(t.Family); t.Chains[chain] == nil {
+		t.Chains[chain] = &Chain{Rules: append(limit(f), hold(f)...)}
+	}
+	key := portKey(proto, published)
+	t.put(Ports, key, chain)
+	putLimits(t, key, at, clients)
+}
+
+// HoldVirtual is PutVirtual for a service without endpoints whose new connections wait
+// in HoldQueue.
+func HoldVirtual(t *Table, virtual netip.Addr) {
+	const chain = "v_hold"
+	if f := familyOf(t.Family); t.Chains[chain] == nil {
+		t.Chains[chain] = &Chain{Rules: append([]Rule{otherNetworks(f)}, hold(f)...)}
+	}
+	t.put(Virtual, string(virtual.AsSlice()), chain)
+}
+
+// hold queues a packet. While no process reads the queue the kernel drops it, and the
+// client sends it again. A kernel that cannot queue goes on to refuse it.
+func hold(f family) []Rule {
+	return append([]Rule{rule(f.nft, "wait for an endpoint", []expr.Any{&expr.Queue{Num: HoldQueue}})}, refuse(f)...)
+}
+
+// supported returns what a rule does in a form that this kernel takes. Rules are
+// compared by their tags, so it stays the same rule.
+func supported(r Rule) ([]expr.Any, error) {
+	if !slices.ContainsFunc(r.Exprs, func(e expr.Any) bool { _, queues := e.(*expr.Queue); return queues }) {
+		return r.Exprs, nil
+	}
+	queue, err := queueExpr()
+	if errors.Is(err, errNoQueue) {
+		return counter(), nil // the rest of the table must not fail with it; CheckQueue tells
+	}
+	return []expr.Any{queue}, err
+}
+
+// CheckQueue returns why the kernel cannot hold packets, or nil.
+func CheckQueue() error {
+	_, err := queueExpr()
+	return err
+}
+
+// queueExpr finds out how the kernel queues: by nftables' own expression, or by
+// iptables' target, which is all that some kernels for virtual machines have.
+func queueExpr() (e expr.Any, err error) {
+	info := make(xt.Unknown, 8) // struct xt_NFQ_info, aligned
+	binary.NativeEndian.PutUint16(info, HoldQueue)
+	for _, e = range []expr.Any{&expr.Queue{Num: HoldQueue}, &expr.Target{Name: "NFQUEUE", Info: &info}} {
+		if err = try(e); !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.EOPNOTSUPP) {
+			return e, err
+		}
+	}
+	return nil, errNoQueue
+}
+
+// try has the kernel check an expression, in a table that the same transaction deletes.
+func try(e expr.Any) error {
+	c, err := open()
+	if err != nil {
+		return err
+	}
+	defer c.CloseLasting() //nolint:errcheck // nothing is buffered
+	t := c.AddTable(&nftables.Table{Name: Mesh + "_probe", Family: nftables.TableFamilyIPv4})
+	c.AddRule(&nftables.Rule{Table: t, Chain: c.AddChain(&nftables.Chain{Name: "probe", Table: t}), Exprs: []expr.Any{e}})
+	c.DelTable(t)
+	return c.Flush()
+}

@@ -1,0 +1,79 @@
+package ingress
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/ingress/namespace"
+	"github.com/muster/muster/ingress/traffic"
+)
+
+// TestTraffic: a connection is counted while it is open, and remembered though
+// conntrack forgets it with its reset. A health check is neither.
+func TestTraffic(t *testing.T) {
+	l := newLab(t, 1, false)
+	l.apply()
+	n, a, peer := l.nodes[0], l.task(0, "a", "front"), l.task(0, "peer", "front")
+	l.publish(8001, a)
+	l.apply()
+	// Each time by a new meter, as after a restart of the daemon: the kernel remembers.
+	measure := func(addr netip.Addr) (got traffic.Traffic) {
+		t.Helper()
+		if err := namespace.In(n.netns, func() error {
+			found, err := traffic.NewMeter(TaskLinkPrefix).Measure(t.Context(), a.addrs())
+			got = found[addr]
+			return err
+		}); err != nil {
+			t.Fatal(err)
+		}
+		return got
+	}
+	published, private := a.in("ingress"), a.in("front")
+	if got := measure(published[0]); got.Idle > time.Hour {
+		t.Errorf("idle for %v, though nobody has looked before", got.Idle)
+	}
+
+	for _, tt := range []struct {
+		from, to string
+		at       netip.Addr
+		want     int
+	}{
+		{n.netns, netip.AddrPortFrom(published[0], 80).String(), published[0], 0},
+		{n.netns, netip.AddrPortFrom(published[1], 80).String(), published[1], 0},
+		{n.netns, "127.0.0.1:8001", published[0], 1},
+		{l.client, "[fd77::101]:8001", published[1], 1},
+		{l.of(peer), netip.AddrPortFrom(private[0], 80).String(), private[0], 1},
+	} {
+		c, err := l.dial(tt.from, "tcp", tt.to)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := l.ask(c); err != nil {
+			t.Fatal(err)
+		}
+		if got := measure(tt.at); got.Connections != tt.want {
+			t.Errorf("while connected to %s: %+v, want %d connections", tt.to, got, tt.want)
+		}
+		if err := errors.Join(c.(*net.TCPConn).SetLinger(0), c.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if got := measure(tt.at); (got.Idle < time.Hour) != (tt.want > 0) {
+			t.Errorf("after the connection to %s: %+v", tt.to, got)
+		}
+	}
+	l.get(l.of(peer), "udp", netip.AddrPortFrom(private[1], 80).String())
+	if got := measure(private[1]); got != (traffic.Traffic{}) {
+		t.Errorf("with a flow of UDP: %+v", got)
+	}
+
+	if err := n.plane.Remove(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if tables := l.in(n.netns, "nft", "list", "tables"); strings.Contains(tables, "muster") {
+		t.Errorf("left behind: %s", tables)
+	}
+}

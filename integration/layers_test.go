@@ -34,6 +34,7 @@ const layers = `
 	WIRE < proto/id < proto/* < proto/dependency, proto/rollout, proto/spec < proto/docker < PROTO;
 	proto/*, internal/text < proto/event < proto/docker;
 	WIRE, internal/text < proto/logdriver < proto/spec;
+	proto/spec < proto/autoscale < proto/dependency;
 	WIRE < proto/docker/dockertest;
 	proto/*, internal/text < proto/usage < PROTO;
 
@@ -80,6 +81,8 @@ const layers = `
 	# The node's data plane. It is told what to hold in words of its own.
 	NOTHING < ingress/dump < ingress/conntrack, ingress/ruleset < ingress;
 	NOTHING < ingress/census, ingress/echo, ingress/namespace < ingress;
+	ingress/namespace, ingress/ruleset < ingress/hold < ingress;
+	ingress/census, ingress/conntrack, ingress/ruleset < ingress/traffic < cli/daemon/node;
 	ingress/namespace < ingress/dns, ingress/wireguard < ingress;
 	NOTHING < ingress/dns/names, ingress/dns/upstream < ingress/dns < cli/daemon;
 
@@ -104,6 +107,7 @@ const layers = `
 	cli/logprint < cli/logs < cli/service;
 	cli/logprint, cli/login < cli/* < cli;
 	cli/noun < cli/stats < cli/service;
+	cli/noun < cli/service/autoscale < cli/service;
 	cli/flags, cli/help, cli/render < cli/service/edit, cli/service/text < cli/service;
 	cli/logprint, cli/login, cli/noun, cli/progress < cli/service < cli;
 

@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/manager/api"
 	"github.com/muster/muster/manager/api/events"
 	"github.com/muster/muster/manager/api/service"
+	"github.com/muster/muster/manager/autoscale"
 	"github.com/muster/muster/manager/ca"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/forward"
@@ -46,8 +47,8 @@ type Config struct {
 	// Node opens a connection to the control port of the node of an id, whatever its
 	// role. It must not wait for it to be up.
 	Node func(id, addr string) (*grpc.ClientConn, error)
-	// Connect opens a bare connection to a port of a node, HOST:PORT. It is how
-	// the leader finds out whether it reaches a new manager.
+	// Connect opens a bare connection to HOST:PORT. It is how the leader finds out
+	// whether it reaches a new manager, and how it asks a Prometheus server.
 	Connect func(ctx context.Context, addr string) (net.Conn, error)
 	// Images finds out what image references stand for.
 	Images service.Images
@@ -63,6 +64,7 @@ type Manager struct {
 	cfg        Config
 	dispatcher *dispatcher.Server
 	broker     *logbroker.Broker
+	autoscaler *autoscale.Autoscaler
 	inside     *forward.Inside // what only the leader answers
 	director   director
 	// running are the controllers of the last term that this manager led.
@@ -78,6 +80,7 @@ func New(cfg Config) (*Manager, error) {
 		Log:    cfg.Log.With("part", "dispatcher"),
 	})
 	m.broker = logbroker.New(logbroker.Config{Store: cfg.Store, Nodes: m.dispatcher, Log: cfg.Log.With("part", "logs")})
+	m.autoscaler = autoscale.New(autoscale.Config{Store: cfg.Store, Node: cfg.Node, Connect: cfg.Connect, Log: cfg.Log.With("part", "autoscale")})
 	var err error
 	if m.inside, err = forward.NewInside(m.register, m.Standing); err != nil {
 		return nil, err
@@ -97,7 +100,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	users := api.New(api.Config{
 		Store: m.cfg.Store, Members: m.cfg.Store, Images: m.cfg.Images, Gossip: m.cfg.Gossip,
 		Preview: preview, Explain: scheduler.Explain, Moves: scheduler.Moves, Tally: tally,
-		LowWaterMark: m.dispatcher.LowWaterMark, Node: m.cfg.Node, Objections: scheduler.Objections,
+		LowWaterMark: m.dispatcher.LowWaterMark, Node: m.cfg.Node, Objections: scheduler.Objections, Autoscaling: m.autoscaler.Status,
 	})
 	users.Register(s)
 	eventspb.RegisterEventServiceServer(s, &events.Server{Store: m.cfg.Store, Journal: m.cfg.Store.Events})

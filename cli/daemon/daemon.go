@@ -46,6 +46,7 @@ func Run(ctx context.Context, cfg Config, version string) (err error) {
 		return err
 	}
 	exporter := metrics.New(cfg.Metrics, log.With("part", "metrics"))
+	r.wake = func(ctx context.Context, serviceIDs []string) error { return node.Wake(ctx, n, serviceIDs) }
 	n = node.New(node.Config{
 		Name: cfg.Name, Version: version, Labels: cfg.labels(), Generic: cfg.generic(), StateDir: cfg.StateDir,
 		Network:    tcp{},

@@ -9,6 +9,7 @@ import (
 	"github.com/muster/muster/cli/daemon/node"
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/dns"
+	"github.com/muster/muster/ingress/traffic"
 	"github.com/muster/muster/ingress/wireguard"
 	"github.com/muster/muster/internal/histogram"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -24,7 +25,7 @@ import (
 // machine takes this machine into a member's service.
 func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, error) {
 	plane := ingress.New(ingress.Config{
-		TaskDir: r.cfg.netnsDir(), Applied: applied, Log: r.log.With("part", "ingress"),
+		TaskDir: r.cfg.netnsDir(), Applied: applied, Wake: r.wake, Log: r.log.With("part", "ingress"),
 		Encryption: wireguard.Config{Key: r.key, Name: wireguardName(r.cfg), Serve: r.encryption.serve},
 	})
 	names := newNames(r.cfg, named, r.log.With("part", "names"))
@@ -64,6 +65,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		Executor: x,
 		Inside:   containerd.Inside(x),
 		Trace:    ingress.Trace{Plane: plane},
+		Traffic:  traffic.NewMeter(ingress.TaskLinkPrefix).Measure,
 		Images:   r.images,
 		Meter:    meter.New(r.cfg.CgroupParent),
 		Volumes:  kept,

@@ -41,6 +41,8 @@ type runtime struct {
 	client  *client.Client
 	images  *images.Store
 	fetch   files.Fetch // asks managers for secrets and configs
+	// wake asks managers for a replica of services that connections wait for.
+	wake func(ctx context.Context, serviceIDs []string) error
 	// key is by which this node's encrypted traffic is; encryption is what carries it
 	// where the kernel cannot.
 	key        wireguard.Key

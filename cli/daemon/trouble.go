@@ -31,6 +31,7 @@ func (r *runtime) checks(plane *ingress.Plane, names names, x *containerd.Execut
 		{Name: "route", Look: near.Covering, Period: obstaclePeriod, Warning: true},
 		{Name: "left out", Look: near.LeftOut, Warning: true},
 		{Name: "encrypted networks", Look: func(context.Context) error { return ingress.Unencrypted(plane) }, Warning: true},
+		{Name: "services at zero", Look: func(context.Context) error { return ingress.HoldTrouble(plane) }, Warning: true},
 		{Name: "published port", Look: plane.Shadowed, Warning: true},
 		{Name: "tasks", Look: func(ctx context.Context) error { return containerd.Lost(ctx, x, obstaclePeriod) }, Period: obstaclePeriod, Warning: true},
 		{Name: "log drivers", Look: logs.Trouble, Warning: true},

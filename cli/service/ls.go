@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/cli/service/edit"
 	"github.com/muster/muster/cli/service/text"
+	"github.com/muster/muster/proto/autoscale"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/docker"
 	"github.com/muster/muster/proto/pod"
@@ -79,6 +80,9 @@ func listRow(env *command.Env, v *controlpb.ServiceView) render.Row {
 		replicas += fmt.Sprintf(" (%d/%d completed)", v.GetCompleted(), v.GetCompleted()+v.GetDesired())
 	case n > 0:
 		replicas += fmt.Sprintf(" (max %d per node)", n)
+	}
+	if p := autoscale.Policy(svc); p != nil {
+		replicas += fmt.Sprintf(" (auto %d-%d)", p.GetMin(), p.GetMax())
 	}
 	if next := svc.GetJob().GetNextAt(); next != nil {
 		replicas += ", next " + render.InZone(next, svc.GetSpec().GetJob().GetTimeZone())

@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/logs"
 	"github.com/muster/muster/cli/progress"
+	"github.com/muster/muster/cli/service/autoscale"
 	"github.com/muster/muster/cli/stats"
 	"github.com/muster/muster/cli/why"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -21,6 +22,7 @@ import (
 // New returns the service command.
 func New(env *command.Env) *cobra.Command {
 	return command.Group("service", "Manage services",
+		autoscale.NewCommand(env),
 		newCreateCommand(env),
 		newExplainCommand(env),
 		newHistoryCommand(env),

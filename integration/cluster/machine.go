@@ -41,6 +41,7 @@ func (l *life) machine(applied, named func(index uint64)) (*node.Machine, error)
 			fetch: kept.Fetch, hostname: n.Name,
 		},
 		Inside:   executortest.Inside{Fake: n.Runtime, Dir: filepath.Join(n.dir, "containers")},
+		Traffic:  n.Kernel.traffic,
 		Volumes:  kept,
 		Logs:     journal{n},
 		Describe: l.describeMachine,

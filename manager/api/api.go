@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/manager/api/autoscale"
 	"github.com/muster/muster/manager/api/cluster"
 	"github.com/muster/muster/manager/api/file"
 	"github.com/muster/muster/manager/api/network"
@@ -20,6 +21,7 @@ import (
 	"github.com/muster/muster/manager/api/service"
 	"github.com/muster/muster/manager/api/task"
 	"github.com/muster/muster/manager/api/volume"
+	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -47,6 +49,8 @@ type Config struct {
 	LowWaterMark func() (mark uint64, risen <-chan struct{})
 	// Objections returns why a node could not take one more task of svc, wherever its volumes are.
 	Objections func(st *state.State, svc *clusterpb.Service, n *clusterpb.Node, now time.Time) []string
+	// Autoscaling returns the autoscaler's last look at a service, or nil.
+	Autoscaling func(*clusterpb.Service) *autoscalepb.Status
 	// Node opens a connection to the control port of a node.
 	Node func(id, addr string) (*grpc.ClientConn, error)
 }
@@ -60,6 +64,8 @@ type API struct {
 	service *service.Server
 	task    *task.Server
 	volume  *volume.Server
+
+	autoscale *autoscale.Server
 }
 
 // New returns the servers.
@@ -74,11 +80,14 @@ func New(c Config) *API {
 		},
 		task:   &task.Server{Store: c.Store},
 		volume: &volume.Server{Store: c.Store, Objections: c.Objections, Node: c.Node},
+
+		autoscale: &autoscale.Server{Store: c.Store, Status: c.Autoscaling},
 	}
 }
 
 // Register registers every noun.
 func (a *API) Register(r grpc.ServiceRegistrar) {
+	autoscalepb.RegisterAutoscaleServiceServer(r, a.autoscale)
 	controlpb.RegisterClusterServiceServer(r, a.cluster)
 	controlpb.RegisterFileServiceServer(r, a.file)
 	controlpb.RegisterNetworkServiceServer(r, a.network)

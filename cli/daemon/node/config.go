@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/dns"
 	"github.com/muster/muster/ingress/gossip"
+	"github.com/muster/muster/ingress/traffic"
 	"github.com/muster/muster/internal/histogram"
 	"github.com/muster/muster/manager/api/service"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -146,6 +147,8 @@ type Machine struct {
 	Inside executor.Inside
 	// Trace finds out what becomes of connections of its tasks.
 	Trace Trace
+	// Traffic tells how much addresses of its tasks are called, as [traffic.Meter.Measure] does.
+	Traffic func(ctx context.Context, addrs []netip.Addr) (map[netip.Addr]traffic.Traffic, error)
 	// Names is what tasks look up names by; nil when they cannot.
 	Names Names
 	// Images is the image store; nil when the node offers none to others.

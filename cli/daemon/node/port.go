@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/dispatcher/rpcerror"
 	"github.com/muster/muster/manager/forward"
+	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
 	"github.com/muster/muster/proto/call"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/worker/volumes"
@@ -90,6 +91,7 @@ func (m *member) server(limits []grpc.ServerOption) *grpc.Server {
 	)
 	s := grpc.NewServer(opts...)
 	nodepb.RegisterPeerServiceServer(s, m.node.cfg.Content)
+	autoscalepb.RegisterTrafficServiceServer(s, trafficServer{machine: m.machine})
 	nodepb.RegisterVolumeDataServiceServer(s, volumes.Server{Store: m.machine.Volumes})
 	if m.manager != nil {
 		m.manager.Register(s)

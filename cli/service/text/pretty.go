@@ -13,6 +13,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/docker"
 	"github.com/muster/muster/proto/id"
@@ -40,6 +41,9 @@ func Pretty(w io.Writer, s *clusterpb.Service, now time.Time) {
 	}
 	if v.Spec.Mode.GlobalJob != nil {
 		p.line(0, "Service Mode", "Global Job")
+	}
+	if policy := autoscale.Policy(s); policy != nil {
+		p.line(1, "Autoscaled", autoscale.Summary(policy))
 	}
 	if v.PausedToZero {
 		p.line(0, "Paused", "to zero tasks")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/credential"
@@ -72,6 +73,9 @@ func (s *Server) next(ctx context.Context, st *state.State, r *controlpb.UpdateS
 	if err := spec.ValidateChange(svc.GetSpec(), want); err != nil {
 		return nil, nil, err
 	}
+	if err := autoscale.ValidateChange(svc, want); err != nil {
+		return nil, nil, err
+	}
 	credential.Keep(want, svc.GetSpec())
 	logdriver.KeepCredentials(want.GetTask().GetLog(), svc.GetSpec().GetTask().GetLog())
 	images, err := s.resolve(ctx, st, svc, want, r.GetResolve())
@@ -115,6 +119,9 @@ func find(st *state.State, ref string, seen uint64) (*clusterpb.Service, error) 
 // ScaleService sets how many replicas a service has and touches nothing else.
 func (s *Server) ScaleService(ctx context.Context, r *controlpb.ScaleServiceRequest) (*controlpb.ScaleServiceResponse, error) {
 	svc, err := s.edit(ctx, r.GetService(), 0, func(svc *clusterpb.Service, next *raftpb.PutService) error {
+		if err := autoscale.CheckScale(svc); err != nil {
+			return err
+		}
 		spec.SetReplicas(next.GetSpec(), r.GetReplicas())
 		return spec.ValidateChange(svc.GetSpec(), next.GetSpec())
 	})

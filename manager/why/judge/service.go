@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/manager/orchestrator/slot"
+	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
@@ -113,6 +114,8 @@ func (c *Case) count(slots []slot.Slot) finding {
 		text = fmt.Sprintf("waits for its schedule %q", svc.GetSpec().GetJob().GetSchedule())
 	case completed > 0:
 		cause, text = whypb.Cause_CAUSE_COMPLETED, "has no more to do"
+	case autoscale.Asleep(svc):
+		text = "is scaled to zero until a connection comes"
 	default:
 		cause, text = whypb.Cause_CAUSE_STOPPED, "asks for no tasks"
 	}

@@ -1,0 +1,54 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/muster/muster/internal/text"
+	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
+)
+
+// Wake tells the managers that this node holds connections to services, so that those
+// without replicas get one. Unavailable means that no manager could be told.
+func Wake(ctx context.Context, n *Node, serviceIDs []string) error {
+	m := n.member.Load()
+	if m == nil {
+		return fmt.Errorf("this node is in no cluster yet: %w", errdefs.ErrUnavailable)
+	}
+	ctx, cancel := context.WithTimeout(ctx, inventoryTimeout)
+	defer cancel()
+	return m.ask(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+		_, err := autoscalepb.NewAutoscaleServiceClient(conn).WakeServices(ctx, &autoscalepb.WakeServicesRequest{ServiceIds: serviceIDs})
+		return err
+	})
+}
+
+// trafficServer tells the leader's autoscaler how much this node's tasks are called.
+type trafficServer struct {
+	autoscalepb.UnimplementedTrafficServiceServer
+	machine *Machine
+}
+
+// MeasureTraffic counts the connections to addresses of tasks.
+func (s trafficServer) MeasureTraffic(ctx context.Context, r *autoscalepb.MeasureTrafficRequest) (_ *autoscalepb.MeasureTrafficResponse, err error) {
+	addrs := make([]netip.Addr, len(r.GetAddresses()))
+	for i, a := range r.GetAddresses() {
+		if addrs[i], err = netip.ParseAddr(a); err != nil {
+			return nil, fmt.Errorf("address %s: want an IP address: %w", text.Quote(a), errdefs.ErrInvalidArgument)
+		}
+	}
+	found, err := s.machine.Traffic(ctx, addrs)
+	if err != nil {
+		return nil, err
+	}
+	resp := &autoscalepb.MeasureTrafficResponse{Traffic: make(map[string]*autoscalepb.Traffic, len(found))}
+	for a, t := range found {
+		resp.Traffic[a.String()] = &autoscalepb.Traffic{Connections: uint32(t.Connections), Idle: durationpb.New(t.Idle)}
+	}
+	return resp, nil
+}

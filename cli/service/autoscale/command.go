@@ -1,0 +1,114 @@
+// Package autoscale is the command "muster service autoscale".
+package autoscale
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/proto/autoscale"
+	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+const long = `Let the cluster choose the number of replicas of a service from its load.
+
+With options, set the policy; settings without an option stay as they are. A value of 0 removes --cpu, --memory or
+--connections. Of several targets, the one that needs the most replicas counts.
+
+Without options, show the policy, the present measurements and the last decisions.`
+
+type options struct {
+	service string
+	edits   edits
+	off     bool
+	format  string
+}
+
+// NewCommand returns the command.
+func NewCommand(env *command.Env) *cobra.Command {
+	var opts options
+	cmd := &cobra.Command{
+		Use:   "autoscale [OPTIONS] SERVICE",
+		Short: "Scale a service with its load",
+		Long:  long,
+		Args:  command.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			opts.service = args[0]
+			return run(cmd.Context(), env, opts)
+		},
+	}
+	opts.edits.addFlags(cmd.Flags())
+	flags.On(cmd.Flags(), &opts.off, "off", "", "switch autoscaling off, and keep the present number of replicas")
+	flags.Var(cmd.Flags(), "format", "", `show as "json", or by a Go template`, flags.Text, flags.Into(&opts.format))
+	return cmd
+}
+
+func (o options) changes() bool { return o.off || len(o.edits) > 0 }
+
+func (o options) check() error {
+	switch {
+	case o.off && len(o.edits) > 0:
+		return command.Misusef("--off removes the whole policy and cannot be combined with its settings")
+	case o.format != "" && o.changes():
+		return command.Misusef("--format is for showing the policy and cannot be combined with changes")
+	}
+	return render.CheckInspect(o.format, "json")
+}
+
+func run(ctx context.Context, env *command.Env, opts options) error {
+	if err := opts.check(); err != nil {
+		return err
+	}
+	client, err := command.Client(env, autoscalepb.NewAutoscaleServiceClient)()
+	if err != nil {
+		return err
+	}
+	read := func() (*autoscalepb.GetAutoscaleResponse, error) {
+		return client.GetAutoscale(ctx, &autoscalepb.GetAutoscaleRequest{Service: opts.service})
+	}
+	if opts.changes() {
+		return noun.Update(ctx, read, func(r *autoscalepb.GetAutoscaleResponse) error { return set(ctx, env, client, r.GetService(), opts) })
+	}
+	r, err := read()
+	if err != nil {
+		return err
+	}
+	return show(env, r.GetService(), r.GetStatus(), opts.format)
+}
+
+// set applies the options to the policy that svc has.
+func set(ctx context.Context, env *command.Env, client autoscalepb.AutoscaleServiceClient, svc *clusterpb.Service, opts options) error {
+	request := &autoscalepb.SetAutoscaleRequest{Service: svc.GetId(), Version: svc.GetVersion()}
+	if !opts.off {
+		request.Policy = proto.CloneOf(cmp.Or(autoscale.Policy(svc), &policy{Min: 1}))
+		for _, edit := range opts.edits {
+			edit(request.GetPolicy())
+		}
+	}
+	response, err := client.SetAutoscale(ctx, request)
+	if err != nil {
+		return err
+	}
+	for _, w := range response.GetWarnings() {
+		env.Warn(w)
+	}
+	fmt.Fprintln(env.Out, headline(response.GetService()))
+	return nil
+}
+
+// headline says whether and how a service is autoscaled.
+func headline(svc *clusterpb.Service) string {
+	name := svc.GetSpec().GetName()
+	if p := autoscale.Policy(svc); p != nil {
+		return fmt.Sprintf("%s is autoscaled: %s", name, autoscale.Summary(p))
+	}
+	return name + " is not autoscaled"
+}

@@ -1,0 +1,97 @@
+package stories
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/pack"
+)
+
+// TestAutoscale: a service grows with its CPU use and goes to zero in spite of its
+// health checks. One request wakes it and is answered, by its port and by its name.
+func TestAutoscale(t *testing.T) {
+	t.Parallel()
+	c := fleet.Start(t, 2, 1)
+	manager, worker := c.Nodes[0], c.Nodes[1]
+	c.Load(pack.Busybox("busybox:latest"), manager)
+	dir := t.TempDir()
+	calm := filepath.Join(dir, "calm")
+	manager.MustMuster("network", "create", "back")
+	create := func(name string, on *nodes.Node, args ...string) {
+		t.Helper()
+		manager.MustMuster(append([]string{
+			"service", "create", "-d", "--name", name, "--network", "back", "--constraint", "node.hostname==" + on.Name, "--stop-grace-period", "0s",
+		}, args...)...)
+	}
+	scaled := func(to int, why string) {
+		t.Helper()
+		c.Eventually(fmt.Sprint(to, " replicas"), fleet.Converge, func() error {
+			all := manager.MustMuster("service", "autoscale", "--format", "{{range .Decisions}}|{{.To}} {{.Reason}}{{end}}", "web")
+			if !strings.HasPrefix(all[strings.LastIndex(all, "|")+1:], fmt.Sprint(to, " ", why)) {
+				return errors.New(manager.MustMuster("service", "autoscale", "web"))
+			}
+			return nil
+		})
+	}
+	asleep := func() {
+		t.Helper()
+		scaled(0, "it gets no connections")
+		c.Eventually("the worker to hold connections", fleet.Converge, func() error {
+			_, err := worker.Output(t.Context(), "nft", "list", "chain", "ip", "muster", "v_hold")
+			return err
+		})
+		// However slow this machine is, the next replica stays until its request is answered.
+		manager.MustMuster("service", "autoscale", "--down-window", "1h", "web")
+	}
+	create("client", worker, "busybox:latest", "sleep", "3600")
+	create("web", manager, "-p", "8080:80", "--limit-cpu", "0.25", "--health-tcp", "80", "--health-interval", "250ms", "--health-retries", "100",
+		"--mount", "type=bind,target=/www,source="+dir, "busybox:latest",
+		"sh", "-c", "until [ -e /www/calm ]; do :; done & exec httpd -f -h /www")
+
+	manager.MustMuster("service", "autoscale", "--max", "2", "--cpu", "5", "--interval", "1s", "web")
+	scaled(2, "cpu at")
+	if err := os.WriteFile(calm, []byte("hello"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	manager.MustMuster("service", "autoscale", "--min", "0", "--cpu", "0", "--connections", "1", "--down-window", "0s", "web")
+	asleep()
+
+	ctx, cancel := context.WithTimeout(t.Context(), 3*fleet.Converge)
+	defer cancel()
+	began := time.Now()
+	conn, err := manager.Dial(ctx, "tcp", worker.Addr.String()+":8080")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	t.Logf("the first connection was held for %v", time.Since(began))
+	scaled(1, "a connection waits on node "+worker.Name)
+	c.Eventually("the connection to be counted", fleet.Converge, func() error {
+		if got := manager.MustMuster("service", "autoscale", "web"); !strings.Contains(got, "connections at 1 ") {
+			return errors.New(got)
+		}
+		return nil
+	})
+	context.AfterFunc(ctx, func() { conn.Close() })
+	_, _ = io.WriteString(conn, "GET /calm HTTP/1.0\r\n\r\n") // reading tells if it fails
+	if got, err := io.ReadAll(conn); !strings.HasSuffix(string(got), "hello") {
+		t.Errorf("by the port: %q, %v", got, err)
+	}
+	conn.Close()
+
+	manager.MustMuster("service", "autoscale", "--down-window", "0s", "web")
+	asleep()
+	c.AwaitRunning("client", 1)
+	if got, err := c.Inside(worker, "sleep 3600").Run(ctx, "wget", "-qO-", "http://web/calm"); err != nil || !strings.Contains(got, "hello") {
+		t.Errorf("by the name: %q, %v", got, err)
+	}
+}

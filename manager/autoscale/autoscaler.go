@@ -1,0 +1,192 @@
+package autoscale
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/autoscale"
+	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Store is what the autoscaler needs of the replicated store.
+type Store interface {
+	State() *state.State
+	SubscribeTo(match func(state.Ref) bool) *raftstore.Subscription
+	Propose(ctx context.Context, changes ...*raftpb.Change) error
+}
+
+// Config is what an Autoscaler needs. All fields are required.
+type Config struct {
+	Store Store
+	// Node opens a connection to the control port of the node of an id. It must not
+	// wait for it to be up.
+	Node func(id, addr string) (*grpc.ClientConn, error)
+	// Connect opens a TCP connection to a Prometheus server, HOST:PORT.
+	Connect func(ctx context.Context, addr string) (net.Conn, error)
+	Log     *slog.Logger
+}
+
+// Autoscaler scales services while its manager leads.
+type Autoscaler struct {
+	cfg     Config
+	nodes   *pool
+	web     *http.Client
+	running sync.WaitGroup
+
+	mu    sync.Mutex
+	loops map[string]*loop // by service
+}
+
+// loop scales one service, for as long as what it remembers applies.
+type loop struct {
+	started *clusterpb.Service // as it was then
+	stop    context.CancelFunc
+	status  atomic.Pointer[autoscalepb.Status]
+}
+
+// applies reports whether the loop's measurements and windows still hold for svc. They
+// start anew with another policy, around a pause, and on the way to or from zero.
+func (l *loop) applies(svc *clusterpb.Service) bool {
+	return l != nil && proto.Equal(autoscale.Policy(l.started), autoscale.Policy(svc)) &&
+		l.started.GetPausedToZero() == svc.GetPausedToZero() &&
+		(spec.Replicas(l.started.GetSpec()) == 0) == (spec.Replicas(svc.GetSpec()) == 0)
+}
+
+// New returns an autoscaler that does nothing until Lead is called.
+func New(cfg Config) *Autoscaler {
+	dial := func(ctx context.Context, _, addr string) (net.Conn, error) { return cfg.Connect(ctx, addr) }
+	return &Autoscaler{
+		cfg: cfg, loops: make(map[string]*loop),
+		nodes: &pool{dial: cfg.Node, conns: make(map[string]*grpc.ClientConn)},
+		web: &http.Client{
+			Transport: &http.Transport{DialContext: dial, TLSHandshakeTimeout: measureTimeout, DisableKeepAlives: true},
+			// The server may be a task, which must not choose what the leader asks for.
+			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		},
+	}
+}
+
+// Status returns the last look at a service; nil if there was none by its present policy.
+func (a *Autoscaler) Status(svc *clusterpb.Service) *autoscalepb.Status {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if l := a.loops[svc.GetId()]; l.applies(svc) {
+		return l.status.Load()
+	}
+	return nil
+}
+
+// Lead scales services until the term ends, and then forgets what it measured.
+func (a *Autoscaler) Lead(term context.Context) error {
+	term = event.ByComponent(term, "autoscale")
+	sub := a.cfg.Store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindService || r.Kind == state.KindNode })
+	defer sub.Close()
+	defer a.forget()
+	for svc := range a.cfg.Store.State().Services() {
+		a.follow(term, svc.GetId())
+	}
+	for {
+		select {
+		case <-term.Done():
+			return nil
+		case <-sub.C:
+		}
+		for ref := range sub.Take() {
+			if ref.Kind == state.KindService {
+				a.follow(term, ref.ID)
+			} else if _, ok := a.cfg.Store.State().Node(ref.ID); !ok {
+				a.nodes.drop(func(id string) bool { return id == ref.ID })
+			}
+		}
+	}
+}
+
+func (a *Autoscaler) forget() {
+	a.running.Wait()
+	a.nodes.drop(func(string) bool { return true })
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	clear(a.loops)
+}
+
+// follow starts, replaces or stops the loop of a service that may have changed.
+func (a *Autoscaler) follow(ctx context.Context, id string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	svc, _ := a.cfg.Store.State().Service(id)
+	if old := a.loops[id]; old.applies(svc) {
+		return
+	} else if old != nil {
+		old.stop()
+		delete(a.loops, id)
+	}
+	if autoscale.Policy(svc) != nil && !svc.GetPausedToZero() {
+		l := &loop{started: svc}
+		ctx, l.stop = context.WithCancel(ctx)
+		a.loops[id] = l
+		a.running.Go(func() { a.run(ctx, l) })
+	}
+}
+
+// run measures and decides once in each interval until ctx is done.
+func (a *Autoscaler) run(ctx context.Context, l *loop) {
+	m := &meter{nodes: a.nodes, web: a.web}
+	var h history
+	var lasting alarm
+	for {
+		st := a.cfg.Store.State()
+		if svc, _ := st.Service(l.started.GetId()); l.applies(svc) {
+			c, measured := recommend(svc, m.measure(ctx, st, svc))
+			c, h = decide(svc, c, h, time.Now())
+			status := &autoscalepb.Status{MeasuredAt: timestamppb.Now(), Measurements: measured, Message: c.reason}
+			text.CleanMessage(status)
+			l.status.Store(status)
+			if is, reason := conditionOf(svc, measured); lasting.observe(is) {
+				a.report(ctx, svc, is, reason)
+			}
+			if c.replicas != spec.Replicas(svc.GetSpec()) && ctx.Err() == nil {
+				a.scale(ctx, svc, c.replicas, status.GetMessage())
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(autoscale.Interval(autoscale.Policy(l.started))):
+		}
+	}
+}
+
+// scale proposes a decision. One that fails, as when the service was changed while it
+// was measured, is made again from the next measurement.
+func (a *Autoscaler) scale(ctx context.Context, svc *clusterpb.Service, replicas uint32, reason string) {
+	err := a.cfg.Store.Propose(ctx, state.AutoscaleService(svc, autoscale.Policy(svc), replicas, reason))
+	if err != nil && ctx.Err() == nil {
+		a.cfg.Log.InfoContext(ctx, "a service was not scaled this time", "service", svc.GetSpec().GetName(), "replicas", replicas, "err", err)
+	}
+}
+
+// report records as an event that a service's condition has changed.
+func (a *Autoscaler) report(ctx context.Context, svc *clusterpb.Service, is condition, reason string) {
+	if is != following {
+		a.cfg.Log.WarnContext(ctx, "a service cannot follow its load", "service", svc.GetSpec().GetName(), "reason", reason)
+	}
+	// This fails when the term ends, and then the next leader finds the same.
+	_ = a.cfg.Store.Propose(ctx, state.Note(&eventspb.Note{Type: event.Service, Id: svc.GetId(), Action: is.action(), Reason: reason}))
+}

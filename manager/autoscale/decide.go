@@ -1,0 +1,73 @@
+package autoscale
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/muster/muster/proto/autoscale"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
+)
+
+// minUpStep is how many replicas may be added at a time by default, however few there are.
+const minUpStep = 4
+
+// history is what was recommended for one service, oldest first.
+type history []recommendation
+
+type recommendation struct {
+	at       time.Time
+	replicas uint32
+}
+
+// decide returns how many replicas the service is to have now that c is recommended,
+// and the history for the next call, which is to come an interval later.
+func decide(svc *clusterpb.Service, c choice, before history, now time.Time) (choice, history) {
+	p, current := autoscale.Policy(svc), spec.Replicas(svc.GetSpec())
+	up, down := p.GetUpWindow().AsDuration(), autoscale.DownWindow(p)
+	h := append(slices.Clip(before), recommendation{now, c.replicas})
+	switch {
+	case len(before) == 0: // another leader may have taken a step a moment ago
+		c = c.but(current, "waiting for a second measurement")
+	case c.replicas > current:
+		lowest, _ := h.span(now.Add(-up))
+		c = c.but(max(current, lowest), "held back by the up window of %s", up)
+		step := cmp.Or(p.GetUpStep(), max(current, minUpStep))
+		c = c.but(current+min(c.replicas-current, step), "at most %d more at a time", step)
+	case !rollout.IsOver(svc.GetUpdate().GetState()):
+		c = c.but(current, "no replica is removed until the rollout is over")
+	default:
+		_, highest := h.span(now.Add(-down))
+		c = c.but(min(current, highest), "held back by the down window of %s", down)
+		step := cmp.Or(p.GetDownStep(), current)
+		c = c.but(current-min(current-c.replicas, step), "at most %d fewer at a time", step)
+	}
+	return c, h[max(0, h.inForce(now.Add(-max(up, down)))):]
+}
+
+// inForce returns the index of the last recommendation up to t, or -1.
+func (h history) inForce(t time.Time) int {
+	for i, r := range slices.Backward(h) {
+		if !r.at.After(t) {
+			return i
+		}
+	}
+	return -1
+}
+
+// span returns the lowest and the highest recommendation since a time. If the history
+// does not reach back that far, they may have been anything.
+func (h history) span(since time.Time) (lowest, highest uint32) {
+	first := h.inForce(since)
+	if first < 0 {
+		return 0, math.MaxUint32
+	}
+	lowest = math.MaxUint32
+	for _, r := range h[first:] {
+		lowest, highest = min(lowest, r.replicas), max(highest, r.replicas)
+	}
+	return lowest, highest
+}

@@ -1,0 +1,86 @@
+package autoscale
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// maxAnswer bounds a server's answer, in bytes.
+const maxAnswer = 1 << 20
+
+// query returns the present value of a metric, by an instant query:
+// https://prometheus.io/docs/prometheus/latest/querying/api/#instant-queries
+func query(ctx context.Context, client *http.Client, m *clusterpb.ExternalMetric) (float64, error) {
+	u, err := url.Parse(m.GetServer())
+	if err != nil {
+		return 0, err
+	}
+	u.RawQuery = url.Values{"query": {m.GetQuery()}}.Encode()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, u.JoinPath("api/v1/query").String(), nil)
+	if err != nil {
+		return 0, err
+	}
+	response, err := client.Do(request)
+	if err != nil {
+		return 0, fmt.Errorf("ask %s: %w", u.Host, errors.Unwrap(err)) // without the whole URL
+	}
+	defer response.Body.Close()
+	var answer struct {
+		Status, Error string
+		Data          result
+	}
+	err = json.NewDecoder(io.LimitReader(response.Body, maxAnswer)).Decode(&answer)
+	switch {
+	case answer.Error != "":
+		return 0, fmt.Errorf("%s refuses the query: %q", u.Host, text.Clean(answer.Error, 200))
+	case response.StatusCode != http.StatusOK:
+		return 0, fmt.Errorf("%s answers with HTTP status %d", u.Host, response.StatusCode)
+	case err != nil || answer.Status != "success":
+		return 0, fmt.Errorf("the answer of %s is not a Prometheus result of at most 1 MiB", u.Host)
+	}
+	return answer.Data.sum()
+}
+
+// result is what a query evaluates to.
+type result struct {
+	ResultType string
+	Result     json.RawMessage
+}
+
+// sum adds up the series. Having none is an error and not 0: a mistyped name or an
+// exporter that is down must not scale a service down.
+func (r result) sum() (total float64, err error) {
+	series := make([]struct{ Value [2]any }, 1) // a time, and a number as text
+	switch r.ResultType {
+	case "scalar":
+		err = json.Unmarshal(r.Result, &series[0].Value)
+	case "vector":
+		err = json.Unmarshal(r.Result, &series)
+	default:
+		return 0, fmt.Errorf("the query gives a %s, not a scalar or an instant vector", text.Quote(r.ResultType))
+	}
+	if err != nil {
+		return 0, fmt.Errorf("read the result of the query: %w", err)
+	}
+	if len(series) == 0 {
+		return 0, errors.New(`the query matches no series; append "or vector(0)" if that means no load`)
+	}
+	for _, s := range series {
+		written, _ := s.Value[1].(string)
+		v, err := strconv.ParseFloat(written, 64)
+		if total += v; err != nil || v < 0 || math.IsNaN(total) || math.IsInf(total, 0) {
+			return 0, fmt.Errorf("the query gives %s, not a number of 0 or more", text.Quote(written))
+		}
+	}
+	return total, nil
+}

@@ -1,0 +1,89 @@
+package autoscale
+
+import (
+	"fmt"
+
+	"github.com/muster/muster/proto/autoscale"
+	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/spec"
+)
+
+// choice is a number of replicas with the reason for it.
+type choice struct {
+	replicas uint32
+	reason   string
+}
+
+// but returns the choice of another number, and adds why if it is another.
+func (c choice) but(replicas uint32, format string, args ...any) choice {
+	if replicas == c.replicas {
+		return c
+	}
+	return choice{replicas, c.reason + "; " + fmt.Sprintf(format, args...)}
+}
+
+// recommend returns how many replicas the load calls for, within the policy's bounds.
+func recommend(svc *clusterpb.Service, l load) (c choice, measured []*autoscalepb.Measurement) {
+	p, current := autoscale.Policy(svc), spec.Replicas(svc.GetSpec())
+	// A metric without a value calls for the present number, so the others can add
+	// replicas but not remove any.
+	c.reason = "no target is set"
+	demanded := false
+	for i, t := range autoscale.Targets(p) {
+		m := compare(t, l, current)
+		if t.Name == autoscale.Memory && m.GetErr() != "" && autoscale.FullMemory(svc.GetSpec().GetTask()) == 0 {
+			m.Err = "the service has no memory limit or reservation" // as after a rollback
+		}
+		measured = append(measured, m)
+		if i == 0 || m.GetReplicas() >= c.replicas {
+			c = choice{m.GetReplicas(), explain(m)}
+		}
+		demanded = demanded || isDemand(m)
+	}
+	onDemand := autoscale.OnDemand(svc)
+	switch {
+	case p.GetMin() > 0:
+		c = c.but(max(c.replicas, p.GetMin()), "the minimum is %d", p.GetMin())
+	case demanded:
+	case !onDemand && p.GetMetric() == nil: // as after a rollback to a spec without ports
+		c = choice{1, "nothing would start it again from zero"}
+	case current == 0 && onDemand:
+		c = choice{0, "a connection will start a replica"}
+	case current == 0:
+	case !onDemand:
+		c = choice{0, "the metric is 0"}
+	case l.idle > 0 && l.idle == l.ready+l.unready:
+		c = choice{0, "it gets no connections"}
+	default:
+		c = c.but(1, "one replica stays until it is known to get no connections")
+	}
+	return c.but(min(c.replicas, p.GetMax()), "the maximum is %d", p.GetMax()), measured
+}
+
+// isDemand reports whether a measurement keeps a service from going to zero. A process
+// uses some CPU and memory without any work, so those count only beyond one replica.
+func isDemand(m *autoscalepb.Measurement) bool {
+	if m.GetName() == autoscale.Metric || m.GetErr() != "" {
+		return m.GetReplicas() > 0
+	}
+	return m.GetReplicas() > 1
+}
+
+// explain says what a measurement calls for.
+func explain(m *autoscalepb.Measurement) string {
+	if m.GetErr() != "" {
+		return fmt.Sprintf("%s unknown: %s", m.GetName(), m.GetErr())
+	}
+	detail := "target " + autoscale.Amount(m.GetName(), m.GetTarget())
+	if m.GetName() == autoscale.Metric {
+		detail += " per replica"
+	}
+	if m.GetMissing() > 0 {
+		detail += fmt.Sprintf(", %d not measured", m.GetMissing())
+	}
+	if m.GetUnready() > 0 {
+		detail += fmt.Sprintf(", %d not ready", m.GetUnready())
+	}
+	return fmt.Sprintf("%s at %s (%s) calls for %d", m.GetName(), autoscale.Amount(m.GetName(), m.GetValue()), detail, m.GetReplicas())
+}

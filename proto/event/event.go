@@ -4,6 +4,7 @@ package event
 
 import (
 	"maps"
+	"strings"
 
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
@@ -35,7 +36,20 @@ const (
 	Destroy = "destroy"
 	// Die is the end of a task, whatever its cause.
 	Die = "die"
+	// Drop counts events of a node that were not recorded.
+	Drop = "drop"
 )
+
+// Reportable reports whether a node may note an action. None of these is derived from a
+// change of a task, so a node cannot make up what looks like the managers' word.
+func Reportable(action string) bool {
+	switch verb, _, _ := strings.Cut(action, ":"); verb {
+	case "archive-path", "attach", "debug", "detach", "exec_detach", "exec_die", "exec_start", "extract-to-dir",
+		"kill", "pause", "port-forward", "top", "unpause":
+		return true
+	}
+	return false
+}
 
 // ExitCode is the attribute of Die that holds the task's exit status, if it has one.
 const ExitCode = "exitCode"

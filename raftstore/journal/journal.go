@@ -5,7 +5,6 @@ package journal
 import (
 	"slices"
 	"sync"
-	"time"
 
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
@@ -14,9 +13,6 @@ import (
 const (
 	// MaxEvents bounds their number.
 	MaxEvents = 32 << 10
-	// MaxAge bounds the time between an event and the newest one. A block goes when
-	// all of its events are older.
-	MaxAge = 7 * 24 * time.Hour
 	// maxBytes bounds the compressed blocks.
 	maxBytes = 2 << 20
 )
@@ -60,7 +56,6 @@ func (j *Journal) Append(events ...*eventspb.Event) {
 		if len(j.view.recent) >= 2*blockEvents {
 			j.seal()
 		}
-		j.expire(e.GetTime().AsTime().Add(-MaxAge))
 	}
 	j.wake()
 }
@@ -87,24 +82,6 @@ func (j *Journal) seal() {
 	v.blocks = append(slices.Clip(v.blocks), compress(v.recent[:blockEvents]))
 	v.recent = slices.Clone(v.recent[blockEvents:])
 	for (len(v.blocks)+2)*blockEvents > MaxEvents || size(v.blocks) > maxBytes {
-		j.dropBlock()
+		*v = v.withoutOldestBlock()
 	}
-}
-
-// expire drops the events before a time.
-func (j *Journal) expire(before time.Time) {
-	v := &j.view
-	for len(v.blocks) > 0 && v.blocks[0].GetTime().AsTime().Before(before) {
-		j.dropBlock()
-	}
-	for len(v.blocks) == 0 && v.recent[0].GetTime().AsTime().Before(before) {
-		v.gap = &eventspb.Gap{Through: v.recent[0].GetPosition(), Time: v.recent[0].GetTime()}
-		v.recent = v.recent[1:]
-	}
-}
-
-func (j *Journal) dropBlock() {
-	v := &j.view
-	v.gap = &eventspb.Gap{Through: v.blocks[0].GetLast(), Time: v.blocks[0].GetTime()}
-	v.blocks = v.blocks[1:]
 }

@@ -1,8 +1,10 @@
 package journal
 
 import (
+	"cmp"
 	"slices"
 	"sort"
+	"time"
 
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
@@ -13,7 +15,7 @@ import (
 type View struct {
 	gap    *eventspb.Gap
 	blocks []*eventspb.Block
-	recent []*eventspb.Event // holds the newest event, if there ever was one
+	recent []*eventspb.Event
 }
 
 // Saved returns the view as snapshots hold it.
@@ -21,12 +23,29 @@ func (v View) Saved() *eventspb.Journal {
 	return &eventspb.Journal{Gap: v.gap, Blocks: v.blocks, Recent: v.recent}
 }
 
-// Last returns the position of the newest event; index 0 if there is none.
+// Last returns the position of the newest event, kept or not; index 0 if there was none.
 func (v View) Last() *eventspb.Position {
 	if len(v.recent) == 0 {
-		return new(eventspb.Position)
+		return cmp.Or(v.gap.GetThrough(), new(eventspb.Position))
 	}
 	return v.recent[len(v.recent)-1].GetPosition()
+}
+
+// Since returns the view as if the events before a time had been dropped. A block stays
+// whole as long as any of its events does.
+func (v View) Since(t time.Time) View {
+	for len(v.blocks) > 0 && v.blocks[0].GetTime().AsTime().Before(t) {
+		v = v.withoutOldestBlock()
+	}
+	for len(v.blocks) == 0 && len(v.recent) > 0 && v.recent[0].GetTime().AsTime().Before(t) {
+		v.gap, v.recent = &eventspb.Gap{Through: v.recent[0].GetPosition(), Time: v.recent[0].GetTime()}, v.recent[1:]
+	}
+	return v
+}
+
+func (v View) withoutOldestBlock() View {
+	v.gap, v.blocks = &eventspb.Gap{Through: v.blocks[0].GetLast(), Time: v.blocks[0].GetTime()}, v.blocks[1:]
+	return v
 }
 
 // After returns the next events after a position, at most 256, and none only at the

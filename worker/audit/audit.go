@@ -52,6 +52,7 @@ func New(ask Ask, log *slog.Logger) *Recorder {
 
 // Record notes that the caller of ctx did something to a task. It never blocks. Action
 // and attributes are shown to whoever reads events, so they must hold no credential.
+// The action must be [event.Reportable].
 // The attribute "at" is added: the event's own time is when it reached the leader.
 func (r *Recorder) Record(ctx context.Context, taskID, action string, attributes map[string]string) {
 	n := &eventspb.Note{
@@ -60,6 +61,9 @@ func (r *Recorder) Record(ctx context.Context, taskID, action string, attributes
 	}
 	maps.Copy(n.Attributes, attributes)
 	event.BoundNote(n)
+	// The queue does not outlive the daemon; its log does.
+	r.log.InfoContext(ctx, "a user acted on a task", "task", taskID, "action", n.GetAction(),
+		"user", n.GetOrigin().GetUser(), "from_node", n.GetOrigin().GetNodeId(), "attributes", n.GetAttributes())
 	select {
 	case r.queue <- n:
 	default:

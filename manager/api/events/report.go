@@ -10,12 +10,13 @@ import (
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/proto/id"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
 // ReportEvents records the notes of a node about its own tasks. It counts all others
-// as dropped and does not refuse them: a task may be deleted while its note is on the way.
+// as dropped and does not refuse them, which would lose the rest of the report.
 func (s *Server) ReportEvents(ctx context.Context, r *eventspb.ReportEventsRequest) (*eventspb.ReportEventsResponse, error) {
 	nodeID, err := call.Node(ctx)
 	if err != nil {
@@ -39,7 +40,8 @@ func (s *Server) ReportEvents(ctx context.Context, r *eventspb.ReportEventsReque
 func admit(st *state.State, nodeID string, r *eventspb.ReportEventsRequest) (changes []*raftpb.Change) {
 	dropped := uint64(r.GetDropped())
 	for _, n := range r.GetNotes() {
-		if t, _ := st.Task(n.GetId()); n.GetType() != event.Task || n.GetAction() == "" || t.GetNodeId() != nodeID {
+		t, exists := st.Task(n.GetId())
+		if n.GetType() != event.Task || !event.Reportable(n.GetAction()) || exists && t.GetNodeId() != nodeID {
 			dropped++
 			continue
 		}
@@ -47,13 +49,16 @@ func admit(st *state.State, nodeID string, r *eventspb.ReportEventsRequest) (cha
 			Type: event.Task, Id: n.GetId(), Action: n.GetAction(), Reason: n.GetReason(), Attributes: n.GetAttributes(),
 			Origin: &eventspb.Origin{User: n.GetOrigin().GetUser(), NodeId: n.GetOrigin().GetNodeId()},
 		}
+		if !exists { // deleted while the note was on its way: the node stands in for it
+			note.Type, note.Id, note.Reason = event.Node, nodeID, "in task "+id.Short(n.GetId())+", which is gone"
+		}
 		event.BoundNote(note)
 		changes = append(changes, state.Note(note))
 	}
 	if dropped > 0 {
 		changes = append(changes, state.Note(&eventspb.Note{
-			Type: event.Node, Id: nodeID, Action: "drop", Attributes: map[string]string{"count": strconv.FormatUint(dropped, 10)},
-			Reason: "events of this node were not recorded: its queue was full, or their tasks are gone",
+			Type: event.Node, Id: nodeID, Action: event.Drop, Attributes: map[string]string{"count": strconv.FormatUint(dropped, 10)},
+			Reason: "events of this node were not recorded: its queue was full, or it may not report them",
 		}))
 	}
 	return changes

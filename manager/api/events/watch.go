@@ -13,6 +13,10 @@ import (
 	"github.com/muster/muster/raftstore/journal"
 )
 
+// MaxAge is how long events are shown. The journal itself drops none for its age: one
+// leader with a wrong clock would erase it on all managers.
+const MaxAge = 7 * 24 * time.Hour
+
 // leadPeriod is how often an idle stream checks that this manager still leads. One that
 // is cut off from the others would otherwise look like a cluster where nothing happens.
 const leadPeriod = time.Second
@@ -65,7 +69,7 @@ func (s *Server) newWatch(r *eventspb.WatchEventsRequest, send func(*eventspb.Wa
 	w := &watch{journal: s.Journal, request: r, filter: filter, send: send, cursor: new(eventspb.Position)}
 	switch {
 	case r.GetTail() > 0:
-		if w.cursor, err = s.Journal.View().Tail(r.GetTail(), w.match); err != nil {
+		if w.cursor, err = w.view().Tail(r.GetTail(), w.match); err != nil {
 			return nil, err
 		}
 	case r.GetAfter() == nil && r.GetSince() == nil && r.GetUntil() == nil && !r.GetNoFollow():
@@ -90,6 +94,8 @@ func checkRange(r *eventspb.WatchEventsRequest, lastIndex uint64) error {
 	}
 	return nil
 }
+
+func (w *watch) view() journal.View { return w.journal.View().Since(time.Now().Add(-MaxAge)) }
 
 // timeLeft is how much longer new events are wanted.
 func (w *watch) timeLeft() time.Duration {
@@ -119,11 +125,13 @@ const maxSkipped = 1000
 // so that a client that does not read keeps no more than one response in memory.
 func (w *watch) catchUp() error {
 	for last := w.journal.View().Last(); event.Before(w.cursor, last); {
-		events, gap, err := w.journal.View().After(w.cursor)
-		if err != nil || len(events) == 0 {
+		events, gap, err := w.view().After(w.cursor)
+		if err != nil || len(events) == 0 && gap == nil {
 			return err
 		}
-		w.cursor = events[len(events)-1].GetPosition()
+		if w.cursor = gap.GetThrough(); len(events) > 0 {
+			w.cursor = events[len(events)-1].GetPosition()
+		}
 		resp := &eventspb.WatchEventsResponse{Cursor: w.cursor}
 		if gap != nil && !w.tooEarly(gap.GetTime()) {
 			resp.Gap = gap

@@ -78,7 +78,7 @@ func number[T int32 | uint32 | uint64](n T) string { return strconv.FormatInt(in
 
 // missing returns the elements of list whose key no element of from has.
 func missing[T comparable](list, from []T, key func(T) string) []T {
-	if slices.Equal(list, from) {
+	if len(list) == 0 || slices.Equal(list, from) {
 		return nil
 	}
 	there := make(map[string]bool, len(from))

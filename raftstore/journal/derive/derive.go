@@ -71,6 +71,8 @@ func (d *diff) compare(o object) {
 		compareBy(d, o.id, (*state.State).Task, taskEvents)
 	case state.KindVolume:
 		compareBy(d, o.id, (*state.State).Volume, volumeEvents)
+	default: // a kind without a rule of its own must not change unseen
+		d.add(subject{kind: string(o.kind), id: o.id}, event.Update, "", nil)
 	}
 }
 

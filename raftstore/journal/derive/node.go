@@ -7,7 +7,6 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
-	"github.com/muster/muster/proto/image"
 )
 
 func nodeSubject(n *clusterpb.Node) subject {
@@ -25,9 +24,7 @@ func nodeEvents(d *diff, old, now *clusterpb.Node) {
 	default:
 		d.update(s, whyNodeChanged(old, now), nodeChanges(old, now))
 	}
-	imageEvents(d, old, now)
-	heldVolumeEvents(d, s.id, event.Create, now, old)
-	heldVolumeEvents(d, s.id, event.Destroy, old, now)
+	inventoryEvents(d, old, now)
 }
 
 func nodeChanges(old, now *clusterpb.Node) attributes {
@@ -56,25 +53,4 @@ func whyNodeChanged(old, now *clusterpb.Node) string {
 		return slices.Concat(n.GetDescription().GetTroubles(), n.GetDescription().GetWarnings())
 	}
 	return strings.Join(missing(troubles(now), troubles(old), func(s string) string { return s }), "; ")
-}
-
-func imageEvents(d *diff, old, now *clusterpb.Node) {
-	key := func(i *clusterpb.NodeImage) string { return i.GetName() + "@" + i.GetDigest() }
-	add := func(i *clusterpb.NodeImage, action string) {
-		d.add(subject{kind: event.Image, id: i.GetDigest(), name: image.Familiar(i.GetName()), nodeID: now.GetId()}, action, "", nil)
-	}
-	for _, i := range missing(old.GetImages(), now.GetImages(), key) {
-		if slices.ContainsFunc(now.GetImages(), func(left *clusterpb.NodeImage) bool { return left.GetDigest() == i.GetDigest() }) {
-			add(i, "untag")
-		} else {
-			add(i, "delete")
-		}
-	}
-	for _, i := range missing(now.GetImages(), old.GetImages(), key) {
-		if image.Given(i) {
-			add(i, "load")
-		} else {
-			add(i, "pull")
-		}
-	}
 }

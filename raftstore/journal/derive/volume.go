@@ -3,7 +3,6 @@ package derive
 import (
 	"cmp"
 	"maps"
-	"slices"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
@@ -11,14 +10,14 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-func volumeSubject(v *clusterpb.VolumeSpec, nodeID string) subject {
-	return subject{kind: event.Volume, id: v.GetName(), name: v.GetName(), labels: v.GetLabels(), nodeID: nodeID}
+func volumeSubject(v *clusterpb.VolumeSpec) subject {
+	return subject{kind: event.Volume, id: v.GetName(), name: v.GetName(), labels: v.GetLabels()}
 }
 
 // volumeEvents tells what users did to a volume. One that a service made has no object
 // until somebody changes, moves or removes it.
 func volumeEvents(d *diff, old, now *clusterpb.Volume) {
-	s := volumeSubject(cmp.Or(now, old).GetSpec(), "")
+	s := volumeSubject(cmp.Or(now, old).GetSpec())
 	switch move := now.GetMove(); {
 	case now == nil || now.GetRemoved():
 		if !old.GetRemoved() {
@@ -35,16 +34,5 @@ func volumeEvents(d *diff, old, now *clusterpb.Volume) {
 			a.changed([]string{"labels"})
 		}
 		d.update(s, "", a)
-	}
-}
-
-// heldVolumeEvents adds an event of each volume that one version of a node has on its
-// disk and the other has not.
-func heldVolumeEvents(d *diff, nodeID, action string, with, without *clusterpb.Node) {
-	held := func(n *clusterpb.Node) []*clusterpb.NodeVolume {
-		return slices.DeleteFunc(slices.Clone(n.GetVolumes()), func(v *clusterpb.NodeVolume) bool { return v.GetTransfer() != nil })
-	}
-	for _, v := range missing(held(with), held(without), func(v *clusterpb.NodeVolume) string { return v.GetSpec().GetName() }) {
-		d.add(volumeSubject(v.GetSpec(), nodeID), action, "", nil)
 	}
 }

@@ -1,0 +1,58 @@
+package raftstore_test
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// TestEventsSurviveASnapshot: a member that starts from a snapshot has the same events
+// as one that applied every entry, however the entries were batched.
+func TestEventsSurviveASnapshot(t *testing.T) {
+	var log []*raft.Log
+	for i := range uint64(800) {
+		log = append(log, entry(t, i+1, state.CreateTask(&clusterpb.Task{Id: fmt.Sprint("t", i)})))
+	}
+	whole, restored := raftstore.NewFSM(), raftstore.NewFSM()
+	whole.ApplyBatch(log[:600])
+	if err := restored.Restore(io.NopCloser(bytes.NewReader(persist(t, whole)))); err != nil {
+		t.Fatal(err)
+	}
+	whole.ApplyBatch(log[600:])
+	for _, l := range log[600:] {
+		restored.Apply(l)
+	}
+	got := persist(t, restored)
+	_, events, err := state.ReadSnapshotWithEvents(bytes.NewReader(got))
+	if err != nil || len(events.GetBlocks()) != 2 || !bytes.Equal(got, persist(t, whole)) {
+		t.Errorf("the snapshots differ, or hold %d blocks of events and not 2 (%v)", len(events.GetBlocks()), err)
+	}
+}
+
+type memorySink struct {
+	raft.SnapshotSink
+	data bytes.Buffer
+}
+
+func (s *memorySink) Write(p []byte) (int, error) { return s.data.Write(p) }
+func (*memorySink) Close() error                  { return nil }
+
+func persist(t *testing.T, f *raftstore.FSM) []byte {
+	t.Helper()
+	var sink memorySink
+	s, err := f.Snapshot()
+	if err == nil {
+		err = s.Persist(&sink)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return sink.data.Bytes()
+}

@@ -1,0 +1,88 @@
+package derive_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/journal/derive"
+	"github.com/muster/muster/raftstore/state"
+	"github.com/muster/muster/raftstore/storetest"
+)
+
+// TestEvents follows one state through what the command line cannot bring about at
+// will. integration/scripts/events.txtar has the rest.
+func TestEvents(t *testing.T) {
+	task := func(name, predecessor string) *raftpb.Change {
+		return state.CreateTask(&clusterpb.Task{
+			Id: name, NodeId: "n", Predecessor: predecessor, Desired: lifecycle.Running,
+			Spec: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Image: "app"}}},
+		})
+	}
+	type status = clusterpb.TaskStatus
+	observe := func(s *status) *raftpb.Change { return state.ObserveTask("t", s) }
+	images := func(list ...*clusterpb.NodeImage) *raftpb.Change {
+		return state.ObserveNode(&raftpb.ObserveNode{Id: "n", Images: &raftpb.NodeImages{Images: list}})
+	}
+	note := func(about string, ifChanged bool) *raftpb.Change {
+		return state.Note(&eventspb.Note{Type: event.Task, Id: about, Action: "noted", IfChanged: ifChanged})
+	}
+	loaded := &clusterpb.NodeImage{Name: "a:1", Digest: "d", Loaded: true, TaggedAt: 1}
+	st := storetest.State(t, state.CreateCluster(&raftpb.CreateCluster{Id: "c"}),
+		state.PutNode(&raftpb.PutNode{Id: "n", Role: clusterpb.NodeRole_NODE_ROLE_WORKER}))
+	expect := func(want string, changes ...*raftpb.Change) {
+		t.Helper()
+		cmd := &raftpb.Command{ProposedAt: timestamppb.New(st.Time), Changes: changes}
+		next, out := st.Apply(st.Index+1, cmd)
+		var got []string
+		for _, e := range derive.Events(st, next, cmd, out) {
+			got = append(got, strings.Join(strings.Fields(strings.ReplaceAll(fmt.Sprintln(e.GetAction(), e.GetAttributes(), e.GetReason()), "map[]", "")), " "))
+		}
+		if st = next; strings.Join(got, "; ") != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	expect("", task("t", ""), note("t", false), task("", "")) // refused
+	expect("create; noted", task("t", ""), note("t", true))
+	expect("", task("t", ""), note("t", true)) // skipped
+	expect("noted", note("t", false), note("gone", false))
+	expect("preparing", observe(&status{State: lifecycle.Accepted}), observe(&status{State: lifecycle.Preparing}))
+	expect("", observe(&status{State: lifecycle.Preparing, Message: "pulling 42 %"}))
+	expect("health_status: healthy; start", observe(&status{State: lifecycle.Running, Health: &clusterpb.HealthStatus{State: clusterpb.HealthStatus_STATE_HEALTHY}}))
+	expect("readiness: unready busy", observe(&status{State: lifecycle.Running, Unready: true, Message: "busy"}))
+	expect("readiness: ready", observe(&status{State: lifecycle.Running}))
+	expect("oom; die map[exitCode:137 state:failed] out of memory", observe(&status{
+		State: lifecycle.Failed, Err: "out of memory",
+		Containers: []*clusterpb.ContainerStatus{{State: clusterpb.ContainerStatus_STATE_EXITED, ExitCode: 137, OomKilled: true}},
+	}))
+	expect("create replaces task t: out of memory; destroy", task("u", "t"), state.DeleteTask("t"))
+	expect("load; pull", images(loaded, &clusterpb.NodeImage{Name: "a:2", Digest: "d"}))
+	expect("untag", images(loaded))
+	expect("delete", images())
+	expect(strings.Repeat("load; ", 50)+"drop map[count:10] too many images and volumes changed at once", images(slices.Repeat([]*clusterpb.NodeImage{loaded}, 60)...))
+	expect("remove; die map[state:orphaned] node n was removed", state.ForgetNode(st, "n", st.Time))
+
+	// Setting the clock back touches every object, and changes none that users see.
+	back := &raftpb.Command{ProposedAt: timestamppb.New(st.Time.Add(-time.Hour)), Changes: []*raftpb.Change{state.SetClock()}}
+	next, out := st.Apply(st.Index+1, back)
+	if events := derive.Events(st, next, back, out); len(out.Touched) == 0 || len(events) > 0 {
+		t.Errorf("the clock touched %v and caused %v", out.Touched, events)
+	}
+}
+
+func TestKindWithoutARule(t *testing.T) {
+	st := state.NewState()
+	events := derive.Events(st, st, nil, state.Outcome{Touched: []state.Ref{{Kind: "gadget", ID: "g"}}})
+	if len(events) != 1 || events[0].GetType() != "gadget" || events[0].GetId() != "g" {
+		t.Errorf("events: %v", events)
+	}
+}

@@ -52,6 +52,13 @@ var optional = map[string]string{
 	"ListStatsRequest.window":               "the last two samples",
 	"MoveNodeRequest.remote_addr":           "a manager that the node knows",
 	"PullImageRequest.registry_auth":        "no login",
+	"ListItemsRequest.kinds":                "every kind",
+	"ListItemsRequest.node_id":              "every node",
+	"ReportEventsRequest.notes":             "only a count of dropped ones",
+	"WatchEventsRequest.after":              "no position to resume at",
+	"WatchEventsRequest.filters":            "all events",
+	"WatchEventsRequest.since":              "no earliest time",
+	"WatchEventsRequest.until":              "no end",
 	"RunServiceRequest.args":                "the job's own",
 	"SetAutoscaleRequest.policy":            "autoscaling is switched off",
 }

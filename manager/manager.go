@@ -12,9 +12,11 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/dispatcher"
+	"github.com/muster/muster/dispatcher/plan"
 	"github.com/muster/muster/manager/api"
 	"github.com/muster/muster/manager/api/events"
 	"github.com/muster/muster/manager/api/service"
+	"github.com/muster/muster/manager/api/system"
 	"github.com/muster/muster/manager/autoscale"
 	"github.com/muster/muster/manager/ca"
 	"github.com/muster/muster/manager/control"
@@ -33,6 +35,7 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 	logspb "github.com/muster/muster/proto/logs/v1"
 	memberpb "github.com/muster/muster/proto/member/v1"
+	systempb "github.com/muster/muster/proto/system/v1"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -104,6 +107,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	})
 	users.Register(s)
 	eventspb.RegisterEventServiceServer(s, &events.Server{Store: m.cfg.Store, Journal: m.cfg.Store.Events})
+	systempb.RegisterSystemServiceServer(s, &system.Server{Store: m.cfg.Store, Node: m.cfg.Node, NamedImages: namedImages})
 	controlpb.RegisterLogServiceServer(s, m.broker)
 	logspb.RegisterLogsServiceServer(s, m.broker)
 	capb.RegisterCAServiceServer(s, ca.NewService(caState{m.cfg.Store}, m.cfg.Log.With("part", "ca")))
@@ -115,6 +119,8 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 func preview(st *state.State, svc, next *clusterpb.Service) []*controlpb.PlannedSlot {
 	return update.Preview(svc, next, slices.Collect(st.TasksOf(svc.GetId())), st)
 }
+
+func namedImages(st *state.State) map[string]bool { return plan.NamedImages(st) }
 
 func tally(st *state.State, svc *clusterpb.Service) (desired, completed uint32) {
 	return slot.Tally(svc, st.TasksOf(svc.GetId()), st)

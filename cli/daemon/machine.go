@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/internal/histogram"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/worker/describe"
+	"github.com/muster/muster/worker/diskusage"
 	"github.com/muster/muster/worker/executor/containerd"
 	"github.com/muster/muster/worker/files"
 	"github.com/muster/muster/worker/logship"
@@ -70,6 +71,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		Meter:    meter.New(r.cfg.CgroupParent),
 		Volumes:  kept,
 		Logs:     logs,
+		Disk:     diskusage.Server{Images: r.images, Volumes: kept, StateDir: r.cfg.StateDir},
 		Describe: r.describe,
 		Troubles: trouble.New(r.log.With("part", "trouble"), r.checks(plane, names, x, logs)...),
 		Run:      func(ctx context.Context) error { return r.runChildren(ctx, names, logs) },

@@ -43,3 +43,25 @@ func GivenElsewhere(v View, nodeID, digest string) bool {
 	}
 	return elsewhere
 }
+
+// NamedImages returns a set that holds the digest of every image with ImageUsers.
+func NamedImages(v View) map[string]bool {
+	services := make(map[string]struct{})
+	for t := range v.Tasks() {
+		services[t.GetServiceId()] = struct{}{}
+	}
+	for svc := range v.Services() {
+		services[svc.GetId()] = struct{}{}
+	}
+	n := new(named).next(v, services)
+	digests := make(map[string]bool)
+	for digest := range n.count { // also what no node has reported yet
+		digests[digest] = true
+	}
+	for digest, s := range takeStock(v, n) {
+		if s.named {
+			digests[digest] = true
+		}
+	}
+	return digests
+}

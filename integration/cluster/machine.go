@@ -16,6 +16,7 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/worker/describe"
+	"github.com/muster/muster/worker/diskusage"
 	"github.com/muster/muster/worker/executor/executortest"
 	"github.com/muster/muster/worker/trouble"
 	"github.com/muster/muster/worker/volumes"
@@ -43,6 +44,7 @@ func (l *life) machine(applied, named func(index uint64)) (*node.Machine, error)
 		Inside:   executortest.Inside{Fake: n.Runtime, Dir: filepath.Join(n.dir, "containers")},
 		Traffic:  n.Kernel.traffic,
 		Volumes:  kept,
+		Disk:     diskusage.Server{Volumes: kept, StateDir: n.dir},
 		Logs:     journal{n},
 		Describe: l.describeMachine,
 		Troubles: trouble.New(slog.New(slog.DiscardHandler)),

@@ -14,10 +14,12 @@ import (
 	"github.com/muster/muster/proto/call"
 	_ "github.com/muster/muster/proto/control/v1"
 	_ "github.com/muster/muster/proto/dispatch/v1"
+	_ "github.com/muster/muster/proto/events/v1"
 	_ "github.com/muster/muster/proto/logs/v1"
 	_ "github.com/muster/muster/proto/member/v1"
 	_ "github.com/muster/muster/proto/node/v1"
 	_ "github.com/muster/muster/proto/stats/v1"
+	_ "github.com/muster/muster/proto/system/v1"
 	_ "github.com/muster/muster/proto/why/v1"
 )
 

@@ -19,6 +19,7 @@ import (
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/worker"
 	"github.com/muster/muster/worker/describe"
+	"github.com/muster/muster/worker/diskusage"
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/stats"
 	"github.com/muster/muster/worker/trouble"
@@ -160,6 +161,8 @@ type Machine struct {
 	DNSStats  func() dns.Stats
 	// Volumes are what outlives tasks.
 	Volumes *volumes.Store
+	// Disk tells what takes space.
+	Disk diskusage.Server
 	// Logs are the logs of the node's tasks; nil when it keeps none.
 	Logs worker.Logs
 	// Troubles finds out what keeps the machine from its work.

@@ -15,6 +15,7 @@ import (
 	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
 	"github.com/muster/muster/proto/call"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	systempb "github.com/muster/muster/proto/system/v1"
 	"github.com/muster/muster/worker/volumes"
 )
 
@@ -93,6 +94,7 @@ func (m *member) server(limits []grpc.ServerOption) *grpc.Server {
 	nodepb.RegisterPeerServiceServer(s, m.node.cfg.Content)
 	autoscalepb.RegisterTrafficServiceServer(s, trafficServer{machine: m.machine})
 	nodepb.RegisterVolumeDataServiceServer(s, volumes.Server{Store: m.machine.Volumes})
+	systempb.RegisterDiskServiceServer(s, m.machine.Disk)
 	if m.manager != nil {
 		m.manager.Register(s)
 	}

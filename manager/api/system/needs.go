@@ -1,0 +1,114 @@
+package system
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/image"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
+	systempb "github.com/muster/muster/proto/system/v1"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// needs says which images, volumes and networks of one state must stay. Nothing else
+// is ever pruned.
+type needs struct {
+	state                     *state.State
+	images, volumes, networks map[string]bool // by id
+	mounted                   map[string][]*clusterpb.Task
+}
+
+func needsOf(st *state.State, namedImages map[string]bool) *needs {
+	n := &needs{
+		state: st, mounted: state.VolumeTasks(st),
+		images: make(map[string]bool), volumes: make(map[string]bool), networks: map[string]bool{network.Ingress: true},
+	}
+	maps.Copy(n.images, namedImages)
+	for node := range st.Nodes() {
+		for _, i := range node.GetImages() {
+			// The original cannot be removed now, and copies are kept for just this case.
+			if image.Given(i) && !lifecycle.Connected(node) {
+				n.images[i.GetDigest()] = true
+			}
+		}
+	}
+	for name := range st.VolumeUsers() {
+		n.volumes[name] = true
+	}
+	for svc := range st.Services() {
+		n.addSpec(svc, svc.GetSpec())
+		for _, earlier := range svc.GetHistory() {
+			n.addSpec(svc, earlier.GetSpec())
+		}
+	}
+	return n
+}
+
+// addSpec adds the networks and volumes that a service would use with this spec.
+func (n *needs) addSpec(svc *clusterpb.Service, s *clusterpb.ServiceSpec) {
+	for _, a := range s.GetTask().GetNetworks() {
+		if named, ok := n.state.NetworkByName(a.GetNetwork()); ok {
+			n.networks[named.GetId()] = true
+		}
+	}
+	rolledBack := &clusterpb.Service{Id: svc.GetId(), Spec: s, Autoscale: svc.GetAutoscale()}
+	for t := range spec.NextTasks(rolledBack, n.state.TasksOf(svc.GetId()), n.state.Nodes()) {
+		node, _ := n.state.Node(cmp.Or(t.GetNodeId(), t.GetSlotNodeId()))
+		for _, name := range spec.VolumesOf(t, node) {
+			n.volumes[name] = true
+		}
+	}
+}
+
+func (n *needs) unused(kind systempb.Kind, itemID string) bool {
+	switch kind {
+	case systempb.Kind_KIND_IMAGE:
+		return !n.images[itemID]
+	case systempb.Kind_KIND_VOLUME:
+		v, _ := n.state.Volume(itemID)
+		return !n.volumes[itemID] && !volume.Moving(v.GetMove())
+	case systempb.Kind_KIND_NETWORK:
+		return !n.networks[itemID] && !n.hasTasks(itemID)
+	default:
+		return false
+	}
+}
+
+func (n *needs) hasTasks(networkID string) bool {
+	for range n.state.TasksIn(networkID) {
+		return true
+	}
+	return false
+}
+
+// complete adds to an item of a node, or of none, what only the state knows.
+func (n *needs) complete(item *systempb.Item, node *clusterpb.Node) {
+	item.NodeId, item.NodeName = node.GetId(), hostname(node)
+	container, _, ownVolume := strings.Cut(item.GetId(), "/")
+	switch kind := item.GetKind(); {
+	case kind == systempb.Kind_KIND_CONTAINER || kind == systempb.Kind_KIND_LOG || ownVolume:
+		if t, ok := n.state.Task(pod.TaskID(container)); ok {
+			item.Names, item.CreatedAt, item.Active = []string{pod.ShortName(t)}, t.GetCreatedAt(), !lifecycle.Ended(t.GetStatus().GetState())
+		}
+		item.Unused = false // it goes with its task
+		return
+	case kind == systempb.Kind_KIND_VOLUME:
+		recorded, _ := n.state.Volume(item.GetId())
+		held := volume.On(node, item.GetId())
+		item.Names, item.Labels = []string{item.GetId()}, cmp.Or(recorded.GetSpec(), held.GetSpec()).GetLabels()
+		item.CreatedAt = cmp.Or(recorded.GetCreatedAt(), held.GetCreatedAt())
+		item.Active = slices.ContainsFunc(n.mounted[item.GetId()], func(t *clusterpb.Task) bool { return t.GetNodeId() == node.GetId() })
+	case kind == systempb.Kind_KIND_NETWORK:
+		nw, _ := n.state.Network(item.GetId())
+		item.Names, item.Labels, item.CreatedAt = []string{nw.GetSpec().GetName()}, nw.GetSpec().GetLabels(), nw.GetCreatedAt()
+		item.Active = n.hasTasks(item.GetId())
+	}
+	item.Unused = !item.GetActive() && n.unused(item.GetKind(), item.GetId())
+}

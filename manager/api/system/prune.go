@@ -1,0 +1,101 @@
+package system
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/manager/api/once"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/image"
+	"github.com/muster/muster/proto/lifecycle"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	systempb "github.com/muster/muster/proto/system/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// PruneItem removes an item that is unused now, whatever it was when it was listed.
+func (s *Server) PruneItem(ctx context.Context, r *systempb.PruneItemRequest) (*systempb.PruneItemResponse, error) {
+	var err error
+	switch r.GetKind() {
+	case systempb.Kind_KIND_IMAGE:
+		err = s.pruneImage(ctx, r)
+	case systempb.Kind_KIND_VOLUME:
+		err = s.pruneObject(ctx, r, state.RemoveVolume(r.GetId()))
+	case systempb.Kind_KIND_NETWORK:
+		err = s.pruneObject(ctx, r, state.DeleteNetwork(r.GetId()))
+	default:
+		err = fmt.Errorf("kind %s: only images, volumes and networks are pruned: %w", r.GetKind(), errdefs.ErrInvalidArgument)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &systempb.PruneItemResponse{}, nil
+}
+
+func (s *Server) checkUnused(st *state.State, r *systempb.PruneItemRequest) error {
+	if !needsOf(st, s.NamedImages(st)).unused(r.GetKind(), r.GetId()) {
+		return fmt.Errorf("%s is in use, or kept for a rollback: %w", text.Quote(r.GetId()), errdefs.ErrFailedPrecondition)
+	}
+	if r.GetKind() != systempb.Kind_KIND_IMAGE || r.GetTagged() {
+		return nil
+	}
+	for n := range st.Nodes() {
+		for _, i := range n.GetImages() {
+			if i.GetDigest() == r.GetId() && image.HasTag(i.GetName()) {
+				return fmt.Errorf("it is tagged %s on node %s: %w", image.Familiar(i.GetName()), hostname(n), errdefs.ErrFailedPrecondition)
+			}
+		}
+	}
+	return nil
+}
+
+// pruneObject proposes a removal. The state machine refuses it if a spec has named the
+// object in the meantime.
+func (s *Server) pruneObject(ctx context.Context, r *systempb.PruneItemRequest, removal *raftpb.Change) error {
+	_, err := once.Write[string]{
+		Decide: func(st *state.State) (*raftpb.Change, error) { return removal, s.checkUnused(st, r) },
+		Answer: once.ID,
+	}.Do(ctx, s.Store)
+	return err
+}
+
+func (s *Server) pruneImage(ctx context.Context, r *systempb.PruneItemRequest) error {
+	nodes := holders(s.Store.State(), r.GetId())
+	if len(nodes) == 0 {
+		return fmt.Errorf("no connected node has image %s: %w", text.Quote(r.GetId()), errdefs.ErrNotFound)
+	}
+	for _, n := range nodes {
+		if err := s.checkUnused(s.Store.State(), r); err != nil {
+			return err
+		}
+		err := s.ask(ctx, n, func(ctx context.Context, disk systempb.DiskServiceClient) error {
+			_, err := disk.DeleteImage(ctx, &systempb.DeleteImageRequest{Digest: r.GetId()})
+			return err
+		})
+		if err != nil && !errdefs.IsNotFound(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// holders returns the connected nodes that have an image. Those on which it was loaded
+// come first: as long as they have it, a copy that is removed is fetched again.
+func holders(st *state.State, digest string) []*clusterpb.Node {
+	var originals, copies []*clusterpb.Node
+	for n := range st.Nodes() {
+		held := slices.DeleteFunc(slices.Clone(n.GetImages()), func(i *clusterpb.NodeImage) bool { return i.GetDigest() != digest })
+		switch {
+		case len(held) == 0 || !lifecycle.Connected(n):
+		case slices.ContainsFunc(held, image.Given):
+			originals = append(originals, n)
+		default:
+			copies = append(copies, n)
+		}
+	}
+	return append(originals, copies...)
+}

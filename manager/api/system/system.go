@@ -1,0 +1,54 @@
+// Package system lists what the cluster keeps on its nodes, and removes what no service
+// needs now or after a rollback.
+package system
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/manager/api/once"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	systempb "github.com/muster/muster/proto/system/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// nodeTimeout bounds a call to one node, which may have to walk large volumes.
+const nodeTimeout = 2 * time.Minute
+
+// Server implements SystemService.
+type Server struct {
+	systempb.UnimplementedSystemServiceServer
+
+	Store once.Store
+	// Node opens a connection to the control port of a node.
+	Node func(id, addr string) (*grpc.ClientConn, error)
+	// NamedImages returns the digests of the images that specs, their histories or tasks name.
+	NamedImages func(*state.State) map[string]bool
+}
+
+var _ systempb.SystemServiceServer = (*Server)(nil)
+
+// ask makes calls to the DiskService of a node. Its error names the node.
+func (s *Server) ask(ctx context.Context, n *clusterpb.Node, calls func(context.Context, systempb.DiskServiceClient) error) error {
+	if !lifecycle.Connected(n) {
+		return fmt.Errorf("node %s is not connected", hostname(n))
+	}
+	conn, err := s.Node(n.GetId(), n.GetDescription().GetControlAddr())
+	if err == nil {
+		defer conn.Close()
+		ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
+		defer cancel()
+		err = calls(ctx, systempb.NewDiskServiceClient(conn))
+	}
+	if err != nil {
+		return fmt.Errorf("node %s: %w", hostname(n), err)
+	}
+	return nil
+}
+
+func hostname(n *clusterpb.Node) string { return cmp.Or(n.GetDescription().GetHostname(), n.GetId()) }

@@ -1,0 +1,134 @@
+// Package diskusage tells the leader what takes space on this node, and removes the images
+// that the leader has found unused.
+package diskusage
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/image"
+	systempb "github.com/muster/muster/proto/system/v1"
+	"github.com/muster/muster/worker/images"
+	"github.com/muster/muster/worker/tasklog"
+	"github.com/muster/muster/worker/volumes"
+)
+
+// maxItems is how many items go into one response.
+const maxItems = 100
+
+// Server implements DiskService.
+type Server struct {
+	systempb.UnimplementedDiskServiceServer
+
+	// Images is nil on a node without an image store.
+	Images  *images.Store
+	Volumes *volumes.Store
+	// StateDir holds the logs of tasks.
+	StateDir string
+}
+
+// MeasureItems lists the node's items of a kind, with their sizes.
+func (s Server) MeasureItems(r *systempb.MeasureItemsRequest, stream systempb.DiskService_MeasureItemsServer) error {
+	items, err := s.measure(stream.Context(), r.GetKind())
+	if err != nil {
+		return err
+	}
+	for part := range slices.Chunk(items, maxItems) {
+		if err := stream.Send(&systempb.MeasureItemsResponse{Items: part}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s Server) measure(ctx context.Context, kind systempb.Kind) ([]*systempb.Item, error) {
+	switch {
+	case kind == systempb.Kind_KIND_IMAGE && s.Images != nil:
+		return s.measureImages(ctx)
+	case kind == systempb.Kind_KIND_CONTAINER && s.Images != nil:
+		return s.measureContainers(ctx)
+	case kind == systempb.Kind_KIND_VOLUME:
+		return s.measureVolumes(ctx)
+	case kind == systempb.Kind_KIND_LOG:
+		return s.measureLogs(ctx)
+	}
+	return nil, nil
+}
+
+// measureImages returns one item for each content, however many names it has.
+func (s Server) measureImages(ctx context.Context) ([]*systempb.Item, error) {
+	records, view, err := s.Images.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	byDigest := make(map[string]*systempb.Item)
+	for _, record := range records {
+		i := view(record)
+		byDigest[i.GetDigest()] = &systempb.Item{
+			Kind: systempb.Kind_KIND_IMAGE, Id: i.GetDigest(), Names: append(byDigest[i.GetDigest()].GetNames(), image.Familiar(i.GetName())),
+			SizeBytes: i.GetSizeBytes(), CreatedAt: i.GetCreatedAt(), Labels: i.GetLabels(), Active: i.GetUsedBy() > 0,
+		}
+	}
+	return slices.Collect(maps.Values(byDigest)), nil
+}
+
+func (s Server) measureContainers(ctx context.Context) (items []*systempb.Item, err error) {
+	sizes, err := images.WritableLayers(ctx, s.Images)
+	for container, size := range sizes {
+		items = append(items, &systempb.Item{Kind: systempb.Kind_KIND_CONTAINER, Id: container, SizeBytes: size})
+	}
+	return items, err
+}
+
+func (s Server) measureVolumes(ctx context.Context) (items []*systempb.Item, err error) {
+	all, err := s.Volumes.Locations()
+	if err != nil {
+		return nil, fmt.Errorf("list volumes: %w", err)
+	}
+	for _, v := range all {
+		item := &systempb.Item{Kind: systempb.Kind_KIND_VOLUME, Id: v.ID}
+		if v.Path != "" {
+			if item.SizeBytes, err = usage(ctx, v.Path); err != nil {
+				return nil, err
+			}
+		}
+		items = append(items, item)
+	}
+	return items, nil
+}
+
+func (s Server) measureLogs(ctx context.Context) (items []*systempb.Item, err error) {
+	containers, err := tasklog.Tasks(s.StateDir)
+	if err != nil {
+		return nil, err
+	}
+	for _, container := range containers {
+		size, err := usage(ctx, filepath.Join(tasklog.Dir(s.StateDir), container))
+		if err != nil {
+			return nil, err
+		}
+		items = append(items, &systempb.Item{Kind: systempb.Kind_KIND_LOG, Id: container, SizeBytes: size})
+	}
+	return items, nil
+}
+
+// DeleteImage removes an image unless containers use it.
+func (s Server) DeleteImage(ctx context.Context, r *systempb.DeleteImageRequest) (*systempb.DeleteImageResponse, error) {
+	if s.Images == nil {
+		return nil, fmt.Errorf("this node keeps no images: %w", errdefs.ErrNotFound)
+	}
+	// The leader, who would be asked, is the caller and has just looked.
+	noUsers := func(context.Context, *dispatchpb.FindImageUsersRequest) (*dispatchpb.FindImageUsersResponse, error) {
+		return &dispatchpb.FindImageUsersResponse{}, nil
+	}
+	if _, err := s.Images.Remove(ctx, r.GetDigest(), false, noUsers); err != nil {
+		return nil, err
+	}
+	return &systempb.DeleteImageResponse{}, nil
+}

@@ -1,0 +1,41 @@
+package volumes
+
+import (
+	"path/filepath"
+
+	"github.com/muster/muster/proto/volume"
+)
+
+// Location says where the content of a volume is.
+type Location struct {
+	// ID is the volume's name, or TASK/MOUNT for a task's own volume.
+	ID string
+	// Path is empty if the content is on a device or a server, not on this disk.
+	Path string
+}
+
+// Locations lists the node's volumes, also those without a name.
+func (s *Store) Locations() (list []Location, err error) {
+	add := func(name string, v directory) {
+		if made, err := v.spec(); err == nil && volume.IsExternal(made) {
+			list = append(list, Location{ID: name})
+		} else if err == nil {
+			list = append(list, Location{ID: name, Path: v.data()})
+		}
+	}
+	held, err := s.Held()
+	if err != nil {
+		return nil, err
+	}
+	for _, v := range held {
+		add(v.GetSpec().GetName(), s.named(v.GetSpec().GetName()))
+	}
+	tasks, err := s.Tasks()
+	for _, taskID := range tasks {
+		mounts, _ := readDir(s.task(taskID)) // the task may have ended meanwhile
+		for _, m := range mounts {
+			add(taskID+"/"+m.Name(), directory(filepath.Join(s.task(taskID), m.Name(), ownDir)))
+		}
+	}
+	return list, err
+}

@@ -30,7 +30,7 @@ import (
 func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	root := command.Group("muster", "Run containers on a cluster",
 		swarm.New(env), node.New(env), service.New(env), network.New(env), file.NewSecret(env), file.NewConfig(env), volume.New(env), image.New(env),
-		logs.NewCommand(env), taskcmd.NewCommand(env), taskcmd.NewWaitCommand(env),
+		logs.NewCommand(env), taskcmd.NewCommand(env), taskcmd.NewWaitCommand(env), newInspectCommand(env),
 		system.New(env), system.NewEventsCommand(env), system.NewInfoCommand(env), newVersionCommand(env),
 		stats.New(env),
 	)

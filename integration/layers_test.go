@@ -90,6 +90,7 @@ const layers = `
 	PROTO < worker/* < worker/task, worker/executor/containerd < worker;
 	dispatcher/agent, ingress, ingress/dns/names < worker;
 	PROTO < worker/logship/driver, worker/tasklog < worker/logship < worker/*;
+	worker/* < worker/diskusage < cli/daemon/node;
 	NOTHING < worker/init;
 	worker/*, ingress < worker/examine < cli/daemon/node;
 	worker/task < worker/inside < cli/daemon/node;
@@ -102,6 +103,7 @@ const layers = `
 	PROTO, dispatcher/mtls < cli/command;
 	cli/command < cli/flags < cli/help, cli/render < cli/noun, cli/progress < cli/task < cli/logprint;
 	cli/render < cli/eventstream < cli/task;
+	cli/logprint < cli/prune < cli/*;
 	PROTO < cli/login;
 	cli/render < cli/why < cli/*, cli/service;
 	cli/logprint < cli/logs < cli/service;

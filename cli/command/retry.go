@@ -40,28 +40,33 @@ func retryUnavailable(w io.Writer) grpc.UnaryClientInterceptor {
 		if rule, _ := call.Lookup(method); !rule.Leader {
 			return invoke(ctx, method, req, reply, cc, opts...)
 		}
-		delays := backoff.NewExponentialBackOff()
-		// Slowly at first: an election is over within a second or two.
-		delays.InitialInterval, delays.Multiplier, delays.MaxInterval = 100*time.Millisecond, 1.2, 2*time.Second
-		start, told := time.Now(), false
-		for {
-			err := invoke(ctx, method, req, reply, cc, opts...)
-			waited := time.Since(start)
-			if !errdefs.IsUnavailable(err) || waited >= retryLimit {
-				if errdefs.IsUnavailable(err) {
-					return fmt.Errorf("no manager could answer in %s: %w", retryLimit, err)
-				}
-				return err
+		return awaitLeader(ctx, w, func() error { return invoke(ctx, method, req, reply, cc, opts...) })
+	}
+}
+
+// awaitLeader repeats ask for as long as it is Unavailable, up to retryLimit.
+func awaitLeader(ctx context.Context, w io.Writer, ask func() error) error {
+	delays := backoff.NewExponentialBackOff()
+	// Slowly at first: an election is over within a second or two.
+	delays.InitialInterval, delays.Multiplier, delays.MaxInterval = 100*time.Millisecond, 1.2, 2*time.Second
+	start, told := time.Now(), false
+	for {
+		err := ask()
+		waited := time.Since(start)
+		if !errdefs.IsUnavailable(err) || waited >= retryLimit {
+			if errdefs.IsUnavailable(err) {
+				return fmt.Errorf("no manager could answer in %s: %w", retryLimit, err)
 			}
-			if !told && waited >= retryQuiet {
-				told = true
-				fmt.Fprintf(w, "muster: waiting up to %s for a manager that leads (%s)\n", retryLimit, Text(err))
-			}
-			select {
-			case <-ctx.Done():
-				return ctx.Err()
-			case <-time.After(delays.NextBackOff()):
-			}
+			return err
+		}
+		if !told && waited >= retryQuiet {
+			told = true
+			fmt.Fprintf(w, "muster: waiting up to %s for a manager that leads (%s)\n", retryLimit, Text(err))
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(delays.NextBackOff()):
 		}
 	}
 }

@@ -19,6 +19,26 @@ import (
 )
 
 func (g group) newInspectCommand() *cobra.Command {
+	return g.inspector().Command(g.env, &cobra.Command{
+		Use:               "inspect [OPTIONS] " + g.value + " [" + g.value + "...]",
+		Short:             "Show details of " + g.word + "s",
+		Args:              command.MinArgs(1),
+		ValidArgsFunction: g.complete(0),
+	})
+}
+
+// Kinds are secrets and configs for "muster inspect".
+func Kinds(env *command.Env) []noun.Kind {
+	identify := func(r *controlpb.GetFileResponse) (string, string) {
+		return r.GetFile().GetFile().GetId(), r.GetFile().GetFile().GetSpec().GetName()
+	}
+	return []noun.Kind{
+		group{env: env, kind: file.Secret}.inspector().Kind("secret", identify),
+		group{env: env, kind: file.Config}.inspector().Kind("config", identify),
+	}
+}
+
+func (g group) inspector() noun.Inspect[controlpb.FileServiceClient, *controlpb.GetFileResponse] {
 	return noun.Inspect[controlpb.FileServiceClient, *controlpb.GetFileResponse]{
 		Connect: g.connect,
 		Get: func(ctx context.Context, files controlpb.FileServiceClient, name string) (*controlpb.GetFileResponse, error) {
@@ -26,12 +46,7 @@ func (g group) newInspectCommand() *cobra.Command {
 		},
 		Shape:  func(r *controlpb.GetFileResponse) any { return docker.FileOf(r) },
 		Pretty: pretty,
-	}.Command(g.env, &cobra.Command{
-		Use:               "inspect [OPTIONS] " + g.value + " [" + g.value + "...]",
-		Short:             "Show details of " + g.word + "s",
-		Args:              command.MinArgs(1),
-		ValidArgsFunction: g.complete(0),
-	})
+	}
 }
 
 // pretty writes a secret, or a config with what is in it, for people.

@@ -23,18 +23,29 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 	}
 	var verbose bool
 	flags.On(cmd.Flags(), &verbose, "verbose", "v", "show the services and tasks in a network, with their addresses; --pretty always does")
+	return inspector(env, &verbose).Command(env, cmd)
+}
+
+// Kind is networks for "muster inspect".
+func Kind(env *command.Env) noun.Kind {
+	return inspector(env, new(false)).Kind("network", func(v view) (string, string) {
+		return v.GetNetwork().GetId(), v.GetNetwork().GetSpec().GetName()
+	})
+}
+
+func inspector(env *command.Env, verbose *bool) noun.Inspect[grpc.ClientConnInterface, view] {
 	return noun.Inspect[grpc.ClientConnInterface, view]{
 		Connect: env.Control,
 		Get:     get,
 		Shape: func(v view) any {
 			shape := docker.NetworkOf(v.GetNetwork())
-			if verbose {
+			if *verbose {
 				shape.Services = docker.NetworkServicesOf(v.GetUsers(), v.nodes.addrs)
 			}
 			return shape
 		},
 		Pretty: pretty,
-	}.Command(env, cmd)
+	}
 }
 
 // view is a network with who is in it, and where.

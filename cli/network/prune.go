@@ -13,8 +13,8 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/flags"
-	"github.com/muster/muster/cli/logprint"
 	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/cli/prune"
 	"github.com/muster/muster/cli/render"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
@@ -29,7 +29,7 @@ func newPruneCommand(env *command.Env) *cobra.Command {
 	flags.On(cmd.Flags(), &force, "force", "f", "do not ask")
 	filter := render.PruneFlag(cmd.Flags(), "label", "label!", "until")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		fits, err := pruned(filter, env.Now())
+		fits, err := prune.Filter(filter, env.Now())
 		if err != nil {
 			return err
 		}
@@ -38,28 +38,7 @@ func newPruneCommand(env *command.Env) *cobra.Command {
 	return cmd
 }
 
-// pruned reports which networks are meant: those that have every label, have no
-// label! and are older than until.
-func pruned(f render.Filters, now time.Time) (fits func(*controlpb.NetworkView) bool, err error) {
-	var until []time.Time
-	for _, v := range f["until"] {
-		t, err := logprint.ParseTime(v, now)
-		if err != nil {
-			return nil, command.Misusef("--filter %q: until %w", "until="+v, err)
-		}
-		until = append(until, t)
-	}
-	return func(v *controlpb.NetworkView) bool {
-		n := v.GetNetwork()
-		has := func(label string) bool {
-			return render.Filters{"label": {label}}.MatchLabels("label", n.GetSpec().GetLabels())
-		}
-		younger := func(t time.Time) bool { return !n.GetCreatedAt().AsTime().Before(t) }
-		return f.MatchLabels("label", n.GetSpec().GetLabels()) && !slices.ContainsFunc(f["label!"], has) && !slices.ContainsFunc(until, younger)
-	}, nil
-}
-
-func runPrune(ctx context.Context, env *command.Env, fits func(*controlpb.NetworkView) bool, force bool) error {
+func runPrune(ctx context.Context, env *command.Env, fits func(map[string]string, time.Time) bool, force bool) error {
 	conn, err := env.Control()
 	if err != nil {
 		return err
@@ -69,7 +48,9 @@ func runPrune(ctx context.Context, env *command.Env, fits func(*controlpb.Networ
 	if err != nil {
 		return err
 	}
-	all = slices.DeleteFunc(all, func(v *controlpb.NetworkView) bool { return !dangling(v) || !fits(v) })
+	all = slices.DeleteFunc(all, func(v *controlpb.NetworkView) bool {
+		return !dangling(v) || !fits(v.GetNetwork().GetSpec().GetLabels(), v.GetNetwork().GetCreatedAt().AsTime())
+	})
 	if len(all) == 0 {
 		return nil
 	}

@@ -12,6 +12,22 @@ import (
 )
 
 func newInspectCommand(env *command.Env) *cobra.Command {
+	return inspector(env).Command(env, &cobra.Command{
+		Use:               "inspect [OPTIONS] self|NODE [NODE...]",
+		Short:             "Show details of nodes",
+		Args:              command.MinArgs(1),
+		ValidArgsFunction: command.Complete(env, 0, command.NodeNamesAndSelf),
+	})
+}
+
+// Kind is nodes for "muster inspect".
+func Kind(env *command.Env) noun.Kind {
+	return inspector(env).Kind("node", func(v *controlpb.NodeView) (string, string) {
+		return v.GetNode().GetId(), v.GetNode().GetDescription().GetHostname()
+	})
+}
+
+func inspector(env *command.Env) noun.Inspect[controlpb.NodeServiceClient, *controlpb.NodeView] {
 	return noun.Inspect[controlpb.NodeServiceClient, *controlpb.NodeView]{
 		Connect: command.Client(env, controlpb.NewNodeServiceClient),
 		Get: func(ctx context.Context, nodes controlpb.NodeServiceClient, name string) (*controlpb.NodeView, error) {
@@ -19,12 +35,7 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 		},
 		Shape:  func(v *controlpb.NodeView) any { return docker.NodeOf(v) },
 		Pretty: pretty,
-	}.Command(env, &cobra.Command{
-		Use:               "inspect [OPTIONS] self|NODE [NODE...]",
-		Short:             "Show details of nodes",
-		Args:              command.MinArgs(1),
-		ValidArgsFunction: command.Complete(env, 0, command.NodeNamesAndSelf),
-	})
+	}
 }
 
 // get reads a node by id, unique prefix, host name or "self".

@@ -19,6 +19,21 @@ import (
 )
 
 func newInspectCommand(env *command.Env) *cobra.Command {
+	return inspector(env).Command(env, &cobra.Command{
+		Use:   "inspect [OPTIONS] SERVICE [SERVICE...]",
+		Short: "Show details of services",
+		Args:  command.MinArgs(1),
+	})
+}
+
+// Kind is services for "muster inspect".
+func Kind(env *command.Env) noun.Kind {
+	return inspector(env).Kind("service", func(v inspected) (string, string) {
+		return v.GetId(), v.GetSpec().GetName()
+	})
+}
+
+func inspector(env *command.Env) noun.Inspect[grpc.ClientConnInterface, inspected] {
 	return noun.Inspect[grpc.ClientConnInterface, inspected]{
 		Connect: env.Control,
 		Get:     inspect,
@@ -31,11 +46,7 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 			text.Pretty(w, s.Service, now)
 			text.Pods(w, s.pods)
 		},
-	}.Command(env, &cobra.Command{
-		Use:   "inspect [OPTIONS] SERVICE [SERVICE...]",
-		Short: "Show details of services",
-		Args:  command.MinArgs(1),
-	})
+	}
 }
 
 // inspected is a service and, if its tasks have several containers, their states.

@@ -8,9 +8,11 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/cli/task"
@@ -19,6 +21,7 @@ import (
 	"github.com/muster/muster/proto/docker"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
+	systempb "github.com/muster/muster/proto/system/v1"
 )
 
 func newInspectCommand(env *command.Env) *cobra.Command {
@@ -28,15 +31,28 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 		Long:  "Show details of tasks. " + namesHelp,
 		Args:  command.MinArgs(1),
 	}
-	return inspector(env).Command(env, cmd)
+	return inspector(env, cmd.Flags()).Command(env, cmd)
 }
 
-func inspector(env *command.Env) noun.Inspect[grpc.ClientConnInterface, inspected] {
+// Kind is tasks for "muster inspect", to whose flags it adds --size.
+func Kind(env *command.Env, fs *pflag.FlagSet) noun.Kind {
+	return inspector(env, fs).Kind("task", func(t inspected) (string, string) { return t.GetId(), t.shape.Name })
+}
+
+func inspector(env *command.Env, fs *pflag.FlagSet) noun.Inspect[grpc.ClientConnInterface, inspected] {
+	var size bool
+	flags.On(fs, &size, "size", "s", "show how many bytes the containers of a task have written, as SizeRw")
 	return noun.Inspect[grpc.ClientConnInterface, inspected]{
 		Connect: env.Control,
-		Get:     inspect,
-		Shape:   func(t inspected) any { return t.shape },
-		Pretty:  pretty,
+		Get: func(ctx context.Context, conn grpc.ClientConnInterface, name string) (inspected, error) {
+			t, err := inspect(ctx, conn, name)
+			if err == nil && size && t.GetNodeId() != "" {
+				t.shape.SizeRw, err = written(ctx, env, t.Task)
+			}
+			return t, err
+		},
+		Shape:  func(t inspected) any { return t.shape },
+		Pretty: pretty,
 	}
 }
 
@@ -67,6 +83,18 @@ func inspect(ctx context.Context, conn grpc.ClientConnInterface, name string) (i
 	return inspected{t, docker.TaskOf(t, networks), names.Node(t.GetNodeId())}, nil
 }
 
+// written asks the node of a task for the size of its containers' own layers.
+func written(ctx context.Context, env *command.Env, t *clusterpb.Task) (*int64, error) {
+	items, err := command.Items(ctx, env, &systempb.ListItemsRequest{Kinds: []systempb.Kind{systempb.Kind_KIND_CONTAINER}, NodeId: t.GetNodeId()})
+	var size int64
+	for _, i := range items {
+		if pod.TaskID(i.GetId()) == t.GetId() {
+			size += i.GetSizeBytes()
+		}
+	}
+	return &size, err
+}
+
 func pretty(w io.Writer, t inspected, now time.Time) {
 	line := func(key, value string) {
 		if value != "" {
@@ -85,6 +113,9 @@ func pretty(w io.Writer, t inspected, now time.Time) {
 	line(" Message", t.GetStatus().GetMessage())
 	line(" Error", t.GetStatus().GetErr())
 	line("Containers", docker.PodOf(t.Task).Summary())
+	if size := t.shape.SizeRw; size != nil {
+		line("Written", render.Size(*size))
+	}
 	for _, a := range t.shape.NetworksAttachments {
 		for _, address := range a.Addresses {
 			line("Address", address.String()+" in "+cmp.Or(a.Network.Spec.Name, a.Network.ID))

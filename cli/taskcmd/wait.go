@@ -25,7 +25,7 @@ import (
 
 const waitExitHelp = `Exit status:
     0  every task has ended with an exit code, whatever the code
-    1  a task was not found, or ended without one: it never started, or its node was removed
+    1  a task was not found, or ended without one
     5  not ended in time`
 
 // NewWaitCommand returns "muster wait", which is also "muster task wait".

@@ -19,6 +19,22 @@ import (
 )
 
 func newInspectCommand(env *command.Env) *cobra.Command {
+	return inspector(env).Command(env, &cobra.Command{
+		Use:               "inspect [OPTIONS] VOLUME [VOLUME...]",
+		Short:             "Show details of volumes",
+		Args:              command.MinArgs(1),
+		ValidArgsFunction: command.Complete(env, 0, command.VolumeNames),
+	})
+}
+
+// Kind is volumes for "muster inspect".
+func Kind(env *command.Env) noun.Kind {
+	return inspector(env).Kind("volume", func(v *controlpb.VolumeView) (string, string) {
+		return name(v), name(v)
+	})
+}
+
+func inspector(env *command.Env) noun.Inspect[controlpb.VolumeServiceClient, *controlpb.VolumeView] {
 	return noun.Inspect[controlpb.VolumeServiceClient, *controlpb.VolumeView]{
 		Connect: command.Client(env, controlpb.NewVolumeServiceClient),
 		Get: func(ctx context.Context, volumes controlpb.VolumeServiceClient, name string) (*controlpb.VolumeView, error) {
@@ -27,12 +43,7 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 		},
 		Shape:  func(v *controlpb.VolumeView) any { return docker.VolumeOf(v) },
 		Pretty: pretty,
-	}.Command(env, &cobra.Command{
-		Use:               "inspect [OPTIONS] VOLUME [VOLUME...]",
-		Short:             "Show details of volumes",
-		Args:              command.MinArgs(1),
-		ValidArgsFunction: command.Complete(env, 0, command.VolumeNames),
-	})
+	}
 }
 
 func pretty(w io.Writer, v *controlpb.VolumeView, now time.Time) {

@@ -22,6 +22,8 @@ type Task struct {
 	// Predecessor is the id of the task that this one replaces.
 	Predecessor string `json:",omitempty"`
 	Containers  []ContainerState
+	// SizeRw is how many bytes the containers have written, where that was asked for.
+	SizeRw *int64 `json:",omitempty"`
 }
 
 // TaskOf returns t in Docker's shape. networks are the cluster's, by id.

@@ -1,0 +1,107 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/file"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/image"
+	"github.com/muster/muster/cli/network"
+	"github.com/muster/muster/cli/node"
+	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/cli/service"
+	"github.com/muster/muster/cli/taskcmd"
+	"github.com/muster/muster/cli/volume"
+	"github.com/muster/muster/internal/text"
+)
+
+func newInspectCommand(env *command.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "inspect [OPTIONS] NAME|ID [NAME|ID...]",
+		Short: "Show details of objects of any kind",
+		Long: "Show details of services, tasks, nodes, networks, volumes, secrets, configs and this node's images. " +
+			"Where several have the name, the first in this order is shown.",
+		Args: command.MinArgs(1),
+	}
+	tasks := taskcmd.Kind(env, cmd.Flags())
+	s := search{env: env, images: image.Kind(env), cluster: slices.Concat(
+		[]noun.Kind{service.Kind(env), tasks, node.Kind(env), network.Kind(env), volume.Kind(env)}, file.Kinds(env),
+	)}
+	byType := map[string]noun.Kind{"container": tasks, s.images.Name: s.images}
+	for _, k := range s.cluster {
+		byType[k.Name] = k
+	}
+	kind, types := noun.Kind{Find: s.find}, slices.Sorted(maps.Keys(byType))
+	flags.Var(cmd.Flags(), "type", "", "look only for this kind: "+strings.Join(types, ", "), flags.OneOf(types, byType), flags.Into(&kind))
+	command.CompleteFlag(cmd, "type", types...)
+	return noun.Inspect[noun.Kind, noun.Object]{
+		Connect: func() (noun.Kind, error) { return kind, nil },
+		Get:     func(ctx context.Context, k noun.Kind, name string) (noun.Object, error) { return k.Find(ctx, name) },
+		Shape:   func(o noun.Object) any { return o.Shape },
+		Pretty:  func(w io.Writer, o noun.Object, now time.Time) { o.Pretty(w, now) },
+	}.Command(env, cmd)
+}
+
+// search looks for a name among all kinds.
+type search struct {
+	env     *command.Env
+	cluster []noun.Kind
+	images  noun.Kind
+}
+
+type match struct {
+	noun.Object
+	kind string
+}
+
+// find prefers any name to the beginning of an id: "db" must not mean a task whose id
+// happens to begin so.
+func (s search) find(ctx context.Context, name string) (noun.Object, error) {
+	found, err := s.inCluster(ctx, name)
+	// Images are the node's own: a worker knows them too, and a remote host does not tell.
+	if o, err := s.images.Find(ctx, name); err == nil {
+		found = append(found, match{o, s.images.Name})
+	}
+	named := slices.DeleteFunc(slices.Clone(found), func(m match) bool { return m.ByPrefix })
+	switch {
+	case errdefs.IsUnavailable(err):
+		return noun.Object{}, err
+	case len(named) > 0:
+		for _, other := range named[1:] {
+			s.env.Warn(fmt.Sprintf("showing the %s %s; --type %s shows the %[3]s of that name", named[0].kind, name, other.kind))
+		}
+		return named[0].Object, nil
+	case len(found) > 1:
+		return noun.Object{}, command.Misusef("%q is ambiguous: %d ids begin so; use the whole id", name, len(found))
+	case len(found) == 1 && !errdefs.IsInvalidArgument(err):
+		return found[0].Object, nil
+	}
+	return noun.Object{}, cmp.Or(err, fmt.Errorf("no such object: %s: %w", text.Quote(name), errdefs.ErrNotFound))
+}
+
+// inCluster returns what the managers know by a name. Beside it there may be the error
+// that the name is ambiguous within one kind.
+func (s search) inCluster(ctx context.Context, name string) (found []match, ambiguous error) {
+	for _, k := range s.cluster {
+		switch o, err := k.Find(ctx, name); {
+		case err == nil:
+			found = append(found, match{o, k.Name})
+		case errdefs.IsInvalidArgument(err):
+			ambiguous = cmp.Or(ambiguous, err)
+		case !errdefs.IsNotFound(err):
+			return nil, err
+		}
+	}
+	return found, ambiguous
+}

@@ -1,0 +1,44 @@
+package noun
+
+import (
+	"context"
+	"io"
+	"strings"
+	"time"
+)
+
+// Kind is a noun as "muster inspect" sees it.
+type Kind struct {
+	// Name is the value of --type.
+	Name string
+	// Find reads an object by what the user calls it.
+	Find func(ctx context.Context, name string) (Object, error)
+}
+
+// Object is an object of any kind.
+type Object struct {
+	// ByPrefix tells that it was found by the beginning of its id, not by a name.
+	ByPrefix bool
+	Shape    any
+	Pretty   func(w io.Writer, now time.Time)
+}
+
+// Kind returns the noun for "muster inspect". identify tells an object's id and name.
+func (i Inspect[C, T]) Kind(kind string, identify func(T) (id, name string)) Kind {
+	return Kind{Name: kind, Find: func(ctx context.Context, asked string) (Object, error) {
+		client, err := i.Connect()
+		if err != nil {
+			return Object{}, err
+		}
+		t, err := i.Get(ctx, client, asked)
+		if err != nil {
+			return Object{}, err
+		}
+		id, name := identify(t)
+		return Object{
+			ByPrefix: asked != name && asked != id && strings.HasPrefix(id, asked),
+			Shape:    i.Shape(t),
+			Pretty:   func(w io.Writer, now time.Time) { i.Pretty(w, t, now) },
+		}, nil
+	}}
+}

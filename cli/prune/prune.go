@@ -1,0 +1,29 @@
+// Package prune reads the --filter of the commands that prune.
+package prune
+
+import (
+	"slices"
+	"time"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/logprint"
+	"github.com/muster/muster/cli/render"
+)
+
+// Filter returns what tells whether an object is meant: it has every label, has no
+// label!, and is older than until.
+func Filter(f render.Filters, now time.Time) (fits func(labels map[string]string, created time.Time) bool, err error) {
+	var until []time.Time
+	for _, v := range f["until"] {
+		t, err := logprint.ParseTime(v, now)
+		if err != nil {
+			return nil, command.Misusef("--filter %q: until %w", "until="+v, err)
+		}
+		until = append(until, t)
+	}
+	return func(labels map[string]string, created time.Time) bool {
+		has := func(label string) bool { return render.Filters{"label": {label}}.MatchLabels("label", labels) }
+		younger := func(t time.Time) bool { return !created.Before(t) }
+		return f.MatchLabels("label", labels) && !slices.ContainsFunc(f["label!"], has) && !slices.ContainsFunc(until, younger)
+	}, nil
+}

@@ -1,0 +1,103 @@
+package system
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/render"
+	systempb "github.com/muster/muster/proto/system/v1"
+)
+
+func newDiskUsageCommand(env *command.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "df [OPTIONS]",
+		Short: "Show what takes disk space on all nodes",
+		Long:  "Show what takes disk space on all nodes. What several nodes have counts once for each.",
+		Args:  command.NoArgs,
+	}
+	var (
+		format  string
+		verbose bool
+	)
+	cmd.Flags().StringVar(&format, "format", "", `output format: table, "table TEMPLATE", json or a Go template`)
+	flags.On(cmd.Flags(), &verbose, "verbose", "v", "list each item with its node")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		table, rows := summaryTable, summaryRows
+		if verbose {
+			table, rows = itemTable, itemRows
+		}
+		if err := table.Check(format); err != nil {
+			return err
+		}
+		items, err := list(cmd.Context(), env, onDisk)
+		if err != nil {
+			return err
+		}
+		return table.Write(env.Out, format, rows(items))
+	}
+	return cmd
+}
+
+var onDisk = []systempb.Kind{images, containers, volumes, logs}
+
+var summaryTable = render.Table{
+	{Field: "Type", Header: "TYPE"},
+	{Field: "TotalCount", Header: "TOTAL"},
+	{Field: "Active", Header: "ACTIVE"},
+	{Field: "Size", Header: "SIZE"},
+	{Field: "Reclaimable", Header: "RECLAIMABLE"},
+}
+
+func summaryRows(items []*systempb.Item) (rows []render.Row) {
+	for _, kind := range onDisk {
+		var total, active, size, unused int64
+		for _, i := range items {
+			if i.GetKind() != kind {
+				continue
+			}
+			total++
+			size += i.GetSizeBytes()
+			if i.GetActive() {
+				active++
+			}
+			if i.GetUnused() {
+				unused += i.GetSizeBytes()
+			}
+		}
+		reclaimable := render.Size(unused)
+		if size > 0 {
+			reclaimable += fmt.Sprintf(" (%d%%)", 100*unused/size)
+		}
+		rows = append(rows, render.Row{"Type": headings[kind], "TotalCount": total, "Active": active, "Size": render.Size(size), "Reclaimable": reclaimable})
+	}
+	return rows
+}
+
+var itemTable = render.Table{
+	{Field: "Type", Header: "TYPE"},
+	{Field: "Name", Header: "NAME"},
+	{Field: "Node", Header: "NODE"},
+	{Field: "Size", Header: "SIZE"},
+	{Field: "Use", Header: "USE"},
+	{Field: "ID", Header: "ID", Hidden: true},
+	{Field: "Bytes", Header: "BYTES", Hidden: true},
+}
+
+func itemRows(items []*systempb.Item) (rows []render.Row) {
+	for _, i := range items {
+		use := "kept"
+		if i.GetActive() {
+			use = "active"
+		} else if i.GetUnused() {
+			use = "unused"
+		}
+		rows = append(rows, render.Row{
+			"Type": kindOf(i), "Name": nameOf(i), "Node": i.GetNodeName(), "Size": render.Size(i.GetSizeBytes()), "Use": use,
+			"ID": i.GetId(), "Bytes": i.GetSizeBytes(),
+		})
+	}
+	return rows
+}

@@ -1,0 +1,129 @@
+package system
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/cli/prune"
+	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/proto/image"
+	systempb "github.com/muster/muster/proto/system/v1"
+)
+
+type pruneOptions struct {
+	all, force, dryRun, volumes, namedVolumes bool
+	filters                                   render.Filters
+}
+
+func newPruneCommand(env *command.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "prune [OPTIONS]",
+		Short: "Remove unused networks and images from all nodes",
+		Long: "Remove unused networks, and unused images without a tag, from all nodes. " +
+			"Whatever a service names stays, also if only an earlier spec does, to which it can be rolled back.",
+		Args: command.NoArgs,
+	}
+	fs := cmd.Flags()
+	o := pruneOptions{filters: render.PruneFlag(fs, "label", "label!", "until")}
+	flags.On(fs, &o.all, "all", "a", "also remove unused images with a tag, even loaded ones that no registry has")
+	flags.On(fs, &o.force, "force", "f", "do not ask")
+	flags.On(fs, &o.dryRun, "dry-run", "", "only list what would be removed")
+	flags.On(fs, &o.volumes, "volumes", "", "Docker's flag for volumes without a name; only warns, as those go with their tasks")
+	flags.On(fs, &o.namedVolumes, "named-volumes", "", "also remove unused volumes, with what is in them")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return runPrune(cmd.Context(), env, o) }
+	return cmd
+}
+
+func runPrune(ctx context.Context, env *command.Env, o pruneOptions) error {
+	fits, err := prune.Filter(o.filters, env.Now())
+	if err != nil {
+		return err
+	}
+	kinds := []systempb.Kind{images, networks}
+	if o.namedVolumes {
+		kinds = append(kinds, volumes)
+	} else if o.volumes {
+		env.Warn("volumes with a name are kept: --named-volumes removes the unused ones")
+	}
+	items, err := list(ctx, env, kinds)
+	if err != nil {
+		return err
+	}
+	chosen := choose(items, func(i *systempb.Item) bool {
+		return i.GetUnused() && fits(i.GetLabels(), i.GetCreatedAt().AsTime()) && (o.all || !tagged(i))
+	})
+	var lines []string
+	for _, i := range chosen {
+		lines = append(lines, kindOf(i)+" "+command.Printable(nameOf(i)))
+	}
+	if o.dryRun {
+		for _, line := range lines {
+			fmt.Fprintln(env.Out, line)
+		}
+		return nil
+	}
+	if len(chosen) > 0 && !o.force && !env.Agreed("No service needs these:", lines, "Remove them from all nodes?") {
+		return errors.New("nothing was removed")
+	}
+	return remove(ctx, env, chosen, o.all)
+}
+
+func tagged(i *systempb.Item) bool {
+	return i.GetKind() == images && slices.ContainsFunc(i.GetNames(), image.HasTag)
+}
+
+// choose merges what several nodes have of one thing into one item, and returns those
+// that may go on all of their nodes.
+func choose(items []*systempb.Item, mayGo func(*systempb.Item) bool) (chosen []*systempb.Item) {
+	merged := make(map[string]*systempb.Item)
+	for _, i := range items {
+		key := kindOf(i) + " " + i.GetId()
+		m := merged[key]
+		if m == nil {
+			m = &systempb.Item{Kind: i.GetKind(), Id: i.GetId(), Unused: true}
+			merged[key], chosen = m, append(chosen, m)
+		}
+		m.Names = slices.Compact(slices.Sorted(slices.Values(slices.Concat(m.GetNames(), i.GetNames()))))
+		m.SizeBytes += i.GetSizeBytes()
+		m.Unused = m.GetUnused() && mayGo(i)
+	}
+	return slices.DeleteFunc(chosen, func(m *systempb.Item) bool { return !m.GetUnused() })
+}
+
+func remove(ctx context.Context, env *command.Env, items []*systempb.Item, all bool) error {
+	client, err := command.Client(env, systempb.NewSystemServiceClient)()
+	if err != nil {
+		return err
+	}
+	var (
+		reclaimed int64
+		section   systempb.Kind
+	)
+	err = noun.ForEach(items, func(i *systempb.Item) error {
+		switch _, err := client.PruneItem(ctx, &systempb.PruneItemRequest{Kind: i.GetKind(), Id: i.GetId(), Tagged: all}); {
+		case errdefs.IsNotFound(err) || errdefs.IsFailedPrecondition(err): // gone, or needed, since it was listed
+			env.Warn(fmt.Sprintf("skipped %s %s: %s", kindOf(i), nameOf(i), command.Text(err)))
+			return nil
+		case err != nil:
+			return fmt.Errorf("%s %s: %w", kindOf(i), nameOf(i), err)
+		}
+		if section != i.GetKind() {
+			section = i.GetKind()
+			fmt.Fprintf(env.Out, "Deleted %s:\n", strings.TrimPrefix(headings[section], "Local "))
+		}
+		fmt.Fprintln(env.Out, command.Printable(nameOf(i)))
+		reclaimed += i.GetSizeBytes()
+		return nil
+	})
+	fmt.Fprintln(env.Out, "Total reclaimed space:", render.Size(reclaimed))
+	return err
+}

@@ -1,0 +1,150 @@
+package integration_test
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/cli/eventstream"
+	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/proto/call"
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
+)
+
+// pastEvents returns the events that a manager's socket tells, a line each.
+func pastEvents(ctx context.Context, t *testing.T, n *cluster.Node, format string, args ...string) string {
+	t.Helper()
+	out := n.Muster(ctx, append([]string{"events", "--no-follow", "--format", format}, args...)...)
+	if out.Status != 0 {
+		t.Fatalf("events on %s: %+v", n.Name, out)
+	}
+	return out.Out
+}
+
+// TestEventsOutliveLeaders: followers on every manager see each event once and in order,
+// while leaders are cut off and crash, and the events are still there after all have.
+func TestEventsOutliveLeaders(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		c.CreateService("web", 0)
+		after := strconv.FormatUint(c.Service("web").GetVersion(), 10)
+		var (
+			mu        sync.Mutex
+			followers sync.WaitGroup
+		)
+		seen := make(map[string]string)
+		following, stop := context.WithCancel(ctx)
+		defer followers.Wait()
+		defer stop()
+		for _, m := range c.Managers() {
+			client := eventspb.NewEventServiceClient(c.On(m))
+			request := &eventspb.WatchEventsRequest{After: &eventspb.Position{Index: c.Service("web").GetVersion()}, Filters: []string{"service=web"}}
+			followers.Go(func() {
+				err := eventstream.Follow(following, client, request, func(r *eventspb.WatchEventsResponse) error {
+					mu.Lock()
+					defer mu.Unlock()
+					for _, e := range r.GetEvents() {
+						seen[m.Name] += event.FormatPosition(e.GetPosition()) + " " + e.GetAction() + " " + e.GetId() + "\n"
+					}
+					return nil
+				}, nil)
+				if following.Err() == nil {
+					t.Errorf("the follower on %s gave up: %v", m.Name, err)
+				}
+			})
+		}
+		scale(ctx, t, c, "web", 1)
+		c.Isolate(c.Leader())
+		scale(ctx, t, c, "web", 2)
+		c.Heal()
+		crashed := c.Leader()
+		c.Crash(crashed)
+		scale(ctx, t, c, "web", 3)
+		c.Restart(crashed)
+		c.Eventually("three tasks", func() bool { return len(c.Serving("web")) == 3 })
+
+		past := func() string {
+			return pastEvents(ctx, t, c.Leader(), "{{.Position}} {{.Action}} {{.ID}}", "--after", after, "-f", "service=web")
+		}
+		want := past()
+		if strings.Count(want, " update "+c.Service("web").GetId()) != 3 {
+			t.Errorf("want three updates of the service:\n%s", want)
+		}
+		c.Eventually("every follower to have seen\n"+want, func() bool {
+			mu.Lock()
+			defer mu.Unlock()
+			return strings.HasPrefix(seen["m1"], want) && strings.HasPrefix(seen["m2"], want) && strings.HasPrefix(seen["m3"], want)
+		})
+
+		managers := c.Managers()
+		for _, m := range managers {
+			c.Crash(m)
+		}
+		for _, m := range managers {
+			c.Restart(m)
+		}
+		if got := past(); !strings.HasPrefix(got, want) {
+			t.Errorf("after a restart of all managers:\n%s\nwant:\n%s", got, want)
+		}
+	})
+}
+
+// TestNodeReportsOnlyItsOwnTasks, once, under its own or a user's name, at a bounded rate.
+func TestNodeReportsOnlyItsOwnTasks(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
+		svc := c.CreateService("web", 2)
+		c.Eventually("two tasks", func() bool { return len(c.Serving("web")) == 2 })
+		own, other := c.Serving("web")[0], c.Serving("web")[1]
+		w := c.Node(own.GetNodeId())
+		credentials, err := w.Credentials()
+		if err != nil {
+			t.Fatal(err)
+		}
+		conn, err := w.Connect(c.Leader(), credentials)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		client := eventspb.NewEventServiceClient(conn)
+		report := &eventspb.ReportEventsRequest{Dropped: 10, Notes: []*eventspb.Note{
+			{Type: event.Task, Id: own.GetId(), Action: "kill", Origin: &eventspb.Origin{User: "root", NodeId: c.Leader().ID}},
+			{Type: event.Task, Id: own.GetId(), Action: "kill", Origin: &eventspb.Origin{Component: "scheduler"}},
+			{Type: event.Task, Id: other.GetId(), Action: "kill"},
+			{Type: event.Task, Id: own.GetId(), Action: event.Die},
+			{Type: event.Task, Id: "gone", Action: "kill"},
+			{Type: event.Service, Id: svc.GetId(), Action: "kill"},
+		}}
+		for i := 0; err == nil && i < 100; i++ {
+			_, err = client.ReportEvents(call.WithRequestID(ctx, "again"), report)
+		}
+		if !errdefs.IsResourceExhausted(err) {
+			t.Errorf("a flood of reports: %v", err)
+		}
+		got := pastEvents(ctx, t, c.Leader(), "{{.Type}} {{.Action}}{{.Actor.Attributes.count}} {{.Actor.Attributes.by}}", "-f", "event=kill", "-f", "event=drop")
+		if want := fmt.Sprintf("task kill root@m1\ntask kill node/%s\nnode kill node/%[1]s\nnode drop13 node/%[1]s\n", w.Name); got != want {
+			t.Errorf("events:\n%swant:\n%s", got, want)
+		}
+	})
+}
+
+// TestWaitForATaskThatNeverStarts: 0 would tell a script that it has succeeded.
+func TestWaitForATaskThatNeverStarts(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		m := c.Leader()
+		c.CreateService("web", 1)
+		c.Eventually("a task", func() bool { return len(c.Tasks("web")) == 1 })
+		waited := make(chan cluster.Output)
+		go func() { waited <- m.Muster(ctx, "wait", "web.1") }()
+		time.Sleep(time.Second) // on the fake clock: until the command waits
+		scale(ctx, t, c, "web", 0)
+		if out := <-waited; out.Status != 1 || out.Out != "" || !strings.Contains(out.Err, "ended without an exit code") {
+			t.Errorf("wait: %+v", out)
+		}
+	})
+}

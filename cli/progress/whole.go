@@ -1,6 +1,7 @@
 package progress
 
 import (
+	"context"
 	"maps"
 	"slices"
 
@@ -42,4 +43,24 @@ func (w *whole) take(r *controlpb.FollowServiceResponse) *controlpb.FollowServic
 		view.Service.Update.Progress = w.slots
 	}
 	return view
+}
+
+// Snapshot returns a service with all of its tasks as they are now, for a [Tracker].
+func Snapshot(ctx context.Context, services controlpb.ServiceServiceClient, service string) (*controlpb.FollowServiceResponse, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := services.FollowService(ctx, &controlpb.FollowServiceRequest{Service: service})
+	if err != nil {
+		return nil, err
+	}
+	var w whole
+	for {
+		r, err := stream.Recv()
+		if err != nil {
+			return nil, err
+		}
+		if view := w.take(r); view != nil {
+			return view, nil
+		}
+	}
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/cli/service/edit"
 	"github.com/muster/muster/cli/service/text"
-	"github.com/muster/muster/proto/autoscale"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/docker"
 	"github.com/muster/muster/proto/pod"
@@ -68,30 +67,11 @@ func listTable() render.Table {
 
 func listRow(env *command.Env, v *controlpb.ServiceView) render.Row {
 	svc := v.GetService()
-	replicas := fmt.Sprintf("%d/%d", v.GetRunning(), v.GetDesired())
-	switch n := svc.GetSpec().GetTask().GetPlacement().GetMaxPerNode(); {
-	case svc.GetPausedToZero() && svc.GetSpec().GetReplicated() != nil:
-		replicas += fmt.Sprintf(" (paused from %d)", spec.Replicas(svc.GetSpec()))
-	case svc.GetPausedToZero():
-		replicas += " (paused)"
-	case svc.GetSpec().GetReplicatedJob() != nil:
-		replicas += fmt.Sprintf(" (%d/%d completed)", v.GetCompleted(), spec.Replicas(svc.GetSpec()))
-	case svc.GetSpec().GetGlobalJob() != nil:
-		replicas += fmt.Sprintf(" (%d/%d completed)", v.GetCompleted(), v.GetCompleted()+v.GetDesired())
-	case n > 0:
-		replicas += fmt.Sprintf(" (max %d per node)", n)
-	}
-	if p := autoscale.Policy(svc); p != nil {
-		replicas += fmt.Sprintf(" (auto %d-%d)", p.GetMin(), p.GetMax())
-	}
-	if next := svc.GetJob().GetNextAt(); next != nil {
-		replicas += ", next " + render.InZone(next, svc.GetSpec().GetJob().GetTimeZone())
-	}
 	return render.Row{
 		"ID":          render.ID(svc.GetId(), false),
 		"Name":        svc.GetSpec().GetName(),
 		"Mode":        strings.ReplaceAll(spec.Mode(svc.GetSpec()), "-", " "), // as Docker shows it
-		"Replicas":    replicas,
+		"Replicas":    text.Replicas(v),
 		"Image":       render.Image(pod.Image(svc.GetSpec().GetTask(), svc.GetImages()), false),
 		"Ports":       text.Ports(svc.GetPorts()),
 		"UpdateState": string(docker.UpdateState(svc.GetUpdate().GetState())),

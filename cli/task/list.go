@@ -53,7 +53,7 @@ func Command(env *command.Env, cmd *cobra.Command, which Select) *cobra.Command 
 			pods = slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool { return pod.Several(t.GetSpec()) })
 			return tasks, errSelect
 		},
-		Compare: compare,
+		Compare: Compare,
 		Rows:    func(tasks []*clusterpb.Task) []render.Row { return rows(tasks, opts, env.Now()) },
 	}.Command(env, cmd)
 }

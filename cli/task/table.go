@@ -35,8 +35,8 @@ func table(pods bool) render.Table {
 // errorWidth is how much of an error a list shows.
 const errorWidth = 40
 
-// compare orders tasks by service and slot, the newest of a slot first.
-func compare(a, b *clusterpb.Task) int {
+// Compare orders tasks by service and slot, the newest of a slot first.
+func Compare(a, b *clusterpb.Task) int {
 	return cmp.Or(
 		cmp.Compare(a.GetServiceName(), b.GetServiceName()),
 		cmp.Compare(a.GetServiceId(), b.GetServiceId()),
@@ -97,10 +97,10 @@ func CurrentState(t *clusterpb.Task, now time.Time) string {
 	return s
 }
 
-// taskError says why the task does not run. A failed task also tells what
+// Error says why the task does not run. A failed task also tells what
 // became of its slot, such as that no attempt is left, and a preempted one for whom
 // it made room.
-func taskError(t *clusterpb.Task, noTrunc bool) render.Cell {
+func Error(t *clusterpb.Task) string {
 	text := t.GetStatus().GetErr()
 	if t.GetStatus().GetUnready() && !t.GetStatus().GetPaused() {
 		text = cmp.Or(t.GetStatus().GetMessage(), text)
@@ -114,6 +114,11 @@ func taskError(t *clusterpb.Task, noTrunc bool) render.Cell {
 		}
 		text = reason
 	}
+	return text
+}
+
+func taskError(t *clusterpb.Task, noTrunc bool) render.Cell {
+	text := Error(t)
 	if text == "" {
 		return render.Cell{}
 	}

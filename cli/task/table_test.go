@@ -67,7 +67,7 @@ bbbbbbbbbbbbbbbbbbbbbbbbb svc.2 n2 docker.io/library/nginx:1.29@sha256:` + strin
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			var b strings.Builder
-			if err := table(false).Write(&b, tt.format, rows(slices.SortedFunc(slices.Values(tasks), compare), tt.opts, now)); err != nil {
+			if err := table(false).Write(&b, tt.format, rows(slices.SortedFunc(slices.Values(tasks), Compare), tt.opts, now)); err != nil {
 				t.Fatal(err)
 			}
 			if got := squeeze(b.String()); got != squeeze(tt.want) {

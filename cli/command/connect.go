@@ -30,20 +30,21 @@ const dialTimeout = 5 * time.Second
 type link struct {
 	env *Env
 
-	once sync.Once
+	mu   sync.Mutex
 	to   endpoint
 	conn *grpc.ClientConn
-	err  error
 }
 
-// dial returns the connection, making it the first time.
-func (l *link) dial() (*grpc.ClientConn, error) {
-	l.once.Do(func() {
-		if l.to, l.err = l.endpoint(); l.err == nil {
-			l.conn, l.err = l.connect()
+// dial returns the connection, making it unless an earlier call has succeeded.
+func (l *link) dial() (_ *grpc.ClientConn, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.conn == nil {
+		if l.to, err = l.endpoint(); err == nil {
+			l.conn, err = l.connect()
 		}
-	})
-	return l.conn, l.err
+	}
+	return l.conn, err
 }
 
 // dialLocal is dial for what only the daemon of this machine answers.
@@ -59,6 +60,8 @@ func (l *link) dialLocal() (*grpc.ClientConn, error) {
 }
 
 func (l *link) close() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	if l.conn == nil {
 		return nil
 	}

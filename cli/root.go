@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/dashboard"
 	"github.com/muster/muster/cli/file"
 	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/help"
@@ -33,6 +34,7 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 		logs.NewCommand(env), taskcmd.NewCommand(env), taskcmd.NewWaitCommand(env), newInspectCommand(env),
 		system.New(env), system.NewEventsCommand(env), system.NewInfoCommand(env), newVersionCommand(env),
 		stats.New(env),
+		dashboard.NewCommand(env),
 	)
 	root.AddCommand(inside.Commands(env)...)
 	root.AddCommand(more...)

@@ -44,7 +44,7 @@ const layers = `
 	NOTHING < internal/chunk < worker/*, manager/api/*, cli/command;
 	NOTHING < internal/boltfile < raftstore, worker/*;
 	NOTHING < internal/histogram < raftstore, ingress/dns;
-	NOTHING < internal/quota < dispatcher/listen, ingress/gossip;
+	NOTHING < internal/quota < cli/dashboard, dispatcher/listen, ingress/gossip;
 	NOTHING < internal/repeat < raftstore, dispatcher/listen;
 	NOTHING < internal/sharded < dispatcher/*, ingress;
 	NOTHING < internal/text < proto/schedule, proto/template < proto/spec;
@@ -112,6 +112,8 @@ const layers = `
 	cli/noun < cli/service/autoscale < cli/service;
 	cli/flags, cli/help, cli/render < cli/service/edit, cli/service/text < cli/service;
 	cli/logprint, cli/login, cli/noun, cli/progress < cli/service < cli;
+	NOTHING < cli/dashboard/assets, cli/dashboard/session < cli/dashboard;
+	cli/dashboard/assets, cli/eventstream, cli/logprint, cli/service/edit, cli/service/text < cli/dashboard/view < cli/dashboard < cli;
 
 	# The composition root: the only place that knows every part.
 	cli, manager, worker, dispatcher/listen, ingress/gossip, raftstore/transport < cli/daemon/node < cli/daemon < cli/muster;
@@ -137,6 +139,7 @@ const layers = `
 	NOTHING < integration/checkout < integration/needs, integration/nodes, integration/pack;
 	integration/nodes, integration/pack < integration/nodes/fleet, integration/pack/packimage, integration/demo;
 	integration/load < integration/nodes/fleet;
+	integration/nodes < integration/browser;
 	NOTHING < integration, integration/bench, integration/nodes/soak, integration/nodes/stories, integration/scripts;
 
 	NOTHING < tools/source < tools/figures;

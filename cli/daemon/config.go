@@ -47,6 +47,8 @@ type Config struct {
 	GossipPort uint16
 	// Metrics says where /metrics is served, and to whom.
 	Metrics metrics.Config
+	// Dashboard says where the web dashboard is served.
+	Dashboard DashboardConfig
 	// LogLevel is debug, info, warn or error; LogFormat is text or json.
 	LogLevel, LogFormat string
 	// LogMaxSize is the size in bytes at which a task's log file is rotated;
@@ -77,6 +79,7 @@ func (c *Config) AddFlags(set *pflag.FlagSet) {
 	set.StringVar(&c.Metrics.Addr, "metrics-addr", "", "serve /metrics for Prometheus over HTTPS at `[ip]:port`")
 	set.StringVar(&c.Metrics.TokenFile, "metrics-token-file", "", "`file` with the bearer token that admits to /metrics")
 	set.StringVar(&c.Metrics.ClientCA, "metrics-client-ca", "", "PEM `file` with the CAs whose client certificates admit to /metrics")
+	c.Dashboard.addFlags(set)
 	set.StringVar(&c.LogLevel, "log-level", "info", "log level: debug, info, warn or error")
 	set.StringVar(&c.LogFormat, "log-format", "text", "log format: text or json")
 	c.LogMaxSize = 10 << 20
@@ -295,6 +298,9 @@ func (c *Config) Socket() string { return filepath.Join(c.RunDir, "muster.sock")
 
 // httpPorts are the ports on which the daemon serves HTTP.
 func (c *Config) httpPorts() (ports []uint32) {
+	if addr, err := c.Dashboard.address(); err == nil && addr.IsValid() {
+		ports = append(ports, uint32(addr.Port()))
+	}
 	if port := c.Metrics.Port(); port != 0 {
 		ports = append(ports, port)
 	}

@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"os"
 
@@ -23,6 +24,9 @@ func Run(ctx context.Context, cfg Config, version string) (err error) {
 	if err := cfg.Metrics.Validate(); err != nil {
 		return err
 	}
+	if _, err := cfg.Dashboard.address(); err != nil {
+		return err
+	}
 	state, err := hold("state", cfg.StateDir, 0o700)
 	if err != nil {
 		return err
@@ -36,6 +40,11 @@ func Run(ctx context.Context, cfg Config, version string) (err error) {
 	}
 	defer func() { err = errors.Join(err, sock.Close(), sock.release()) }()
 	log.InfoContext(ctx, "muster starts", "version", version, "state", cfg.StateDir, "pid", os.Getpid())
+	return runParts(ctx, cfg, version, sock, log)
+}
+
+// runParts composes the daemon, which holds its directories by now, and runs it.
+func runParts(ctx context.Context, cfg Config, version string, sock *socket, log *slog.Logger) error {
 	var n *node.Node
 	r, err := newRuntime(cfg, sock, images.PeerClient{
 		Dial: func(addr string) (nodepb.PeerServiceClient, error) { return n.Peer(addr) },
@@ -47,6 +56,10 @@ func Run(ctx context.Context, cfg Config, version string) (err error) {
 	}
 	exporter := metrics.New(cfg.Metrics, log.With("part", "metrics"))
 	r.wake = func(ctx context.Context, serviceIDs []string) error { return node.Wake(ctx, n, serviceIDs) }
+	web, err := listenDashboard(cfg, log)
+	if err != nil {
+		return err
+	}
 	n = node.New(node.Config{
 		Name: cfg.Name, Version: version, Labels: cfg.labels(), Generic: cfg.generic(), StateDir: cfg.StateDir,
 		Network:    tcp{},
@@ -69,7 +82,10 @@ func Run(ctx context.Context, cfg Config, version string) (err error) {
 		g.Go(func() error { return exporter.Run(ctx) })
 	}
 	g.Go(func() error { return sock.keep(ctx) })
-	g.Go(func() error { return n.ServeLocal(ctx, sock, &local{Local: node.Local{Node: n}, runtime: r}) })
+	g.Go(func() error {
+		return n.ServeLocal(ctx, sock, &local{Local: node.Local{Node: n}, runtime: r, dashboard: web.server})
+	})
+	g.Go(func() error { return web.serve(ctx) })
 	g.Go(func() error { return n.Run(ctx) })
 	err = g.Wait()
 	log.Info("muster stops", "err", err)

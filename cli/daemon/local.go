@@ -8,6 +8,7 @@ import (
 	containerd "github.com/containerd/containerd/v2/core/images"
 
 	"github.com/muster/muster/cli/daemon/node"
+	"github.com/muster/muster/cli/dashboard"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -21,7 +22,8 @@ import (
 type local struct {
 	controlpb.UnimplementedImageServiceServer
 	node.Local
-	runtime *runtime
+	runtime   *runtime
+	dashboard *dashboard.Server // nil if the daemon serves none
 }
 
 var _ nodepb.LocalServiceServer = (*local)(nil)

@@ -1,0 +1,65 @@
+// Keeps the page current. htmx morphs what the server sends into it, so focus, selection and scroll position stay.
+await new Promise(requestAnimationFrame); // the first paint needs none of this
+const { default: htmx } = await import("../third_party/htmx/htmx.esm.min.js");
+
+const main = document.getElementById("main");
+const button = document.getElementById("live");
+const banner = document.getElementById("stale");
+const silenceLimit = 50_000; // ms; longer than the server takes for a page after its last ping
+let source, timer;
+let paused = false;
+let failures = 0;
+
+function show(state, tone, trouble = "") {
+  button.textContent = state;
+  button.className = `status ${tone}`;
+  const text = trouble && `This page is out of date: ${trouble}.`;
+  if (banner.textContent !== text) banner.textContent = text;
+}
+
+function disconnect() {
+  source?.close();
+  clearTimeout(timer);
+}
+
+function retry() {
+  const refused = source.readyState === EventSource.CLOSED;
+  disconnect();
+  // The first failure may be no more than the browser leaving the page.
+  if (refused) show("offline", "bad", "the dashboard refuses to update it; reload to see why");
+  else if (failures > 0) show("offline", "bad", "the dashboard does not answer");
+  timer = setTimeout(connect, Math.min(500 * 2 ** failures++, 15_000));
+}
+
+function on(name, handle) {
+  source.addEventListener(name, (event) => {
+    failures = 0;
+    clearTimeout(timer);
+    timer = setTimeout(retry, silenceLimit);
+    handle(JSON.parse(event.data));
+  });
+}
+
+// A hidden tab costs the cluster nothing, and none of the six connections that a browser makes to a host.
+function connect() {
+  disconnect();
+  if (paused || document.hidden) return show("paused", "idle");
+  source = new EventSource(location.pathname + location.search);
+  source.onerror = retry;
+  timer = setTimeout(retry, silenceLimit);
+  on("page", (text) => {
+    htmx.swap({ text, target: main, sourceElement: main, swap: "innerMorph" });
+    show("live", "good");
+  });
+  on("same", () => show("live", "good"));
+  on("ping", () => {});
+  on("stale", (why) => show("stale", "warn", why));
+  on("ended", () => location.assign("/login"));
+}
+
+button.addEventListener("click", () => {
+  paused = !paused;
+  connect();
+});
+document.addEventListener("visibilitychange", connect);
+connect();

@@ -1,0 +1,97 @@
+package dashboard
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	// selfSignedLifetime is below the 825 days that Apple's systems accept.
+	selfSignedLifetime = 800 * 24 * time.Hour
+	reloadInterval     = time.Minute
+)
+
+// certificate is a key pair in files, which may be renewed while it is in use.
+type certificate struct {
+	certFile, keyFile string
+
+	mu     sync.Mutex
+	pair   *tls.Certificate
+	loaded time.Time
+}
+
+func loadCertificate(certFile, keyFile string) (*certificate, error) {
+	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
+	if err != nil {
+		return nil, err
+	}
+	return &certificate{certFile: certFile, keyFile: keyFile, pair: &pair, loaded: time.Now()}, nil
+}
+
+// current returns the last pair that could be read: a renewal may be half written.
+func (c *certificate) current() *tls.Certificate {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if time.Since(c.loaded) >= reloadInterval {
+		c.loaded = time.Now()
+		if pair, err := tls.LoadX509KeyPair(c.certFile, c.keyFile); err == nil {
+			c.pair = &pair
+		}
+	}
+	return c.pair
+}
+
+func (c *certificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.current(), nil }
+
+func (c *certificate) leaf() *x509.Certificate { return c.current().Leaf }
+
+// name returns its first DNS name that is no wildcard, or "".
+func (c *certificate) name() string {
+	for _, name := range c.leaf().DNSNames {
+		if !strings.HasPrefix(name, "*") {
+			return name
+		}
+	}
+	return ""
+}
+
+// selfSigned returns the certificate in a file, which it writes first unless that has a
+// good one. Browsers thus keep their exception for it over restarts.
+func selfSigned(file, hostname string) (*certificate, error) {
+	c, err := loadCertificate(file, file)
+	if err == nil && c.name() == hostname && time.Until(c.leaf().NotAfter) > selfSignedLifetime/2 {
+		return c, nil
+	}
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return nil, err
+	}
+	fields := &x509.Certificate{
+		Subject: pkix.Name{CommonName: "muster dashboard"}, DNSNames: []string{hostname},
+		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(selfSignedLifetime),
+		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+	}
+	certDER, err := x509.CreateCertificate(rand.Reader, fields, fields, key.Public(), key)
+	if err != nil {
+		return nil, err
+	}
+	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		return nil, err
+	}
+	both := slices.Concat(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certDER}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}))
+	if err := os.WriteFile(file, both, 0o600); err != nil {
+		return nil, err
+	}
+	return loadCertificate(file, file)
+}

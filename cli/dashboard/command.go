@@ -1,0 +1,144 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"html/template"
+	"log/slog"
+	"net"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+
+	"github.com/containerd/errdefs"
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/dashboard/session"
+	"github.com/muster/muster/cli/flags"
+	nodepb "github.com/muster/muster/proto/node/v1"
+)
+
+// defaultAddr is the same for everybody, so that the URL of a page works on a
+// colleague's machine too.
+const defaultAddr = "127.0.0.1:2378"
+
+type options struct {
+	role   session.Role
+	listen netip.AddrPort
+	noOpen bool
+}
+
+// NewCommand returns "muster dashboard".
+func NewCommand(env *command.Env) *cobra.Command {
+	opts := options{role: session.Admin}
+	cmd := &cobra.Command{
+		Use:   "dashboard [OPTIONS]",
+		Short: "Open the web dashboard",
+		Long: "Print a link that signs in to the web dashboard once, and open it in a browser.\n\n" +
+			"If the daemon of this machine runs with --dashboard-addr, the link leads there. " +
+			"Otherwise, or with --listen, this command serves the dashboard until it is interrupted.",
+		Args: command.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), env, opts) },
+	}
+	set := cmd.Flags()
+	role := flags.Kind[session.Role]{Name: "string", Parse: session.ParseRole}
+	flags.Default(flags.Var(set, "role", "", "what the session may do: viewer, operator or admin", role, flags.Into(&opts.role)), opts.role.String())
+	loopback := flags.Kind[netip.AddrPort]{Name: "address", Parse: parseLoopback}
+	flags.Default(flags.Var(set, "listen", "", "loopback address to serve on; port 0 is any free one", loopback, flags.Into(&opts.listen)), defaultAddr)
+	flags.On(set, &opts.noOpen, "no-open", "", "do not start a browser")
+	command.CompleteFlag(cmd, "role", session.Roles()...)
+	return cmd
+}
+
+func parseLoopback(s string) (netip.AddrPort, error) {
+	addr, err := netip.ParseAddrPort(s)
+	if err != nil || !addr.Addr().IsLoopback() {
+		return addr, errors.New("must be a loopback address such as " + defaultAddr + `; "muster daemon --dashboard-addr" serves other machines`)
+	}
+	return addr, nil
+}
+
+func run(ctx context.Context, env *command.Env, opts options) error {
+	if _, err := env.Control(); err != nil {
+		return err
+	}
+	// There is no local daemon with --host tcp://.
+	if local, err := env.Local(); err == nil && !opts.listen.IsValid() {
+		link, err := local.CreateDashboardLink(ctx, &nodepb.CreateDashboardLinkRequest{Role: opts.role.String()})
+		if err == nil {
+			present(ctx, env, link, opts)
+		}
+		if !errdefs.IsFailedPrecondition(err) {
+			return err
+		}
+	}
+	return serveHere(ctx, env, opts)
+}
+
+func serveHere(ctx context.Context, env *command.Env, opts options) error {
+	l, err := new(net.ListenConfig).Listen(ctx, "tcp", cmp.Or(opts.listen, netip.MustParseAddrPort(defaultAddr)).String())
+	if err != nil {
+		return fmt.Errorf("%w; choose another address with --listen", err)
+	}
+	defer l.Close()
+	server, err := New(Config{Addr: netip.MustParseAddrPort(l.Addr().String()), Connect: env.Control, Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		return err
+	}
+	present(ctx, env, server.Link(opts.role, ""), opts)
+	fmt.Fprintln(env.Err, "Serving the dashboard; press Ctrl-C to stop.")
+	return server.Serve(ctx, l)
+}
+
+// present prints a link, and opens it if there is a desktop and no script reads it.
+func present(ctx context.Context, env *command.Env, link *nodepb.CreateDashboardLinkResponse, opts options) {
+	fmt.Fprintln(env.Out, link.GetUrl())
+	fmt.Fprintf(env.Err, "The link signs in as %s, once, within %.0f minutes.\n", opts.role, session.TokenLifetime.Minutes())
+	if link.GetFingerprint() != "" {
+		fmt.Fprintf(env.Err, "The certificate is self-signed; its SHA-256 fingerprint is %s.\n", link.GetFingerprint())
+	}
+	program := env.Getenv("BROWSER")
+	if program == "" && env.Getenv("DISPLAY")+env.Getenv("WAYLAND_DISPLAY") != "" {
+		program = "xdg-open"
+	}
+	if opts.noOpen || env.Width == 0 || program == "" {
+		return
+	}
+	if err := openBrowser(ctx, program, link.GetUrl()); err != nil {
+		env.Warn("cannot start a browser: " + err.Error())
+	}
+}
+
+func openBrowser(ctx context.Context, program, link string) error {
+	file, err := writeRedirect(link)
+	if err != nil {
+		return err
+	}
+	// The browser outlives this command, and its Ctrl-C.
+	opener := exec.CommandContext(context.WithoutCancel(ctx), program, file)
+	opener.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	if err := opener.Start(); err != nil {
+		return err
+	}
+	go func() { _ = opener.Wait() }() // the link is printed in any case
+	return nil
+}
+
+// writeRedirect returns a private file that leads to the link. As an argument of the
+// browser, the link could be read and used by every user of the machine.
+func writeRedirect(link string) (file string, err error) {
+	dir, err := os.UserCacheDir()
+	if err != nil {
+		return "", err
+	}
+	file = filepath.Join(dir, "muster", "dashboard.html")
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+		return "", err
+	}
+	return file, os.WriteFile(file, []byte(`<!doctype html><meta http-equiv="refresh" content="0; url=`+template.HTMLEscapeString(link)+`">`), 0o600)
+}

@@ -1,0 +1,106 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+
+	"github.com/muster/muster/cli/dashboard/session"
+	"github.com/muster/muster/cli/dashboard/view"
+)
+
+const (
+	contentPolicy = "default-src 'none'; script-src 'self'; connect-src 'self'; img-src 'self'; " +
+		"base-uri 'none'; form-action 'self'; frame-ancestors 'none'; style-src 'self'"
+	// maxRequest bounds a request's header, and its body, in bytes.
+	maxRequest = 64 << 10
+)
+
+// ServeHTTP applies the checks that hold with and without a session.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	h := w.Header()
+	h.Set("Content-Security-Policy", contentPolicy)
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Referrer-Policy", "same-origin")
+	h.Set("Cross-Origin-Opener-Policy", "same-origin")
+	h.Set("Cross-Origin-Resource-Policy", "same-origin")
+	h.Set("Cache-Control", "no-store")
+	r.Body = http.MaxBytesReader(w, r.Body, maxRequest)
+	switch {
+	case !s.isOwnHost(r.Host):
+		http.Error(w, "unknown host: use an IP address, localhost, or a name in the dashboard's certificate", http.StatusMisdirectedRequest)
+	case writes(r) && r.Header.Get("Origin") != s.scheme()+"://"+r.Host:
+		http.Error(w, "this request does not come from a page of the dashboard", http.StatusForbidden)
+	default:
+		s.mux.ServeHTTP(w, r)
+	}
+}
+
+// isOwnHost refuses names that somebody else could point here (DNS rebinding). The
+// port may be any, as it is behind "ssh -L".
+func (s *Server) isOwnHost(hostPort string) bool {
+	host := (&url.URL{Host: hostPort}).Hostname()
+	return host == "localhost" || net.ParseIP(host) != nil || s.cert != nil && s.cert.leaf().VerifyHostname(host) == nil
+}
+
+// writes reports whether a request can change something. A WebSocket can.
+func writes(r *http.Request) bool {
+	return r.Method != http.MethodGet && r.Method != http.MethodHead || len(r.Header.Values("Upgrade")) > 0
+}
+
+// guard serves a route to sessions that have its role, for as long as they last.
+func (s *Server) guard(rt route) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
+			// A shared link, or a foreign page that makes the browser ask: a click tells which.
+			writeNotice(w, http.StatusForbidden, view.Notice{Text: "This link was opened from another site.", Continue: r.URL.RequestURI()})
+			return
+		}
+		signedIn := s.sessions.Use(r.Context(), sessionID(r), func(ctx context.Context, who *session.Session) {
+			// Scripts can set no other header on a WebSocket.
+			verified := who.HasCSRF(cmp.Or(r.Header.Get("X-Csrf-Token"), r.Header.Get("Sec-WebSocket-Protocol")))
+			switch {
+			case writes(r) && !verified:
+				refuse(w, r, http.StatusForbidden, "The CSRF token is missing or wrong. Sign in again, with JavaScript enabled.")
+			case who.Role < rt.role:
+				refuse(w, r, http.StatusForbidden, fmt.Sprintf("This needs the role %s; you are signed in as %s.", rt.role, who.Role))
+			default:
+				s.admit(w, r.WithContext(ctx), rt, who.Role, verified)
+			}
+		})
+		if !signedIn {
+			refuse(w, r, http.StatusUnauthorized, `You are not signed in. Run "muster dashboard" for a link.`)
+		}
+	}
+}
+
+// admit serves a request that has passed every check, unless there are too many.
+func (s *Server) admit(w http.ResponseWriter, r *http.Request, rt route, role session.Role, verified bool) {
+	// Each role has a count of its own, so that viewers cannot lock an admin out.
+	defer s.requests[role].Add(-1)
+	if s.requests[role].Add(1) > maxRequests {
+		refuse(w, r, http.StatusTooManyRequests, fmt.Sprintf("%d pages and shells are open already. Close some.", maxRequests))
+		return
+	}
+	conn, err := s.cfg.Connect()
+	if err != nil {
+		refuse(w, r, http.StatusBadGateway, view.Message(err))
+		return
+	}
+	rt.serve(w, r, &view.Request{
+		Conn: conn, URL: r.URL, Name: r.PathValue("name"), Role: role.String(), Verified: verified,
+		Allows: func(method, path string) bool { return s.allows(role, method, path) },
+	})
+}
+
+// withInlineStyles relaxes the content policy for the terminal, which writes its
+// colours into style elements and attributes.
+func withInlineStyles(serve handler) handler {
+	return func(w http.ResponseWriter, r *http.Request, req *view.Request) {
+		w.Header().Set("Content-Security-Policy", contentPolicy+" 'unsafe-inline'")
+		serve(w, r, req)
+	}
+}

@@ -1,0 +1,154 @@
+// Package session keeps who is signed in to a dashboard: one-time tokens, and the
+// sessions that they start. Both live in memory, limited in number and in time.
+package session
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/subtle"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// TokenLifetime is how long a token can be redeemed.
+	TokenLifetime = 5 * time.Minute
+	// IdleTimeout ends a session that has no request in progress.
+	IdleTimeout = 30 * time.Minute
+	// Lifetime ends any session.
+	Lifetime = 12 * time.Hour
+	// limit bounds the tokens, and the sessions. The oldest makes room for a new one.
+	limit = 64
+)
+
+// ErrEnded is the cause with which a session cancels its requests.
+var ErrEnded = errors.New("the session has ended")
+
+// Store holds tokens and sessions. The zero value is empty and ready for use.
+type Store struct {
+	mu       sync.Mutex
+	tokens   []token    // oldest first
+	sessions []*Session // oldest first
+}
+
+type token struct {
+	secret  string
+	role    Role
+	expires time.Time
+}
+
+// Session is one browser that has signed in.
+type Session struct {
+	// ID is the secret in the cookie, CSRF the one that scripts add.
+	ID, CSRF string
+	Role     Role
+
+	expires time.Time
+	ended   chan struct{}
+	// Guarded by Store.mu.
+	requests int
+	lastUsed time.Time
+}
+
+// HasCSRF reports whether secret is the session's CSRF token.
+func (s *Session) HasCSRF(secret string) bool { return equal(s.CSRF, secret) }
+
+func (s *Session) expired() bool {
+	return !time.Now().Before(s.expires) || s.requests == 0 && time.Since(s.lastUsed) >= IdleTimeout
+}
+
+// Issue returns a token that starts one session with the role.
+func (st *Store) Issue(role Role) string {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if len(st.tokens) == limit {
+		st.tokens = st.tokens[1:]
+	}
+	t := token{rand.Text(), role, time.Now().Add(TokenLifetime)}
+	st.tokens = append(st.tokens, t)
+	return t.secret
+}
+
+// Redeem uses a token up and starts its session. It returns nil for a token that is
+// unknown, used or expired.
+func (st *Store) Redeem(secret string) *Session {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	now := time.Now()
+	i := slices.IndexFunc(st.tokens, func(t token) bool { return equal(t.secret, secret) && now.Before(t.expires) })
+	if i < 0 {
+		return nil
+	}
+	s := &Session{
+		ID: rand.Text(), CSRF: rand.Text(), Role: st.tokens[i].role,
+		expires: now.Add(Lifetime), lastUsed: now, ended: make(chan struct{}),
+	}
+	st.tokens = slices.Delete(st.tokens, i, i+1)
+	st.sessions = append(slices.DeleteFunc(st.sessions, (*Session).expired), s)
+	if len(st.sessions) > limit {
+		st.end(0)
+	}
+	return s
+}
+
+// Use calls serve with the session of that id, and a context that is cancelled with
+// ErrEnded when the session ends. It reports whether there is such a session.
+func (st *Store) Use(ctx context.Context, id string, serve func(context.Context, *Session)) bool {
+	s := st.acquire(id)
+	if s == nil {
+		return false
+	}
+	defer st.release(s)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		select {
+		case <-ctx.Done():
+		case <-s.ended:
+		case <-time.After(time.Until(s.expires)):
+		}
+		cancel(ErrEnded)
+	}()
+	serve(ctx, s)
+	return true
+}
+
+// End ends the session of that id, if there is one.
+func (st *Store) End(id string) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if i := st.index(id); i >= 0 {
+		st.end(i)
+	}
+}
+
+func (st *Store) acquire(id string) *Session {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	i := st.index(id)
+	if i < 0 || st.sessions[i].expired() {
+		return nil
+	}
+	st.sessions[i].requests++
+	return st.sessions[i]
+}
+
+func (st *Store) release(s *Session) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	s.requests--
+	s.lastUsed = time.Now()
+}
+
+func (st *Store) index(id string) int {
+	return slices.IndexFunc(st.sessions, func(s *Session) bool { return equal(s.ID, id) })
+}
+
+func (st *Store) end(i int) {
+	close(st.sessions[i].ended)
+	st.sessions = slices.Delete(st.sessions, i, i+1)
+}
+
+func equal(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }

@@ -1,0 +1,158 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/coder/websocket"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/dashboard/view"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/proto/call"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+	"github.com/muster/muster/proto/pod"
+)
+
+const (
+	// outputWindow is how many messages the browser may have yet to draw. A WebSocket by
+	// itself takes all that comes, and Ctrl-C would seem dead behind it.
+	outputWindow = 32
+	// inputQueue is how many messages, of at most 32 KiB, may wait for the command.
+	inputQueue = 256
+)
+
+// shell connects a WebSocket to a command in a task. Binary messages are the terminal's
+// input and output. A text message from the browser is "ack" for one of output, or a new
+// size, "COLUMNS ROWS"; one to the browser says how the command ended.
+func (s *Server) shell(w http.ResponseWriter, r *http.Request, req *view.Request) {
+	// The subprotocol is the CSRF token, which browsers want to have repeated.
+	socket, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: r.Header.Values("Sec-WebSocket-Protocol")})
+	if err != nil {
+		return // Accept has answered
+	}
+	s.cfg.Log.InfoContext(r.Context(), "dashboard shell", "task", req.Name, "from", r.RemoteAddr)
+	ctx, hangUp := context.WithCancelCause(r.Context())
+	defer hangUp(nil)
+	t := &terminal{socket: socket, client: insidepb.NewInsideServiceClient(req.Conn), hangUp: hangUp, inFlight: make(chan struct{}, outputWindow)}
+	exit, err := t.run(ctx, req)
+	outcome := cmp.Or(exit.GetErr(), fmt.Sprintf("exit status %d", exit.GetCode()))
+	if err != nil {
+		outcome = view.Message(cmp.Or(context.Cause(ctx), err))
+	}
+	hangUp(nil)
+	_ = t.write(ctx, websocket.MessageText, []byte(outcome)) // the browser may have gone
+	_ = socket.Close(websocket.StatusNormalClosure, "")
+}
+
+// terminal relays between a browser and a command.
+type terminal struct {
+	socket *websocket.Conn
+	client insidepb.InsideServiceClient
+	stream insidepb.InsideService_OpenSessionClient
+	hangUp context.CancelCauseFunc
+	// inFlight has an element for each message of output that is not acknowledged.
+	inFlight chan struct{}
+}
+
+func (t *terminal) run(ctx context.Context, req *view.Request) (*insidepb.Exit, error) {
+	args, err := field(req.URL.Query(), "command", flags.Words)
+	if err != nil {
+		return nil, err
+	}
+	size, err := parseSize(req.Param("size"))
+	if err != nil {
+		return nil, err
+	}
+	starting := time.AfterFunc(actionTimeout, func() { t.hangUp(fmt.Errorf("the command did not start within %s", actionTimeout)) })
+	defer starting.Stop()
+	target := req.Name + ":" + cmp.Or(req.Param("container"), pod.MainName)
+	found, err := insidepb.NewFinderServiceClient(req.Conn).FindContainer(ctx, &insidepb.FindContainerRequest{Target: target})
+	if err != nil {
+		return nil, err
+	}
+	ctx = call.To(ctx, found.GetNodeId())
+	if t.stream, err = t.client.OpenSession(ctx); err != nil {
+		return nil, err
+	}
+	program := &insidepb.Exec{Command: &insidepb.Command{Args: args, Env: []string{"TERM=xterm-256color"}, Tty: true}}
+	start := &insidepb.Start{ContainerId: found.GetContainerId(), Kind: &insidepb.Start_Exec{Exec: program}, Stdin: true, Size: size}
+	_ = t.stream.Send(&insidepb.OpenSessionRequest{Kind: &insidepb.OpenSessionRequest_Start{Start: start}}) // Recv tells why it failed
+	for {
+		r, err := t.stream.Recv()
+		switch {
+		case err != nil || r.GetExit() != nil:
+			return r.GetExit(), err
+		case r.GetSessionId() != "" && starting.Stop():
+			go t.listen(ctx, r.GetSessionId())
+		case len(r.GetStdout()) > 0:
+			if err := t.show(ctx, r.GetStdout()); err != nil {
+				return nil, err
+			}
+		}
+	}
+}
+
+func (t *terminal) show(ctx context.Context, output []byte) error {
+	select {
+	case t.inFlight <- struct{}{}:
+		return t.write(ctx, websocket.MessageBinary, output)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// listen reads from the browser until the socket is closed. It never waits for the
+// command to read, which may itself be waiting for an acknowledgement. Errors of the node
+// are left to the reader of the output.
+func (t *terminal) listen(ctx context.Context, sessionID string) {
+	input := make(chan []byte, inputQueue)
+	defer close(input)
+	go func() {
+		for data := range input {
+			_ = t.stream.Send(&insidepb.OpenSessionRequest{Kind: &insidepb.OpenSessionRequest_Stdin{Stdin: data}})
+		}
+	}()
+	for {
+		// A cancelled Read would close the socket before the outcome is told.
+		switch kind, data, err := t.socket.Read(context.WithoutCancel(ctx)); {
+		case err != nil:
+			t.hangUp(err)
+			return
+		case kind == websocket.MessageBinary && len(input) == inputQueue:
+			t.hangUp(errors.New("the command does not keep up with its input"))
+		case kind == websocket.MessageBinary:
+			input <- data
+		case string(data) == "ack" && len(t.inFlight) > 0:
+			<-t.inFlight
+		default:
+			t.resize(ctx, sessionID, string(data))
+		}
+	}
+}
+
+func (t *terminal) resize(ctx context.Context, sessionID, to string) {
+	ctx, cancel := context.WithTimeout(ctx, actionTimeout)
+	defer cancel()
+	if size, err := parseSize(to); err == nil {
+		_, _ = t.client.ResizeSession(ctx, &insidepb.ResizeSessionRequest{SessionId: sessionID, Size: size})
+	}
+}
+
+func (t *terminal) write(ctx context.Context, kind websocket.MessageType, data []byte) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTimeout) // as for Read
+	defer cancel()
+	return t.socket.Write(ctx, kind, data)
+}
+
+func parseSize(s string) (*insidepb.Size, error) {
+	var columns, rows uint16
+	if _, err := fmt.Sscanln(s, &columns, &rows); err != nil {
+		return nil, command.Misusef("size %.64q: must be COLUMNS ROWS", s)
+	}
+	return &insidepb.Size{Columns: uint32(columns), Rows: uint32(rows)}, nil
+}

@@ -1,0 +1,48 @@
+package view
+
+import (
+	"cmp"
+	"strconv"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/logprint"
+)
+
+// maxTail is the most lines or events that a page shows.
+const maxTail = 1000
+
+// span is the part of a log, or of the events, that a page asks for.
+type span struct {
+	since, until *timestamppb.Timestamp
+	tail         int64
+}
+
+// spanOf reads the parameters "since", "until" and "tail".
+func spanOf(r *Request) (s span, err error) {
+	if s.tail, err = flags.Int(1, maxTail).Parse(cmp.Or(r.Param("tail"), strconv.Itoa(pageSize))); err != nil {
+		return s, command.Misusef("tail %.64q: %w", r.Param("tail"), err)
+	}
+	if s.since, err = timeParam(r, "since"); err != nil {
+		return s, err
+	}
+	s.until, err = timeParam(r, "until")
+	return s, err
+}
+
+func timeParam(r *Request, key string) (*timestamppb.Timestamp, error) {
+	if r.Param(key) == "" {
+		return nil, nil //nolint:nilnil // no bound
+	}
+	t, err := logprint.ParseTime(r.Param(key)+"Z", time.Now()) // without a zone it is UTC, as the page shows
+	if err != nil {
+		t, err = logprint.ParseTime(r.Param(key), time.Now())
+	}
+	if err != nil {
+		return nil, command.Misusef("%s %.64q: %w", key, r.Param(key), err)
+	}
+	return timestamppb.New(t), nil
+}

@@ -34,11 +34,44 @@ func redirect() error {
 	if there || err != nil {
 		return err
 	}
+	// Newer kernels let no rule write into packets where a user namespace owns the network.
+	if err = makeTable(byRewriting); errors.Is(err, unix.EPERM) {
+		err = makeTable(byNAT)
+	}
+	if err != nil {
+		return fmt.Errorf("redirect port %d with nftables: %w", askedPort, err)
+	}
+	return nil
+}
+
+func makeTable(fill func(*nftables.Conn, *nftables.Table)) error {
 	c, err := nftables.New()
 	if err != nil {
-		return fmt.Errorf("redirect port %d: %w", askedPort, err)
+		return err
 	}
-	t := c.AddTable(&nftables.Table{Family: nftables.TableFamilyIPv4, Name: redirectTable})
+	fill(c, c.AddTable(&nftables.Table{Family: nftables.TableFamilyIPv4, Name: redirectTable}))
+	return c.Flush()
+}
+
+// Offsets of the addresses in the IPv4 header.
+const sourceOffset, destinationOffset = 12, 16
+
+// byNAT redirects as Docker does, at the cost of tracking the task's connections.
+func byNAT(c *nftables.Conn, t *nftables.Table) {
+	asked := c.AddChain(&nftables.Chain{
+		Table: t, Name: "asked", Type: nftables.ChainTypeNAT,
+		Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityNATDest,
+	})
+	for _, protocol := range []byte{unix.IPPROTO_UDP, unix.IPPROTO_TCP} {
+		c.AddRule(&nftables.Rule{Table: t, Chain: asked, Exprs: append(matchPort(protocol, destinationOffset, 2, askedPort),
+			&expr.Immediate{Register: 1, Data: binary.BigEndian.AppendUint16(nil, listenedPort)},
+			&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegProtoMin: 1},
+		)})
+	}
+}
+
+// byRewriting redirects without any state.
+func byRewriting(c *nftables.Conn, t *nftables.Table) {
 	// Connection tracking, where a task has it, sees port 53 in both directions:
 	// what it has seen going out is not looked at again coming in, and answers are
 	// changed before it sees them.
@@ -50,19 +83,14 @@ func redirect() error {
 		Table: t, Name: "answered", Type: nftables.ChainTypeFilter,
 		Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityRaw,
 	})
-	const source, destination = 12, 16 // in the IPv4 header
 	for _, protocol := range []byte{unix.IPPROTO_UDP, unix.IPPROTO_TCP} {
 		onLoopback := []expr.Any{
 			&expr.Meta{Key: expr.MetaKeyIIF, Register: 1},
 			&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binaryutil.NativeEndian.PutUint32(loopback)},
 		}
-		c.AddRule(&nftables.Rule{Table: t, Chain: asked, Exprs: append(onLoopback, rewrite(protocol, destination, 2, askedPort, listenedPort)...)})
-		c.AddRule(&nftables.Rule{Table: t, Chain: answered, Exprs: rewrite(protocol, source, 0, listenedPort, askedPort)})
+		c.AddRule(&nftables.Rule{Table: t, Chain: asked, Exprs: append(onLoopback, rewrite(protocol, destinationOffset, 2, askedPort, listenedPort)...)})
+		c.AddRule(&nftables.Rule{Table: t, Chain: answered, Exprs: rewrite(protocol, sourceOffset, 0, listenedPort, askedPort)})
 	}
-	if err := c.Flush(); err != nil {
-		return fmt.Errorf("redirect port %d with nftables: %w", askedPort, err)
-	}
-	return nil
 }
 
 // redirects reports whether the table is there. The library takes 0.4 ms to say
@@ -113,17 +141,23 @@ func rewrite(protocol byte, addr, port uint32, from, to uint16) []expr.Any {
 	if protocol == unix.IPPROTO_TCP {
 		checksum = 16
 	}
+	return append(matchPort(protocol, addr, port, from),
+		&expr.Immediate{Register: 1, Data: binary.BigEndian.AppendUint16(nil, to)},
+		&expr.Payload{
+			OperationType: expr.PayloadWrite, SourceRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: port, Len: 2,
+			CsumType: expr.CsumTypeInet, CsumOffset: checksum,
+		},
+	)
+}
+
+// matchPort matches packets with our address and a port number at those offsets.
+func matchPort(protocol byte, addr, port uint32, number uint16) []expr.Any {
 	return []expr.Any{
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: addr, Len: 4},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: listenedAddr[:]},
 		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{protocol}},
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: port, Len: 2},
-		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binary.BigEndian.AppendUint16(nil, from)},
-		&expr.Immediate{Register: 1, Data: binary.BigEndian.AppendUint16(nil, to)},
-		&expr.Payload{
-			OperationType: expr.PayloadWrite, SourceRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: port, Len: 2,
-			CsumType: expr.CsumTypeInet, CsumOffset: checksum,
-		},
+		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binary.BigEndian.AppendUint16(nil, number)},
 	}
 }

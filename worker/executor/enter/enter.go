@@ -48,6 +48,7 @@ func (c *Container) Namespaces() (shared []specs.LinuxNamespace) {
 	for _, n := range c.Spec.Linux.Namespaces {
 		switch n.Type {
 		case specs.MountNamespace, specs.CgroupNamespace:
+		case specs.UserNamespace: // it has a path already, and runc takes one in /proc/PID for that process's own
 		case specs.NetworkNamespace:
 			n.Path = c.namespace("net")
 		default:

@@ -1,0 +1,89 @@
+package integration_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/cluster"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+)
+
+// commandsOn returns a function that runs a command line on a node and wants an exit status.
+func commandsOn(ctx context.Context, c *cluster.Cluster, n *cluster.Node) func(status int, line string) {
+	return func(status int, line string) {
+		c.T().Helper()
+		if out := n.Muster(ctx, strings.Fields(line)...); out.Status != status {
+			c.T().Fatalf("%s: exit status %d, want %d: %s", line, out.Status, status, out.Err)
+		}
+	}
+}
+
+// TestPausedTask: it takes no traffic and outlasts its health check and its daemon. It is
+// checked again afterwards, and stops by its stop signal.
+func TestPausedTask(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		run, worker := commandsOn(ctx, c, c.Leader()), c.Nodes["w1"]
+		run(0, "service create --name web -p 80:80 --health-cmd check --health-interval 1s --health-retries 1 --sidecar name=proxy,image=envoy nginx")
+		id := c.Serving("web")[0].GetId()
+		run(0, "pause web web")
+		run(1, "exec web hostname")
+		c.Crash(worker)
+		c.Restart(worker)
+		time.Sleep(10 * time.Second)
+		if tasks := c.Tasks("web"); len(tasks) != 1 || !tasks[0].GetStatus().GetPaused() || lifecycle.Serving(tasks[0]) {
+			c.T().Fatalf("after the pause: %v", tasks)
+		}
+		checks := worker.Runtime.Count("Exec", id)
+		run(0, "unpause web")
+		c.Eventually("traffic and checks", func() bool { return len(c.Serving("web")) == 1 && worker.Runtime.Count("Exec", id) > checks+2 })
+
+		run(0, "pause web")
+		run(0, "service rm web")
+		c.Eventually("the task to stop", func() bool { return len(worker.Runtime.Running()) == 0 })
+		if n := worker.Runtime.Count("Kill", ""); n > 0 {
+			t.Errorf("%d containers had to be killed", n)
+		}
+	})
+}
+
+// TestRestartOfATask: the new task serves before the old one stops, whoever leads, unless
+// both would write one volume. Commands reach tasks without a quorum.
+func TestRestartOfATask(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		for service, options := range map[string]string{"web": "", "db": "--mount source=data,target=/data"} {
+			via := c.Others(c.Leader())[0]
+			commandsOn(ctx, c, via)(0, "service create --name "+service+" "+options+" nginx")
+			old, done := c.Serving(service)[0], make(chan cluster.Output)
+			go func() { done <- via.Muster(ctx, "restart", service) }()
+			c.Eventually("the restart to begin", func() bool { return c.Service(service).GetRebalance() != nil })
+			commandsOn(ctx, c, via)(1, "restart "+service)
+			replaceLeader(c)
+			if out := <-done; out.Status != 0 {
+				c.T().Fatal(out.Err)
+			}
+			c.Eventually("the old task to end", func() bool {
+				old, _ = c.State().Task(old.GetId())
+				return lifecycle.Ended(old.GetStatus().GetState())
+			})
+			main := func(t *clusterpb.Task) *clusterpb.ContainerStatus { return pod.MainStatus(t.GetStatus()) }
+			overlap := main(old).GetFinishedAt().AsTime().Sub(main(c.Serving(service)[0]).GetStartedAt().AsTime())
+			if n := len(c.Tasks(service)); n != 2 || (overlap > 0) != (service == "web") {
+				t.Errorf("%s has had %d tasks, which ran together for %s", service, n, overlap)
+			}
+		}
+		last := c.Leader()
+		others := c.Others(last)
+		for _, n := range others {
+			c.Crash(n)
+		}
+		time.Sleep(2 * time.Second)
+		commandsOn(ctx, c, last)(0, "exec web hostname")
+		for _, n := range others {
+			c.Restart(n)
+		}
+	})
+}

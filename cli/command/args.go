@@ -91,10 +91,10 @@ func suggestions(cmd *cobra.Command, name string) []string {
 	if _, ok := gap(cmd, name); ok {
 		return nil
 	}
-	if near := cmd.SuggestionsFor(name); len(near) > 0 {
-		return near
+	if same := elsewhere(cmd, name); len(same) > 0 {
+		return same
 	}
-	return elsewhere(cmd, name)
+	return cmd.SuggestionsFor(name)
 }
 
 // elsewhere finds name one level below: Docker has short forms such as "ps".

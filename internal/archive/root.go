@@ -93,6 +93,10 @@ func ofKernel(fd int) bool {
 	return false
 }
 
+// maxLinked bounds the files with several names that Pack remembers, as a container can
+// make any number. One that is forgotten is written again under its next name.
+const maxLinked = 16 << 10
+
 // Pack writes the file or directory at path as an archive in which it is called name.
 // With follow, a symbolic link at path itself is followed; no other one is. Sockets,
 // extended attributes, /proc and /sys are left out.
@@ -115,6 +119,9 @@ func (r Root) Pack(w io.Writer, path, name string, follow bool) error {
 			return err
 		}
 		h.Uid, h.Gid = r.IDs.Inner(h.Uid), r.IDs.Inner(h.Gid)
+		if len(out.names) >= maxLinked {
+			clear(out.names)
+		}
 		if first := out.earlierName(e); first != "" {
 			h.Typeflag, h.Linkname, h.Size = tar.TypeLink, first, 0
 		}

@@ -114,6 +114,7 @@ func TestRootHoldsAgainstRenames(t *testing.T) {
 			name := []string{"a", "b"}[i%2]
 			_ = root.Pack(&read, name+"/file", "x", true)
 			_ = root.Pack(&read, "/", ".", false)
+			_ = root.Unpack(t.Context(), archiveOf(t, tar.Header{Name: "new"}), name, UnpackOptions{})
 			_ = root.Unpack(t.Context(), archiveOf(t, tar.Header{Name: name + "/new", Mode: 0o644}), "/", UnpackOptions{})
 		}
 		done.Store(true)
@@ -123,6 +124,16 @@ func TestRootHoldsAgainstRenames(t *testing.T) {
 		}
 		unchanged(t, outside, before)
 	}
+}
+
+func TestUnpackFollowsNoPlantedLink(t *testing.T) {
+	dir := t.TempDir()
+	must(t, put(dir, "etc/passwd", "root"), os.Mkdir(dir+"/tmp", 0o777), os.Symlink("/etc", dir+"/tmp/conf"))
+	before := listing(t, dir+"/etc")
+	if err := rootAt(t, dir).Unpack(t.Context(), archiveOf(t, tar.Header{Name: "conf/passwd"}), "/tmp", UnpackOptions{}); err == nil {
+		t.Error("it was not refused")
+	}
+	unchanged(t, dir+"/etc", before)
 }
 
 func TestReadFileOpensOnlyOrdinaryFiles(t *testing.T) {

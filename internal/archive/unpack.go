@@ -23,27 +23,21 @@ type UnpackOptions struct {
 	// KeepOwners gives files the owners that the archive names.
 	KeepOwners bool
 	// Confine is set for an archive that may be hostile. It is the one name that the
-	// archive may write to or below, or "." for any. No symbolic link is followed then,
-	// and set-id bits are dropped.
+	// archive may write to or below, or "." for any. Set-id bits are dropped then.
 	Confine string
 }
 
 // Unpack adds the files of an archive to a directory, and reads in to its end. Each file
 // appears whole or not at all. Directories that exist keep their attributes, and a file
 // and a directory never replace each other. Devices and extended attributes are left out.
+// No symbolic link below dir is followed: anybody may have put it there.
 func (r Root) Unpack(ctx context.Context, in io.Reader, dir string, opts UnpackOptions) error {
 	top, err := r.open(dir+"/", true)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(top)
-	u := &unpacker{UnpackOptions: opts, ids: r.IDs, buf: make([]byte, holeSize)}
-	u.openDir = func(name string) (int, error) {
-		if opts.Confine != "" {
-			return openPath(top, name, unix.O_DIRECTORY, unix.RESOLVE_BENEATH|unix.RESOLVE_NO_SYMLINKS)
-		}
-		return r.open(dir+"/"+name+"/", true)
-	}
+	u := &unpacker{UnpackOptions: opts, top: top, ids: r.IDs, buf: make([]byte, holeSize)}
 	return r.IDs.asRoot(func() error {
 		err := eachEntry(in, func(h *tar.Header, content io.Reader) error { return u.add(ctx, h, content) })
 		return cmp.Or(err, u.leaveDirs("."))
@@ -52,8 +46,8 @@ func (r Root) Unpack(ctx context.Context, in io.Reader, dir string, opts UnpackO
 
 type unpacker struct {
 	UnpackOptions
-	ids     IDRange
-	openDir func(name string) (fd int, err error)
+	ids IDRange
+	top int // the directory that is unpacked into
 	// filling are the new directories above the current entry. They get their attributes
 	// when the archive leaves them: they may be read-only, and entries change their times.
 	filling []newDir
@@ -118,6 +112,14 @@ func (u *unpacker) addDir(name string, h *tar.Header) error {
 	}
 	u.filling = append(u.filling, newDir{fd, name, &tar.Header{Mode: h.Mode, Uid: h.Uid, Gid: h.Gid, ModTime: h.ModTime}})
 	return nil
+}
+
+func (u *unpacker) openDir(name string) (fd int, err error) {
+	fd, err = openPath(u.top, name, unix.O_DIRECTORY, unix.RESOLVE_BENEATH|unix.RESOLVE_NO_SYMLINKS)
+	if errors.Is(err, unix.ELOOP) {
+		err = errors.New("a symbolic link is in its way, which a copy does not follow")
+	}
+	return fd, err
 }
 
 // ensureDir opens a directory, after making it and those above it if need be.

@@ -3,9 +3,11 @@ package archive
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path"
+	"slices"
 	"strconv"
 	"time"
 
@@ -32,8 +34,8 @@ func (e *entry) unchangedSince(t time.Time) bool {
 	return e.kind() == unix.S_IFREG && e.stat.Size > 0 && time.Unix(e.stat.Ctim.Unix()).Before(t)
 }
 
-// walk visits dir and everything in it, each directory before its entries and those by
-// name. It follows no link, and skips what disappears meanwhile.
+// walk visits dir and everything in it, each directory before its entries, those of a small
+// one by name. It follows no link, and skips what disappears meanwhile.
 func walk(dir string, visit func(*entry) error) error {
 	if _, err := os.Lstat(dir); err != nil {
 		return err
@@ -70,16 +72,31 @@ func walkFrom(fd int, name string, visit func(*entry) error) error {
 	if e.kind() != unix.S_IFDIR {
 		return nil
 	}
-	children, err := os.ReadDir(handle(fd))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return entryError(name, err)
+	return walkChildren(fd, name, visit)
+}
+
+// batchSize bounds the names of one directory that are in memory at a time.
+const batchSize = 256
+
+func walkChildren(fd int, name string, visit func(*entry) error) error {
+	dir, err := os.Open(handle(fd))
+	if err == nil {
+		defer dir.Close()
 	}
-	for _, c := range children {
-		if err := walkAt(fd, c.Name(), path.Join(name, c.Name()), visit); err != nil {
-			return err
+	for err == nil {
+		var batch []string
+		batch, err = dir.Readdirnames(batchSize)
+		slices.Sort(batch)
+		for _, child := range batch {
+			if err := walkAt(fd, child, path.Join(name, child), visit); err != nil {
+				return err
+			}
 		}
 	}
-	return nil
+	if errors.Is(err, io.EOF) || errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return entryError(name, err)
 }
 
 // entryError names the entry that err is about, and drops the node's own paths from it.

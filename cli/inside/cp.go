@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"path"
+	"path/filepath"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -16,6 +17,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/internal/archive"
 )
 
 type copyOptions struct{ keepOwners, follow, quiet bool }
@@ -90,7 +92,11 @@ func runCopy(ctx context.Context, env *command.Env, src, dst location, opts copy
 		go func() { _ = w.CloseWithError(from.pack(ctx, w, src.path, at.name, opts.follow)) }()
 		in.Reader = r
 	}
-	err = to.unpack(ctx, in, at, opts.keepOwners)
+	how := archive.UnpackOptions{KeepOwners: opts.keepOwners}
+	if src.target != "" { // neither a container nor its node is trusted
+		how.Confine = at.name
+	}
+	err = to.unpack(ctx, in, at.dir, how)
 	return in.n, err
 }
 
@@ -103,6 +109,9 @@ func locate(ctx context.Context, from, to tree, src, dst string, follow bool) (p
 	if err != nil {
 		return place{}, err
 	}
+	if source.IsDir() && intoItself(from, to, src, dst) {
+		return place{}, command.Misusef("cannot copy the directory %q into itself, to %q", src, dst)
+	}
 	// An earlier copy may have left a link on this machine that a container chose.
 	_, isLocal := to.(localTree)
 	there, err := to.stat(ctx, dst, !isLocal)
@@ -114,11 +123,21 @@ func locate(ctx context.Context, from, to tree, src, dst string, follow bool) (p
 		return place{}, fmt.Errorf("%q is a symbolic link: remove it, or write %q to copy into the directory that it leads to", dst, dst+"/")
 	case there.IsDir():
 		return place{dst, nameOf(src)}, nil
+	case !there.IsRegular():
+		return place{}, fmt.Errorf("%q is neither an ordinary file nor a directory: write - for standard output", dst)
 	case source.IsDir() && !missing:
 		return place{}, fmt.Errorf("cannot copy the directory %q to the file %q", src, dst)
 	}
 	dir, name := path.Split(strings.TrimRight(dst, "/"))
 	return place{cmp.Or(dir, "."), name}, nil
+}
+
+// intoItself reports whether a copy would go on to read what it writes.
+func intoItself(from, to tree, src, dst string) bool {
+	a, _ := from.(remoteTree)
+	b, _ := to.(remoteTree)
+	below, err := filepath.Rel("/"+src, "/"+dst)
+	return a.GetContainerId() == b.GetContainerId() && err == nil && filepath.IsLocal(below)
 }
 
 // nameOf is what a source is called in the directory that it is copied into.

@@ -19,7 +19,7 @@ import (
 type tree interface {
 	stat(ctx context.Context, path string, follow bool) (fs.FileMode, error)
 	pack(ctx context.Context, w io.Writer, path, name string, follow bool) error
-	unpack(ctx context.Context, r io.Reader, at place, keepOwners bool) error
+	unpack(ctx context.Context, r io.Reader, dir string, opts archive.UnpackOptions) error
 }
 
 func treeOf(ctx context.Context, env *command.Env, l location, c choice) (tree, error) {
@@ -68,11 +68,8 @@ func (l localTree) pack(_ context.Context, w io.Writer, path, name string, follo
 	return l.with(path, func(root archive.Root, abs string) error { return root.Pack(w, abs, name, follow) })
 }
 
-// unpack trusts neither the container nor its node.
-func (l localTree) unpack(ctx context.Context, r io.Reader, at place, keepOwners bool) error {
-	return l.with(at.dir, func(root archive.Root, abs string) error {
-		return root.Unpack(ctx, r, abs, archive.UnpackOptions{KeepOwners: keepOwners, Confine: at.name})
-	})
+func (l localTree) unpack(ctx context.Context, r io.Reader, dir string, opts archive.UnpackOptions) error {
+	return l.with(dir, func(root archive.Root, abs string) error { return root.Unpack(ctx, r, abs, opts) })
 }
 
 type remoteTree struct{ target }
@@ -93,14 +90,14 @@ func (t remoteTree) pack(ctx context.Context, w io.Writer, path, name string, fo
 	return err
 }
 
-func (t remoteTree) unpack(ctx context.Context, r io.Reader, at place, keepOwners bool) error {
+func (t remoteTree) unpack(ctx context.Context, r io.Reader, dir string, opts archive.UnpackOptions) error {
 	ctx, cancel := context.WithCancel(t.on(ctx))
 	defer cancel()
 	stream, err := t.client.WriteArchive(ctx)
 	if err != nil {
 		return err
 	}
-	if err = stream.Send(&insidepb.WriteArchiveRequest{ContainerId: t.GetContainerId(), Path: at.dir, KeepOwners: keepOwners}); err == nil {
+	if err = stream.Send(&insidepb.WriteArchiveRequest{ContainerId: t.GetContainerId(), Path: dir, KeepOwners: opts.KeepOwners, Confine: opts.Confine}); err == nil {
 		err = chunk.Copy(func(data []byte) error { return stream.Send(&insidepb.WriteArchiveRequest{Data: data}) }, r)
 	}
 	if err == nil || errors.Is(err, io.EOF) { // the node has ended the call, and tells why

@@ -27,7 +27,7 @@ func (s *Server) withRoot(ctx context.Context, id, path string, f func(container
 	defer cancel()
 	root, err := s.Runtime.Root(ctx, c.id)
 	if err != nil {
-		return err
+		return explainTimeout(err)
 	}
 	defer root.Close()
 	if err = f(c, root); err == nil {
@@ -77,7 +77,7 @@ func (s *Server) WriteArchive(stream insidepb.InsideService_WriteArchiveServer) 
 	ctx := stream.Context()
 	err = s.withRoot(ctx, r.GetContainerId(), r.GetPath(), func(c container, root archive.Root) error {
 		s.record(ctx, c, "extract-to-dir", "path", r.GetPath())
-		return root.Unpack(ctx, chunk.Receive(stream.Recv), r.GetPath(), archive.UnpackOptions{KeepOwners: r.GetKeepOwners()})
+		return root.Unpack(ctx, chunk.Receive(stream.Recv), r.GetPath(), archive.UnpackOptions{KeepOwners: r.GetKeepOwners(), Confine: r.GetConfine()})
 	})
 	if err != nil {
 		return err

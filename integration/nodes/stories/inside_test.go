@@ -88,6 +88,8 @@ func TestInside(t *testing.T) {
 				muster cp -a %[1]s/d back; stat -c %%u:%%g back/f back/g; cat back/l`, to, task, dir),
 				`^12:34 symbolic link\n0:0 regular file\n12:34\n0:0\nhello\n$`)
 		}
+		s.run(t, `mkfifo pipe; touch f; chmod 4755 f; muster cp f web:/f; muster cp web:/f mapped:/; muster cp web:/f pipe || for task in web mapped; do muster exec $task stat -c %a /f; done`,
+			`^muster: "pipe" is neither .*\n4755\n755\n$`)
 		s.run(t, `echo tarred >f; tar c . | muster cp - web:/scratch; muster cp web:/scratch/f - | tar xO`, `^tarred\n$`)
 		s.run(t, `echo secret >f; muster exec web ln -s /../..$PWD /out; muster cp web:/out/f g || muster cp f web:/out/g || muster cp web:/proc/kallsyms g || ls`,
 			`^(muster: .*no such file.*\n){2}muster: .*are not copied\nf\n$`)

@@ -1474,8 +1474,11 @@ type WriteArchiveRequest struct {
 	ContainerId string                 `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
 	Path        string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	// keep_owners gives files the owners that the archive names, instead of root.
-	KeepOwners    bool   `protobuf:"varint,3,opt,name=keep_owners,json=keepOwners,proto3" json:"keep_owners,omitempty"`
-	Data          []byte `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
+	KeepOwners bool   `protobuf:"varint,3,opt,name=keep_owners,json=keepOwners,proto3" json:"keep_owners,omitempty"`
+	Data       []byte `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
+	// confine is set for an archive that may be hostile: the one name in path that it may
+	// write to or below, or "." for any. Set-id bits are dropped then.
+	Confine       string `protobuf:"bytes,5,opt,name=confine,proto3" json:"confine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1536,6 +1539,13 @@ func (x *WriteArchiveRequest) GetData() []byte {
 		return x.Data
 	}
 	return nil
+}
+
+func (x *WriteArchiveRequest) GetConfine() string {
+	if x != nil {
+		return x.Confine
+	}
+	return ""
 }
 
 type WriteArchiveResponse struct {
@@ -2173,13 +2183,14 @@ const file_inside_v1_inside_proto_rawDesc = "" +
 	"\x06follow\x18\x03 \x01(\bR\x06follow\x12\x18\n" +
 	"\x04name\x18\x04 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\".\n" +
 	"\x13ReadArchiveResponse\x12\x17\n" +
-	"\x04data\x18\x01 \x01(\fB\x03\x80\x01\x01R\x04data\"\x86\x01\n" +
+	"\x04data\x18\x01 \x01(\fB\x03\x80\x01\x01R\x04data\"\xa0\x01\n" +
 	"\x13WriteArchiveRequest\x12!\n" +
 	"\fcontainer_id\x18\x01 \x01(\tR\vcontainerId\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1f\n" +
 	"\vkeep_owners\x18\x03 \x01(\bR\n" +
 	"keepOwners\x12\x17\n" +
-	"\x04data\x18\x04 \x01(\fB\x03\x80\x01\x01R\x04data\"\x16\n" +
+	"\x04data\x18\x04 \x01(\fB\x03\x80\x01\x01R\x04data\x12\x18\n" +
+	"\aconfine\x18\x05 \x01(\tR\aconfine\"\x16\n" +
 	"\x14WriteArchiveResponse\"d\n" +
 	"\x12ForwardPortRequest\x12!\n" +
 	"\fcontainer_id\x18\x01 \x01(\tR\vcontainerId\x12\x12\n" +

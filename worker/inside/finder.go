@@ -67,7 +67,10 @@ func (f Finder) FindContainer(_ context.Context, r *insidepb.FindContainerReques
 // choose picks one of the tasks that a name stands for. While nothing changes it picks
 // the same one, so that a user's commands see each other's effects.
 func choose(tasks []*clusterpb.Task, name string, exact bool) (*clusterpb.Task, error) {
-	if len(tasks) > 1 && name != tasks[0].GetServiceName() && strings.HasPrefix(tasks[0].GetId(), name) {
+	// Several ids may begin alike, and several nodes may say that they have one name.
+	some := tasks[0]
+	inOtherSlot := func(t *clusterpb.Task) bool { return pod.ShortName(t) != pod.ShortName(some) }
+	if name != some.GetServiceName() && name != some.GetServiceId() && slices.ContainsFunc(tasks, inOtherSlot) {
 		return nil, fmt.Errorf("task %s is ambiguous: %d match; use the whole id: %w", text.Quote(name), len(tasks), errdefs.ErrInvalidArgument)
 	}
 	best := slices.MinFunc(tasks, func(a, b *clusterpb.Task) int {

@@ -26,6 +26,14 @@ import (
 // runtimeTimeout bounds a question to a runtime that hangs.
 const runtimeTimeout = 30 * time.Second
 
+// explainTimeout says of the runtime's error who was waited for.
+func explainTimeout(err error) error {
+	if errdefs.IsDeadlineExceeded(err) {
+		return fmt.Errorf("containerd on the task's node does not answer: %w", err)
+	}
+	return err
+}
+
 // Server implements InsideService.
 type Server struct {
 	insidepb.UnimplementedInsideServiceServer
@@ -146,7 +154,8 @@ func (s *Server) ListProcesses(ctx context.Context, r *insidepb.ListProcessesReq
 	ctx, cancel := context.WithTimeout(ctx, runtimeTimeout)
 	defer cancel()
 	s.record(ctx, c, "top")
-	return s.Runtime.Processes(ctx, c.id)
+	list, err := s.Runtime.Processes(ctx, c.id)
+	return list, explainTimeout(err)
 }
 
 // KillContainer sends a signal to a container's first process.
@@ -162,7 +171,7 @@ func (s *Server) KillContainer(ctx context.Context, r *insidepb.KillContainerReq
 	ctx, cancel := context.WithTimeout(ctx, runtimeTimeout)
 	defer cancel()
 	s.record(ctx, c, "kill", "signal", strconv.Itoa(int(sig)))
-	return &insidepb.KillContainerResponse{}, s.Runtime.Kill(ctx, c.id, sig)
+	return &insidepb.KillContainerResponse{}, explainTimeout(s.Runtime.Kill(ctx, c.id, sig))
 }
 
 // PauseTask freezes or thaws a task.

@@ -71,7 +71,7 @@ func (s *session) open(ctx context.Context) (_ <-chan error, err error) {
 	}
 	if s.process, err = s.server.Runtime.Open(ctx, s.id, s.start, s.out.progress); err != nil {
 		s.server.sessions.remove(s)
-		return nil, err
+		return nil, explainTimeout(err)
 	}
 	s.started.Store(true)
 	s.recordStart(ctx)

@@ -12,7 +12,9 @@ import (
 
 const (
 	// maxSessions bounds the sessions of a node, detached ones included.
-	maxSessions = 256
+	maxSessions = 512
+	// maxOfTask keeps one task from taking them all.
+	maxOfTask = 64
 	// shutDownTimeout is how long a daemon that stops waits for its sessions. The next one
 	// removes what is left.
 	shutDownTimeout = 3 * time.Second
@@ -29,9 +31,17 @@ type sessions struct {
 func (all *sessions) add(s *session) error {
 	all.mu.Lock()
 	defer all.mu.Unlock()
+	ofTask := 0
+	for _, other := range all.byID {
+		if other.in.task.GetId() == s.in.task.GetId() {
+			ofTask++
+		}
+	}
 	switch {
 	case all.closed:
 		return fmt.Errorf("the daemon is stopping: %w", errdefs.ErrUnavailable)
+	case ofTask >= maxOfTask:
+		return fmt.Errorf("%s has %d sessions, detached commands included, which is the limit for a task: %w", s.in, maxOfTask, errdefs.ErrResourceExhausted)
 	case len(all.byID) >= maxSessions:
 		return fmt.Errorf("this node has %d sessions of exec, attach and debug, which is the limit: %w", maxSessions, errdefs.ErrResourceExhausted)
 	case all.byID == nil:

@@ -30,6 +30,11 @@ import (
 const debugInfix = ".debug."
 
 func (in inside) debug(ctx context.Context, sessionID string, start *insidepb.Start, progress func(string)) (executor.Process, error) {
+	target, err := in.enter(ctx, start.GetContainerId())
+	if err != nil {
+		return nil, err
+	}
+	defer target.Close()
 	asked, cmd := start.GetDebug().GetImage(), start.GetDebug().GetCommand()
 	from := images.Source{Digest: digest.Digest(asked.GetDigest()), Addrs: asked.GetAddrs(), Loaded: asked.GetLoaded()}
 	img, err := in.x.cfg.Images.Ensure(ctx, asked.GetReference(), from, start.GetDebug().GetRegistryAuth(),
@@ -37,11 +42,6 @@ func (in inside) debug(ctx context.Context, sessionID string, start *insidepb.St
 	if err != nil {
 		return nil, err
 	}
-	target, err := in.enter(ctx, start.GetContainerId())
-	if err != nil {
-		return nil, err
-	}
-	defer target.Close()
 	id := pod.TaskID(start.GetContainerId()) + debugInfix + sessionID
 	d := debugContainer{x: in.x, image: img, target: target, size: start.GetSize(), task: &clusterpb.Task{Id: id, Spec: &clusterpb.TaskSpec{
 		Hostname: target.Spec.Hostname,

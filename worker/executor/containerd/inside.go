@@ -45,6 +45,8 @@ func (in inside) pid(ctx context.Context, id string) (uint32, error) {
 }
 
 func (in inside) enter(ctx context.Context, id string) (*enter.Container, error) {
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	defer cancel()
 	pid, err := in.pid(ctx, id)
 	if err != nil {
 		return nil, err
@@ -117,6 +119,8 @@ func startSession(ctx context.Context, cfg session.Config) (executor.Process, er
 
 // commandSpec is the container's process with what the command says otherwise.
 func (in inside) commandSpec(ctx context.Context, id string, cmd *insidepb.Command) (*specs.Process, error) {
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	defer cancel()
 	spec, err := storedSpec(ctx, in.x, id)
 	if err != nil {
 		return nil, err

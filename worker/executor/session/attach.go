@@ -42,6 +42,8 @@ func (*attached) CloseStdin(context.Context) error { return nil }
 
 // Signal implements executor.Process.
 func (a *attached) Signal(ctx context.Context, sig syscall.Signal) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
 	_, err := a.Tasks.Kill(ctx, &tasks.KillRequest{ContainerID: a.Container, Signal: uint32(sig)})
 	return errgrpc.ToNative(err)
 }

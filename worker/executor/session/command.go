@@ -40,8 +40,9 @@ type Config struct {
 type command struct {
 	Config
 	input
-	outlets []*outlet // stdout, and stderr if there is one
-	pid     int       // runc makes it the leader of a session and a process group
+	outlets []*outlet   // stdout, and stderr if there is one
+	pid     int         // runc makes it the leader of a session and a process group
+	leader  *os.Process // by a pidfd, which tells whether pid is still its own
 	ended   atomic.Bool
 }
 
@@ -81,8 +82,8 @@ func (c *command) start(ctx context.Context) error {
 	if c.pid = int(started.GetPid()); c.pid <= 1 { // signals to its group would go to ours, or to all
 		return fmt.Errorf("containerd says that the process has the pid %d", c.pid)
 	}
-	if paths.Stdin == "" {
-		return nil
+	if c.leader, err = os.FindProcess(c.pid); err != nil || paths.Stdin == "" {
+		return err
 	}
 	// This waits for the shim's end: input that is written and closed before would be lost.
 	if c.pipe, err = fifo.OpenFifo(ctx, paths.Stdin, unix.O_WRONLY, 0); err != nil {
@@ -115,7 +116,7 @@ func (c *command) CloseStdin(ctx context.Context) error {
 
 // Signal implements executor.Process. It goes to the process group, as Ctrl-C does.
 func (c *command) Signal(_ context.Context, sig syscall.Signal) error {
-	if c.ended.Load() {
+	if !c.lives() {
 		return nil
 	}
 	if err := unix.Kill(-c.pid, sig); !errors.Is(err, unix.ESRCH) {
@@ -123,6 +124,8 @@ func (c *command) Signal(_ context.Context, sig syscall.Signal) error {
 	}
 	return nil
 }
+
+func (c *command) lives() bool { return c.leader.Signal(syscall.Signal(0)) == nil }
 
 // Wait implements executor.Process.
 func (c *command) Wait(ctx context.Context, out executor.Output) (int32, error) {
@@ -160,8 +163,11 @@ func (c *command) hangUp(ctx context.Context) (int32, error) {
 
 // signalSession also reaches the jobs of a shell, which have process groups of their own.
 func (c *command) signalSession(ctx context.Context, sig syscall.Signal) {
-	groups := map[int]bool{c.pid: true}
-	pids, _ := c.Pids(ctx) // without containerd, the one group has to do
+	groups := make(map[int]bool)
+	pids, err := c.Pids(ctx)
+	if err != nil && c.lives() { // without containerd, the one group has to do
+		groups[c.pid] = true
+	}
 	for _, pid := range pids {
 		session, errSession := unix.Getsid(pid)
 		group, errGroup := unix.Getpgid(pid)
@@ -182,6 +188,9 @@ func (c *command) Close(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, freeTimeout)
 	defer cancel()
 	c.close()
+	if c.leader != nil {
+		_ = c.leader.Release()
+	}
 	for _, o := range c.outlets {
 		go o.discard()
 		defer o.file.Close()

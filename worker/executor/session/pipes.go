@@ -43,6 +43,9 @@ func makePipes(cfg Config) (Stdio, error) {
 // what it left in the background may keep its pipes open for ever.
 const lingering = 2 * time.Second
 
+// maxLate bounds the bytes that are read by then. It is more than the pipes can have held.
+const maxLate = 2 << 20
+
 // outlet is the reading end of a pipe that a process prints to.
 type outlet struct {
 	file  *os.File
@@ -58,7 +61,7 @@ func openOutlet(path string) (*outlet, error) {
 // a slow client loses nothing.
 func (o *outlet) copyTo(emit func([]byte)) {
 	buf := make([]byte, 32<<10)
-	for left := lingering; ; {
+	for left, late := lingering, 0; late < maxLate; {
 		ended, began := o.ended.Load(), time.Now()
 		if ended {
 			_ = o.file.SetReadDeadline(began.Add(left))
@@ -68,7 +71,7 @@ func (o *outlet) copyTo(emit func([]byte)) {
 			return
 		}
 		if ended {
-			left -= time.Since(began)
+			left, late = left-time.Since(began), late+n
 		}
 		emit(buf[:n])
 	}

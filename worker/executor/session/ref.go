@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// stepTimeout bounds each call that is made after the user has gone.
+	// stepTimeout bounds a call that a shim answers at once.
 	stepTimeout = 5 * time.Second
 	// rewait is the pause before waiting again after containerd went away.
 	rewait = time.Second
@@ -31,6 +31,8 @@ type Ref struct {
 
 // Resize sets the size of the process's terminal, if it has one.
 func (r Ref) Resize(ctx context.Context, size *insidepb.Size) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
 	_, err := r.Tasks.ResizePty(ctx, &tasks.ResizePtyRequest{ContainerID: r.Container, ExecID: r.Exec, Width: size.GetColumns(), Height: size.GetRows()})
 	return errgrpc.ToNative(err)
 }

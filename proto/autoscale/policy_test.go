@@ -1,9 +1,11 @@
 package autoscale
 
 import (
+	"slices"
 	"testing"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/spec"
 )
 
 func TestFullCPU(t *testing.T) {
@@ -41,5 +43,18 @@ func TestOnDemandNeedsAnAddress(t *testing.T) {
 		if got := OnDemand(svc); got != want {
 			t.Errorf("%v: %v, want %v", s, got, want)
 		}
+	}
+}
+
+// TestSlotsUpToTheMaximumKeepTheirVolumes: those of the next tasks are not pruned.
+func TestSlotsUpToTheMaximumKeepTheirVolumes(t *testing.T) {
+	volume := &clusterpb.VolumeSpec{Name: "data-{{.Task.Slot}}"}
+	mounts := []*clusterpb.Mount{{Source: &clusterpb.Mount_Volume{Volume: &clusterpb.VolumeMount{Volume: volume}}, Target: "/data"}}
+	svc := &clusterpb.Service{
+		Spec:      &clusterpb.ServiceSpec{Task: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Mounts: mounts}}}},
+		Autoscale: &clusterpb.Autoscale{Policy: &clusterpb.AutoscalePolicy{Max: 3}},
+	}
+	if next := slices.Collect(spec.NextTasks(svc, slices.Values([]*clusterpb.Task{}), nil)); len(next) != 3 {
+		t.Errorf("%d next tasks at zero replicas, want 3", len(next))
 	}
 }

@@ -45,6 +45,7 @@ func NewCommand(env *command.Env) *cobra.Command {
 			return run(cmd.Context(), env, opts)
 		},
 	}
+	cmd.ValidArgsFunction = command.Complete(env, 1, command.ServiceNames)
 	opts.edits.addFlags(cmd.Flags())
 	flags.On(cmd.Flags(), &opts.off, "off", "", "switch autoscaling off, and keep the present number of replicas")
 	flags.Var(cmd.Flags(), "format", "", `show as "json", or by a Go template`, flags.Text, flags.Into(&opts.format))

@@ -201,7 +201,7 @@ func (p *parity) runs(s source, line string, words []string) bool {
 		return false // "service logs" is not "logs"
 	}
 	if len(words) == 1 { // "cp" is in "tcp" too
-		return regexp.MustCompile(`muster (@\w+ )?(\d+ )?` + words[0] + ` |"` + words[0] + `"`).MatchString(line)
+		return regexp.MustCompile(`muster (@\w+ )?(\d+ )?` + words[0] + ` |"` + words[0] + `[" ]`).MatchString(line)
 	}
 	return strings.Contains(line, strings.Join(words, " ")) || strings.Contains(line, `"`+strings.Join(words, `", "`)+`"`)
 }

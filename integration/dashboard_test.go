@@ -174,6 +174,12 @@ func TestDashboardPages(t *testing.T) {
 		admin.expect("POST /services/nightly/run", 200)
 		viewer.expect("GET /services/nightly", 200, "0 of 1 completed")
 
+		lines := viewer.follow("/services/web/logs?tail=1")
+		lines.await(time.Second, "Dec 31 .* hello")
+		lines.await(time.Minute, `Jan 01 \S+ web\.\d hello`) // a later one: each is a minute old, and the clock began the year
+		runOnM1(ctx, c, "service update -d --env-add KEY=s3cret stuck")
+		viewer.expect("GET /services/stuck/events", 200, "service stuck update", "!s3cret")
+
 		admin.header.Del("X-Csrf-Token") // a cookie that has leaked
 		admin.expect("GET /services/web/spec", 200, "KEY=…", "!s3cret")
 		admin.expect("GET /services/web/update?options=--env-add+A=1", 200, "!s3cret|replace")

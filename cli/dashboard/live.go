@@ -64,16 +64,21 @@ func follow(ctx context.Context, out *eventWriter, conn grpc.ClientConnInterface
 		if p.Err != nil && p.Data == nil {
 			rest = min(rest, pingInterval) // the time went into waiting for a leader
 		}
-		for ; rest > pingInterval && ctx.Err() == nil; rest -= pingInterval {
-			wait(ctx, pingInterval, nil)
-			_ = out.send("ping", "") // sendPage will fail too
-		}
-		wait(ctx, rest, nil)
+		keepAlive(ctx, out, rest)
 		wait(ctx, p.Refresh-rest, changed)
 	}
 	if errors.Is(context.Cause(ctx), session.ErrEnded) {
 		_ = out.send("ended", "") // nothing follows either way
 	}
+}
+
+// keepAlive lets time pass without the browser taking the stream for dead.
+func keepAlive(ctx context.Context, out *eventWriter, rest time.Duration) {
+	for ; rest > pingInterval && ctx.Err() == nil; rest -= pingInterval {
+		wait(ctx, pingInterval, nil)
+		_ = out.send("ping", "") // sendPage will fail too
+	}
+	wait(ctx, rest, nil)
 }
 
 func wait(ctx context.Context, d time.Duration, wake <-chan struct{}) {

@@ -37,7 +37,7 @@ func BenchmarkDashboard(b *testing.B) {
 	for _, name := range []string{"front", "back"} {
 		manager.MustMuster("network", "create", name)
 	}
-	for _, options := range []string{"web --network front -p 8080:80 --no-healthcheck", "api --network front --network back", "db --network back"} {
+	for _, options := range []string{"web --network front -p 8080:80/udp", "api --network front --network back", "db --network back"} {
 		manager.MustMuster(strings.Fields("service create -d --replicas 2 --name " + options + " busybox:latest sleep 1d")...)
 	}
 	tab.AwaitText(".counts", "Tasks running 6 of 6")

@@ -7,7 +7,7 @@ import (
 )
 
 // pageSize is how many rows a list shows at a time.
-const pageSize = 100
+const pageSize = 50
 
 // list is a part of a list. First and Last count rows from 1; Previous and Next are
 // URLs, empty at the ends.

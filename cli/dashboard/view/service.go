@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/cli/progress"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/cli/service/text"
+	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/job"
@@ -135,7 +136,7 @@ func serviceActions(svc *clusterpb.Service) (all []action) {
 		Label: "Roll back", Field: "version", Value: fmt.Sprint(svc.GetVersion()),
 		Confirm: fmt.Sprintf("Roll %s back to spec %d, with the image %s?", name, earlier.GetNumber(), pod.Main(earlier.GetSpec().GetTask()).GetImage()),
 	})
-	offer(svc.GetSpec().GetReplicated() != nil && svc.GetAutoscale().GetPolicy() == nil, "scale", action{
+	offer(svc.GetSpec().GetReplicated() != nil && autoscale.Policy(svc) == nil, "scale", action{
 		Label: "Scale", Field: "replicas", Value: fmt.Sprint(spec.Replicas(svc.GetSpec())), Editable: true,
 	})
 	offer(isJob, "run", action{Label: "Run", Confirm: "Run " + name + " now?"})

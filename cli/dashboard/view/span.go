@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/cli/logprint"
 )
 
-// maxTail is the most lines or events that a page shows.
-const maxTail = 1000
+// A page shows so many lines or events.
+const defaultTail, maxTail = 100, 1000
 
 // span is the part of a log, or of the events, that a page asks for.
 type span struct {
@@ -23,7 +23,7 @@ type span struct {
 
 // spanOf reads the parameters "since", "until" and "tail".
 func spanOf(r *Request) (s span, err error) {
-	if s.tail, err = flags.Int(1, maxTail).Parse(cmp.Or(r.Param("tail"), strconv.Itoa(pageSize))); err != nil {
+	if s.tail, err = flags.Int(1, maxTail).Parse(cmp.Or(r.Param("tail"), strconv.Itoa(defaultTail))); err != nil {
 		return s, command.Misusef("tail %.64q: %w", r.Param("tail"), err)
 	}
 	if s.since, err = timeParam(r, "since"); err != nil {

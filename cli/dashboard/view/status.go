@@ -1,6 +1,7 @@
 package view
 
 import (
+	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/docker"
@@ -48,6 +49,8 @@ func serviceStatus(v *controlpb.ServiceView) status {
 		return status{"rolling back", warn}
 	case rollout.IsUnderWay(state):
 		return status{"updating", busy}
+	case autoscale.Asleep(svc):
+		return status{"asleep", idle}
 	case v.GetDesired() == 0:
 		return status{"no replicas", idle}
 	case v.GetRunning() == 0:

@@ -33,7 +33,7 @@ func (i *Inventory) FetchFile(ctx context.Context, r *dispatchpb.FetchFileReques
 		switch {
 		case entitled && f.GetSpec().GetDriver() == "":
 			return &dispatchpb.FetchFileResponse{Content: content}, nil
-		case entitled && t.GetId() == r.GetTaskId():
+		case entitled && t.GetId() == r.GetTaskId() && lifecycle.Wanted(t):
 			svc, _ := st.Service(t.GetServiceId())
 			content, err = i.Driver(ctx, f.GetSpec(), svc, t)
 			return &dispatchpb.FetchFileResponse{Content: content}, err

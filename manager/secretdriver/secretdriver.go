@@ -13,20 +13,36 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
+	"time"
 
+	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/quota"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/pod"
 )
 
-// maxError bounds what is passed on of a plugin's error, in bytes.
-const maxError = 512
+const (
+	// maxError bounds what is passed on of a plugin's error, in bytes.
+	maxError = 512
+	// maxCalls and maxCallsOfNode bound the calls under way, so that no node can keep
+	// the plugins from answering for others.
+	maxCalls, maxCallsOfNode = 64, 8
+	// startPatience is how long a plugin that restarts may be away.
+	startPatience = 5 * time.Second
+)
 
-// Dir is the directory in which the driver NAME listens on NAME.sock.
-type Dir string
+// Drivers are the plugins of this machine.
+type Drivers struct {
+	dir   string
+	calls *quota.Quota
+}
+
+// In returns the drivers that listen in a directory, each on NAME.sock.
+func In(dir string) Drivers { return Drivers{dir, quota.New(maxCalls, maxCallsOfNode)} }
 
 // request tells a plugin which secret is wanted, and for whom.
 type request struct {
@@ -45,9 +61,15 @@ type response struct {
 }
 
 // Get asks the secret's driver for the content that a task of a service is to have.
-// Any failure of the driver is FailedPrecondition, which rejects the task.
-func (d Dir) Get(ctx context.Context, secret *clusterpb.FileSpec, svc *clusterpb.Service, t *clusterpb.Task) ([]byte, error) {
-	value, err := ask(ctx, filepath.Join(string(d), secret.GetDriver()+".sock"), request{
+// Any failure of the driver is FailedPrecondition, which rejects the task;
+// Unavailable means that too many calls are under way.
+func (d Drivers) Get(ctx context.Context, secret *clusterpb.FileSpec, svc *clusterpb.Service, t *clusterpb.Task) ([]byte, error) {
+	release, ok := d.calls.Take(t.GetNodeId())
+	if !ok {
+		return nil, fmt.Errorf("driver %s is busy with other tasks: %w", secret.GetDriver(), errdefs.ErrUnavailable)
+	}
+	defer release()
+	value, err := ask(ctx, filepath.Join(d.dir, secret.GetDriver()+".sock"), request{
 		SecretName: secret.GetName(), SecretLabels: secret.GetLabels(),
 		ServiceID: t.GetServiceId(), ServiceName: t.GetServiceName(), ServiceHostname: t.GetSpec().GetHostname(), ServiceLabels: svc.GetSpec().GetLabels(),
 		TaskID: t.GetId(), TaskName: pod.Name(t), TaskImage: pod.Main(t.GetSpec()).GetImage(), NodeID: t.GetNodeId(),
@@ -73,7 +95,8 @@ func ask(ctx context.Context, socket string, r request) ([]byte, error) {
 	transport := &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "unix", socket)
+			dial := func() (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "unix", socket) }
+			return backoff.Retry(ctx, dial, backoff.WithMaxElapsedTime(startPatience))
 		},
 	}
 	resp, err := transport.RoundTrip(req)

@@ -4,8 +4,33 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
+
+	"github.com/containerd/errdefs"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
+
+func TestNodeHasItsShareOfCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := In(t.TempDir())
+		get := func(node string, want func(error) bool) {
+			if _, err := d.Get(t.Context(), &clusterpb.FileSpec{Driver: "absent"}, nil, &clusterpb.Task{NodeId: node}); !want(err) {
+				t.Errorf("for node %s: %v", node, err)
+			}
+		}
+		var waiting sync.WaitGroup
+		for range maxCallsOfNode {
+			waiting.Go(func() { get("greedy", errdefs.IsFailedPrecondition) })
+		}
+		synctest.Wait()
+		get("greedy", errdefs.IsUnavailable)
+		get("other", errdefs.IsFailedPrecondition)
+		waiting.Wait()
+	})
+}
 
 // A real plugin is asked in integration/nodes/stories.
 func TestAnswers(t *testing.T) {

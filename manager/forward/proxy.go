@@ -36,14 +36,14 @@ func Handler(direct Director) grpc.StreamHandler {
 		if err != nil {
 			return err
 		}
-		return proxy(in, conn, method, "another manager takes the lead")
+		return proxy(in.Context(), in, conn, method, "another manager takes the lead")
 	}
 }
 
 // proxy makes the call that in serves on conn. usually is what tends to have
 // happened when the other side cancels it.
-func proxy(in grpc.ServerStream, conn *grpc.ClientConn, method, usually string) error {
-	outgoing, err := call.Forward(in.Context())
+func proxy(ctx context.Context, in grpc.ServerStream, conn *grpc.ClientConn, method, usually string) error {
+	outgoing, err := call.Forward(ctx)
 	if err != nil {
 		return err
 	}

@@ -16,8 +16,12 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// connectTimeout bounds connecting to a node: a machine that is gone does not refuse.
-const connectTimeout = 3 * time.Second
+const (
+	// connectTimeout bounds connecting to a node: a machine that is gone does not refuse.
+	connectTimeout = 3 * time.Second
+	// answerTimeout bounds calls other than streams: a node may hang and still answer pings.
+	answerTimeout = time.Minute
+)
 
 // Relay brings a call to the node that it names ([call.To]). The leader has no
 // part in it, so such a call outlives elections and needs no quorum.
@@ -36,24 +40,31 @@ type Relay struct {
 // node was not reached, or was lost during the call.
 func (r Relay) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 	return func(srv any, in grpc.ServerStream) error {
-		method, _ := grpc.Method(in.Context())
-		if rule, _ := call.Lookup(method); !rule.Target {
+		ctx := in.Context()
+		method, _ := grpc.Method(ctx)
+		rule, _ := call.Lookup(method)
+		if !rule.Target {
 			return rest(srv, in)
 		}
-		switch target := call.Target(in.Context()); {
+		if !rule.Stream {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, answerTimeout)
+			defer cancel()
+		}
+		switch target := call.Target(ctx); {
 		case target == "" || target == r.Self:
-			return proxy(in, r.Inside, method, "its daemon stops")
-		case call.IsForwarded(in.Context()):
+			return proxy(ctx, in, r.Inside, method, "its daemon stops")
+		case call.IsForwarded(ctx):
 			return fmt.Errorf("a call for node %q was relayed to node %s: %w", target, r.Self, errdefs.ErrFailedPrecondition)
 		default:
-			return r.relay(in, target, method)
+			return r.relay(ctx, in, target, method)
 		}
 	}
 }
 
 // relay gives each call a connection of its own, so that a large copy does not
 // delay the keystrokes of a shell.
-func (r Relay) relay(in grpc.ServerStream, nodeID, method string) error {
+func (r Relay) relay(ctx context.Context, in grpc.ServerStream, nodeID, method string) error {
 	n, err := r.Find(nodeID)
 	if err != nil {
 		return err
@@ -64,11 +75,11 @@ func (r Relay) relay(in grpc.ServerStream, nodeID, method string) error {
 		return err
 	}
 	defer conn.Close()
-	if !Connect(in.Context(), conn, connectTimeout) {
+	if !Connect(ctx, conn, connectTimeout) {
 		return fmt.Errorf("node %s at %s: no answer within %s: %w", name, addr, connectTimeout, errdefs.ErrUnavailable)
 	}
-	err = proxy(in, conn, method, "its daemon stops")
-	if status.Code(err) == codes.Unavailable {
+	err = proxy(ctx, in, conn, method, "its daemon stops")
+	if code := status.Code(err); code == codes.Unavailable || code == codes.DeadlineExceeded {
 		return fmt.Errorf("node %s: %w", name, rpcerror.FromWire(err))
 	}
 	return err

@@ -24,6 +24,9 @@ import (
 func relaying(t *testing.T, self string, peer call.Principal, dial func(string, string) (*grpc.ClientConn, error)) *grpc.ClientConn {
 	t.Helper()
 	answer := func(_ any, s grpc.ServerStream) error {
+		if self == "wedged" {
+			<-t.Context().Done()
+		}
 		return errors.New(self + " answers " + call.From(s.Context()).String())
 	}
 	r := Relay{
@@ -49,15 +52,17 @@ func TestRelay(t *testing.T) {
 		"m2":       "m2 answers manager laptop",
 		"w1":       "w1 answers manager laptop",
 		"w2":       `a call for node "w2" was relayed to node w1`,
+		"wedged":   "node wedged: ",
 		"unknown":  "not found",
 		"silent":   "node silent at 192.0.2.7:2377: no answer within 3s",
 		"refusing": "node refusing: connection refused",
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w1 := relaying(t, "w1", manages, nil)
+			there := map[string]*grpc.ClientConn{"w1": w1, "w2": w1, "wedged": relaying(t, "wedged", manages, nil)}
 			m2 := relaying(t, "m2", user, func(id, addr string) (*grpc.ClientConn, error) {
-				if strings.HasPrefix(id, "w") {
-					return w1, nil
+				if conn := there[id]; conn != nil {
+					return conn, nil
 				}
 				return grpc.NewClient("passthrough:"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
 					grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {

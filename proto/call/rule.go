@@ -18,6 +18,8 @@ type Rule struct {
 	// is asked; Target methods by the node that the call names ([To]); others
 	// by the node that is asked.
 	Leader, Target bool
+	// Stream methods send or receive any number of messages.
+	Stream bool
 	// Callers are those who may call it.
 	Callers Callers
 }
@@ -56,6 +58,7 @@ func ruleOf(method protoreflect.MethodDescriptor) (r Rule, ok bool) {
 	}
 	r.Write = effect == callpb.Effect_EFFECT_WRITE
 	r.Leader, r.Target = answer == callpb.Answer_ANSWER_LEADER, answer == callpb.Answer_ANSWER_TARGET
+	r.Stream = method.IsStreamingClient() || method.IsStreamingServer()
 	known := effect != callpb.Effect_EFFECT_UNSPECIFIED && answer != callpb.Answer_ANSWER_UNSPECIFIED && r.Callers != 0
 	return r, known
 }

@@ -158,15 +158,13 @@ func wipe(s *soak, n *nodes.Node) {
 // clone starts a machine with a copy of the node's state: it is refused, and
 // nobody's tasks suffer.
 func clone(s *soak, n *nodes.Node) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	if err := os.RemoveAll(s.spare.StateDir()); err != nil {
-		s.t.Fatal(err)
-	}
-	// A mount or a file that goes meanwhile is no matter: a copy of a running machine is like that.
-	out, err := exec.CommandContext(ctx, "cp", "-a", "--one-file-system", n.StateDir(), s.spare.StateDir()).CombinedOutput()
-	if err != nil {
-		s.t.Logf("copy %s: %v: %.200s", n.Name, err, out)
+	copyState(s, n, "")
+	if s.role(n) == "manager" {
+		// Log and snapshots must be of one moment, as in the image of a disk: a copy
+		// across a compaction is refused as damaged before it says who it is.
+		s.signal(n, unix.SIGSTOP, "muster daemon")
+		copyState(s, n, "raft")
+		s.signal(n, unix.SIGCONT, "muster daemon")
 	}
 	before := fleet.IDs(s.Running(s.manager(n), "web"))
 	s.spare.Start()
@@ -184,6 +182,20 @@ func clone(s *soak, n *nodes.Node) {
 	s.spare.Kill()
 	if err := os.Remove(s.spare.LogFile()); err != nil { // its next life is another copy's
 		s.t.Fatal(err)
+	}
+}
+
+// copyState replaces a directory of the spare machine's state by that of n.
+func copyState(s *soak, n *nodes.Node, dir string) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	from, to := filepath.Join(n.StateDir(), dir), filepath.Join(s.spare.StateDir(), dir)
+	if err := os.RemoveAll(to); err != nil {
+		s.t.Fatal(err)
+	}
+	// A mount or a file that goes meanwhile is no matter: a copy of a running machine is like that.
+	if out, err := exec.CommandContext(ctx, "cp", "-a", "--one-file-system", from, to).CombinedOutput(); err != nil {
+		s.t.Logf("copy %s: %v: %.200s", n.Name, err, out)
 	}
 }
 

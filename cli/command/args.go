@@ -91,10 +91,11 @@ func suggestions(cmd *cobra.Command, name string) []string {
 	if _, ok := gap(cmd, name); ok {
 		return nil
 	}
+	near := cmd.SuggestionsFor(name) // first: listing the commands sorts them
 	if same := elsewhere(cmd, name); len(same) > 0 {
 		return same
 	}
-	return cmd.SuggestionsFor(name)
+	return near
 }
 
 // elsewhere finds name one level below: Docker has short forms such as "ps".

@@ -122,7 +122,7 @@ func TestMisuse(t *testing.T) {
 		"secret create key -":          "secret key is too large: at most 500 KiB are allowed",
 		"secret update key /no/such":   "read the secret: open /no/such: no such file or directory",
 		"config create key /":          "is a directory",
-		"secret create -d vault key -": "unknown shorthand flag: 'd' in -d: it is Docker's, and muster does not have it yet",
+		"secret create -d vault key -": "secret key gets its content from driver vault: it cannot be given one",
 	} {
 		r := clitest.Nobody().RunWith(t, strings.Repeat("s3cret", 100<<10), strings.Fields(line)...)
 		if r.Status == command.ExitOK || !strings.Contains(r.Err, want) || strings.Count(r.Err, "\n") != 1 || strings.Contains(r.Err, "s3cret") {

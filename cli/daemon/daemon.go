@@ -56,7 +56,7 @@ func runParts(ctx context.Context, cfg Config, version string, sock *socket, log
 	}
 	exporter := metrics.New(cfg.Metrics, log.With("part", "metrics"))
 	r.wake = func(ctx context.Context, serviceIDs []string) error { return node.Wake(ctx, n, serviceIDs) }
-	web, err := listenDashboard(cfg, log)
+	web, err := listenDashboard(cfg, log) //nolint:contextcheck // each request has its own
 	if err != nil {
 		return err
 	}

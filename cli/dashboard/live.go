@@ -92,7 +92,7 @@ func wait(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 // watch signals when the cluster has events that match the filters.
 func watch(ctx context.Context, conn grpc.ClientConnInterface, filters []string) <-chan struct{} {
 	changed := make(chan struct{}, 1)
-	signal := func(r *eventspb.WatchEventsResponse) error {
+	signal := func(r *eventspb.WatchEventsResponse) error { //nolint:unparam // the shape that Follow calls
 		if len(r.GetEvents()) > 0 && len(changed) == 0 { // this is the only sender
 			changed <- struct{}{}
 		}

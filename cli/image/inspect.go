@@ -35,7 +35,7 @@ type details struct {
 }
 
 // Id is how Docker's templates spell ID.
-func (d details) Id() string { return d.ID } //nolint:staticcheck // Docker's name
+func (d details) Id() string { return d.ID }
 
 func inspect(ctx context.Context, node controlpb.ImageServiceClient, name string) (details, error) {
 	all, err := command.Images(ctx, node)

@@ -125,7 +125,7 @@ func (f *follower) run(ctx context.Context, n *notifier) error {
 			return err
 		}
 		if ended || ctx.Err() != nil || !exists(f.dir) {
-			return nil //nolint:nilerr // whoever reads has enough
+			return nil // whoever reads has enough
 		}
 		f.caughtUp = true
 		watch.wait(ctx)

@@ -107,7 +107,7 @@ func (m *member) assemble(ctx context.Context) (run func(context.Context) error,
 	if err != nil {
 		return nil, errors.Join(err, m.closeStore(ctx))
 	}
-	if m.targets, err = forward.NewInside(func(s grpc.ServiceRegistrar) { registerTargets(s, m) }, m.standing); err != nil { //nolint:contextcheck // each call has its own
+	if m.targets, err = forward.NewInside(func(s grpc.ServiceRegistrar) { registerTargets(s, m) }, m.standing); err != nil {
 		return nil, errors.Join(err, db.Close(), m.closeStore(ctx))
 	}
 	return func(ctx context.Context) error {

@@ -14,8 +14,9 @@ import (
 	"github.com/containerd/containerd/v2/pkg/oci"
 	continuity "github.com/containerd/continuity/fs"
 	"github.com/containerd/errdefs"
-	"github.com/muster/muster/internal/text"
 	"github.com/opencontainers/runtime-spec/specs-go"
+
+	"github.com/muster/muster/internal/text"
 )
 
 // userKey is what the user of a process depends on: the image's passwd and

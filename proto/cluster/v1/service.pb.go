@@ -1889,8 +1889,8 @@ type ContainerSpec struct {
 	Files []*FileReference `protobuf:"bytes,21,rep,name=files,proto3" json:"files,omitempty"`
 	// mounts are what the container has beside what is in its image.
 	Mounts []*Mount `protobuf:"bytes,22,rep,name=mounts,proto3" json:"mounts,omitempty"`
-	// stdin keeps the program's input open, though nobody writes to it: what reads
-	// it waits. Otherwise the input ends at once.
+	// stdin keeps the program's input open for whoever attaches to it.
+	// Otherwise the input ends at once.
 	Stdin bool `protobuf:"varint,30,opt,name=stdin,proto3" json:"stdin,omitempty"`
 	// privileged has all capabilities and devices, and may change the kernel's
 	// settings: its root is the node's.

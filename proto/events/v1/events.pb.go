@@ -322,10 +322,7 @@ type Note struct {
 	Reason     string            `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	Attributes map[string]string `protobuf:"bytes,5,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// origin is who did it, if not the proposer.
-	Origin *Origin `protobuf:"bytes,6,opt,name=origin,proto3" json:"origin,omitempty"`
-	// if_changed is for a note that explains another change of the same command: no
-	// event is made unless the command changed the object.
-	IfChanged     bool `protobuf:"varint,7,opt,name=if_changed,json=ifChanged,proto3" json:"if_changed,omitempty"`
+	Origin        *Origin `protobuf:"bytes,6,opt,name=origin,proto3" json:"origin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -400,13 +397,6 @@ func (x *Note) GetOrigin() *Origin {
 		return x.Origin
 	}
 	return nil
-}
-
-func (x *Note) GetIfChanged() bool {
-	if x != nil {
-		return x.IfChanged
-	}
-	return false
 }
 
 // Gap says that events are no longer kept.
@@ -914,7 +904,7 @@ const file_events_v1_events_proto_rawDesc = "" +
 	"\x06Origin\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x1c\n" +
-	"\tcomponent\x18\x03 \x01(\tR\tcomponent\"\xa4\x02\n" +
+	"\tcomponent\x18\x03 \x01(\tR\tcomponent\"\x85\x02\n" +
 	"\x04Note\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
@@ -923,9 +913,7 @@ const file_events_v1_events_proto_rawDesc = "" +
 	"\n" +
 	"attributes\x18\x05 \x03(\v2\x1f.events.v1.Note.AttributesEntryR\n" +
 	"attributes\x12)\n" +
-	"\x06origin\x18\x06 \x01(\v2\x11.events.v1.OriginR\x06origin\x12\x1d\n" +
-	"\n" +
-	"if_changed\x18\a \x01(\bR\tifChanged\x1a=\n" +
+	"\x06origin\x18\x06 \x01(\v2\x11.events.v1.OriginR\x06origin\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"d\n" +

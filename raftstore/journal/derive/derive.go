@@ -32,7 +32,7 @@ func Events(before, after *state.State, cmd *raftpb.Command, out state.Outcome) 
 		}
 	}
 	for _, c := range cmd.GetChanges() {
-		if n := c.GetNote(); n != nil && (!n.GetIfChanged() || changed[object{state.Kind(n.GetType()), n.GetId()}]) {
+		if n := c.GetNote(); n != nil {
 			d.note(n, cmd.GetOrigin())
 		}
 	}

@@ -33,8 +33,8 @@ func TestEvents(t *testing.T) {
 	images := func(list ...*clusterpb.NodeImage) *raftpb.Change {
 		return state.ObserveNode(&raftpb.ObserveNode{Id: "n", Images: &raftpb.NodeImages{Images: list}})
 	}
-	note := func(about string, ifChanged bool) *raftpb.Change {
-		return state.Note(&eventspb.Note{Type: event.Task, Id: about, Action: "noted", IfChanged: ifChanged})
+	note := func(about string) *raftpb.Change {
+		return state.Note(&eventspb.Note{Type: event.Task, Id: about, Action: "noted"})
 	}
 	loaded := &clusterpb.NodeImage{Name: "a:1", Digest: "d", Loaded: true, TaggedAt: 1}
 	st := storetest.State(t, state.CreateCluster(&raftpb.CreateCluster{Id: "c"}),
@@ -51,10 +51,10 @@ func TestEvents(t *testing.T) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
-	expect("", task("t", ""), note("t", false), task("", "")) // refused
-	expect("create; noted", task("t", ""), note("t", true))
-	expect("", task("t", ""), note("t", true)) // skipped
-	expect("noted", note("t", false), note("gone", false))
+	expect("", task("t", ""), note("t"), task("", "")) // refused
+	expect("create; noted", task("t", ""), note("t"))
+	expect("", task("t", "")) // skipped
+	expect("noted", note("t"), note("gone"))
 	expect("preparing", observe(&status{State: lifecycle.Accepted}), observe(&status{State: lifecycle.Preparing}))
 	expect("", observe(&status{State: lifecycle.Preparing, Message: "pulling 42 %"}))
 	expect("health_status: healthy; start", observe(&status{State: lifecycle.Running, Health: &clusterpb.HealthStatus{State: clusterpb.HealthStatus_STATE_HEALTHY}}))

@@ -135,7 +135,7 @@ const layers = `
 	ingress/wireguard < ingress/wireguard/wireguardtest;
 	cli < cli/clitest;
 	cli/daemon, worker/executor/executortest < integration/cluster;
-	NOTHING < integration/load, integration/slowserver;
+	NOTHING < integration/dockercli, integration/load, integration/slowserver;
 	NOTHING < integration/checkout < integration/needs, integration/nodes, integration/pack;
 	integration/nodes, integration/pack < integration/nodes/fleet, integration/pack/packimage, integration/demo;
 	integration/load < integration/nodes/fleet;

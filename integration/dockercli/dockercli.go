@@ -1,0 +1,75 @@
+// Package dockercli runs the machine's docker command, and other clients that
+// follow DOCKER_HOST, against a socket that serves the Engine API.
+package dockercli
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// timeout bounds one run: docker waits for ever for a service that does not converge.
+const timeout = 2 * time.Minute
+
+// Client is the environment that a client runs in. It has none of the user's
+// logins, contexts or proxies.
+type Client struct {
+	// Dir is the home and working directory.
+	Dir string
+	// Env is the whole environment.
+	Env []string
+}
+
+// New returns a client of the unix socket at the path. It skips the test if
+// docker is not installed.
+func New(t testing.TB, socket string) Client {
+	t.Helper()
+	if _, err := exec.LookPath("docker"); err != nil {
+		t.Skip("needs the docker command; no Docker engine has to run")
+	}
+	dir := t.TempDir()
+	return Client{Dir: dir, Env: []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "LC_ALL=C.UTF-8", "DOCKER_HOST=unix://" + socket}}
+}
+
+// With returns a copy with more variables, each KEY=VALUE.
+func (c Client) With(env ...string) Client {
+	c.Env = slices.Concat(c.Env, env)
+	return c
+}
+
+// Command prepares a program. When ctx ends, it is killed with its children.
+func (c Client) Command(ctx context.Context, program string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Dir, cmd.Env = c.Dir, slices.Clone(c.Env)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	cmd.WaitDelay = 10 * time.Second // for the output of children that outlive it
+	return cmd
+}
+
+// Run runs a program and returns its standard output. It fails the test unless the
+// program succeeds.
+func (c Client) Run(t testing.TB, program string, args ...string) string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	var stderr strings.Builder
+	cmd := c.Command(ctx, program, args...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s %s: %v\n%s%s", program, strings.Join(args, " "), err, out, &stderr)
+	}
+	return string(out)
+}
+
+// Must is Run for docker itself.
+func (c Client) Must(t testing.TB, args ...string) string {
+	t.Helper()
+	return c.Run(t, "docker", args...)
+}

@@ -34,6 +34,7 @@ const layers = `
 	WIRE < proto/id < proto/* < proto/dependency, proto/rollout, proto/spec < proto/docker < PROTO;
 	proto/*, internal/text < proto/event < proto/docker;
 	WIRE, internal/text < proto/logdriver < proto/spec;
+	proto/*, internal/text < proto/configtree < proto/spec;
 	proto/spec < proto/autoscale < proto/dependency;
 	WIRE < proto/docker/dockertest;
 	proto/*, internal/text < proto/usage < PROTO;

@@ -176,7 +176,10 @@ type FileSpec struct {
 	Template bool `protobuf:"varint,4,opt,name=template,proto3" json:"template,omitempty"`
 	// driver names the plugin that has a secret's content, and is asked for each
 	// task. Empty when the cluster keeps the content.
-	Driver        string `protobuf:"bytes,5,opt,name=driver,proto3" json:"driver,omitempty"`
+	Driver string `protobuf:"bytes,5,opt,name=driver,proto3" json:"driver,omitempty"`
+	// tree: the content of a config is an archive of a directory or of one file,
+	// which containers see unpacked. Package proto/configtree defines it.
+	Tree          bool `protobuf:"varint,6,opt,name=tree,proto3" json:"tree,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -246,6 +249,13 @@ func (x *FileSpec) GetDriver() string {
 	return ""
 }
 
+func (x *FileSpec) GetTree() bool {
+	if x != nil {
+		return x.Tree
+	}
+	return false
+}
+
 // FileReference asks for a file in a container.
 type FileReference struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -257,7 +267,8 @@ type FileReference struct {
 	Target string `protobuf:"bytes,3,opt,name=target,proto3" json:"target,omitempty"`
 	Uid    uint32 `protobuf:"varint,4,opt,name=uid,proto3" json:"uid,omitempty"`
 	Gid    uint32 `protobuf:"varint,5,opt,name=gid,proto3" json:"gid,omitempty"`
-	// mode has the rights of owner, group and others; 0444 when unset.
+	// mode has the rights of owner, group and others; 0444 when unset. In a tree,
+	// whoever may read a directory or a program may also execute it.
 	Mode          *uint32 `protobuf:"varint,6,opt,name=mode,proto3,oneof" json:"mode,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -342,9 +353,10 @@ type ResolvedFile struct {
 	Name     string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	FileId   string                 `protobuf:"bytes,3,opt,name=file_id,json=fileId,proto3" json:"file_id,omitempty"`
 	Revision uint64                 `protobuf:"varint,4,opt,name=revision,proto3" json:"revision,omitempty"`
-	// template and driver are as in FileSpec.
+	// template, driver and tree are as in FileSpec.
 	Template      bool   `protobuf:"varint,5,opt,name=template,proto3" json:"template,omitempty"`
 	Driver        string `protobuf:"bytes,6,opt,name=driver,proto3" json:"driver,omitempty"`
+	Tree          bool   `protobuf:"varint,7,opt,name=tree,proto3" json:"tree,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -419,6 +431,13 @@ func (x *ResolvedFile) GetDriver() string {
 		return x.Driver
 	}
 	return ""
+}
+
+func (x *ResolvedFile) GetTree() bool {
+	if x != nil {
+		return x.Tree
+	}
+	return false
 }
 
 // FileRevision is one of the contents that a file has had.
@@ -543,13 +562,14 @@ const file_cluster_v1_file_proto_rawDesc = "" +
 	"\n" +
 	"updated_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\x12(\n" +
 	"\x04spec\x18\x05 \x01(\v2\x14.cluster.v1.FileSpecR\x04spec\x126\n" +
-	"\trevisions\x18\x06 \x03(\v2\x18.cluster.v1.FileRevisionR\trevisions\"\xf1\x01\n" +
+	"\trevisions\x18\x06 \x03(\v2\x18.cluster.v1.FileRevisionR\trevisions\"\x85\x02\n" +
 	"\bFileSpec\x12(\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x14.cluster.v1.FileKindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x128\n" +
 	"\x06labels\x18\x03 \x03(\v2 .cluster.v1.FileSpec.LabelsEntryR\x06labels\x12\x1a\n" +
 	"\btemplate\x18\x04 \x01(\bR\btemplate\x12\x16\n" +
-	"\x06driver\x18\x05 \x01(\tR\x06driver\x1a9\n" +
+	"\x06driver\x18\x05 \x01(\tR\x06driver\x12\x12\n" +
+	"\x04tree\x18\x06 \x01(\bR\x04tree\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xab\x01\n" +
@@ -560,14 +580,15 @@ const file_cluster_v1_file_proto_rawDesc = "" +
 	"\x03uid\x18\x04 \x01(\rR\x03uid\x12\x10\n" +
 	"\x03gid\x18\x05 \x01(\rR\x03gid\x12\x17\n" +
 	"\x04mode\x18\x06 \x01(\rH\x00R\x04mode\x88\x01\x01B\a\n" +
-	"\x05_mode\"\xb5\x01\n" +
+	"\x05_mode\"\xc9\x01\n" +
 	"\fResolvedFile\x12(\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x14.cluster.v1.FileKindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x17\n" +
 	"\afile_id\x18\x03 \x01(\tR\x06fileId\x12\x1a\n" +
 	"\brevision\x18\x04 \x01(\x04R\brevision\x12\x1a\n" +
 	"\btemplate\x18\x05 \x01(\bR\btemplate\x12\x16\n" +
-	"\x06driver\x18\x06 \x01(\tR\x06driver\"a\n" +
+	"\x06driver\x18\x06 \x01(\tR\x06driver\x12\x12\n" +
+	"\x04tree\x18\a \x01(\bR\x04tree\"a\n" +
 	"\fFileRevision\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x129\n" +
 	"\n" +

@@ -1,0 +1,101 @@
+package configtree
+
+import (
+	"archive/tar"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path"
+	"strings"
+
+	"github.com/muster/muster/internal/text"
+)
+
+const (
+	maxName = 255  // of Linux
+	maxPath = 1024 // leaves room for the directory that the tree is unpacked in
+)
+
+// Entry is a directory, a regular file or a symbolic link in a tree.
+type Entry struct {
+	// Path is relative to the root, whose own path is ".".
+	Path string
+	// Type is fs.ModeDir, fs.ModeSymlink, or 0 for a regular file.
+	Type fs.FileMode
+	// Executable is set for directories and programs.
+	Executable bool
+	// Content is what is in a file, or the target of a link.
+	Content []byte
+}
+
+// Parse returns the entries of a tree, the root first, or why it is not a tree.
+// The archive may come from anyone: no path that is returned leaves the root,
+// passes through a link or comes twice, and the contents together are no larger
+// than the archive.
+func Parse(archive []byte) ([]Entry, error) {
+	var entries []Entry
+	types := make(map[string]fs.FileMode)
+	room := int64(len(archive))
+	r := tar.NewReader(bytes.NewReader(archive))
+	for {
+		header, err := r.Next()
+		switch {
+		case errors.Is(err, io.EOF) && len(entries) > 0:
+			return entries, nil
+		case err != nil:
+			return nil, fmt.Errorf("not a tar archive of a directory or file: %w", err)
+		}
+		e, err := readEntry(r, header, room)
+		if err == nil {
+			err = checkPath(e, types)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("entry %s: %w", text.Quote(header.Name), err)
+		}
+		entries, types[e.Path] = append(entries, e), e.Type
+		room -= int64(len(e.Content))
+	}
+}
+
+func readEntry(r io.Reader, header *tar.Header, room int64) (Entry, error) {
+	e := Entry{Path: header.Name}
+	switch header.Typeflag {
+	case tar.TypeDir:
+		e.Type, e.Executable = fs.ModeDir, true
+		return e, nil
+	case tar.TypeSymlink:
+		if header.Linkname == "" || len(header.Linkname) > maxPath {
+			return e, fmt.Errorf("the target of a link must have 1 to %d bytes", maxPath)
+		}
+		e.Type, e.Content = fs.ModeSymlink, []byte(header.Linkname)
+		return e, nil
+	case tar.TypeReg:
+		if header.Size > room { // a sparse file can claim any size
+			return e, errors.New("it is larger than the archive")
+		}
+		e.Executable, e.Content = header.Mode&0o100 != 0, make([]byte, header.Size)
+		_, err := io.ReadFull(r, e.Content)
+		return e, err
+	}
+	return e, errors.New("only regular files, directories and symbolic links are allowed")
+}
+
+// checkPath checks where e is, given the types of the entries before it.
+func checkPath(e Entry, before map[string]fs.FileMode) error {
+	_, twice := before[e.Path]
+	switch {
+	case len(before) == 0 && (e.Path != "." || e.Type == fs.ModeSymlink):
+		return errors.New(`the first entry must be the directory or file "."`)
+	case !fs.ValidPath(e.Path) || strings.ContainsRune(e.Path, 0):
+		return errors.New(`use a relative path in UTF-8, without "." and ".."`)
+	case len(e.Path) > maxPath || len(path.Base(e.Path)) > maxName:
+		return fmt.Errorf("a path can have %d bytes, and a name %d", maxPath, maxName)
+	case twice:
+		return errors.New("it is in the archive twice")
+	case e.Path != "." && !before[path.Dir(e.Path)].IsDir():
+		return errors.New("its parent is not a directory that comes earlier in the archive")
+	}
+	return nil
+}

@@ -1,0 +1,65 @@
+package configtree
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+// Access says who may do what with an unpacked tree.
+type Access struct {
+	// UID and GID own every entry; -1 stands for those of the process.
+	UID, GID int
+	// Mode has the permissions of regular files. Directories and programs are also
+	// executable for whoever may read them.
+	Mode fs.FileMode
+}
+
+// Unpack makes the tree at path, which must not exist, in a directory that no
+// untrusted process can write to. It writes nothing if Parse refuses the archive;
+// after any other error a part of the tree may be left.
+func Unpack(archive []byte, path string, access Access) error {
+	entries, err := Parse(archive)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if err := e.create(filepath.Join(path, e.Path)); err != nil {
+			return err
+		}
+	}
+	// Only now, because a directory may become read-only.
+	for _, e := range entries {
+		if err := e.grant(filepath.Join(path, e.Path), access); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (e Entry) create(at string) error {
+	switch {
+	case e.Type.IsDir():
+		return os.Mkdir(at, 0o700)
+	case e.Type == fs.ModeSymlink:
+		return os.Symlink(string(e.Content), at)
+	}
+	f, err := os.OpenFile(at, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(e.Content)
+	return errors.Join(err, f.Close())
+}
+
+func (e Entry) grant(at string, access Access) error {
+	if err := os.Lchown(at, access.UID, access.GID); err != nil || e.Type == fs.ModeSymlink {
+		return err
+	}
+	mode := access.Mode.Perm()
+	if e.Executable {
+		mode |= (mode & 0o444) >> 2
+	}
+	return os.Chmod(at, mode)
+}

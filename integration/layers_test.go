@@ -31,6 +31,7 @@ const layers = `
 	proto/call/v1 < proto/events/v1 < proto/*/v1;
 	proto/call/v1 < proto/logs/v1;
 	proto/cluster/v1, proto/logs/v1 < proto/*/v1 < WIRE;
+	proto/*/v1 < proto/containers/v1 < WIRE;
 	WIRE < proto/id < proto/* < proto/dependency, proto/rollout, proto/spec < proto/docker < PROTO;
 	proto/*, internal/text < proto/event < proto/docker;
 	WIRE, internal/text < proto/logdriver < proto/spec;

@@ -12,6 +12,7 @@ import (
 	_ "github.com/muster/muster/proto/autoscale/v1"
 	_ "github.com/muster/muster/proto/ca/v1"
 	"github.com/muster/muster/proto/call"
+	_ "github.com/muster/muster/proto/containers/v1"
 	_ "github.com/muster/muster/proto/control/v1"
 	_ "github.com/muster/muster/proto/dispatch/v1"
 	_ "github.com/muster/muster/proto/events/v1"

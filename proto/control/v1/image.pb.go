@@ -210,10 +210,10 @@ func (x *PullImageResponse) GetProgress() *ImageProgress {
 	return nil
 }
 
-// ImageProgress is how far a load or pull is.
+// ImageProgress is how far a load, pull or push is.
 type ImageProgress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// stage is one short word: resolving, fetching, unpacking, done.
+	// stage is one short word: resolving, fetching, unpacking, pushing, done.
 	Stage      string `protobuf:"bytes,1,opt,name=stage,proto3" json:"stage,omitempty"`
 	DoneBytes  int64  `protobuf:"varint,2,opt,name=done_bytes,json=doneBytes,proto3" json:"done_bytes,omitempty"`
 	TotalBytes int64  `protobuf:"varint,3,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
@@ -592,6 +592,403 @@ func (x *RemoveImageResponse) GetDeleted() []string {
 	return nil
 }
 
+type GetImageRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// image is a reference, a digest or the beginning of one.
+	Image         string `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetImageRequest) Reset() {
+	*x = GetImageRequest{}
+	mi := &file_control_v1_image_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetImageRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetImageRequest) ProtoMessage() {}
+
+func (x *GetImageRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_image_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetImageRequest.ProtoReflect.Descriptor instead.
+func (*GetImageRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_image_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *GetImageRequest) GetImage() string {
+	if x != nil {
+		return x.Image
+	}
+	return ""
+}
+
+type GetImageResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// images has one entry for each name of the content, ordered by name.
+	Images []*LocalImage `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
+	// config is the OCI image configuration for the node's platform, as JSON.
+	Config []byte `protobuf:"bytes,2,opt,name=config,proto3" json:"config,omitempty"`
+	// layer_bytes are the sizes of its layers, not unpacked, from the lowest up.
+	LayerBytes    []int64 `protobuf:"varint,3,rep,packed,name=layer_bytes,json=layerBytes,proto3" json:"layer_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetImageResponse) Reset() {
+	*x = GetImageResponse{}
+	mi := &file_control_v1_image_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetImageResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetImageResponse) ProtoMessage() {}
+
+func (x *GetImageResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_image_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetImageResponse.ProtoReflect.Descriptor instead.
+func (*GetImageResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_image_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *GetImageResponse) GetImages() []*LocalImage {
+	if x != nil {
+		return x.Images
+	}
+	return nil
+}
+
+func (x *GetImageResponse) GetConfig() []byte {
+	if x != nil {
+		return x.Config
+	}
+	return nil
+}
+
+func (x *GetImageResponse) GetLayerBytes() []int64 {
+	if x != nil {
+		return x.LayerBytes
+	}
+	return nil
+}
+
+type TagImageRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// image is as in GetImageRequest.
+	Image string `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	// name is NAME[:TAG]. If it stands for another image, it is moved.
+	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TagImageRequest) Reset() {
+	*x = TagImageRequest{}
+	mi := &file_control_v1_image_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TagImageRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TagImageRequest) ProtoMessage() {}
+
+func (x *TagImageRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_image_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TagImageRequest.ProtoReflect.Descriptor instead.
+func (*TagImageRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_image_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *TagImageRequest) GetImage() string {
+	if x != nil {
+		return x.Image
+	}
+	return ""
+}
+
+func (x *TagImageRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type TagImageResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TagImageResponse) Reset() {
+	*x = TagImageResponse{}
+	mi := &file_control_v1_image_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TagImageResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TagImageResponse) ProtoMessage() {}
+
+func (x *TagImageResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_image_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TagImageResponse.ProtoReflect.Descriptor instead.
+func (*TagImageResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_image_proto_rawDescGZIP(), []int{13}
+}
+
+type SaveImagesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// images are 1 to 1,000, each as in GetImageRequest. A name without a tag stands for
+	// all tags of the repository.
+	Images        []string `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SaveImagesRequest) Reset() {
+	*x = SaveImagesRequest{}
+	mi := &file_control_v1_image_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SaveImagesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SaveImagesRequest) ProtoMessage() {}
+
+func (x *SaveImagesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_image_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SaveImagesRequest.ProtoReflect.Descriptor instead.
+func (*SaveImagesRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_image_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *SaveImagesRequest) GetImages() []string {
+	if x != nil {
+		return x.Images
+	}
+	return nil
+}
+
+type SaveImagesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SaveImagesResponse) Reset() {
+	*x = SaveImagesResponse{}
+	mi := &file_control_v1_image_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SaveImagesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SaveImagesResponse) ProtoMessage() {}
+
+func (x *SaveImagesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_image_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SaveImagesResponse.ProtoReflect.Descriptor instead.
+func (*SaveImagesResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_image_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *SaveImagesResponse) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+type PushImageRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// image is NAME[:TAG].
+	Image string `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	// all_tags pushes every tag of the repository; image must have none then.
+	AllTags bool `protobuf:"varint,2,opt,name=all_tags,json=allTags,proto3" json:"all_tags,omitempty"`
+	// registry_auth is as in PullImageRequest.
+	RegistryAuth  string `protobuf:"bytes,3,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PushImageRequest) Reset() {
+	*x = PushImageRequest{}
+	mi := &file_control_v1_image_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PushImageRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PushImageRequest) ProtoMessage() {}
+
+func (x *PushImageRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_image_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PushImageRequest.ProtoReflect.Descriptor instead.
+func (*PushImageRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_image_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *PushImageRequest) GetImage() string {
+	if x != nil {
+		return x.Image
+	}
+	return ""
+}
+
+func (x *PushImageRequest) GetAllTags() bool {
+	if x != nil {
+		return x.AllTags
+	}
+	return false
+}
+
+func (x *PushImageRequest) GetRegistryAuth() string {
+	if x != nil {
+		return x.RegistryAuth
+	}
+	return ""
+}
+
+type PushImageResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At the end, the images of progress have the digest and the size of the manifest or
+	// index that the registry now holds under each name.
+	Progress      *ImageProgress `protobuf:"bytes,1,opt,name=progress,proto3" json:"progress,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PushImageResponse) Reset() {
+	*x = PushImageResponse{}
+	mi := &file_control_v1_image_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PushImageResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PushImageResponse) ProtoMessage() {}
+
+func (x *PushImageResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_image_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PushImageResponse.ProtoReflect.Descriptor instead.
+func (*PushImageResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_image_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *PushImageResponse) GetProgress() *ImageProgress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
 var File_control_v1_image_proto protoreflect.FileDescriptor
 
 const file_control_v1_image_proto_rawDesc = "" +
@@ -640,13 +1037,39 @@ const file_control_v1_image_proto_rawDesc = "" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"K\n" +
 	"\x13RemoveImageResponse\x12\x1a\n" +
 	"\buntagged\x18\x01 \x03(\tR\buntagged\x12\x18\n" +
-	"\adeleted\x18\x02 \x03(\tR\adeleted2\x81\x03\n" +
+	"\adeleted\x18\x02 \x03(\tR\adeleted\"-\n" +
+	"\x0fGetImageRequest\x12\x1a\n" +
+	"\x05image\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05image\"{\n" +
+	"\x10GetImageResponse\x12.\n" +
+	"\x06images\x18\x01 \x03(\v2\x16.control.v1.LocalImageR\x06images\x12\x16\n" +
+	"\x06config\x18\x02 \x01(\fR\x06config\x12\x1f\n" +
+	"\vlayer_bytes\x18\x03 \x03(\x03R\n" +
+	"layerBytes\"G\n" +
+	"\x0fTagImageRequest\x12\x1a\n" +
+	"\x05image\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05image\x12\x18\n" +
+	"\x04name\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"\x12\n" +
+	"\x10TagImageResponse\"1\n" +
+	"\x11SaveImagesRequest\x12\x1c\n" +
+	"\x06images\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\x06images\"(\n" +
+	"\x12SaveImagesResponse\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"s\n" +
+	"\x10PushImageRequest\x12\x1a\n" +
+	"\x05image\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05image\x12\x19\n" +
+	"\ball_tags\x18\x02 \x01(\bR\aallTags\x12(\n" +
+	"\rregistry_auth\x18\x03 \x01(\tB\x03\x80\x01\x01R\fregistryAuth\"J\n" +
+	"\x11PushImageResponse\x125\n" +
+	"\bprogress\x18\x01 \x01(\v2\x19.control.v1.ImageProgressR\bprogress2\xe6\x05\n" +
 	"\fImageService\x12[\n" +
 	"\tLoadImage\x12\x1c.control.v1.LoadImageRequest\x1a\x1d.control.v1.LoadImageResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04(\x010\x01\x12Y\n" +
 	"\tPullImage\x12\x1c.control.v1.PullImageRequest\x1a\x1d.control.v1.PullImageResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x040\x01\x12Z\n" +
 	"\n" +
 	"ListImages\x12\x1d.control.v1.ListImagesRequest\x1a\x1e.control.v1.ListImagesResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12]\n" +
-	"\vRemoveImage\x12\x1e.control.v1.RemoveImageRequest\x1a\x1f.control.v1.RemoveImageResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04B\x9a\x01\n" +
+	"\vRemoveImage\x12\x1e.control.v1.RemoveImageRequest\x1a\x1f.control.v1.RemoveImageResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12T\n" +
+	"\bGetImage\x12\x1b.control.v1.GetImageRequest\x1a\x1c.control.v1.GetImageResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12T\n" +
+	"\bTagImage\x12\x1b.control.v1.TagImageRequest\x1a\x1c.control.v1.TagImageResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12\\\n" +
+	"\n" +
+	"SaveImages\x12\x1d.control.v1.SaveImagesRequest\x1a\x1e.control.v1.SaveImagesResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x040\x01\x12Y\n" +
+	"\tPushImage\x12\x1c.control.v1.PushImageRequest\x1a\x1d.control.v1.PushImageResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x040\x01B\x9a\x01\n" +
 	"\x0ecom.control.v1B\n" +
 	"ImageProtoP\x01Z3github.com/muster/muster/proto/control/v1;controlv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Control.V1\xca\x02\n" +
@@ -665,7 +1088,7 @@ func file_control_v1_image_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_control_v1_image_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+	file_control_v1_image_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 	file_control_v1_image_proto_goTypes  = []any{
 		(*LoadImageRequest)(nil),      // 0: control.v1.LoadImageRequest
 		(*LoadImageResponse)(nil),     // 1: control.v1.LoadImageResponse
@@ -677,32 +1100,50 @@ var (
 		(*LocalImage)(nil),            // 7: control.v1.LocalImage
 		(*RemoveImageRequest)(nil),    // 8: control.v1.RemoveImageRequest
 		(*RemoveImageResponse)(nil),   // 9: control.v1.RemoveImageResponse
-		nil,                           // 10: control.v1.LocalImage.LabelsEntry
-		(*v1.NodeImage)(nil),          // 11: cluster.v1.NodeImage
-		(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
+		(*GetImageRequest)(nil),       // 10: control.v1.GetImageRequest
+		(*GetImageResponse)(nil),      // 11: control.v1.GetImageResponse
+		(*TagImageRequest)(nil),       // 12: control.v1.TagImageRequest
+		(*TagImageResponse)(nil),      // 13: control.v1.TagImageResponse
+		(*SaveImagesRequest)(nil),     // 14: control.v1.SaveImagesRequest
+		(*SaveImagesResponse)(nil),    // 15: control.v1.SaveImagesResponse
+		(*PushImageRequest)(nil),      // 16: control.v1.PushImageRequest
+		(*PushImageResponse)(nil),     // 17: control.v1.PushImageResponse
+		nil,                           // 18: control.v1.LocalImage.LabelsEntry
+		(*v1.NodeImage)(nil),          // 19: cluster.v1.NodeImage
+		(*timestamppb.Timestamp)(nil), // 20: google.protobuf.Timestamp
 	}
 )
 
 var file_control_v1_image_proto_depIdxs = []int32{
 	4,  // 0: control.v1.LoadImageResponse.progress:type_name -> control.v1.ImageProgress
 	4,  // 1: control.v1.PullImageResponse.progress:type_name -> control.v1.ImageProgress
-	11, // 2: control.v1.ImageProgress.images:type_name -> cluster.v1.NodeImage
+	19, // 2: control.v1.ImageProgress.images:type_name -> cluster.v1.NodeImage
 	7,  // 3: control.v1.ListImagesResponse.images:type_name -> control.v1.LocalImage
-	12, // 4: control.v1.LocalImage.created_at:type_name -> google.protobuf.Timestamp
-	10, // 5: control.v1.LocalImage.labels:type_name -> control.v1.LocalImage.LabelsEntry
-	0,  // 6: control.v1.ImageService.LoadImage:input_type -> control.v1.LoadImageRequest
-	2,  // 7: control.v1.ImageService.PullImage:input_type -> control.v1.PullImageRequest
-	5,  // 8: control.v1.ImageService.ListImages:input_type -> control.v1.ListImagesRequest
-	8,  // 9: control.v1.ImageService.RemoveImage:input_type -> control.v1.RemoveImageRequest
-	1,  // 10: control.v1.ImageService.LoadImage:output_type -> control.v1.LoadImageResponse
-	3,  // 11: control.v1.ImageService.PullImage:output_type -> control.v1.PullImageResponse
-	6,  // 12: control.v1.ImageService.ListImages:output_type -> control.v1.ListImagesResponse
-	9,  // 13: control.v1.ImageService.RemoveImage:output_type -> control.v1.RemoveImageResponse
-	10, // [10:14] is the sub-list for method output_type
-	6,  // [6:10] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	20, // 4: control.v1.LocalImage.created_at:type_name -> google.protobuf.Timestamp
+	18, // 5: control.v1.LocalImage.labels:type_name -> control.v1.LocalImage.LabelsEntry
+	7,  // 6: control.v1.GetImageResponse.images:type_name -> control.v1.LocalImage
+	4,  // 7: control.v1.PushImageResponse.progress:type_name -> control.v1.ImageProgress
+	0,  // 8: control.v1.ImageService.LoadImage:input_type -> control.v1.LoadImageRequest
+	2,  // 9: control.v1.ImageService.PullImage:input_type -> control.v1.PullImageRequest
+	5,  // 10: control.v1.ImageService.ListImages:input_type -> control.v1.ListImagesRequest
+	8,  // 11: control.v1.ImageService.RemoveImage:input_type -> control.v1.RemoveImageRequest
+	10, // 12: control.v1.ImageService.GetImage:input_type -> control.v1.GetImageRequest
+	12, // 13: control.v1.ImageService.TagImage:input_type -> control.v1.TagImageRequest
+	14, // 14: control.v1.ImageService.SaveImages:input_type -> control.v1.SaveImagesRequest
+	16, // 15: control.v1.ImageService.PushImage:input_type -> control.v1.PushImageRequest
+	1,  // 16: control.v1.ImageService.LoadImage:output_type -> control.v1.LoadImageResponse
+	3,  // 17: control.v1.ImageService.PullImage:output_type -> control.v1.PullImageResponse
+	6,  // 18: control.v1.ImageService.ListImages:output_type -> control.v1.ListImagesResponse
+	9,  // 19: control.v1.ImageService.RemoveImage:output_type -> control.v1.RemoveImageResponse
+	11, // 20: control.v1.ImageService.GetImage:output_type -> control.v1.GetImageResponse
+	13, // 21: control.v1.ImageService.TagImage:output_type -> control.v1.TagImageResponse
+	15, // 22: control.v1.ImageService.SaveImages:output_type -> control.v1.SaveImagesResponse
+	17, // 23: control.v1.ImageService.PushImage:output_type -> control.v1.PushImageResponse
+	16, // [16:24] is the sub-list for method output_type
+	8,  // [8:16] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_image_proto_init() }
@@ -716,7 +1157,7 @@ func file_control_v1_image_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_control_v1_image_proto_rawDesc), len(file_control_v1_image_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

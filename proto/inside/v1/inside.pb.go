@@ -1231,6 +1231,94 @@ func (*SignalSessionResponse) Descriptor() ([]byte, []int) {
 	return file_inside_v1_inside_proto_rawDescGZIP(), []int{17}
 }
 
+type ResizeContainerRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ContainerId   string                 `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
+	Size          *Size                  `protobuf:"bytes,2,opt,name=size,proto3" json:"size,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResizeContainerRequest) Reset() {
+	*x = ResizeContainerRequest{}
+	mi := &file_inside_v1_inside_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResizeContainerRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResizeContainerRequest) ProtoMessage() {}
+
+func (x *ResizeContainerRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_inside_v1_inside_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResizeContainerRequest.ProtoReflect.Descriptor instead.
+func (*ResizeContainerRequest) Descriptor() ([]byte, []int) {
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *ResizeContainerRequest) GetContainerId() string {
+	if x != nil {
+		return x.ContainerId
+	}
+	return ""
+}
+
+func (x *ResizeContainerRequest) GetSize() *Size {
+	if x != nil {
+		return x.Size
+	}
+	return nil
+}
+
+type ResizeContainerResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResizeContainerResponse) Reset() {
+	*x = ResizeContainerResponse{}
+	mi := &file_inside_v1_inside_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResizeContainerResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResizeContainerResponse) ProtoMessage() {}
+
+func (x *ResizeContainerResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_inside_v1_inside_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResizeContainerResponse.ProtoReflect.Descriptor instead.
+func (*ResizeContainerResponse) Descriptor() ([]byte, []int) {
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{19}
+}
+
 type StatPathRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	ContainerId string                 `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
@@ -1244,7 +1332,7 @@ type StatPathRequest struct {
 
 func (x *StatPathRequest) Reset() {
 	*x = StatPathRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[18]
+	mi := &file_inside_v1_inside_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1256,7 +1344,7 @@ func (x *StatPathRequest) String() string {
 func (*StatPathRequest) ProtoMessage() {}
 
 func (x *StatPathRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[18]
+	mi := &file_inside_v1_inside_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1269,7 +1357,7 @@ func (x *StatPathRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatPathRequest.ProtoReflect.Descriptor instead.
 func (*StatPathRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{18}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *StatPathRequest) GetContainerId() string {
@@ -1296,16 +1384,18 @@ func (x *StatPathRequest) GetFollow() bool {
 type StatPathResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// mode is Go's fs.FileMode, as in Docker's API.
-	Mode          uint32                 `protobuf:"varint,1,opt,name=mode,proto3" json:"mode,omitempty"`
-	SizeBytes     int64                  `protobuf:"varint,2,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
-	ModifiedAt    *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=modified_at,json=modifiedAt,proto3" json:"modified_at,omitempty"`
+	Mode       uint32                 `protobuf:"varint,1,opt,name=mode,proto3" json:"mode,omitempty"`
+	SizeBytes  int64                  `protobuf:"varint,2,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	ModifiedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=modified_at,json=modifiedAt,proto3" json:"modified_at,omitempty"`
+	// link_target is the absolute path that a symbolic link leads to in the end.
+	LinkTarget    string `protobuf:"bytes,4,opt,name=link_target,json=linkTarget,proto3" json:"link_target,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StatPathResponse) Reset() {
 	*x = StatPathResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[19]
+	mi := &file_inside_v1_inside_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1317,7 +1407,7 @@ func (x *StatPathResponse) String() string {
 func (*StatPathResponse) ProtoMessage() {}
 
 func (x *StatPathResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[19]
+	mi := &file_inside_v1_inside_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1330,7 +1420,7 @@ func (x *StatPathResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatPathResponse.ProtoReflect.Descriptor instead.
 func (*StatPathResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{19}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *StatPathResponse) GetMode() uint32 {
@@ -1354,6 +1444,13 @@ func (x *StatPathResponse) GetModifiedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *StatPathResponse) GetLinkTarget() string {
+	if x != nil {
+		return x.LinkTarget
+	}
+	return ""
+}
+
 type ReadArchiveRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// container_id, path and follow are as in StatPathRequest.
@@ -1368,7 +1465,7 @@ type ReadArchiveRequest struct {
 
 func (x *ReadArchiveRequest) Reset() {
 	*x = ReadArchiveRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[20]
+	mi := &file_inside_v1_inside_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1380,7 +1477,7 @@ func (x *ReadArchiveRequest) String() string {
 func (*ReadArchiveRequest) ProtoMessage() {}
 
 func (x *ReadArchiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[20]
+	mi := &file_inside_v1_inside_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1393,7 +1490,7 @@ func (x *ReadArchiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadArchiveRequest.ProtoReflect.Descriptor instead.
 func (*ReadArchiveRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{20}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReadArchiveRequest) GetContainerId() string {
@@ -1433,7 +1530,7 @@ type ReadArchiveResponse struct {
 
 func (x *ReadArchiveResponse) Reset() {
 	*x = ReadArchiveResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[21]
+	mi := &file_inside_v1_inside_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1445,7 +1542,7 @@ func (x *ReadArchiveResponse) String() string {
 func (*ReadArchiveResponse) ProtoMessage() {}
 
 func (x *ReadArchiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[21]
+	mi := &file_inside_v1_inside_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1458,7 +1555,7 @@ func (x *ReadArchiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadArchiveResponse.ProtoReflect.Descriptor instead.
 func (*ReadArchiveResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{21}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReadArchiveResponse) GetData() []byte {
@@ -1485,7 +1582,7 @@ type WriteArchiveRequest struct {
 
 func (x *WriteArchiveRequest) Reset() {
 	*x = WriteArchiveRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[22]
+	mi := &file_inside_v1_inside_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1497,7 +1594,7 @@ func (x *WriteArchiveRequest) String() string {
 func (*WriteArchiveRequest) ProtoMessage() {}
 
 func (x *WriteArchiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[22]
+	mi := &file_inside_v1_inside_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1510,7 +1607,7 @@ func (x *WriteArchiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteArchiveRequest.ProtoReflect.Descriptor instead.
 func (*WriteArchiveRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{22}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *WriteArchiveRequest) GetContainerId() string {
@@ -1556,7 +1653,7 @@ type WriteArchiveResponse struct {
 
 func (x *WriteArchiveResponse) Reset() {
 	*x = WriteArchiveResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[23]
+	mi := &file_inside_v1_inside_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1568,7 +1665,7 @@ func (x *WriteArchiveResponse) String() string {
 func (*WriteArchiveResponse) ProtoMessage() {}
 
 func (x *WriteArchiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[23]
+	mi := &file_inside_v1_inside_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1581,7 +1678,7 @@ func (x *WriteArchiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteArchiveResponse.ProtoReflect.Descriptor instead.
 func (*WriteArchiveResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{23}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{25}
 }
 
 // ForwardPortRequest: the first message has no data, the others nothing else.
@@ -1596,7 +1693,7 @@ type ForwardPortRequest struct {
 
 func (x *ForwardPortRequest) Reset() {
 	*x = ForwardPortRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[24]
+	mi := &file_inside_v1_inside_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1608,7 +1705,7 @@ func (x *ForwardPortRequest) String() string {
 func (*ForwardPortRequest) ProtoMessage() {}
 
 func (x *ForwardPortRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[24]
+	mi := &file_inside_v1_inside_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1621,7 +1718,7 @@ func (x *ForwardPortRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardPortRequest.ProtoReflect.Descriptor instead.
 func (*ForwardPortRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{24}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ForwardPortRequest) GetContainerId() string {
@@ -1656,7 +1753,7 @@ type ForwardPortResponse struct {
 
 func (x *ForwardPortResponse) Reset() {
 	*x = ForwardPortResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[25]
+	mi := &file_inside_v1_inside_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1668,7 +1765,7 @@ func (x *ForwardPortResponse) String() string {
 func (*ForwardPortResponse) ProtoMessage() {}
 
 func (x *ForwardPortResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[25]
+	mi := &file_inside_v1_inside_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1681,7 +1778,7 @@ func (x *ForwardPortResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardPortResponse.ProtoReflect.Descriptor instead.
 func (*ForwardPortResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{25}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ForwardPortResponse) GetData() []byte {
@@ -1707,7 +1804,7 @@ type ListProcessesRequest struct {
 
 func (x *ListProcessesRequest) Reset() {
 	*x = ListProcessesRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[26]
+	mi := &file_inside_v1_inside_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1719,7 +1816,7 @@ func (x *ListProcessesRequest) String() string {
 func (*ListProcessesRequest) ProtoMessage() {}
 
 func (x *ListProcessesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[26]
+	mi := &file_inside_v1_inside_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1732,7 +1829,7 @@ func (x *ListProcessesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProcessesRequest.ProtoReflect.Descriptor instead.
 func (*ListProcessesRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{26}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListProcessesRequest) GetContainerId() string {
@@ -1753,7 +1850,7 @@ type ListProcessesResponse struct {
 
 func (x *ListProcessesResponse) Reset() {
 	*x = ListProcessesResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[27]
+	mi := &file_inside_v1_inside_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1765,7 +1862,7 @@ func (x *ListProcessesResponse) String() string {
 func (*ListProcessesResponse) ProtoMessage() {}
 
 func (x *ListProcessesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[27]
+	mi := &file_inside_v1_inside_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1778,7 +1875,7 @@ func (x *ListProcessesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProcessesResponse.ProtoReflect.Descriptor instead.
 func (*ListProcessesResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{27}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListProcessesResponse) GetProcesses() []*Process {
@@ -1818,7 +1915,7 @@ type Process struct {
 
 func (x *Process) Reset() {
 	*x = Process{}
-	mi := &file_inside_v1_inside_proto_msgTypes[28]
+	mi := &file_inside_v1_inside_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1830,7 +1927,7 @@ func (x *Process) String() string {
 func (*Process) ProtoMessage() {}
 
 func (x *Process) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[28]
+	mi := &file_inside_v1_inside_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1843,7 +1940,7 @@ func (x *Process) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Process.ProtoReflect.Descriptor instead.
 func (*Process) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{28}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Process) GetPid() uint32 {
@@ -1920,7 +2017,7 @@ type KillContainerRequest struct {
 
 func (x *KillContainerRequest) Reset() {
 	*x = KillContainerRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[29]
+	mi := &file_inside_v1_inside_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1932,7 +2029,7 @@ func (x *KillContainerRequest) String() string {
 func (*KillContainerRequest) ProtoMessage() {}
 
 func (x *KillContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[29]
+	mi := &file_inside_v1_inside_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1945,7 +2042,7 @@ func (x *KillContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillContainerRequest.ProtoReflect.Descriptor instead.
 func (*KillContainerRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{29}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *KillContainerRequest) GetContainerId() string {
@@ -1970,7 +2067,7 @@ type KillContainerResponse struct {
 
 func (x *KillContainerResponse) Reset() {
 	*x = KillContainerResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[30]
+	mi := &file_inside_v1_inside_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1982,7 +2079,7 @@ func (x *KillContainerResponse) String() string {
 func (*KillContainerResponse) ProtoMessage() {}
 
 func (x *KillContainerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[30]
+	mi := &file_inside_v1_inside_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1995,7 +2092,7 @@ func (x *KillContainerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillContainerResponse.ProtoReflect.Descriptor instead.
 func (*KillContainerResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{30}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{32}
 }
 
 type PauseTaskRequest struct {
@@ -2009,7 +2106,7 @@ type PauseTaskRequest struct {
 
 func (x *PauseTaskRequest) Reset() {
 	*x = PauseTaskRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[31]
+	mi := &file_inside_v1_inside_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2021,7 +2118,7 @@ func (x *PauseTaskRequest) String() string {
 func (*PauseTaskRequest) ProtoMessage() {}
 
 func (x *PauseTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[31]
+	mi := &file_inside_v1_inside_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2034,7 +2131,7 @@ func (x *PauseTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseTaskRequest.ProtoReflect.Descriptor instead.
 func (*PauseTaskRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{31}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PauseTaskRequest) GetTaskId() string {
@@ -2059,7 +2156,7 @@ type PauseTaskResponse struct {
 
 func (x *PauseTaskResponse) Reset() {
 	*x = PauseTaskResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[32]
+	mi := &file_inside_v1_inside_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2071,7 +2168,7 @@ func (x *PauseTaskResponse) String() string {
 func (*PauseTaskResponse) ProtoMessage() {}
 
 func (x *PauseTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[32]
+	mi := &file_inside_v1_inside_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2084,7 +2181,7 @@ func (x *PauseTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseTaskResponse.ProtoReflect.Descriptor instead.
 func (*PauseTaskResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{32}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{34}
 }
 
 var File_inside_v1_inside_proto protoreflect.FileDescriptor
@@ -2167,16 +2264,22 @@ const file_inside_v1_inside_proto_rawDesc = "" +
 	"session_id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\tsessionId\x12\x1c\n" +
 	"\x06signal\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x06signal\"\x17\n" +
 	"\x15SignalSessionResponse\"l\n" +
+	"\x16ResizeContainerRequest\x12'\n" +
+	"\fcontainer_id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\vcontainerId\x12)\n" +
+	"\x04size\x18\x02 \x01(\v2\x0f.inside.v1.SizeB\x04\xe0\xf3\x18\x01R\x04size\"\x19\n" +
+	"\x17ResizeContainerResponse\"l\n" +
 	"\x0fStatPathRequest\x12'\n" +
 	"\fcontainer_id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\vcontainerId\x12\x18\n" +
 	"\x04path\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x04path\x12\x16\n" +
-	"\x06follow\x18\x03 \x01(\bR\x06follow\"\x82\x01\n" +
+	"\x06follow\x18\x03 \x01(\bR\x06follow\"\xa3\x01\n" +
 	"\x10StatPathResponse\x12\x12\n" +
 	"\x04mode\x18\x01 \x01(\rR\x04mode\x12\x1d\n" +
 	"\n" +
 	"size_bytes\x18\x02 \x01(\x03R\tsizeBytes\x12;\n" +
 	"\vmodified_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"modifiedAt\"\x89\x01\n" +
+	"modifiedAt\x12\x1f\n" +
+	"\vlink_target\x18\x04 \x01(\tR\n" +
+	"linkTarget\"\x89\x01\n" +
 	"\x12ReadArchiveRequest\x12'\n" +
 	"\fcontainer_id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\vcontainerId\x12\x18\n" +
 	"\x04path\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x04path\x12\x16\n" +
@@ -2226,11 +2329,12 @@ const file_inside_v1_inside_proto_rawDesc = "" +
 	"\x11PauseTaskResponse2\xcb\x01\n" +
 	"\rFinderService\x12b\n" +
 	"\rFindContainer\x12\x1f.inside.v1.FindContainerRequest\x1a .inside.v1.FindContainerResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\x12V\n" +
-	"\tFindImage\x12\x1b.inside.v1.FindImageRequest\x1a\x1c.inside.v1.FindImageResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x042\xd3\a\n" +
+	"\tFindImage\x12\x1b.inside.v1.FindImageRequest\x1a\x1c.inside.v1.FindImageResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x042\xbd\b\n" +
 	"\rInsideService\x12`\n" +
 	"\vOpenSession\x12\x1d.inside.v1.OpenSessionRequest\x1a\x1e.inside.v1.OpenSessionResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04(\x010\x01\x12b\n" +
 	"\rResizeSession\x12\x1f.inside.v1.ResizeSessionRequest\x1a .inside.v1.ResizeSessionResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\x12b\n" +
-	"\rSignalSession\x12\x1f.inside.v1.SignalSessionRequest\x1a .inside.v1.SignalSessionResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\x12S\n" +
+	"\rSignalSession\x12\x1f.inside.v1.SignalSessionRequest\x1a .inside.v1.SignalSessionResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\x12h\n" +
+	"\x0fResizeContainer\x12!.inside.v1.ResizeContainerRequest\x1a\".inside.v1.ResizeContainerResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\x12S\n" +
 	"\bStatPath\x12\x1a.inside.v1.StatPathRequest\x1a\x1b.inside.v1.StatPathResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\x12^\n" +
 	"\vReadArchive\x12\x1d.inside.v1.ReadArchiveRequest\x1a\x1e.inside.v1.ReadArchiveResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x040\x01\x12a\n" +
 	"\fWriteArchive\x12\x1e.inside.v1.WriteArchiveRequest\x1a\x1f.inside.v1.WriteArchiveResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04(\x01\x12`\n" +
@@ -2254,43 +2358,45 @@ func file_inside_v1_inside_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_inside_v1_inside_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+	file_inside_v1_inside_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 	file_inside_v1_inside_proto_goTypes  = []any{
-		(*FindContainerRequest)(nil),  // 0: inside.v1.FindContainerRequest
-		(*FindContainerResponse)(nil), // 1: inside.v1.FindContainerResponse
-		(*FindImageRequest)(nil),      // 2: inside.v1.FindImageRequest
-		(*FindImageResponse)(nil),     // 3: inside.v1.FindImageResponse
-		(*Image)(nil),                 // 4: inside.v1.Image
-		(*OpenSessionRequest)(nil),    // 5: inside.v1.OpenSessionRequest
-		(*Start)(nil),                 // 6: inside.v1.Start
-		(*Exec)(nil),                  // 7: inside.v1.Exec
-		(*Attach)(nil),                // 8: inside.v1.Attach
-		(*Debug)(nil),                 // 9: inside.v1.Debug
-		(*Command)(nil),               // 10: inside.v1.Command
-		(*Size)(nil),                  // 11: inside.v1.Size
-		(*OpenSessionResponse)(nil),   // 12: inside.v1.OpenSessionResponse
-		(*Exit)(nil),                  // 13: inside.v1.Exit
-		(*ResizeSessionRequest)(nil),  // 14: inside.v1.ResizeSessionRequest
-		(*ResizeSessionResponse)(nil), // 15: inside.v1.ResizeSessionResponse
-		(*SignalSessionRequest)(nil),  // 16: inside.v1.SignalSessionRequest
-		(*SignalSessionResponse)(nil), // 17: inside.v1.SignalSessionResponse
-		(*StatPathRequest)(nil),       // 18: inside.v1.StatPathRequest
-		(*StatPathResponse)(nil),      // 19: inside.v1.StatPathResponse
-		(*ReadArchiveRequest)(nil),    // 20: inside.v1.ReadArchiveRequest
-		(*ReadArchiveResponse)(nil),   // 21: inside.v1.ReadArchiveResponse
-		(*WriteArchiveRequest)(nil),   // 22: inside.v1.WriteArchiveRequest
-		(*WriteArchiveResponse)(nil),  // 23: inside.v1.WriteArchiveResponse
-		(*ForwardPortRequest)(nil),    // 24: inside.v1.ForwardPortRequest
-		(*ForwardPortResponse)(nil),   // 25: inside.v1.ForwardPortResponse
-		(*ListProcessesRequest)(nil),  // 26: inside.v1.ListProcessesRequest
-		(*ListProcessesResponse)(nil), // 27: inside.v1.ListProcessesResponse
-		(*Process)(nil),               // 28: inside.v1.Process
-		(*KillContainerRequest)(nil),  // 29: inside.v1.KillContainerRequest
-		(*KillContainerResponse)(nil), // 30: inside.v1.KillContainerResponse
-		(*PauseTaskRequest)(nil),      // 31: inside.v1.PauseTaskRequest
-		(*PauseTaskResponse)(nil),     // 32: inside.v1.PauseTaskResponse
-		(*timestamppb.Timestamp)(nil), // 33: google.protobuf.Timestamp
-		(*durationpb.Duration)(nil),   // 34: google.protobuf.Duration
+		(*FindContainerRequest)(nil),    // 0: inside.v1.FindContainerRequest
+		(*FindContainerResponse)(nil),   // 1: inside.v1.FindContainerResponse
+		(*FindImageRequest)(nil),        // 2: inside.v1.FindImageRequest
+		(*FindImageResponse)(nil),       // 3: inside.v1.FindImageResponse
+		(*Image)(nil),                   // 4: inside.v1.Image
+		(*OpenSessionRequest)(nil),      // 5: inside.v1.OpenSessionRequest
+		(*Start)(nil),                   // 6: inside.v1.Start
+		(*Exec)(nil),                    // 7: inside.v1.Exec
+		(*Attach)(nil),                  // 8: inside.v1.Attach
+		(*Debug)(nil),                   // 9: inside.v1.Debug
+		(*Command)(nil),                 // 10: inside.v1.Command
+		(*Size)(nil),                    // 11: inside.v1.Size
+		(*OpenSessionResponse)(nil),     // 12: inside.v1.OpenSessionResponse
+		(*Exit)(nil),                    // 13: inside.v1.Exit
+		(*ResizeSessionRequest)(nil),    // 14: inside.v1.ResizeSessionRequest
+		(*ResizeSessionResponse)(nil),   // 15: inside.v1.ResizeSessionResponse
+		(*SignalSessionRequest)(nil),    // 16: inside.v1.SignalSessionRequest
+		(*SignalSessionResponse)(nil),   // 17: inside.v1.SignalSessionResponse
+		(*ResizeContainerRequest)(nil),  // 18: inside.v1.ResizeContainerRequest
+		(*ResizeContainerResponse)(nil), // 19: inside.v1.ResizeContainerResponse
+		(*StatPathRequest)(nil),         // 20: inside.v1.StatPathRequest
+		(*StatPathResponse)(nil),        // 21: inside.v1.StatPathResponse
+		(*ReadArchiveRequest)(nil),      // 22: inside.v1.ReadArchiveRequest
+		(*ReadArchiveResponse)(nil),     // 23: inside.v1.ReadArchiveResponse
+		(*WriteArchiveRequest)(nil),     // 24: inside.v1.WriteArchiveRequest
+		(*WriteArchiveResponse)(nil),    // 25: inside.v1.WriteArchiveResponse
+		(*ForwardPortRequest)(nil),      // 26: inside.v1.ForwardPortRequest
+		(*ForwardPortResponse)(nil),     // 27: inside.v1.ForwardPortResponse
+		(*ListProcessesRequest)(nil),    // 28: inside.v1.ListProcessesRequest
+		(*ListProcessesResponse)(nil),   // 29: inside.v1.ListProcessesResponse
+		(*Process)(nil),                 // 30: inside.v1.Process
+		(*KillContainerRequest)(nil),    // 31: inside.v1.KillContainerRequest
+		(*KillContainerResponse)(nil),   // 32: inside.v1.KillContainerResponse
+		(*PauseTaskRequest)(nil),        // 33: inside.v1.PauseTaskRequest
+		(*PauseTaskResponse)(nil),       // 34: inside.v1.PauseTaskResponse
+		(*timestamppb.Timestamp)(nil),   // 35: google.protobuf.Timestamp
+		(*durationpb.Duration)(nil),     // 36: google.protobuf.Duration
 	}
 )
 
@@ -2306,39 +2412,42 @@ var file_inside_v1_inside_proto_depIdxs = []int32{
 	4,  // 8: inside.v1.Debug.image:type_name -> inside.v1.Image
 	13, // 9: inside.v1.OpenSessionResponse.exit:type_name -> inside.v1.Exit
 	11, // 10: inside.v1.ResizeSessionRequest.size:type_name -> inside.v1.Size
-	33, // 11: inside.v1.StatPathResponse.modified_at:type_name -> google.protobuf.Timestamp
-	28, // 12: inside.v1.ListProcessesResponse.processes:type_name -> inside.v1.Process
-	33, // 13: inside.v1.Process.started_at:type_name -> google.protobuf.Timestamp
-	34, // 14: inside.v1.Process.cpu_time:type_name -> google.protobuf.Duration
-	0,  // 15: inside.v1.FinderService.FindContainer:input_type -> inside.v1.FindContainerRequest
-	2,  // 16: inside.v1.FinderService.FindImage:input_type -> inside.v1.FindImageRequest
-	5,  // 17: inside.v1.InsideService.OpenSession:input_type -> inside.v1.OpenSessionRequest
-	14, // 18: inside.v1.InsideService.ResizeSession:input_type -> inside.v1.ResizeSessionRequest
-	16, // 19: inside.v1.InsideService.SignalSession:input_type -> inside.v1.SignalSessionRequest
-	18, // 20: inside.v1.InsideService.StatPath:input_type -> inside.v1.StatPathRequest
-	20, // 21: inside.v1.InsideService.ReadArchive:input_type -> inside.v1.ReadArchiveRequest
-	22, // 22: inside.v1.InsideService.WriteArchive:input_type -> inside.v1.WriteArchiveRequest
-	24, // 23: inside.v1.InsideService.ForwardPort:input_type -> inside.v1.ForwardPortRequest
-	26, // 24: inside.v1.InsideService.ListProcesses:input_type -> inside.v1.ListProcessesRequest
-	29, // 25: inside.v1.InsideService.KillContainer:input_type -> inside.v1.KillContainerRequest
-	31, // 26: inside.v1.InsideService.PauseTask:input_type -> inside.v1.PauseTaskRequest
-	1,  // 27: inside.v1.FinderService.FindContainer:output_type -> inside.v1.FindContainerResponse
-	3,  // 28: inside.v1.FinderService.FindImage:output_type -> inside.v1.FindImageResponse
-	12, // 29: inside.v1.InsideService.OpenSession:output_type -> inside.v1.OpenSessionResponse
-	15, // 30: inside.v1.InsideService.ResizeSession:output_type -> inside.v1.ResizeSessionResponse
-	17, // 31: inside.v1.InsideService.SignalSession:output_type -> inside.v1.SignalSessionResponse
-	19, // 32: inside.v1.InsideService.StatPath:output_type -> inside.v1.StatPathResponse
-	21, // 33: inside.v1.InsideService.ReadArchive:output_type -> inside.v1.ReadArchiveResponse
-	23, // 34: inside.v1.InsideService.WriteArchive:output_type -> inside.v1.WriteArchiveResponse
-	25, // 35: inside.v1.InsideService.ForwardPort:output_type -> inside.v1.ForwardPortResponse
-	27, // 36: inside.v1.InsideService.ListProcesses:output_type -> inside.v1.ListProcessesResponse
-	30, // 37: inside.v1.InsideService.KillContainer:output_type -> inside.v1.KillContainerResponse
-	32, // 38: inside.v1.InsideService.PauseTask:output_type -> inside.v1.PauseTaskResponse
-	27, // [27:39] is the sub-list for method output_type
-	15, // [15:27] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	11, // 11: inside.v1.ResizeContainerRequest.size:type_name -> inside.v1.Size
+	35, // 12: inside.v1.StatPathResponse.modified_at:type_name -> google.protobuf.Timestamp
+	30, // 13: inside.v1.ListProcessesResponse.processes:type_name -> inside.v1.Process
+	35, // 14: inside.v1.Process.started_at:type_name -> google.protobuf.Timestamp
+	36, // 15: inside.v1.Process.cpu_time:type_name -> google.protobuf.Duration
+	0,  // 16: inside.v1.FinderService.FindContainer:input_type -> inside.v1.FindContainerRequest
+	2,  // 17: inside.v1.FinderService.FindImage:input_type -> inside.v1.FindImageRequest
+	5,  // 18: inside.v1.InsideService.OpenSession:input_type -> inside.v1.OpenSessionRequest
+	14, // 19: inside.v1.InsideService.ResizeSession:input_type -> inside.v1.ResizeSessionRequest
+	16, // 20: inside.v1.InsideService.SignalSession:input_type -> inside.v1.SignalSessionRequest
+	18, // 21: inside.v1.InsideService.ResizeContainer:input_type -> inside.v1.ResizeContainerRequest
+	20, // 22: inside.v1.InsideService.StatPath:input_type -> inside.v1.StatPathRequest
+	22, // 23: inside.v1.InsideService.ReadArchive:input_type -> inside.v1.ReadArchiveRequest
+	24, // 24: inside.v1.InsideService.WriteArchive:input_type -> inside.v1.WriteArchiveRequest
+	26, // 25: inside.v1.InsideService.ForwardPort:input_type -> inside.v1.ForwardPortRequest
+	28, // 26: inside.v1.InsideService.ListProcesses:input_type -> inside.v1.ListProcessesRequest
+	31, // 27: inside.v1.InsideService.KillContainer:input_type -> inside.v1.KillContainerRequest
+	33, // 28: inside.v1.InsideService.PauseTask:input_type -> inside.v1.PauseTaskRequest
+	1,  // 29: inside.v1.FinderService.FindContainer:output_type -> inside.v1.FindContainerResponse
+	3,  // 30: inside.v1.FinderService.FindImage:output_type -> inside.v1.FindImageResponse
+	12, // 31: inside.v1.InsideService.OpenSession:output_type -> inside.v1.OpenSessionResponse
+	15, // 32: inside.v1.InsideService.ResizeSession:output_type -> inside.v1.ResizeSessionResponse
+	17, // 33: inside.v1.InsideService.SignalSession:output_type -> inside.v1.SignalSessionResponse
+	19, // 34: inside.v1.InsideService.ResizeContainer:output_type -> inside.v1.ResizeContainerResponse
+	21, // 35: inside.v1.InsideService.StatPath:output_type -> inside.v1.StatPathResponse
+	23, // 36: inside.v1.InsideService.ReadArchive:output_type -> inside.v1.ReadArchiveResponse
+	25, // 37: inside.v1.InsideService.WriteArchive:output_type -> inside.v1.WriteArchiveResponse
+	27, // 38: inside.v1.InsideService.ForwardPort:output_type -> inside.v1.ForwardPortResponse
+	29, // 39: inside.v1.InsideService.ListProcesses:output_type -> inside.v1.ListProcessesResponse
+	32, // 40: inside.v1.InsideService.KillContainer:output_type -> inside.v1.KillContainerResponse
+	34, // 41: inside.v1.InsideService.PauseTask:output_type -> inside.v1.PauseTaskResponse
+	29, // [29:42] is the sub-list for method output_type
+	16, // [16:29] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_inside_v1_inside_proto_init() }
@@ -2369,7 +2478,7 @@ func file_inside_v1_inside_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_inside_v1_inside_proto_rawDesc), len(file_inside_v1_inside_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   33,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

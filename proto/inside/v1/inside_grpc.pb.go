@@ -174,16 +174,17 @@ var FinderService_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	InsideService_OpenSession_FullMethodName   = "/inside.v1.InsideService/OpenSession"
-	InsideService_ResizeSession_FullMethodName = "/inside.v1.InsideService/ResizeSession"
-	InsideService_SignalSession_FullMethodName = "/inside.v1.InsideService/SignalSession"
-	InsideService_StatPath_FullMethodName      = "/inside.v1.InsideService/StatPath"
-	InsideService_ReadArchive_FullMethodName   = "/inside.v1.InsideService/ReadArchive"
-	InsideService_WriteArchive_FullMethodName  = "/inside.v1.InsideService/WriteArchive"
-	InsideService_ForwardPort_FullMethodName   = "/inside.v1.InsideService/ForwardPort"
-	InsideService_ListProcesses_FullMethodName = "/inside.v1.InsideService/ListProcesses"
-	InsideService_KillContainer_FullMethodName = "/inside.v1.InsideService/KillContainer"
-	InsideService_PauseTask_FullMethodName     = "/inside.v1.InsideService/PauseTask"
+	InsideService_OpenSession_FullMethodName     = "/inside.v1.InsideService/OpenSession"
+	InsideService_ResizeSession_FullMethodName   = "/inside.v1.InsideService/ResizeSession"
+	InsideService_SignalSession_FullMethodName   = "/inside.v1.InsideService/SignalSession"
+	InsideService_ResizeContainer_FullMethodName = "/inside.v1.InsideService/ResizeContainer"
+	InsideService_StatPath_FullMethodName        = "/inside.v1.InsideService/StatPath"
+	InsideService_ReadArchive_FullMethodName     = "/inside.v1.InsideService/ReadArchive"
+	InsideService_WriteArchive_FullMethodName    = "/inside.v1.InsideService/WriteArchive"
+	InsideService_ForwardPort_FullMethodName     = "/inside.v1.InsideService/ForwardPort"
+	InsideService_ListProcesses_FullMethodName   = "/inside.v1.InsideService/ListProcesses"
+	InsideService_KillContainer_FullMethodName   = "/inside.v1.InsideService/KillContainer"
+	InsideService_PauseTask_FullMethodName       = "/inside.v1.InsideService/PauseTask"
 )
 
 // InsideServiceClient is the client API for InsideService service.
@@ -202,6 +203,8 @@ type InsideServiceClient interface {
 	ResizeSession(ctx context.Context, in *ResizeSessionRequest, opts ...grpc.CallOption) (*ResizeSessionResponse, error)
 	// SignalSession signals a command's process group, or an attached process.
 	SignalSession(ctx context.Context, in *SignalSessionRequest, opts ...grpc.CallOption) (*SignalSessionResponse, error)
+	// ResizeContainer sets the size of the terminal of a container's first process.
+	ResizeContainer(ctx context.Context, in *ResizeContainerRequest, opts ...grpc.CallOption) (*ResizeContainerResponse, error)
 	// StatPath describes a file of a container. NotFound if there is none.
 	StatPath(ctx context.Context, in *StatPathRequest, opts ...grpc.CallOption) (*StatPathResponse, error)
 	// ReadArchive streams a file or a directory as a tar archive.
@@ -254,6 +257,16 @@ func (c *insideServiceClient) SignalSession(ctx context.Context, in *SignalSessi
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(SignalSessionResponse)
 	err := c.cc.Invoke(ctx, InsideService_SignalSession_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *insideServiceClient) ResizeContainer(ctx context.Context, in *ResizeContainerRequest, opts ...grpc.CallOption) (*ResizeContainerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ResizeContainerResponse)
+	err := c.cc.Invoke(ctx, InsideService_ResizeContainer_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -361,6 +374,8 @@ type InsideServiceServer interface {
 	ResizeSession(context.Context, *ResizeSessionRequest) (*ResizeSessionResponse, error)
 	// SignalSession signals a command's process group, or an attached process.
 	SignalSession(context.Context, *SignalSessionRequest) (*SignalSessionResponse, error)
+	// ResizeContainer sets the size of the terminal of a container's first process.
+	ResizeContainer(context.Context, *ResizeContainerRequest) (*ResizeContainerResponse, error)
 	// StatPath describes a file of a container. NotFound if there is none.
 	StatPath(context.Context, *StatPathRequest) (*StatPathResponse, error)
 	// ReadArchive streams a file or a directory as a tar archive.
@@ -396,6 +411,10 @@ func (UnimplementedInsideServiceServer) ResizeSession(context.Context, *ResizeSe
 
 func (UnimplementedInsideServiceServer) SignalSession(context.Context, *SignalSessionRequest) (*SignalSessionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SignalSession not implemented")
+}
+
+func (UnimplementedInsideServiceServer) ResizeContainer(context.Context, *ResizeContainerRequest) (*ResizeContainerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ResizeContainer not implemented")
 }
 
 func (UnimplementedInsideServiceServer) StatPath(context.Context, *StatPathRequest) (*StatPathResponse, error) {
@@ -485,6 +504,24 @@ func _InsideService_SignalSession_Handler(srv interface{}, ctx context.Context, 
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(InsideServiceServer).SignalSession(ctx, req.(*SignalSessionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _InsideService_ResizeContainer_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResizeContainerRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(InsideServiceServer).ResizeContainer(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: InsideService_ResizeContainer_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(InsideServiceServer).ResizeContainer(ctx, req.(*ResizeContainerRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -600,6 +637,10 @@ var InsideService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SignalSession",
 			Handler:    _InsideService_SignalSession_Handler,
+		},
+		{
+			MethodName: "ResizeContainer",
+			Handler:    _InsideService_ResizeContainer_Handler,
 		},
 		{
 			MethodName: "StatPath",

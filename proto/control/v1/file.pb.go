@@ -470,12 +470,18 @@ func (x *CreateFileResponse) GetFile() *FileView {
 }
 
 type UpdateFileRequest struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Kind    v1.FileKind            `protobuf:"varint,1,opt,name=kind,proto3,enum=cluster.v1.FileKind" json:"kind,omitempty"`
-	File    string                 `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`
-	Content []byte                 `protobuf:"bytes,3,opt,name=content,proto3" json:"content,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Kind  v1.FileKind            `protobuf:"varint,1,opt,name=kind,proto3,enum=cluster.v1.FileKind" json:"kind,omitempty"`
+	File  string                 `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`
+	// content is needed unless set_labels is true; without it the present one stays.
+	Content []byte `protobuf:"bytes,3,opt,name=content,proto3" json:"content,omitempty"`
 	// no_roll leaves the tasks that there are with the revision they have.
-	NoRoll        bool `protobuf:"varint,4,opt,name=no_roll,json=noRoll,proto3" json:"no_roll,omitempty"`
+	NoRoll bool `protobuf:"varint,4,opt,name=no_roll,json=noRoll,proto3" json:"no_roll,omitempty"`
+	// set_labels replaces the file's labels by labels.
+	SetLabels bool              `protobuf:"varint,5,opt,name=set_labels,json=setLabels,proto3" json:"set_labels,omitempty"`
+	Labels    map[string]string `protobuf:"bytes,6,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// version that the change was made from; 0 is any.
+	Version       uint64 `protobuf:"varint,7,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -536,6 +542,27 @@ func (x *UpdateFileRequest) GetNoRoll() bool {
 		return x.NoRoll
 	}
 	return false
+}
+
+func (x *UpdateFileRequest) GetSetLabels() bool {
+	if x != nil {
+		return x.SetLabels
+	}
+	return false
+}
+
+func (x *UpdateFileRequest) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *UpdateFileRequest) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
 }
 
 type UpdateFileResponse struct {
@@ -711,12 +738,19 @@ const file_control_v1_file_proto_rawDesc = "" +
 	"\x04spec\x18\x01 \x01(\v2\x14.cluster.v1.FileSpecB\x04\xe0\xf3\x18\x01R\x04spec\x12\x1d\n" +
 	"\acontent\x18\x02 \x01(\fB\x03\x80\x01\x01R\acontent\">\n" +
 	"\x12CreateFileResponse\x12(\n" +
-	"\x04file\x18\x01 \x01(\v2\x14.control.v1.FileViewR\x04file\"\x99\x01\n" +
+	"\x04file\x18\x01 \x01(\v2\x14.control.v1.FileViewR\x04file\"\xcc\x02\n" +
 	"\x11UpdateFileRequest\x12.\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x14.cluster.v1.FileKindB\x04\xe0\xf3\x18\x01R\x04kind\x12\x18\n" +
-	"\x04file\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x04file\x12!\n" +
-	"\acontent\x18\x03 \x01(\fB\a\xe0\xf3\x18\x01\x80\x01\x01R\acontent\x12\x17\n" +
-	"\ano_roll\x18\x04 \x01(\bR\x06noRoll\">\n" +
+	"\x04file\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x04file\x12\x1d\n" +
+	"\acontent\x18\x03 \x01(\fB\x03\x80\x01\x01R\acontent\x12\x17\n" +
+	"\ano_roll\x18\x04 \x01(\bR\x06noRoll\x12\x1d\n" +
+	"\n" +
+	"set_labels\x18\x05 \x01(\bR\tsetLabels\x12A\n" +
+	"\x06labels\x18\x06 \x03(\v2).control.v1.UpdateFileRequest.LabelsEntryR\x06labels\x12\x18\n" +
+	"\aversion\x18\a \x01(\x04R\aversion\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\">\n" +
 	"\x12UpdateFileResponse\x12(\n" +
 	"\x04file\x18\x01 \x01(\v2\x14.control.v1.FileViewR\x04file\"]\n" +
 	"\x11RemoveFileRequest\x12.\n" +
@@ -750,7 +784,7 @@ func file_control_v1_file_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_control_v1_file_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+	file_control_v1_file_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 	file_control_v1_file_proto_goTypes  = []any{
 		(*ListFilesRequest)(nil),   // 0: control.v1.ListFilesRequest
 		(*ListFilesResponse)(nil),  // 1: control.v1.ListFilesResponse
@@ -764,39 +798,41 @@ var (
 		(*UpdateFileResponse)(nil), // 9: control.v1.UpdateFileResponse
 		(*RemoveFileRequest)(nil),  // 10: control.v1.RemoveFileRequest
 		(*RemoveFileResponse)(nil), // 11: control.v1.RemoveFileResponse
-		v1.FileKind(0),             // 12: cluster.v1.FileKind
-		(*v1.File)(nil),            // 13: cluster.v1.File
-		(*v1.FileSpec)(nil),        // 14: cluster.v1.FileSpec
+		nil,                        // 12: control.v1.UpdateFileRequest.LabelsEntry
+		v1.FileKind(0),             // 13: cluster.v1.FileKind
+		(*v1.File)(nil),            // 14: cluster.v1.File
+		(*v1.FileSpec)(nil),        // 15: cluster.v1.FileSpec
 	}
 )
 
 var file_control_v1_file_proto_depIdxs = []int32{
-	12, // 0: control.v1.ListFilesRequest.kind:type_name -> cluster.v1.FileKind
+	13, // 0: control.v1.ListFilesRequest.kind:type_name -> cluster.v1.FileKind
 	2,  // 1: control.v1.ListFilesResponse.files:type_name -> control.v1.FileView
-	13, // 2: control.v1.FileView.file:type_name -> cluster.v1.File
+	14, // 2: control.v1.FileView.file:type_name -> cluster.v1.File
 	3,  // 3: control.v1.FileView.users:type_name -> control.v1.FileUser
-	12, // 4: control.v1.GetFileRequest.kind:type_name -> cluster.v1.FileKind
+	13, // 4: control.v1.GetFileRequest.kind:type_name -> cluster.v1.FileKind
 	2,  // 5: control.v1.GetFileResponse.file:type_name -> control.v1.FileView
-	14, // 6: control.v1.CreateFileRequest.spec:type_name -> cluster.v1.FileSpec
+	15, // 6: control.v1.CreateFileRequest.spec:type_name -> cluster.v1.FileSpec
 	2,  // 7: control.v1.CreateFileResponse.file:type_name -> control.v1.FileView
-	12, // 8: control.v1.UpdateFileRequest.kind:type_name -> cluster.v1.FileKind
-	2,  // 9: control.v1.UpdateFileResponse.file:type_name -> control.v1.FileView
-	12, // 10: control.v1.RemoveFileRequest.kind:type_name -> cluster.v1.FileKind
-	0,  // 11: control.v1.FileService.ListFiles:input_type -> control.v1.ListFilesRequest
-	4,  // 12: control.v1.FileService.GetFile:input_type -> control.v1.GetFileRequest
-	6,  // 13: control.v1.FileService.CreateFile:input_type -> control.v1.CreateFileRequest
-	8,  // 14: control.v1.FileService.UpdateFile:input_type -> control.v1.UpdateFileRequest
-	10, // 15: control.v1.FileService.RemoveFile:input_type -> control.v1.RemoveFileRequest
-	1,  // 16: control.v1.FileService.ListFiles:output_type -> control.v1.ListFilesResponse
-	5,  // 17: control.v1.FileService.GetFile:output_type -> control.v1.GetFileResponse
-	7,  // 18: control.v1.FileService.CreateFile:output_type -> control.v1.CreateFileResponse
-	9,  // 19: control.v1.FileService.UpdateFile:output_type -> control.v1.UpdateFileResponse
-	11, // 20: control.v1.FileService.RemoveFile:output_type -> control.v1.RemoveFileResponse
-	16, // [16:21] is the sub-list for method output_type
-	11, // [11:16] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	13, // 8: control.v1.UpdateFileRequest.kind:type_name -> cluster.v1.FileKind
+	12, // 9: control.v1.UpdateFileRequest.labels:type_name -> control.v1.UpdateFileRequest.LabelsEntry
+	2,  // 10: control.v1.UpdateFileResponse.file:type_name -> control.v1.FileView
+	13, // 11: control.v1.RemoveFileRequest.kind:type_name -> cluster.v1.FileKind
+	0,  // 12: control.v1.FileService.ListFiles:input_type -> control.v1.ListFilesRequest
+	4,  // 13: control.v1.FileService.GetFile:input_type -> control.v1.GetFileRequest
+	6,  // 14: control.v1.FileService.CreateFile:input_type -> control.v1.CreateFileRequest
+	8,  // 15: control.v1.FileService.UpdateFile:input_type -> control.v1.UpdateFileRequest
+	10, // 16: control.v1.FileService.RemoveFile:input_type -> control.v1.RemoveFileRequest
+	1,  // 17: control.v1.FileService.ListFiles:output_type -> control.v1.ListFilesResponse
+	5,  // 18: control.v1.FileService.GetFile:output_type -> control.v1.GetFileResponse
+	7,  // 19: control.v1.FileService.CreateFile:output_type -> control.v1.CreateFileResponse
+	9,  // 20: control.v1.FileService.UpdateFile:output_type -> control.v1.UpdateFileResponse
+	11, // 21: control.v1.FileService.RemoveFile:output_type -> control.v1.RemoveFileResponse
+	17, // [17:22] is the sub-list for method output_type
+	12, // [12:17] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_file_proto_init() }
@@ -810,7 +846,7 @@ func file_control_v1_file_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_control_v1_file_proto_rawDesc), len(file_control_v1_file_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

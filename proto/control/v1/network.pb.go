@@ -30,7 +30,10 @@ type ListNetworksRequest struct {
 	// may have, which is 1,000, and fewer where they are large.
 	PageSize int32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// page_token is next_page_token of the page before; empty for the first.
-	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// skip_usage leaves the counts of services and tasks at 0, which saves a pass over
+	// all tasks.
+	SkipUsage     bool `protobuf:"varint,3,opt,name=skip_usage,json=skipUsage,proto3" json:"skip_usage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -77,6 +80,13 @@ func (x *ListNetworksRequest) GetPageToken() string {
 		return x.PageToken
 	}
 	return ""
+}
+
+func (x *ListNetworksRequest) GetSkipUsage() bool {
+	if x != nil {
+		return x.SkipUsage
+	}
+	return false
 }
 
 type ListNetworksResponse struct {
@@ -938,11 +948,13 @@ var File_control_v1_network_proto protoreflect.FileDescriptor
 const file_control_v1_network_proto_rawDesc = "" +
 	"\n" +
 	"\x18control/v1/network.proto\x12\n" +
-	"control.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/network.proto\"Q\n" +
+	"control.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/network.proto\"p\n" +
 	"\x13ListNetworksRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x02 \x01(\tR\tpageToken\"s\n" +
+	"page_token\x18\x02 \x01(\tR\tpageToken\x12\x1d\n" +
+	"\n" +
+	"skip_usage\x18\x03 \x01(\bR\tskipUsage\"s\n" +
 	"\x14ListNetworksResponse\x123\n" +
 	"\bnetworks\x18\x01 \x03(\v2\x17.control.v1.NetworkViewR\bnetworks\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"n\n" +

@@ -82,6 +82,59 @@ func (ResolveImages) EnumDescriptor() ([]byte, []int) {
 	return file_control_v1_service_proto_rawDescGZIP(), []int{0}
 }
 
+// LoginFrom says which registry login the main container gets if spec has none.
+type UpdateServiceRequest_LoginFrom int32
+
+const (
+	// UNSPECIFIED: the present one, if the image stays the same.
+	UpdateServiceRequest_LOGIN_FROM_UNSPECIFIED UpdateServiceRequest_LoginFrom = 0
+	// SPEC: the present one, if the registry stays the same.
+	UpdateServiceRequest_LOGIN_FROM_SPEC UpdateServiceRequest_LoginFrom = 1
+	// PREVIOUS_SPEC: that of the newest spec in the history, if it is for the same registry.
+	UpdateServiceRequest_LOGIN_FROM_PREVIOUS_SPEC UpdateServiceRequest_LoginFrom = 2
+)
+
+// Enum value maps for UpdateServiceRequest_LoginFrom.
+var (
+	UpdateServiceRequest_LoginFrom_name = map[int32]string{
+		0: "LOGIN_FROM_UNSPECIFIED",
+		1: "LOGIN_FROM_SPEC",
+		2: "LOGIN_FROM_PREVIOUS_SPEC",
+	}
+	UpdateServiceRequest_LoginFrom_value = map[string]int32{
+		"LOGIN_FROM_UNSPECIFIED":   0,
+		"LOGIN_FROM_SPEC":          1,
+		"LOGIN_FROM_PREVIOUS_SPEC": 2,
+	}
+)
+
+func (x UpdateServiceRequest_LoginFrom) Enum() *UpdateServiceRequest_LoginFrom {
+	p := new(UpdateServiceRequest_LoginFrom)
+	*p = x
+	return p
+}
+
+func (x UpdateServiceRequest_LoginFrom) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (UpdateServiceRequest_LoginFrom) Descriptor() protoreflect.EnumDescriptor {
+	return file_control_v1_service_proto_enumTypes[1].Descriptor()
+}
+
+func (UpdateServiceRequest_LoginFrom) Type() protoreflect.EnumType {
+	return &file_control_v1_service_proto_enumTypes[1]
+}
+
+func (x UpdateServiceRequest_LoginFrom) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use UpdateServiceRequest_LoginFrom.Descriptor instead.
+func (UpdateServiceRequest_LoginFrom) EnumDescriptor() ([]byte, []int) {
+	return file_control_v1_service_proto_rawDescGZIP(), []int{14, 0}
+}
+
 type ControlRolloutRequest_Action int32
 
 const (
@@ -125,11 +178,11 @@ func (x ControlRolloutRequest_Action) String() string {
 }
 
 func (ControlRolloutRequest_Action) Descriptor() protoreflect.EnumDescriptor {
-	return file_control_v1_service_proto_enumTypes[1].Descriptor()
+	return file_control_v1_service_proto_enumTypes[2].Descriptor()
 }
 
 func (ControlRolloutRequest_Action) Type() protoreflect.EnumType {
-	return &file_control_v1_service_proto_enumTypes[1]
+	return &file_control_v1_service_proto_enumTypes[2]
 }
 
 func (x ControlRolloutRequest_Action) Number() protoreflect.EnumNumber {
@@ -147,7 +200,15 @@ type ListServicesRequest struct {
 	// may have, which is 1,000, and fewer where they are large.
 	PageSize int32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// page_token is next_page_token of the page before; empty for the first.
-	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// A service is listed if its id starts with one of id_prefixes, its name with one
+	// of name_prefixes, and it has all labels (KEY or KEY=VALUE). An empty filter
+	// matches all. Each has 1,000 values at most.
+	IdPrefixes   []string `protobuf:"bytes,3,rep,name=id_prefixes,json=idPrefixes,proto3" json:"id_prefixes,omitempty"`
+	NamePrefixes []string `protobuf:"bytes,4,rep,name=name_prefixes,json=namePrefixes,proto3" json:"name_prefixes,omitempty"`
+	Labels       []string `protobuf:"bytes,5,rep,name=labels,proto3" json:"labels,omitempty"`
+	// short_history leaves only the newest record in the history of each service.
+	ShortHistory  bool `protobuf:"varint,6,opt,name=short_history,json=shortHistory,proto3" json:"short_history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -196,12 +257,43 @@ func (x *ListServicesRequest) GetPageToken() string {
 	return ""
 }
 
+func (x *ListServicesRequest) GetIdPrefixes() []string {
+	if x != nil {
+		return x.IdPrefixes
+	}
+	return nil
+}
+
+func (x *ListServicesRequest) GetNamePrefixes() []string {
+	if x != nil {
+		return x.NamePrefixes
+	}
+	return nil
+}
+
+func (x *ListServicesRequest) GetLabels() []string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *ListServicesRequest) GetShortHistory() bool {
+	if x != nil {
+		return x.ShortHistory
+	}
+	return false
+}
+
 type ListServicesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// services are ordered by id.
 	Services []*ServiceView `protobuf:"bytes,1,rep,name=services,proto3" json:"services,omitempty"`
 	// next_page_token asks for the next page; empty on the last one.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// state_etag identifies the state of the cluster that the page was read from. While
+	// it stays the same, no object of any kind has changed.
+	StateEtag     string `protobuf:"bytes,3,opt,name=state_etag,json=stateEtag,proto3" json:"state_etag,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -246,6 +338,13 @@ func (x *ListServicesResponse) GetServices() []*ServiceView {
 func (x *ListServicesResponse) GetNextPageToken() string {
 	if x != nil {
 		return x.NextPageToken
+	}
+	return ""
+}
+
+func (x *ListServicesResponse) GetStateEtag() string {
+	if x != nil {
+		return x.StateEtag
 	}
 	return ""
 }
@@ -867,8 +966,13 @@ type CreateServiceRequest struct {
 	// keep_image_volumes adds to the spec a mount of a named volume for each volume
 	// that an image declares and no mount covers.
 	KeepImageVolumes bool `protobuf:"varint,3,opt,name=keep_image_volumes,json=keepImageVolumes,proto3" json:"keep_image_volumes,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// platforms, if any, replace those that the main image is known to exist for: for
+	// callers that have asked the registry themselves. At most 256.
+	Platforms []*v1.Platform `protobuf:"bytes,4,rep,name=platforms,proto3" json:"platforms,omitempty"`
+	// allow_unresolved makes an image that cannot be resolved a warning, not an error.
+	AllowUnresolved bool `protobuf:"varint,5,opt,name=allow_unresolved,json=allowUnresolved,proto3" json:"allow_unresolved,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *CreateServiceRequest) Reset() {
@@ -918,6 +1022,20 @@ func (x *CreateServiceRequest) GetResolve() ResolveImages {
 func (x *CreateServiceRequest) GetKeepImageVolumes() bool {
 	if x != nil {
 		return x.KeepImageVolumes
+	}
+	return false
+}
+
+func (x *CreateServiceRequest) GetPlatforms() []*v1.Platform {
+	if x != nil {
+		return x.Platforms
+	}
+	return nil
+}
+
+func (x *CreateServiceRequest) GetAllowUnresolved() bool {
+	if x != nil {
+		return x.AllowUnresolved
 	}
 	return false
 }
@@ -988,8 +1106,12 @@ type UpdateServiceRequest struct {
 	// keep_image_volumes adds to the spec a mount of a named volume for each volume
 	// that an image declares and no mount covers.
 	KeepImageVolumes bool `protobuf:"varint,7,opt,name=keep_image_volumes,json=keepImageVolumes,proto3" json:"keep_image_volumes,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// platforms and allow_unresolved are as in CreateServiceRequest.
+	Platforms       []*v1.Platform                 `protobuf:"bytes,8,rep,name=platforms,proto3" json:"platforms,omitempty"`
+	AllowUnresolved bool                           `protobuf:"varint,9,opt,name=allow_unresolved,json=allowUnresolved,proto3" json:"allow_unresolved,omitempty"`
+	LoginFrom       UpdateServiceRequest_LoginFrom `protobuf:"varint,10,opt,name=login_from,json=loginFrom,proto3,enum=control.v1.UpdateServiceRequest_LoginFrom" json:"login_from,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *UpdateServiceRequest) Reset() {
@@ -1069,6 +1191,27 @@ func (x *UpdateServiceRequest) GetKeepImageVolumes() bool {
 		return x.KeepImageVolumes
 	}
 	return false
+}
+
+func (x *UpdateServiceRequest) GetPlatforms() []*v1.Platform {
+	if x != nil {
+		return x.Platforms
+	}
+	return nil
+}
+
+func (x *UpdateServiceRequest) GetAllowUnresolved() bool {
+	if x != nil {
+		return x.AllowUnresolved
+	}
+	return false
+}
+
+func (x *UpdateServiceRequest) GetLoginFrom() UpdateServiceRequest_LoginFrom {
+	if x != nil {
+		return x.LoginFrom
+	}
+	return UpdateServiceRequest_LOGIN_FROM_UNSPECIFIED
 }
 
 type UpdateServiceResponse struct {
@@ -1886,14 +2029,21 @@ var File_control_v1_service_proto protoreflect.FileDescriptor
 const file_control_v1_service_proto_rawDesc = "" +
 	"\n" +
 	"\x18control/v1/service.proto\x12\n" +
-	"control.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\"Q\n" +
+	"control.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\"\xd4\x01\n" +
 	"\x13ListServicesRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x02 \x01(\tR\tpageToken\"s\n" +
+	"page_token\x18\x02 \x01(\tR\tpageToken\x12\x1f\n" +
+	"\vid_prefixes\x18\x03 \x03(\tR\n" +
+	"idPrefixes\x12#\n" +
+	"\rname_prefixes\x18\x04 \x03(\tR\fnamePrefixes\x12\x16\n" +
+	"\x06labels\x18\x05 \x03(\tR\x06labels\x12#\n" +
+	"\rshort_history\x18\x06 \x01(\bR\fshortHistory\"\x92\x01\n" +
 	"\x14ListServicesResponse\x123\n" +
 	"\bservices\x18\x01 \x03(\v2\x17.control.v1.ServiceViewR\bservices\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x8e\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x1d\n" +
+	"\n" +
+	"state_etag\x18\x03 \x01(\tR\tstateEtag\"\x8e\x01\n" +
 	"\vServiceView\x12-\n" +
 	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12\x18\n" +
 	"\arunning\x18\x02 \x01(\rR\arunning\x12\x18\n" +
@@ -1933,14 +2083,16 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\ffrom_node_id\x18\x03 \x01(\tR\n" +
 	"fromNodeId\x12\x1c\n" +
 	"\n" +
-	"to_node_id\x18\x04 \x01(\tR\btoNodeId\"\xac\x01\n" +
+	"to_node_id\x18\x04 \x01(\tR\btoNodeId\"\x8b\x02\n" +
 	"\x14CreateServiceRequest\x121\n" +
 	"\x04spec\x18\x01 \x01(\v2\x17.cluster.v1.ServiceSpecB\x04\xe0\xf3\x18\x01R\x04spec\x123\n" +
 	"\aresolve\x18\x02 \x01(\x0e2\x19.control.v1.ResolveImagesR\aresolve\x12,\n" +
-	"\x12keep_image_volumes\x18\x03 \x01(\bR\x10keepImageVolumes\"b\n" +
+	"\x12keep_image_volumes\x18\x03 \x01(\bR\x10keepImageVolumes\x122\n" +
+	"\tplatforms\x18\x04 \x03(\v2\x14.cluster.v1.PlatformR\tplatforms\x12)\n" +
+	"\x10allow_unresolved\x18\x05 \x01(\bR\x0fallowUnresolved\"b\n" +
 	"\x15CreateServiceResponse\x12-\n" +
 	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\x90\x02\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\x96\x04\n" +
 	"\x14UpdateServiceRequest\x12\x1e\n" +
 	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x121\n" +
@@ -1948,7 +2100,16 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\aresolve\x18\x04 \x01(\x0e2\x19.control.v1.ResolveImagesR\aresolve\x12\x12\n" +
 	"\x04plan\x18\x05 \x01(\bR\x04plan\x12\x14\n" +
 	"\x05force\x18\x06 \x01(\bR\x05force\x12,\n" +
-	"\x12keep_image_volumes\x18\a \x01(\bR\x10keepImageVolumes\"\x8f\x01\n" +
+	"\x12keep_image_volumes\x18\a \x01(\bR\x10keepImageVolumes\x122\n" +
+	"\tplatforms\x18\b \x03(\v2\x14.cluster.v1.PlatformR\tplatforms\x12)\n" +
+	"\x10allow_unresolved\x18\t \x01(\bR\x0fallowUnresolved\x12I\n" +
+	"\n" +
+	"login_from\x18\n" +
+	" \x01(\x0e2*.control.v1.UpdateServiceRequest.LoginFromR\tloginFrom\"Z\n" +
+	"\tLoginFrom\x12\x1a\n" +
+	"\x16LOGIN_FROM_UNSPECIFIED\x10\x00\x12\x13\n" +
+	"\x0fLOGIN_FROM_SPEC\x10\x01\x12\x1c\n" +
+	"\x18LOGIN_FROM_PREVIOUS_SPEC\x10\x02\"\x8f\x01\n" +
 	"\x15UpdateServiceResponse\x12-\n" +
 	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12+\n" +
@@ -2042,99 +2203,104 @@ func file_control_v1_service_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_control_v1_service_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+	file_control_v1_service_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
 	file_control_v1_service_proto_msgTypes  = make([]protoimpl.MessageInfo, 29)
 	file_control_v1_service_proto_goTypes   = []any{
-		ResolveImages(0),                 // 0: control.v1.ResolveImages
-		ControlRolloutRequest_Action(0),  // 1: control.v1.ControlRolloutRequest.Action
-		(*ListServicesRequest)(nil),      // 2: control.v1.ListServicesRequest
-		(*ListServicesResponse)(nil),     // 3: control.v1.ListServicesResponse
-		(*ServiceView)(nil),              // 4: control.v1.ServiceView
-		(*GetServiceRequest)(nil),        // 5: control.v1.GetServiceRequest
-		(*GetServiceResponse)(nil),       // 6: control.v1.GetServiceResponse
-		(*ExplainServiceRequest)(nil),    // 7: control.v1.ExplainServiceRequest
-		(*ExplainServiceResponse)(nil),   // 8: control.v1.ExplainServiceResponse
-		(*WaitingTask)(nil),              // 9: control.v1.WaitingTask
-		(*NodeVerdict)(nil),              // 10: control.v1.NodeVerdict
-		(*RebalanceServiceRequest)(nil),  // 11: control.v1.RebalanceServiceRequest
-		(*RebalanceServiceResponse)(nil), // 12: control.v1.RebalanceServiceResponse
-		(*PlannedMove)(nil),              // 13: control.v1.PlannedMove
-		(*CreateServiceRequest)(nil),     // 14: control.v1.CreateServiceRequest
-		(*CreateServiceResponse)(nil),    // 15: control.v1.CreateServiceResponse
-		(*UpdateServiceRequest)(nil),     // 16: control.v1.UpdateServiceRequest
-		(*UpdateServiceResponse)(nil),    // 17: control.v1.UpdateServiceResponse
-		(*PlannedSlot)(nil),              // 18: control.v1.PlannedSlot
-		(*ScaleServiceRequest)(nil),      // 19: control.v1.ScaleServiceRequest
-		(*ScaleServiceResponse)(nil),     // 20: control.v1.ScaleServiceResponse
-		(*RollbackServiceRequest)(nil),   // 21: control.v1.RollbackServiceRequest
-		(*RollbackServiceResponse)(nil),  // 22: control.v1.RollbackServiceResponse
-		(*ControlRolloutRequest)(nil),    // 23: control.v1.ControlRolloutRequest
-		(*ControlRolloutResponse)(nil),   // 24: control.v1.ControlRolloutResponse
-		(*RunServiceRequest)(nil),        // 25: control.v1.RunServiceRequest
-		(*RunServiceResponse)(nil),       // 26: control.v1.RunServiceResponse
-		(*RemoveServiceRequest)(nil),     // 27: control.v1.RemoveServiceRequest
-		(*RemoveServiceResponse)(nil),    // 28: control.v1.RemoveServiceResponse
-		(*FollowServiceRequest)(nil),     // 29: control.v1.FollowServiceRequest
-		(*FollowServiceResponse)(nil),    // 30: control.v1.FollowServiceResponse
-		(*v1.Service)(nil),               // 31: cluster.v1.Service
-		(*v1.ServiceSpec)(nil),           // 32: cluster.v1.ServiceSpec
-		(*v1.Task)(nil),                  // 33: cluster.v1.Task
-		(*v1.SlotUpdate)(nil),            // 34: cluster.v1.SlotUpdate
+		ResolveImages(0),                  // 0: control.v1.ResolveImages
+		UpdateServiceRequest_LoginFrom(0), // 1: control.v1.UpdateServiceRequest.LoginFrom
+		ControlRolloutRequest_Action(0),   // 2: control.v1.ControlRolloutRequest.Action
+		(*ListServicesRequest)(nil),       // 3: control.v1.ListServicesRequest
+		(*ListServicesResponse)(nil),      // 4: control.v1.ListServicesResponse
+		(*ServiceView)(nil),               // 5: control.v1.ServiceView
+		(*GetServiceRequest)(nil),         // 6: control.v1.GetServiceRequest
+		(*GetServiceResponse)(nil),        // 7: control.v1.GetServiceResponse
+		(*ExplainServiceRequest)(nil),     // 8: control.v1.ExplainServiceRequest
+		(*ExplainServiceResponse)(nil),    // 9: control.v1.ExplainServiceResponse
+		(*WaitingTask)(nil),               // 10: control.v1.WaitingTask
+		(*NodeVerdict)(nil),               // 11: control.v1.NodeVerdict
+		(*RebalanceServiceRequest)(nil),   // 12: control.v1.RebalanceServiceRequest
+		(*RebalanceServiceResponse)(nil),  // 13: control.v1.RebalanceServiceResponse
+		(*PlannedMove)(nil),               // 14: control.v1.PlannedMove
+		(*CreateServiceRequest)(nil),      // 15: control.v1.CreateServiceRequest
+		(*CreateServiceResponse)(nil),     // 16: control.v1.CreateServiceResponse
+		(*UpdateServiceRequest)(nil),      // 17: control.v1.UpdateServiceRequest
+		(*UpdateServiceResponse)(nil),     // 18: control.v1.UpdateServiceResponse
+		(*PlannedSlot)(nil),               // 19: control.v1.PlannedSlot
+		(*ScaleServiceRequest)(nil),       // 20: control.v1.ScaleServiceRequest
+		(*ScaleServiceResponse)(nil),      // 21: control.v1.ScaleServiceResponse
+		(*RollbackServiceRequest)(nil),    // 22: control.v1.RollbackServiceRequest
+		(*RollbackServiceResponse)(nil),   // 23: control.v1.RollbackServiceResponse
+		(*ControlRolloutRequest)(nil),     // 24: control.v1.ControlRolloutRequest
+		(*ControlRolloutResponse)(nil),    // 25: control.v1.ControlRolloutResponse
+		(*RunServiceRequest)(nil),         // 26: control.v1.RunServiceRequest
+		(*RunServiceResponse)(nil),        // 27: control.v1.RunServiceResponse
+		(*RemoveServiceRequest)(nil),      // 28: control.v1.RemoveServiceRequest
+		(*RemoveServiceResponse)(nil),     // 29: control.v1.RemoveServiceResponse
+		(*FollowServiceRequest)(nil),      // 30: control.v1.FollowServiceRequest
+		(*FollowServiceResponse)(nil),     // 31: control.v1.FollowServiceResponse
+		(*v1.Service)(nil),                // 32: cluster.v1.Service
+		(*v1.ServiceSpec)(nil),            // 33: cluster.v1.ServiceSpec
+		(*v1.Platform)(nil),               // 34: cluster.v1.Platform
+		(*v1.Task)(nil),                   // 35: cluster.v1.Task
+		(*v1.SlotUpdate)(nil),             // 36: cluster.v1.SlotUpdate
 	}
 )
 
 var file_control_v1_service_proto_depIdxs = []int32{
-	4,  // 0: control.v1.ListServicesResponse.services:type_name -> control.v1.ServiceView
-	31, // 1: control.v1.ServiceView.service:type_name -> cluster.v1.Service
-	31, // 2: control.v1.GetServiceResponse.service:type_name -> cluster.v1.Service
-	9,  // 3: control.v1.ExplainServiceResponse.waiting:type_name -> control.v1.WaitingTask
-	10, // 4: control.v1.ExplainServiceResponse.nodes:type_name -> control.v1.NodeVerdict
-	31, // 5: control.v1.RebalanceServiceResponse.service:type_name -> cluster.v1.Service
-	13, // 6: control.v1.RebalanceServiceResponse.plan:type_name -> control.v1.PlannedMove
-	32, // 7: control.v1.CreateServiceRequest.spec:type_name -> cluster.v1.ServiceSpec
+	5,  // 0: control.v1.ListServicesResponse.services:type_name -> control.v1.ServiceView
+	32, // 1: control.v1.ServiceView.service:type_name -> cluster.v1.Service
+	32, // 2: control.v1.GetServiceResponse.service:type_name -> cluster.v1.Service
+	10, // 3: control.v1.ExplainServiceResponse.waiting:type_name -> control.v1.WaitingTask
+	11, // 4: control.v1.ExplainServiceResponse.nodes:type_name -> control.v1.NodeVerdict
+	32, // 5: control.v1.RebalanceServiceResponse.service:type_name -> cluster.v1.Service
+	14, // 6: control.v1.RebalanceServiceResponse.plan:type_name -> control.v1.PlannedMove
+	33, // 7: control.v1.CreateServiceRequest.spec:type_name -> cluster.v1.ServiceSpec
 	0,  // 8: control.v1.CreateServiceRequest.resolve:type_name -> control.v1.ResolveImages
-	31, // 9: control.v1.CreateServiceResponse.service:type_name -> cluster.v1.Service
-	32, // 10: control.v1.UpdateServiceRequest.spec:type_name -> cluster.v1.ServiceSpec
-	0,  // 11: control.v1.UpdateServiceRequest.resolve:type_name -> control.v1.ResolveImages
-	31, // 12: control.v1.UpdateServiceResponse.service:type_name -> cluster.v1.Service
-	18, // 13: control.v1.UpdateServiceResponse.plan:type_name -> control.v1.PlannedSlot
-	31, // 14: control.v1.ScaleServiceResponse.service:type_name -> cluster.v1.Service
-	31, // 15: control.v1.RollbackServiceResponse.service:type_name -> cluster.v1.Service
-	1,  // 16: control.v1.ControlRolloutRequest.action:type_name -> control.v1.ControlRolloutRequest.Action
-	31, // 17: control.v1.ControlRolloutResponse.service:type_name -> cluster.v1.Service
-	31, // 18: control.v1.RunServiceResponse.service:type_name -> cluster.v1.Service
-	31, // 19: control.v1.FollowServiceResponse.service:type_name -> cluster.v1.Service
-	33, // 20: control.v1.FollowServiceResponse.tasks:type_name -> cluster.v1.Task
-	34, // 21: control.v1.FollowServiceResponse.progress:type_name -> cluster.v1.SlotUpdate
-	2,  // 22: control.v1.ServiceService.ListServices:input_type -> control.v1.ListServicesRequest
-	5,  // 23: control.v1.ServiceService.GetService:input_type -> control.v1.GetServiceRequest
-	7,  // 24: control.v1.ServiceService.ExplainService:input_type -> control.v1.ExplainServiceRequest
-	11, // 25: control.v1.ServiceService.RebalanceService:input_type -> control.v1.RebalanceServiceRequest
-	14, // 26: control.v1.ServiceService.CreateService:input_type -> control.v1.CreateServiceRequest
-	16, // 27: control.v1.ServiceService.UpdateService:input_type -> control.v1.UpdateServiceRequest
-	19, // 28: control.v1.ServiceService.ScaleService:input_type -> control.v1.ScaleServiceRequest
-	21, // 29: control.v1.ServiceService.RollbackService:input_type -> control.v1.RollbackServiceRequest
-	23, // 30: control.v1.ServiceService.ControlRollout:input_type -> control.v1.ControlRolloutRequest
-	25, // 31: control.v1.ServiceService.RunService:input_type -> control.v1.RunServiceRequest
-	27, // 32: control.v1.ServiceService.RemoveService:input_type -> control.v1.RemoveServiceRequest
-	29, // 33: control.v1.ServiceService.FollowService:input_type -> control.v1.FollowServiceRequest
-	3,  // 34: control.v1.ServiceService.ListServices:output_type -> control.v1.ListServicesResponse
-	6,  // 35: control.v1.ServiceService.GetService:output_type -> control.v1.GetServiceResponse
-	8,  // 36: control.v1.ServiceService.ExplainService:output_type -> control.v1.ExplainServiceResponse
-	12, // 37: control.v1.ServiceService.RebalanceService:output_type -> control.v1.RebalanceServiceResponse
-	15, // 38: control.v1.ServiceService.CreateService:output_type -> control.v1.CreateServiceResponse
-	17, // 39: control.v1.ServiceService.UpdateService:output_type -> control.v1.UpdateServiceResponse
-	20, // 40: control.v1.ServiceService.ScaleService:output_type -> control.v1.ScaleServiceResponse
-	22, // 41: control.v1.ServiceService.RollbackService:output_type -> control.v1.RollbackServiceResponse
-	24, // 42: control.v1.ServiceService.ControlRollout:output_type -> control.v1.ControlRolloutResponse
-	26, // 43: control.v1.ServiceService.RunService:output_type -> control.v1.RunServiceResponse
-	28, // 44: control.v1.ServiceService.RemoveService:output_type -> control.v1.RemoveServiceResponse
-	30, // 45: control.v1.ServiceService.FollowService:output_type -> control.v1.FollowServiceResponse
-	34, // [34:46] is the sub-list for method output_type
-	22, // [22:34] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	34, // 9: control.v1.CreateServiceRequest.platforms:type_name -> cluster.v1.Platform
+	32, // 10: control.v1.CreateServiceResponse.service:type_name -> cluster.v1.Service
+	33, // 11: control.v1.UpdateServiceRequest.spec:type_name -> cluster.v1.ServiceSpec
+	0,  // 12: control.v1.UpdateServiceRequest.resolve:type_name -> control.v1.ResolveImages
+	34, // 13: control.v1.UpdateServiceRequest.platforms:type_name -> cluster.v1.Platform
+	1,  // 14: control.v1.UpdateServiceRequest.login_from:type_name -> control.v1.UpdateServiceRequest.LoginFrom
+	32, // 15: control.v1.UpdateServiceResponse.service:type_name -> cluster.v1.Service
+	19, // 16: control.v1.UpdateServiceResponse.plan:type_name -> control.v1.PlannedSlot
+	32, // 17: control.v1.ScaleServiceResponse.service:type_name -> cluster.v1.Service
+	32, // 18: control.v1.RollbackServiceResponse.service:type_name -> cluster.v1.Service
+	2,  // 19: control.v1.ControlRolloutRequest.action:type_name -> control.v1.ControlRolloutRequest.Action
+	32, // 20: control.v1.ControlRolloutResponse.service:type_name -> cluster.v1.Service
+	32, // 21: control.v1.RunServiceResponse.service:type_name -> cluster.v1.Service
+	32, // 22: control.v1.FollowServiceResponse.service:type_name -> cluster.v1.Service
+	35, // 23: control.v1.FollowServiceResponse.tasks:type_name -> cluster.v1.Task
+	36, // 24: control.v1.FollowServiceResponse.progress:type_name -> cluster.v1.SlotUpdate
+	3,  // 25: control.v1.ServiceService.ListServices:input_type -> control.v1.ListServicesRequest
+	6,  // 26: control.v1.ServiceService.GetService:input_type -> control.v1.GetServiceRequest
+	8,  // 27: control.v1.ServiceService.ExplainService:input_type -> control.v1.ExplainServiceRequest
+	12, // 28: control.v1.ServiceService.RebalanceService:input_type -> control.v1.RebalanceServiceRequest
+	15, // 29: control.v1.ServiceService.CreateService:input_type -> control.v1.CreateServiceRequest
+	17, // 30: control.v1.ServiceService.UpdateService:input_type -> control.v1.UpdateServiceRequest
+	20, // 31: control.v1.ServiceService.ScaleService:input_type -> control.v1.ScaleServiceRequest
+	22, // 32: control.v1.ServiceService.RollbackService:input_type -> control.v1.RollbackServiceRequest
+	24, // 33: control.v1.ServiceService.ControlRollout:input_type -> control.v1.ControlRolloutRequest
+	26, // 34: control.v1.ServiceService.RunService:input_type -> control.v1.RunServiceRequest
+	28, // 35: control.v1.ServiceService.RemoveService:input_type -> control.v1.RemoveServiceRequest
+	30, // 36: control.v1.ServiceService.FollowService:input_type -> control.v1.FollowServiceRequest
+	4,  // 37: control.v1.ServiceService.ListServices:output_type -> control.v1.ListServicesResponse
+	7,  // 38: control.v1.ServiceService.GetService:output_type -> control.v1.GetServiceResponse
+	9,  // 39: control.v1.ServiceService.ExplainService:output_type -> control.v1.ExplainServiceResponse
+	13, // 40: control.v1.ServiceService.RebalanceService:output_type -> control.v1.RebalanceServiceResponse
+	16, // 41: control.v1.ServiceService.CreateService:output_type -> control.v1.CreateServiceResponse
+	18, // 42: control.v1.ServiceService.UpdateService:output_type -> control.v1.UpdateServiceResponse
+	21, // 43: control.v1.ServiceService.ScaleService:output_type -> control.v1.ScaleServiceResponse
+	23, // 44: control.v1.ServiceService.RollbackService:output_type -> control.v1.RollbackServiceResponse
+	25, // 45: control.v1.ServiceService.ControlRollout:output_type -> control.v1.ControlRolloutResponse
+	27, // 46: control.v1.ServiceService.RunService:output_type -> control.v1.RunServiceResponse
+	29, // 47: control.v1.ServiceService.RemoveService:output_type -> control.v1.RemoveServiceResponse
+	31, // 48: control.v1.ServiceService.FollowService:output_type -> control.v1.FollowServiceResponse
+	37, // [37:49] is the sub-list for method output_type
+	25, // [25:37] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_service_proto_init() }
@@ -2147,7 +2313,7 @@ func file_control_v1_service_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_control_v1_service_proto_rawDesc), len(file_control_v1_service_proto_rawDesc)),
-			NumEnums:      2,
+			NumEnums:      3,
 			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,

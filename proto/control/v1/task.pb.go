@@ -34,7 +34,14 @@ type ListTasksRequest struct {
 	// may have, which is 1,000, and fewer where they are large.
 	PageSize int32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// page_token is next_page_token of the page before; empty for the first.
-	PageToken     string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// desired selects the tasks whose desired state is one of these.
+	Desired []v1.TaskState `protobuf:"varint,5,rep,packed,name=desired,proto3,enum=cluster.v1.TaskState" json:"desired,omitempty"`
+	// service_labels (KEY or KEY=VALUE) select the tasks whose service exists and has
+	// all of them.
+	ServiceLabels []string `protobuf:"bytes,6,rep,name=service_labels,json=serviceLabels,proto3" json:"service_labels,omitempty"`
+	// up_to_date selects the tasks that a rollout of their service would not replace.
+	UpToDate      bool `protobuf:"varint,7,opt,name=up_to_date,json=upToDate,proto3" json:"up_to_date,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -95,6 +102,27 @@ func (x *ListTasksRequest) GetPageToken() string {
 		return x.PageToken
 	}
 	return ""
+}
+
+func (x *ListTasksRequest) GetDesired() []v1.TaskState {
+	if x != nil {
+		return x.Desired
+	}
+	return nil
+}
+
+func (x *ListTasksRequest) GetServiceLabels() []string {
+	if x != nil {
+		return x.ServiceLabels
+	}
+	return nil
+}
+
+func (x *ListTasksRequest) GetUpToDate() bool {
+	if x != nil {
+		return x.UpToDate
+	}
+	return false
 }
 
 type ListTasksResponse struct {
@@ -334,14 +362,18 @@ var File_control_v1_task_proto protoreflect.FileDescriptor
 const file_control_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"\x15control/v1/task.proto\x12\n" +
-	"control.v1\x1a\x12call/v1/call.proto\x1a\x15cluster/v1/task.proto\"\x96\x01\n" +
+	"control.v1\x1a\x12call/v1/call.proto\x1a\x15cluster/v1/task.proto\"\x8c\x02\n" +
 	"\x10ListTasksRequest\x12%\n" +
 	"\vservice_ids\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\n" +
 	"serviceIds\x12\x1f\n" +
 	"\bnode_ids\x18\x02 \x03(\tB\x04\xe0\xf3\x18\x01R\anodeIds\x12\x1b\n" +
 	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x04 \x01(\tR\tpageToken\"c\n" +
+	"page_token\x18\x04 \x01(\tR\tpageToken\x12/\n" +
+	"\adesired\x18\x05 \x03(\x0e2\x15.cluster.v1.TaskStateR\adesired\x12%\n" +
+	"\x0eservice_labels\x18\x06 \x03(\tR\rserviceLabels\x12\x1c\n" +
+	"\n" +
+	"up_to_date\x18\a \x01(\bR\bupToDate\"c\n" +
 	"\x11ListTasksResponse\x12&\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x10.cluster.v1.TaskR\x05tasks\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"*\n" +
@@ -383,24 +415,26 @@ var (
 		(*GetTaskResponse)(nil),     // 3: control.v1.GetTaskResponse
 		(*RestartTaskRequest)(nil),  // 4: control.v1.RestartTaskRequest
 		(*RestartTaskResponse)(nil), // 5: control.v1.RestartTaskResponse
-		(*v1.Task)(nil),             // 6: cluster.v1.Task
+		v1.TaskState(0),             // 6: cluster.v1.TaskState
+		(*v1.Task)(nil),             // 7: cluster.v1.Task
 	}
 )
 
 var file_control_v1_task_proto_depIdxs = []int32{
-	6, // 0: control.v1.ListTasksResponse.tasks:type_name -> cluster.v1.Task
-	6, // 1: control.v1.GetTaskResponse.task:type_name -> cluster.v1.Task
-	0, // 2: control.v1.TaskService.ListTasks:input_type -> control.v1.ListTasksRequest
-	4, // 3: control.v1.TaskService.RestartTask:input_type -> control.v1.RestartTaskRequest
-	2, // 4: control.v1.TaskService.GetTask:input_type -> control.v1.GetTaskRequest
-	1, // 5: control.v1.TaskService.ListTasks:output_type -> control.v1.ListTasksResponse
-	5, // 6: control.v1.TaskService.RestartTask:output_type -> control.v1.RestartTaskResponse
-	3, // 7: control.v1.TaskService.GetTask:output_type -> control.v1.GetTaskResponse
-	5, // [5:8] is the sub-list for method output_type
-	2, // [2:5] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	6, // 0: control.v1.ListTasksRequest.desired:type_name -> cluster.v1.TaskState
+	7, // 1: control.v1.ListTasksResponse.tasks:type_name -> cluster.v1.Task
+	7, // 2: control.v1.GetTaskResponse.task:type_name -> cluster.v1.Task
+	0, // 3: control.v1.TaskService.ListTasks:input_type -> control.v1.ListTasksRequest
+	4, // 4: control.v1.TaskService.RestartTask:input_type -> control.v1.RestartTaskRequest
+	2, // 5: control.v1.TaskService.GetTask:input_type -> control.v1.GetTaskRequest
+	1, // 6: control.v1.TaskService.ListTasks:output_type -> control.v1.ListTasksResponse
+	5, // 7: control.v1.TaskService.RestartTask:output_type -> control.v1.RestartTaskResponse
+	3, // 8: control.v1.TaskService.GetTask:output_type -> control.v1.GetTaskResponse
+	6, // [6:9] is the sub-list for method output_type
+	3, // [3:6] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_task_proto_init() }

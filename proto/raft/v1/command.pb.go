@@ -148,6 +148,8 @@ type Change struct {
 	//	*Change_UpdateVolume
 	//	*Change_StartVolumeMove
 	//	*Change_AdvanceVolumeMove
+	//	*Change_ChangeStack
+	//	*Change_SweepStack
 	//	*Change_Note
 	Kind          isChange_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
@@ -470,6 +472,24 @@ func (x *Change) GetAdvanceVolumeMove() *AdvanceVolumeMove {
 	return nil
 }
 
+func (x *Change) GetChangeStack() *ChangeStack {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_ChangeStack); ok {
+			return x.ChangeStack
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetSweepStack() *SweepStack {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_SweepStack); ok {
+			return x.SweepStack
+		}
+	}
+	return nil
+}
+
 func (x *Change) GetNote() *v1.Note {
 	if x != nil {
 		if x, ok := x.Kind.(*Change_Note); ok {
@@ -607,6 +627,14 @@ type Change_AdvanceVolumeMove struct {
 	AdvanceVolumeMove *AdvanceVolumeMove `protobuf:"bytes,27,opt,name=advance_volume_move,json=advanceVolumeMove,proto3,oneof"`
 }
 
+type Change_ChangeStack struct {
+	ChangeStack *ChangeStack `protobuf:"bytes,28,opt,name=change_stack,json=changeStack,proto3,oneof"`
+}
+
+type Change_SweepStack struct {
+	SweepStack *SweepStack `protobuf:"bytes,29,opt,name=sweep_stack,json=sweepStack,proto3,oneof"`
+}
+
 type Change_Note struct {
 	// note changes no object and only makes an event.
 	Note *v1.Note `protobuf:"bytes,40,opt,name=note,proto3,oneof"`
@@ -673,6 +701,10 @@ func (*Change_UpdateVolume) isChange_Kind() {}
 func (*Change_StartVolumeMove) isChange_Kind() {}
 
 func (*Change_AdvanceVolumeMove) isChange_Kind() {}
+
+func (*Change_ChangeStack) isChange_Kind() {}
+
+func (*Change_SweepStack) isChange_Kind() {}
 
 func (*Change_Note) isChange_Kind() {}
 
@@ -2369,6 +2401,183 @@ func (x *SetRebalanceStatus) GetStatus() *v11.RebalanceStatus {
 	return nil
 }
 
+// ChangeStack changes a stack and its objects together, at the version named; 0 creates
+// the stack. Ports, aliases and dependencies are checked as they are afterwards, so
+// services may swap them, and a service gets a new spec and new files by one rollout.
+type ChangeStack struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Version uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	// revisions are appended to the history.
+	Revisions []*v11.StackRevision `protobuf:"bytes,3,rep,name=revisions,proto3" json:"revisions,omitempty"`
+	// retired replaces the stack's list. The services in it are removed at once.
+	Retired []*v11.ObjectRef `protobuf:"bytes,4,rep,name=retired,proto3" json:"retired,omitempty"`
+	// remove drops the history, and the stack itself with the last retired object.
+	Remove     bool             `protobuf:"varint,5,opt,name=remove,proto3" json:"remove,omitempty"`
+	Networks   []*CreateNetwork `protobuf:"bytes,6,rep,name=networks,proto3" json:"networks,omitempty"`
+	Files      []*PutFile       `protobuf:"bytes,7,rep,name=files,proto3" json:"files,omitempty"`
+	NewVolumes []*CreateVolume  `protobuf:"bytes,8,rep,name=new_volumes,json=newVolumes,proto3" json:"new_volumes,omitempty"`
+	Volumes    []*UpdateVolume  `protobuf:"bytes,9,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	Services   []*PutService    `protobuf:"bytes,10,rep,name=services,proto3" json:"services,omitempty"`
+	// policies are the autoscaling policies of these services, by id.
+	Policies      map[string]*v11.AutoscalePolicy `protobuf:"bytes,11,rep,name=policies,proto3" json:"policies,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeStack) Reset() {
+	*x = ChangeStack{}
+	mi := &file_raft_v1_command_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeStack) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeStack) ProtoMessage() {}
+
+func (x *ChangeStack) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeStack.ProtoReflect.Descriptor instead.
+func (*ChangeStack) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *ChangeStack) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ChangeStack) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *ChangeStack) GetRevisions() []*v11.StackRevision {
+	if x != nil {
+		return x.Revisions
+	}
+	return nil
+}
+
+func (x *ChangeStack) GetRetired() []*v11.ObjectRef {
+	if x != nil {
+		return x.Retired
+	}
+	return nil
+}
+
+func (x *ChangeStack) GetRemove() bool {
+	if x != nil {
+		return x.Remove
+	}
+	return false
+}
+
+func (x *ChangeStack) GetNetworks() []*CreateNetwork {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
+func (x *ChangeStack) GetFiles() []*PutFile {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *ChangeStack) GetNewVolumes() []*CreateVolume {
+	if x != nil {
+		return x.NewVolumes
+	}
+	return nil
+}
+
+func (x *ChangeStack) GetVolumes() []*UpdateVolume {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *ChangeStack) GetServices() []*PutService {
+	if x != nil {
+		return x.Services
+	}
+	return nil
+}
+
+func (x *ChangeStack) GetPolicies() map[string]*v11.AutoscalePolicy {
+	if x != nil {
+		return x.Policies
+	}
+	return nil
+}
+
+// SweepStack removes the retired objects of a stack that are no longer in use, and
+// the stack if nothing is left of it. Skipped when there is nothing to remove.
+type SweepStack struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SweepStack) Reset() {
+	*x = SweepStack{}
+	mi := &file_raft_v1_command_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SweepStack) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SweepStack) ProtoMessage() {}
+
+func (x *SweepStack) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SweepStack.ProtoReflect.Descriptor instead.
+func (*SweepStack) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *SweepStack) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 // CreateTask adds a task. Skipped when the id exists.
 type CreateTask struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2379,7 +2588,7 @@ type CreateTask struct {
 
 func (x *CreateTask) Reset() {
 	*x = CreateTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2391,7 +2600,7 @@ func (x *CreateTask) String() string {
 func (*CreateTask) ProtoMessage() {}
 
 func (x *CreateTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2404,7 +2613,7 @@ func (x *CreateTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTask.ProtoReflect.Descriptor instead.
 func (*CreateTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CreateTask) GetTask() *v11.Task {
@@ -2430,7 +2639,7 @@ type AssignTask struct {
 
 func (x *AssignTask) Reset() {
 	*x = AssignTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2442,7 +2651,7 @@ func (x *AssignTask) String() string {
 func (*AssignTask) ProtoMessage() {}
 
 func (x *AssignTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2455,7 +2664,7 @@ func (x *AssignTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignTask.ProtoReflect.Descriptor instead.
 func (*AssignTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AssignTask) GetId() string {
@@ -2500,7 +2709,7 @@ type ConnectTask struct {
 
 func (x *ConnectTask) Reset() {
 	*x = ConnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2512,7 +2721,7 @@ func (x *ConnectTask) String() string {
 func (*ConnectTask) ProtoMessage() {}
 
 func (x *ConnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2525,7 +2734,7 @@ func (x *ConnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectTask.ProtoReflect.Descriptor instead.
 func (*ConnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ConnectTask) GetId() string {
@@ -2567,7 +2776,7 @@ type DisconnectTask struct {
 
 func (x *DisconnectTask) Reset() {
 	*x = DisconnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2579,7 +2788,7 @@ func (x *DisconnectTask) String() string {
 func (*DisconnectTask) ProtoMessage() {}
 
 func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2592,7 +2801,7 @@ func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectTask.ProtoReflect.Descriptor instead.
 func (*DisconnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DisconnectTask) GetId() string {
@@ -2624,7 +2833,7 @@ type SetDesired struct {
 
 func (x *SetDesired) Reset() {
 	*x = SetDesired{}
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2636,7 +2845,7 @@ func (x *SetDesired) String() string {
 func (*SetDesired) ProtoMessage() {}
 
 func (x *SetDesired) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2649,7 +2858,7 @@ func (x *SetDesired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDesired.ProtoReflect.Descriptor instead.
 func (*SetDesired) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SetDesired) GetId() string {
@@ -2692,7 +2901,7 @@ type ObserveTask struct {
 
 func (x *ObserveTask) Reset() {
 	*x = ObserveTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2704,7 +2913,7 @@ func (x *ObserveTask) String() string {
 func (*ObserveTask) ProtoMessage() {}
 
 func (x *ObserveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2717,7 +2926,7 @@ func (x *ObserveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveTask.ProtoReflect.Descriptor instead.
 func (*ObserveTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ObserveTask) GetId() string {
@@ -2744,7 +2953,7 @@ type DeleteTask struct {
 
 func (x *DeleteTask) Reset() {
 	*x = DeleteTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2756,7 +2965,7 @@ func (x *DeleteTask) String() string {
 func (*DeleteTask) ProtoMessage() {}
 
 func (x *DeleteTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2769,7 +2978,7 @@ func (x *DeleteTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTask.ProtoReflect.Descriptor instead.
 func (*DeleteTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DeleteTask) GetId() string {
@@ -2789,7 +2998,7 @@ type SetClock struct {
 
 func (x *SetClock) Reset() {
 	*x = SetClock{}
-	mi := &file_raft_v1_command_proto_msgTypes[35]
+	mi := &file_raft_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2801,7 +3010,7 @@ func (x *SetClock) String() string {
 func (*SetClock) ProtoMessage() {}
 
 func (x *SetClock) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[35]
+	mi := &file_raft_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2814,14 +3023,14 @@ func (x *SetClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClock.ProtoReflect.Descriptor instead.
 func (*SetClock) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 var File_raft_v1_command_proto protoreflect.FileDescriptor
 
 const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x1acluster/v1/autoscale.proto\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xda\x01\n" +
+	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x1acluster/v1/autoscale.proto\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xda\x01\n" +
 	"\aCommand\x12;\n" +
 	"\vproposed_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"proposedAt\x12)\n" +
@@ -2830,7 +3039,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12\x1d\n" +
 	"\n" +
 	"request_of\x18\x04 \x01(\tR\trequestOf\x12)\n" +
-	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\"\xd3\x0f\n" +
+	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\"\xc6\x10\n" +
 	"\x06Change\x12?\n" +
 	"\x0ecreate_cluster\x18\x01 \x01(\v2\x16.raft.v1.CreateClusterH\x00R\rcreateCluster\x12C\n" +
 	"\x10put_cluster_spec\x18\x02 \x01(\v2\x17.raft.v1.PutClusterSpecH\x00R\x0eputClusterSpec\x12I\n" +
@@ -2870,7 +3079,10 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\rremove_volume\x18\x18 \x01(\v2\x15.raft.v1.RemoveVolumeH\x00R\fremoveVolume\x12<\n" +
 	"\rupdate_volume\x18\x19 \x01(\v2\x15.raft.v1.UpdateVolumeH\x00R\fupdateVolume\x12F\n" +
 	"\x11start_volume_move\x18\x1a \x01(\v2\x18.raft.v1.StartVolumeMoveH\x00R\x0fstartVolumeMove\x12L\n" +
-	"\x13advance_volume_move\x18\x1b \x01(\v2\x1a.raft.v1.AdvanceVolumeMoveH\x00R\x11advanceVolumeMove\x12%\n" +
+	"\x13advance_volume_move\x18\x1b \x01(\v2\x1a.raft.v1.AdvanceVolumeMoveH\x00R\x11advanceVolumeMove\x129\n" +
+	"\fchange_stack\x18\x1c \x01(\v2\x14.raft.v1.ChangeStackH\x00R\vchangeStack\x126\n" +
+	"\vsweep_stack\x18\x1d \x01(\v2\x13.raft.v1.SweepStackH\x00R\n" +
+	"sweepStack\x12%\n" +
 	"\x04note\x18( \x01(\v2\x0f.events.v1.NoteH\x00R\x04noteB\x06\n" +
 	"\x04kind\"\xe1\x02\n" +
 	"\rCreateCluster\x12\x0e\n" +
@@ -2998,7 +3210,27 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x12SetRebalanceStatus\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x123\n" +
-	"\x06status\x18\x02 \x01(\v2\x1b.cluster.v1.RebalanceStatusR\x06status\"2\n" +
+	"\x06status\x18\x02 \x01(\v2\x1b.cluster.v1.RebalanceStatusR\x06status\"\xcd\x04\n" +
+	"\vChangeStack\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\x127\n" +
+	"\trevisions\x18\x03 \x03(\v2\x19.cluster.v1.StackRevisionR\trevisions\x12/\n" +
+	"\aretired\x18\x04 \x03(\v2\x15.cluster.v1.ObjectRefR\aretired\x12\x16\n" +
+	"\x06remove\x18\x05 \x01(\bR\x06remove\x122\n" +
+	"\bnetworks\x18\x06 \x03(\v2\x16.raft.v1.CreateNetworkR\bnetworks\x12&\n" +
+	"\x05files\x18\a \x03(\v2\x10.raft.v1.PutFileR\x05files\x126\n" +
+	"\vnew_volumes\x18\b \x03(\v2\x15.raft.v1.CreateVolumeR\n" +
+	"newVolumes\x12/\n" +
+	"\avolumes\x18\t \x03(\v2\x15.raft.v1.UpdateVolumeR\avolumes\x12/\n" +
+	"\bservices\x18\n" +
+	" \x03(\v2\x13.raft.v1.PutServiceR\bservices\x12>\n" +
+	"\bpolicies\x18\v \x03(\v2\".raft.v1.ChangeStack.PoliciesEntryR\bpolicies\x1aX\n" +
+	"\rPoliciesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x121\n" +
+	"\x05value\x18\x02 \x01(\v2\x1b.cluster.v1.AutoscalePolicyR\x05value:\x028\x01\" \n" +
+	"\n" +
+	"SweepStack\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"2\n" +
 	"\n" +
 	"CreateTask\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.cluster.v1.TaskR\x04task\"\xa6\x01\n" +
@@ -3048,7 +3280,7 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 	file_raft_v1_command_proto_goTypes  = []any{
 		(*Command)(nil),                  // 0: raft.v1.Command
 		(*Change)(nil),                   // 1: raft.v1.Change
@@ -3078,53 +3310,58 @@ var (
 		(*SetJobStatus)(nil),             // 25: raft.v1.SetJobStatus
 		(*SetUpdateStatus)(nil),          // 26: raft.v1.SetUpdateStatus
 		(*SetRebalanceStatus)(nil),       // 27: raft.v1.SetRebalanceStatus
-		(*CreateTask)(nil),               // 28: raft.v1.CreateTask
-		(*AssignTask)(nil),               // 29: raft.v1.AssignTask
-		(*ConnectTask)(nil),              // 30: raft.v1.ConnectTask
-		(*DisconnectTask)(nil),           // 31: raft.v1.DisconnectTask
-		(*SetDesired)(nil),               // 32: raft.v1.SetDesired
-		(*ObserveTask)(nil),              // 33: raft.v1.ObserveTask
-		(*DeleteTask)(nil),               // 34: raft.v1.DeleteTask
-		(*SetClock)(nil),                 // 35: raft.v1.SetClock
-		nil,                              // 36: raft.v1.UpdateVolume.LabelsEntry
-		(*timestamppb.Timestamp)(nil),    // 37: google.protobuf.Timestamp
-		(*v1.Origin)(nil),                // 38: events.v1.Origin
-		(*v1.Note)(nil),                  // 39: events.v1.Note
-		(*v11.ClusterSpec)(nil),          // 40: cluster.v1.ClusterSpec
-		(*v11.AddrPool)(nil),             // 41: cluster.v1.AddrPool
-		v11.NodeRole(0),                  // 42: cluster.v1.NodeRole
-		(*v11.NetworkSpec)(nil),          // 43: cluster.v1.NetworkSpec
-		(*v11.FileSpec)(nil),             // 44: cluster.v1.FileSpec
-		(*v11.VolumeSpec)(nil),           // 45: cluster.v1.VolumeSpec
-		(*v11.VolumePolicy)(nil),         // 46: cluster.v1.VolumePolicy
-		v11.VolumePolicy_Availability(0), // 47: cluster.v1.VolumePolicy.Availability
-		(*v11.VolumeMove)(nil),           // 48: cluster.v1.VolumeMove
-		v11.VolumeMove_Phase(0),          // 49: cluster.v1.VolumeMove.Phase
-		(*v11.NodeSpec)(nil),             // 50: cluster.v1.NodeSpec
-		(*v11.NodeDescription)(nil),      // 51: cluster.v1.NodeDescription
-		(*v11.NodeStatus)(nil),           // 52: cluster.v1.NodeStatus
-		(*v11.NodeImage)(nil),            // 53: cluster.v1.NodeImage
-		(*v11.NodeVolume)(nil),           // 54: cluster.v1.NodeVolume
-		(*v11.ServiceSpec)(nil),          // 55: cluster.v1.ServiceSpec
-		(*v11.Port)(nil),                 // 56: cluster.v1.Port
-		(*v11.ResolvedImage)(nil),        // 57: cluster.v1.ResolvedImage
-		(*v11.ResolvedFile)(nil),         // 58: cluster.v1.ResolvedFile
-		(*v11.AutoscalePolicy)(nil),      // 59: cluster.v1.AutoscalePolicy
-		(*v11.JobStatus)(nil),            // 60: cluster.v1.JobStatus
-		(*v11.UpdateStatus)(nil),         // 61: cluster.v1.UpdateStatus
-		(*v11.RebalanceStatus)(nil),      // 62: cluster.v1.RebalanceStatus
-		(*v11.Task)(nil),                 // 63: cluster.v1.Task
-		(*v11.Attachment)(nil),           // 64: cluster.v1.Attachment
-		(*v11.GenericResource)(nil),      // 65: cluster.v1.GenericResource
-		v11.TaskState(0),                 // 66: cluster.v1.TaskState
-		(*v11.TaskStatus)(nil),           // 67: cluster.v1.TaskStatus
+		(*ChangeStack)(nil),              // 28: raft.v1.ChangeStack
+		(*SweepStack)(nil),               // 29: raft.v1.SweepStack
+		(*CreateTask)(nil),               // 30: raft.v1.CreateTask
+		(*AssignTask)(nil),               // 31: raft.v1.AssignTask
+		(*ConnectTask)(nil),              // 32: raft.v1.ConnectTask
+		(*DisconnectTask)(nil),           // 33: raft.v1.DisconnectTask
+		(*SetDesired)(nil),               // 34: raft.v1.SetDesired
+		(*ObserveTask)(nil),              // 35: raft.v1.ObserveTask
+		(*DeleteTask)(nil),               // 36: raft.v1.DeleteTask
+		(*SetClock)(nil),                 // 37: raft.v1.SetClock
+		nil,                              // 38: raft.v1.UpdateVolume.LabelsEntry
+		nil,                              // 39: raft.v1.ChangeStack.PoliciesEntry
+		(*timestamppb.Timestamp)(nil),    // 40: google.protobuf.Timestamp
+		(*v1.Origin)(nil),                // 41: events.v1.Origin
+		(*v1.Note)(nil),                  // 42: events.v1.Note
+		(*v11.ClusterSpec)(nil),          // 43: cluster.v1.ClusterSpec
+		(*v11.AddrPool)(nil),             // 44: cluster.v1.AddrPool
+		v11.NodeRole(0),                  // 45: cluster.v1.NodeRole
+		(*v11.NetworkSpec)(nil),          // 46: cluster.v1.NetworkSpec
+		(*v11.FileSpec)(nil),             // 47: cluster.v1.FileSpec
+		(*v11.VolumeSpec)(nil),           // 48: cluster.v1.VolumeSpec
+		(*v11.VolumePolicy)(nil),         // 49: cluster.v1.VolumePolicy
+		v11.VolumePolicy_Availability(0), // 50: cluster.v1.VolumePolicy.Availability
+		(*v11.VolumeMove)(nil),           // 51: cluster.v1.VolumeMove
+		v11.VolumeMove_Phase(0),          // 52: cluster.v1.VolumeMove.Phase
+		(*v11.NodeSpec)(nil),             // 53: cluster.v1.NodeSpec
+		(*v11.NodeDescription)(nil),      // 54: cluster.v1.NodeDescription
+		(*v11.NodeStatus)(nil),           // 55: cluster.v1.NodeStatus
+		(*v11.NodeImage)(nil),            // 56: cluster.v1.NodeImage
+		(*v11.NodeVolume)(nil),           // 57: cluster.v1.NodeVolume
+		(*v11.ServiceSpec)(nil),          // 58: cluster.v1.ServiceSpec
+		(*v11.Port)(nil),                 // 59: cluster.v1.Port
+		(*v11.ResolvedImage)(nil),        // 60: cluster.v1.ResolvedImage
+		(*v11.ResolvedFile)(nil),         // 61: cluster.v1.ResolvedFile
+		(*v11.AutoscalePolicy)(nil),      // 62: cluster.v1.AutoscalePolicy
+		(*v11.JobStatus)(nil),            // 63: cluster.v1.JobStatus
+		(*v11.UpdateStatus)(nil),         // 64: cluster.v1.UpdateStatus
+		(*v11.RebalanceStatus)(nil),      // 65: cluster.v1.RebalanceStatus
+		(*v11.StackRevision)(nil),        // 66: cluster.v1.StackRevision
+		(*v11.ObjectRef)(nil),            // 67: cluster.v1.ObjectRef
+		(*v11.Task)(nil),                 // 68: cluster.v1.Task
+		(*v11.Attachment)(nil),           // 69: cluster.v1.Attachment
+		(*v11.GenericResource)(nil),      // 70: cluster.v1.GenericResource
+		v11.TaskState(0),                 // 71: cluster.v1.TaskState
+		(*v11.TaskStatus)(nil),           // 72: cluster.v1.TaskStatus
 	}
 )
 
 var file_raft_v1_command_proto_depIdxs = []int32{
-	37, // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
+	40, // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
 	1,  // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
-	38, // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
+	41, // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
 	2,  // 3: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
 	3,  // 4: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
 	4,  // 5: raft.v1.Change.rotate_join_secret:type_name -> raft.v1.RotateJoinSecret
@@ -3139,68 +3376,79 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	25, // 14: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
 	23, // 15: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
 	24, // 16: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
-	28, // 17: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
-	29, // 18: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
-	32, // 19: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
-	33, // 20: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
-	34, // 21: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
+	30, // 17: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
+	31, // 18: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
+	34, // 19: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
+	35, // 20: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
+	36, // 21: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
 	6,  // 22: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
-	35, // 23: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
+	37, // 23: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
 	7,  // 24: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
 	8,  // 25: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
 	9,  // 26: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
-	30, // 27: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
-	31, // 28: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
+	32, // 27: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
+	33, // 28: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
 	10, // 29: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
 	14, // 30: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
 	11, // 31: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
 	12, // 32: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
 	13, // 33: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
-	39, // 34: raft.v1.Change.note:type_name -> events.v1.Note
-	40, // 35: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	41, // 36: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	40, // 37: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	42, // 38: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	43, // 39: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	44, // 40: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	45, // 41: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	46, // 42: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	36, // 43: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	47, // 44: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	48, // 45: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	49, // 46: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	49, // 47: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	50, // 48: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	42, // 49: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	51, // 50: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	52, // 51: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	18, // 52: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	17, // 53: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	19, // 54: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	53, // 55: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	54, // 56: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	37, // 57: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	55, // 58: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	56, // 59: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	57, // 60: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	58, // 61: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	59, // 62: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
-	60, // 63: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	61, // 64: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	55, // 65: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	57, // 66: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	58, // 67: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	62, // 68: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	63, // 69: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	64, // 70: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	65, // 71: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	66, // 72: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	67, // 73: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	74, // [74:74] is the sub-list for method output_type
-	74, // [74:74] is the sub-list for method input_type
-	74, // [74:74] is the sub-list for extension type_name
-	74, // [74:74] is the sub-list for extension extendee
-	0,  // [0:74] is the sub-list for field type_name
+	28, // 34: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
+	29, // 35: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
+	42, // 36: raft.v1.Change.note:type_name -> events.v1.Note
+	43, // 37: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	44, // 38: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	43, // 39: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	45, // 40: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	46, // 41: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	47, // 42: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	48, // 43: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	49, // 44: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	38, // 45: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	50, // 46: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	51, // 47: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	52, // 48: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	52, // 49: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	53, // 50: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	45, // 51: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	54, // 52: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	55, // 53: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	18, // 54: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	17, // 55: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	19, // 56: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	56, // 57: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	57, // 58: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	40, // 59: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	58, // 60: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	59, // 61: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	60, // 62: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	61, // 63: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	62, // 64: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
+	63, // 65: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	64, // 66: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	58, // 67: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	60, // 68: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	61, // 69: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	65, // 70: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	66, // 71: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
+	67, // 72: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
+	6,  // 73: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
+	8,  // 74: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
+	10, // 75: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
+	11, // 76: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
+	21, // 77: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
+	39, // 78: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
+	68, // 79: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	69, // 80: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	70, // 81: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	71, // 82: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	72, // 83: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	62, // 84: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
+	85, // [85:85] is the sub-list for method output_type
+	85, // [85:85] is the sub-list for method input_type
+	85, // [85:85] is the sub-list for extension type_name
+	85, // [85:85] is the sub-list for extension extendee
+	0,  // [0:85] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -3240,6 +3488,8 @@ func file_raft_v1_command_proto_init() {
 		(*Change_UpdateVolume)(nil),
 		(*Change_StartVolumeMove)(nil),
 		(*Change_AdvanceVolumeMove)(nil),
+		(*Change_ChangeStack)(nil),
+		(*Change_SweepStack)(nil),
 		(*Change_Note)(nil),
 	}
 	type x struct{}
@@ -3248,7 +3498,7 @@ func file_raft_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_command_proto_rawDesc), len(file_raft_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   37,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,91 @@
+package stack
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// MaxRevisions is how many revisions a stack keeps, the present one included.
+const MaxRevisions = 10
+
+// Present returns the newest revision of a stack, or nil.
+func Present(s *clusterpb.Stack) *clusterpb.StackRevision {
+	if n := len(s.GetRevisions()); n > 0 {
+		return s.GetRevisions()[n-1]
+	}
+	return nil
+}
+
+// RolledBack returns the sorted names of the services whose rollout to the revision
+// failed, so that the cluster rolled them back.
+func RolledBack(r *clusterpb.StackRevision) (names []string) {
+	for name, rollout := range r.GetRollouts() {
+		if rollout.GetFallback() != 0 {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Append returns a copy of history with next added. The oldest revision makes room,
+// unless it is the last one that worked.
+func Append(history []*clusterpb.StackRevision, next *clusterpb.StackRevision) []*clusterpb.StackRevision {
+	kept := slices.Clone(history)
+	switch {
+	case len(kept) < MaxRevisions:
+	case kept[0] == lastGood(kept):
+		kept = slices.Delete(kept, 1, 2)
+	default:
+		kept = slices.Delete(kept, 0, 1)
+	}
+	return append(kept, next)
+}
+
+// lastGood returns the newest revision in which no rollout failed, else the newest.
+func lastGood(history []*clusterpb.StackRevision) *clusterpb.StackRevision {
+	for _, r := range slices.Backward(history) {
+		if len(RolledBack(r)) == 0 {
+			return r
+		}
+	}
+	return history[len(history)-1]
+}
+
+// Revision returns the revision with that number, or nil.
+func Revision(s *clusterpb.Stack, number uint64) *clusterpb.StackRevision {
+	for _, r := range s.GetRevisions() {
+		if r.GetNumber() == number {
+			return r
+		}
+	}
+	return nil
+}
+
+// Earlier returns the revision that a rollback restores: the one with that number, or
+// with 0 the last one before the present in which no rollout failed. As with services,
+// a second rollback in a row needs a number: it would return to what was just left.
+//
+// It is errdefs.ErrNotFound for a number that is not kept, and ErrFailedPrecondition
+// when there is nothing to go back to.
+func Earlier(s *clusterpb.Stack, number uint64) (*clusterpb.StackRevision, error) {
+	if r := Revision(s, number); r != nil {
+		return r, nil
+	}
+	history, present := s.GetRevisions(), Present(s)
+	switch {
+	case len(history) < 2:
+		return nil, fmt.Errorf("stack %s has no earlier revision to roll back to: %w", s.GetId(), errdefs.ErrFailedPrecondition)
+	case number != 0:
+		return nil, fmt.Errorf("stack %s has no revision %d: it keeps %d to %d: %w",
+			s.GetId(), number, history[0].GetNumber(), present.GetNumber(), errdefs.ErrNotFound)
+	case present.GetRollbackTo() != 0:
+		return nil, fmt.Errorf("stack %s was just rolled back: name the revision to go to (--to %d to %d): %w",
+			s.GetId(), history[0].GetNumber(), present.GetNumber()-1, errdefs.ErrFailedPrecondition)
+	}
+	return lastGood(history[:len(history)-1]), nil
+}

@@ -1,0 +1,60 @@
+// Package stack has the rules of stacks that managers and clients share: what
+// belongs to one, what it may be called, and how its history is kept.
+package stack
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// Label is the label whose value names the stack that owns an object. It is Docker's.
+const Label = "com.docker.stack.namespace"
+
+// The kinds of objects in a stack.
+const (
+	Network = clusterpb.ObjectRef_KIND_NETWORK
+	Secret  = clusterpb.ObjectRef_KIND_SECRET
+	Config  = clusterpb.ObjectRef_KIND_CONFIG
+	Volume  = clusterpb.ObjectRef_KIND_VOLUME
+	Service = clusterpb.ObjectRef_KIND_SERVICE
+)
+
+// What can happen to an object.
+const (
+	Keep   = clusterpb.ObjectChange_ACTION_KEEP
+	Create = clusterpb.ObjectChange_ACTION_CREATE
+	Change = clusterpb.ObjectChange_ACTION_CHANGE
+	Remove = clusterpb.ObjectChange_ACTION_REMOVE
+	Orphan = clusterpb.ObjectChange_ACTION_ORPHAN
+)
+
+// maxName leaves room for "_x" in the 63 bytes of a service's name.
+const maxName = 61
+
+var validName = regexp.MustCompile(`^[a-zA-Z0-9][-_a-zA-Z0-9]*$`)
+
+// ValidateName refuses, as InvalidArgument, a name that cannot begin the name of a service.
+func ValidateName(name string) error {
+	if len(name) > maxName || !validName.MatchString(name) {
+		return fmt.Errorf("stack name %s: use 1 to %d letters, digits, hyphens and underscores, a letter or digit first: %w",
+			text.Quote(name), maxName, errdefs.ErrInvalidArgument)
+	}
+	return nil
+}
+
+// Of returns the name of the stack that owns the object with that spec; empty if none does.
+func Of(spec interface{ GetLabels() map[string]string }) string { return spec.GetLabels()[Label] }
+
+// Word is what people call an object of the kind: "service".
+func Word(kind clusterpb.ObjectRef_Kind) string {
+	return strings.ToLower(strings.TrimPrefix(kind.String(), "KIND_"))
+}
+
+// Name names an object as people do: "service shop_web".
+func Name(ref *clusterpb.ObjectRef) string { return Word(ref.GetKind()) + " " + ref.GetName() }

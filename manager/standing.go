@@ -27,6 +27,8 @@ func standing(st *state.State, leads bool, nodeID string, kind call.Callers) (ca
 	switch {
 	case ok && kind == call.Manager && n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER:
 		return call.Worker, nil // what it is by now; its next certificate will say so
+	case ok && kind == call.Worker && call.GrantsRead(n.GetSpec().GetLabels()):
+		return call.Worker | call.Reader, nil
 	case !ok && leads && st.Cluster() != nil:
 		return 0, call.ErrUnknown(nodeID)
 	}

@@ -15,8 +15,8 @@ import (
 
 // Standing tells what a node is in its cluster by now, which has the last word:
 // a certificate says what it was when that was issued. kind is what the node
-// calls as, the result what it may call as. The error, PermissionDenied, is why
-// it is no node of the cluster.
+// calls as, the result what it may call as: one kind, and call.Reader if it was
+// granted that. The error, PermissionDenied, is why it is no node of the cluster.
 type Standing func(nodeID string, kind call.Callers) (call.Callers, error)
 
 // Gate finds out who makes a call, and lets it through if the method's own rule
@@ -64,7 +64,8 @@ func (g Gate) enter(ctx context.Context, method string, now time.Time) (context.
 	if err != nil {
 		return nil, err
 	}
-	if peer, err = g.standing(peer, now); err != nil {
+	peer, may, err := g.standing(peer, now)
+	if err != nil {
 		return nil, err
 	}
 	rule, _ := call.Lookup(method)
@@ -74,7 +75,7 @@ func (g Gate) enter(ctx context.Context, method string, now time.Time) (context.
 	if peer.Kind == call.Manager && (rule.Leader || rule.Target) && call.IsForwarded(ctx) {
 		return g.enterForwarded(ctx, peer, method, rule, now)
 	}
-	if err := permit(rule, method, peer); err != nil {
+	if err := permit(rule, method, peer, may); err != nil {
 		return nil, err
 	}
 	return call.NewContext(call.Strip(ctx), peer), nil
@@ -90,10 +91,11 @@ func (g Gate) enterForwarded(ctx context.Context, by call.Principal, method stri
 		return nil, errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
 			"%s, handed on by %s, belongs to another cluster (%s, this is %s)", caller, by, caller.ClusterID, by.ClusterID))
 	}
-	if caller, err = g.standing(caller, now); err != nil {
+	caller, may, err := g.standing(caller, now)
+	if err != nil {
 		return nil, err
 	}
-	if err := permit(rule, method, caller); err != nil {
+	if err := permit(rule, method, caller, may); err != nil {
 		return nil, err
 	}
 	return call.NewContext(ctx, caller), nil
@@ -106,23 +108,23 @@ func (g Gate) peer(ctx context.Context) (call.Principal, error) {
 	return g.Peer(ctx)
 }
 
-// standing returns the caller as what it is by now, and refuses a node that is
-// no longer one.
-func (g Gate) standing(p call.Principal, now time.Time) (call.Principal, error) {
+// standing returns the caller as what it is by now and all that it may call as, and
+// refuses a node that is no longer one.
+func (g Gate) standing(p call.Principal, now time.Time) (call.Principal, call.Callers, error) {
 	if err := p.Check(now); err != nil {
-		return p, err
+		return p, 0, err
 	}
 	if p.NodeID == "" || g.Standing == nil {
-		return p, nil
+		return p, p.Kind, nil
 	}
-	var err error
-	p.Kind, err = g.Standing(p.NodeID, p.Kind)
-	return p, err
+	may, err := g.Standing(p.NodeID, p.Kind)
+	p.Kind = may &^ call.Reader
+	return p, may, err
 }
 
 // permit refuses a caller that may not call a method.
-func permit(rule call.Rule, method string, p call.Principal) error {
-	if rule.Callers&p.Kind == 0 {
+func permit(rule call.Rule, method string, p call.Principal, may call.Callers) error {
+	if rule.Callers&may == 0 {
 		return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("%s is for %s, not for %s", method, rule.Callers, p))
 	}
 	return nil

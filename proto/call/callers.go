@@ -19,6 +19,9 @@ const (
 	// Local callers came through the unix socket of a node's daemon, which only
 	// root can open.
 	Local
+	// Reader is a worker that has been granted read access ([GrantsRead]). It
+	// appears in rules only: its principal is a Worker.
+	Reader
 )
 
 // Sets that are often needed.
@@ -37,6 +40,7 @@ var kinds = []struct { //nolint:gochecknoglobals // a table that nobody changes
 	{Worker, callpb.Caller_CALLER_WORKER, "workers"},
 	{Manager, callpb.Caller_CALLER_MANAGER, "managers"},
 	{Local, callpb.Caller_CALLER_LOCAL, "the local socket"},
+	{Reader, callpb.Caller_CALLER_READER, "workers with read access"},
 }
 
 // setOf returns the set of one kind; empty for words of a newer program.

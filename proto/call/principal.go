@@ -24,6 +24,8 @@ type Principal struct {
 	Addr string
 	// Expires is when a node's certificate ceases to be valid; zero for others.
 	Expires time.Time
+	// User is who a Local caller acts for ([AsUser]); empty for root itself.
+	User string
 }
 
 // maxPrincipal bounds the encoding of a principal, in bytes.
@@ -68,7 +70,7 @@ func (p Principal) Check(now time.Time) error {
 
 // encode is how a principal travels with a call that is handed on.
 func (p Principal) encode() (string, error) {
-	m := &callpb.Principal{Kind: wordOf(p.Kind), NodeId: p.NodeID, ClusterId: p.ClusterID, Addr: p.Addr}
+	m := &callpb.Principal{Kind: wordOf(p.Kind), NodeId: p.NodeID, ClusterId: p.ClusterID, Addr: p.Addr, User: p.User}
 	if !p.Expires.IsZero() {
 		m.Expires = timestamppb.New(p.Expires)
 	}
@@ -90,12 +92,12 @@ func decode(data string) (Principal, error) {
 	if err := proto.Unmarshal([]byte(data), &m); err != nil {
 		return Principal{}, fmt.Errorf("principal: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
-	p := Principal{Kind: setOf(m.GetKind()), NodeID: m.GetNodeId(), ClusterID: m.GetClusterId(), Addr: m.GetAddr()}
+	p := Principal{Kind: setOf(m.GetKind()), NodeID: m.GetNodeId(), ClusterID: m.GetClusterId(), Addr: m.GetAddr(), User: m.GetUser()}
 	if m.GetExpires() != nil {
 		p.Expires = m.GetExpires().AsTime()
 	}
 	nowhere := p.NodeID == "" || p.ClusterID == ""
-	if p.Kind == 0 || p.Kind != Anonymous && nowhere || p.Kind&AnyNode != 0 && p.Expires.IsZero() {
+	if p.Kind&Anyone == 0 || p.Kind != Anonymous && nowhere || p.Kind&AnyNode != 0 && p.Expires.IsZero() {
 		return Principal{}, fmt.Errorf("principal %v names no one: %w", &m, errdefs.ErrInvalidArgument)
 	}
 	return p, nil

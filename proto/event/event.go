@@ -66,3 +66,8 @@ func Details(e *eventspb.Event) map[string]string {
 	maps.DeleteFunc(details, func(_, value string) bool { return value == "" })
 	return details
 }
+
+// LocalTo reports whether e is about a task or an image of that node.
+func LocalTo(e *eventspb.Event, nodeID string) bool {
+	return e.GetNodeId() == nodeID && (e.GetType() == Task || e.GetType() == Image)
+}

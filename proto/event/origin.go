@@ -1,6 +1,7 @@
 package event
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/muster/muster/proto/call"
@@ -23,7 +24,7 @@ func OriginOf(ctx context.Context) *eventspb.Origin {
 	}
 	switch p := call.From(ctx); p.Kind {
 	case call.Local:
-		return &eventspb.Origin{User: "root", NodeId: p.NodeID} // nobody else can open the socket
+		return &eventspb.Origin{User: cmp.Or(p.User, "root"), NodeId: p.NodeID} // nobody else can open the socket
 	case call.Manager, call.Worker:
 		return &eventspb.Origin{NodeId: p.NodeID}
 	default:

@@ -45,13 +45,17 @@ func (n *Node) ServeLocal(ctx context.Context, l net.Listener, s Answers) error 
 	return serve(ctx, server, listen.Local(l))
 }
 
-// localPrincipal is who calls over the socket: this node's root.
+// localPrincipal is who calls over the socket: this node's root, or a user it acts for.
 func (n *Node) localPrincipal(ctx context.Context) (call.Principal, error) {
 	p, err := mtls.PeerPrincipal(ctx)
+	if err != nil {
+		return p, err
+	}
 	if m := n.member.Load(); m != nil {
 		id := m.identity()
 		p.NodeID, p.ClusterID = id.NodeID, id.ClusterID
 	}
+	p.User, err = call.User(ctx)
 	return p, err
 }
 
@@ -59,7 +63,7 @@ func (n *Node) localPrincipal(ctx context.Context) (call.Principal, error) {
 func (n *Node) toCluster(srv any, stream grpc.ServerStream) error {
 	m := n.member.Load()
 	if m == nil {
-		return fmt.Errorf("this node is in no cluster: create one with \"muster swarm init\" or join one with \"muster swarm join\": %w", errdefs.ErrFailedPrecondition)
+		return call.ErrNoCluster()
 	}
 	return route(m, errdefs.ErrFailedPrecondition)(srv, stream)
 }

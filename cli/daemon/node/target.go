@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/plan"
 	"github.com/muster/muster/manager/forward"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/image"
 	insidepb "github.com/muster/muster/proto/inside/v1"
@@ -34,10 +35,7 @@ func registerTargets(s grpc.ServiceRegistrar, m *member) {
 func route(m *member, kind error) grpc.StreamHandler {
 	relay := forward.Relay{Self: m.identity().NodeID, Inside: m.targets.Conn, Dial: m.connect.relaying}
 	if m.manager == nil {
-		refusal := func() error {
-			return fmt.Errorf("this node is a worker, which knows only its own tasks: run the command on a manager (%s): %w",
-				list(m.managers()), kind)
-		}
+		refusal := func() error { return call.ErrOnWorker(list(m.managers()), kind) }
 		relay.Find = func(string) (*clusterpb.Node, error) { return nil, refusal() }
 		return relay.Handler(func(any, grpc.ServerStream) error { return refusal() })
 	}

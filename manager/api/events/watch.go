@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
 	"github.com/muster/muster/raftstore/journal"
@@ -24,7 +25,7 @@ const leadPeriod = time.Second
 // WatchEvents streams events. A follower is only a cursor into the journal: nothing is
 // queued for it, and one that falls too far behind is told of the gap.
 func (s *Server) WatchEvents(r *eventspb.WatchEventsRequest, stream eventspb.EventService_WatchEventsServer) error {
-	w, err := s.newWatch(r, stream.Send)
+	w, err := s.newWatch(r, call.From(stream.Context()), stream.Send)
 	if err != nil {
 		return err
 	}
@@ -52,13 +53,14 @@ type watch struct {
 	journal *journal.Journal
 	request *eventspb.WatchEventsRequest
 	filter  event.Filter
+	caller  call.Principal
 	send    func(*eventspb.WatchEventsResponse) error
 
 	cursor  *eventspb.Position
 	skipped int // events that did not match since the last response
 }
 
-func (s *Server) newWatch(r *eventspb.WatchEventsRequest, send func(*eventspb.WatchEventsResponse) error) (*watch, error) {
+func (s *Server) newWatch(r *eventspb.WatchEventsRequest, caller call.Principal, send func(*eventspb.WatchEventsResponse) error) (*watch, error) {
 	if err := checkRange(r, s.Store.State().Index); err != nil {
 		return nil, err
 	}
@@ -66,7 +68,7 @@ func (s *Server) newWatch(r *eventspb.WatchEventsRequest, send func(*eventspb.Wa
 	if err != nil {
 		return nil, err
 	}
-	w := &watch{journal: s.Journal, request: r, filter: filter, send: send, cursor: new(eventspb.Position)}
+	w := &watch{journal: s.Journal, request: r, filter: filter, caller: caller, send: send, cursor: new(eventspb.Position)}
 	switch {
 	case r.GetTail() > 0:
 		if w.cursor, err = w.view().Tail(r.GetTail(), w.match); err != nil {
@@ -113,6 +115,9 @@ func (w *watch) tooEarly(t *timestamppb.Timestamp) bool {
 }
 
 func (w *watch) match(e *eventspb.Event) bool {
+	if w.caller.Kind == call.Worker && !event.LocalTo(e, w.caller.NodeID) {
+		return false
+	}
 	until := w.request.GetUntil()
 	return !w.tooEarly(e.GetTime()) && (until == nil || !e.GetTime().AsTime().After(until.AsTime())) && w.filter.Match(e)
 }

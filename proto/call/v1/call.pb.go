@@ -147,6 +147,9 @@ const (
 	Caller_CALLER_MANAGER Caller = 3
 	// LOCAL came through the unix socket of a node, which only root can open.
 	Caller_CALLER_LOCAL Caller = 4
+	// READER is a worker that the managers have granted read access. It appears in
+	// rules only: its principal is a WORKER.
+	Caller_CALLER_READER Caller = 5
 )
 
 // Enum value maps for Caller.
@@ -157,6 +160,7 @@ var (
 		2: "CALLER_WORKER",
 		3: "CALLER_MANAGER",
 		4: "CALLER_LOCAL",
+		5: "CALLER_READER",
 	}
 	Caller_value = map[string]int32{
 		"CALLER_UNSPECIFIED": 0,
@@ -164,6 +168,7 @@ var (
 		"CALLER_WORKER":      2,
 		"CALLER_MANAGER":     3,
 		"CALLER_LOCAL":       4,
+		"CALLER_READER":      5,
 	}
 )
 
@@ -264,13 +269,14 @@ const file_call_v1_call_proto_rawDesc = "" +
 	"\x12ANSWER_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rANSWER_LEADER\x10\x01\x12\x0f\n" +
 	"\vANSWER_NODE\x10\x02\x12\x11\n" +
-	"\rANSWER_TARGET\x10\x03*o\n" +
+	"\rANSWER_TARGET\x10\x03*\x82\x01\n" +
 	"\x06Caller\x12\x16\n" +
 	"\x12CALLER_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10CALLER_ANONYMOUS\x10\x01\x12\x11\n" +
 	"\rCALLER_WORKER\x10\x02\x12\x12\n" +
 	"\x0eCALLER_MANAGER\x10\x03\x12\x10\n" +
-	"\fCALLER_LOCAL\x10\x04:I\n" +
+	"\fCALLER_LOCAL\x10\x04\x12\x11\n" +
+	"\rCALLER_READER\x10\x05:I\n" +
 	"\x06effect\x12\x1e.google.protobuf.MethodOptions\x18\xb9\x8e\x03 \x01(\x0e2\x0f.call.v1.EffectR\x06effect:I\n" +
 	"\x06answer\x12\x1e.google.protobuf.MethodOptions\x18\xba\x8e\x03 \x01(\x0e2\x0f.call.v1.AnswerR\x06answer:K\n" +
 	"\acallers\x12\x1e.google.protobuf.MethodOptions\x18\xbb\x8e\x03 \x03(\x0e2\x0f.call.v1.CallerR\acallers:;\n" +

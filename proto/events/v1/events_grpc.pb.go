@@ -35,7 +35,8 @@ const (
 type EventServiceClient interface {
 	// WatchEvents streams events in the order in which they happened. The first
 	// response comes at once, even without events. The stream ends with Unavailable
-	// when its manager stops leading: ask again with the last cursor as after.
+	// when its manager stops leading: ask again with the last cursor as after. A worker
+	// is sent only the events of its own tasks and images.
 	WatchEvents(ctx context.Context, in *WatchEventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchEventsResponse], error)
 	// ReportEvents records what was done to tasks of the calling node. Notes about
 	// anything else count as dropped. ResourceExhausted means: too many, try later.
@@ -87,7 +88,8 @@ func (c *eventServiceClient) ReportEvents(ctx context.Context, in *ReportEventsR
 type EventServiceServer interface {
 	// WatchEvents streams events in the order in which they happened. The first
 	// response comes at once, even without events. The stream ends with Unavailable
-	// when its manager stops leading: ask again with the last cursor as after.
+	// when its manager stops leading: ask again with the last cursor as after. A worker
+	// is sent only the events of its own tasks and images.
 	WatchEvents(*WatchEventsRequest, grpc.ServerStreamingServer[WatchEventsResponse]) error
 	// ReportEvents records what was done to tasks of the calling node. Notes about
 	// anything else count as dropped. ResourceExhausted means: too many, try later.

@@ -868,6 +868,292 @@ func (x *CreateDashboardLinkResponse) GetFingerprint() string {
 	return ""
 }
 
+type DescribeMachineRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DescribeMachineRequest) Reset() {
+	*x = DescribeMachineRequest{}
+	mi := &file_node_v1_local_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DescribeMachineRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DescribeMachineRequest) ProtoMessage() {}
+
+func (x *DescribeMachineRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_v1_local_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DescribeMachineRequest.ProtoReflect.Descriptor instead.
+func (*DescribeMachineRequest) Descriptor() ([]byte, []int) {
+	return file_node_v1_local_proto_rawDescGZIP(), []int{12}
+}
+
+type DescribeMachineResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// description has what does not depend on a cluster: no addresses and no troubles.
+	Description *v1.NodeDescription `protobuf:"bytes,1,opt,name=description,proto3" json:"description,omitempty"`
+	// operating_system is the distribution's name for people; empty if it is not known.
+	OperatingSystem string `protobuf:"bytes,2,opt,name=operating_system,json=operatingSystem,proto3" json:"operating_system,omitempty"`
+	// state_dir is where the daemon keeps its data.
+	StateDir string `protobuf:"bytes,3,opt,name=state_dir,json=stateDir,proto3" json:"state_dir,omitempty"`
+	// cgroup_version is 1 or 2.
+	CgroupVersion uint32 `protobuf:"varint,4,opt,name=cgroup_version,json=cgroupVersion,proto3" json:"cgroup_version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DescribeMachineResponse) Reset() {
+	*x = DescribeMachineResponse{}
+	mi := &file_node_v1_local_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DescribeMachineResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DescribeMachineResponse) ProtoMessage() {}
+
+func (x *DescribeMachineResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_node_v1_local_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DescribeMachineResponse.ProtoReflect.Descriptor instead.
+func (*DescribeMachineResponse) Descriptor() ([]byte, []int) {
+	return file_node_v1_local_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *DescribeMachineResponse) GetDescription() *v1.NodeDescription {
+	if x != nil {
+		return x.Description
+	}
+	return nil
+}
+
+func (x *DescribeMachineResponse) GetOperatingSystem() string {
+	if x != nil {
+		return x.OperatingSystem
+	}
+	return ""
+}
+
+func (x *DescribeMachineResponse) GetStateDir() string {
+	if x != nil {
+		return x.StateDir
+	}
+	return ""
+}
+
+func (x *DescribeMachineResponse) GetCgroupVersion() uint32 {
+	if x != nil {
+		return x.CgroupVersion
+	}
+	return 0
+}
+
+type ResolveImageRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Image string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	// registry_auth is a login, as in Docker's X-Registry-Auth header.
+	RegistryAuth  string `protobuf:"bytes,2,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResolveImageRequest) Reset() {
+	*x = ResolveImageRequest{}
+	mi := &file_node_v1_local_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResolveImageRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResolveImageRequest) ProtoMessage() {}
+
+func (x *ResolveImageRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_v1_local_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResolveImageRequest.ProtoReflect.Descriptor instead.
+func (*ResolveImageRequest) Descriptor() ([]byte, []int) {
+	return file_node_v1_local_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *ResolveImageRequest) GetImage() string {
+	if x != nil {
+		return x.Image
+	}
+	return ""
+}
+
+func (x *ResolveImageRequest) GetRegistryAuth() string {
+	if x != nil {
+		return x.RegistryAuth
+	}
+	return ""
+}
+
+type ResolveImageResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Image         *v1.ResolvedImage      `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResolveImageResponse) Reset() {
+	*x = ResolveImageResponse{}
+	mi := &file_node_v1_local_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResolveImageResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResolveImageResponse) ProtoMessage() {}
+
+func (x *ResolveImageResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_node_v1_local_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResolveImageResponse.ProtoReflect.Descriptor instead.
+func (*ResolveImageResponse) Descriptor() ([]byte, []int) {
+	return file_node_v1_local_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *ResolveImageResponse) GetImage() *v1.ResolvedImage {
+	if x != nil {
+		return x.Image
+	}
+	return nil
+}
+
+type CheckLoginRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// registry_auth is the login, as in Docker's X-Registry-Auth header.
+	RegistryAuth  string `protobuf:"bytes,1,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckLoginRequest) Reset() {
+	*x = CheckLoginRequest{}
+	mi := &file_node_v1_local_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckLoginRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckLoginRequest) ProtoMessage() {}
+
+func (x *CheckLoginRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_v1_local_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckLoginRequest.ProtoReflect.Descriptor instead.
+func (*CheckLoginRequest) Descriptor() ([]byte, []int) {
+	return file_node_v1_local_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *CheckLoginRequest) GetRegistryAuth() string {
+	if x != nil {
+		return x.RegistryAuth
+	}
+	return ""
+}
+
+type CheckLoginResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckLoginResponse) Reset() {
+	*x = CheckLoginResponse{}
+	mi := &file_node_v1_local_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckLoginResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckLoginResponse) ProtoMessage() {}
+
+func (x *CheckLoginResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_node_v1_local_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckLoginResponse.ProtoReflect.Descriptor instead.
+func (*CheckLoginResponse) Descriptor() ([]byte, []int) {
+	return file_node_v1_local_proto_rawDescGZIP(), []int{17}
+}
+
 type DiagnoseRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -876,7 +1162,7 @@ type DiagnoseRequest struct {
 
 func (x *DiagnoseRequest) Reset() {
 	*x = DiagnoseRequest{}
-	mi := &file_node_v1_local_proto_msgTypes[12]
+	mi := &file_node_v1_local_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -888,7 +1174,7 @@ func (x *DiagnoseRequest) String() string {
 func (*DiagnoseRequest) ProtoMessage() {}
 
 func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[12]
+	mi := &file_node_v1_local_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -901,7 +1187,7 @@ func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseRequest.ProtoReflect.Descriptor instead.
 func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{12}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{18}
 }
 
 type DiagnoseResponse struct {
@@ -919,7 +1205,7 @@ type DiagnoseResponse struct {
 
 func (x *DiagnoseResponse) Reset() {
 	*x = DiagnoseResponse{}
-	mi := &file_node_v1_local_proto_msgTypes[13]
+	mi := &file_node_v1_local_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -931,7 +1217,7 @@ func (x *DiagnoseResponse) String() string {
 func (*DiagnoseResponse) ProtoMessage() {}
 
 func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[13]
+	mi := &file_node_v1_local_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -944,7 +1230,7 @@ func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseResponse.ProtoReflect.Descriptor instead.
 func (*DiagnoseResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{13}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DiagnoseResponse) GetDifferences() []string {
@@ -985,7 +1271,7 @@ type FetchBlobRequest struct {
 
 func (x *FetchBlobRequest) Reset() {
 	*x = FetchBlobRequest{}
-	mi := &file_node_v1_local_proto_msgTypes[14]
+	mi := &file_node_v1_local_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -997,7 +1283,7 @@ func (x *FetchBlobRequest) String() string {
 func (*FetchBlobRequest) ProtoMessage() {}
 
 func (x *FetchBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[14]
+	mi := &file_node_v1_local_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1010,7 +1296,7 @@ func (x *FetchBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchBlobRequest.ProtoReflect.Descriptor instead.
 func (*FetchBlobRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{14}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *FetchBlobRequest) GetDigest() string {
@@ -1039,7 +1325,7 @@ type FetchBlobResponse struct {
 
 func (x *FetchBlobResponse) Reset() {
 	*x = FetchBlobResponse{}
-	mi := &file_node_v1_local_proto_msgTypes[15]
+	mi := &file_node_v1_local_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1051,7 +1337,7 @@ func (x *FetchBlobResponse) String() string {
 func (*FetchBlobResponse) ProtoMessage() {}
 
 func (x *FetchBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[15]
+	mi := &file_node_v1_local_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1064,7 +1350,7 @@ func (x *FetchBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchBlobResponse.ProtoReflect.Descriptor instead.
 func (*FetchBlobResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{15}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FetchBlobResponse) GetData() []byte {
@@ -1085,7 +1371,7 @@ var File_node_v1_local_proto protoreflect.FileDescriptor
 
 const file_node_v1_local_proto_rawDesc = "" +
 	"\n" +
-	"\x13node/v1/local.proto\x12\anode.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/node.proto\"\x12\n" +
+	"\x13node/v1/local.proto\x12\anode.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\"\x12\n" +
 	"\x10GetStatusRequest\"\x82\x04\n" +
 	"\x11GetStatusResponse\x126\n" +
 	"\x05state\x18\x01 \x01(\x0e2 .node.v1.GetStatusResponse.StateR\x05state\x12\x10\n" +
@@ -1153,7 +1439,21 @@ const file_node_v1_local_proto_rawDesc = "" +
 	"\x04role\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04role\"Q\n" +
 	"\x1bCreateDashboardLinkResponse\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12 \n" +
-	"\vfingerprint\x18\x02 \x01(\tR\vfingerprint\"\x11\n" +
+	"\vfingerprint\x18\x02 \x01(\tR\vfingerprint\"\x18\n" +
+	"\x16DescribeMachineRequest\"\xc7\x01\n" +
+	"\x17DescribeMachineResponse\x12=\n" +
+	"\vdescription\x18\x01 \x01(\v2\x1b.cluster.v1.NodeDescriptionR\vdescription\x12)\n" +
+	"\x10operating_system\x18\x02 \x01(\tR\x0foperatingSystem\x12\x1b\n" +
+	"\tstate_dir\x18\x03 \x01(\tR\bstateDir\x12%\n" +
+	"\x0ecgroup_version\x18\x04 \x01(\rR\rcgroupVersion\"[\n" +
+	"\x13ResolveImageRequest\x12\x1a\n" +
+	"\x05image\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05image\x12(\n" +
+	"\rregistry_auth\x18\x02 \x01(\tB\x03\x80\x01\x01R\fregistryAuth\"G\n" +
+	"\x14ResolveImageResponse\x12/\n" +
+	"\x05image\x18\x01 \x01(\v2\x19.cluster.v1.ResolvedImageR\x05image\"A\n" +
+	"\x11CheckLoginRequest\x12,\n" +
+	"\rregistry_auth\x18\x01 \x01(\tB\a\xe0\xf3\x18\x01\x80\x01\x01R\fregistryAuth\"\x14\n" +
+	"\x12CheckLoginResponse\"\x11\n" +
 	"\x0fDiagnoseRequest\"\x8f\x01\n" +
 	"\x10DiagnoseResponse\x12 \n" +
 	"\vdifferences\x18\x01 \x03(\tR\vdifferences\x12#\n" +
@@ -1166,7 +1466,7 @@ const file_node_v1_local_proto_rawDesc = "" +
 	"\x11FetchBlobResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x1d\n" +
 	"\n" +
-	"size_bytes\x18\x02 \x01(\x03R\tsizeBytes2\x80\x05\n" +
+	"size_bytes\x18\x02 \x01(\x03R\tsizeBytes2\x97\a\n" +
 	"\fLocalService\x12Q\n" +
 	"\tGetStatus\x12\x19.node.v1.GetStatusRequest\x1a\x1a.node.v1.GetStatusResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12W\n" +
 	"\vInitCluster\x12\x1b.node.v1.InitClusterRequest\x1a\x1c.node.v1.InitClusterResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12W\n" +
@@ -1174,7 +1474,11 @@ const file_node_v1_local_proto_rawDesc = "" +
 	"\bMoveNode\x12\x18.node.v1.MoveNodeRequest\x1a\x19.node.v1.MoveNodeResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12Z\n" +
 	"\fLeaveCluster\x12\x1c.node.v1.LeaveClusterRequest\x1a\x1d.node.v1.LeaveClusterResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12N\n" +
 	"\bDiagnose\x12\x18.node.v1.DiagnoseRequest\x1a\x19.node.v1.DiagnoseResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12o\n" +
-	"\x13CreateDashboardLink\x12#.node.v1.CreateDashboardLinkRequest\x1a$.node.v1.CreateDashboardLinkResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x042c\n" +
+	"\x13CreateDashboardLink\x12#.node.v1.CreateDashboardLinkRequest\x1a$.node.v1.CreateDashboardLinkResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12c\n" +
+	"\x0fDescribeMachine\x12\x1f.node.v1.DescribeMachineRequest\x1a .node.v1.DescribeMachineResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12Z\n" +
+	"\fResolveImage\x12\x1c.node.v1.ResolveImageRequest\x1a\x1d.node.v1.ResolveImageResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12T\n" +
+	"\n" +
+	"CheckLogin\x12\x1a.node.v1.CheckLoginRequest\x1a\x1b.node.v1.CheckLoginResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x042c\n" +
 	"\vPeerService\x12T\n" +
 	"\tFetchBlob\x12\x19.node.v1.FetchBlobRequest\x1a\x1a.node.v1.FetchBlobResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x02\x02\x030\x01B\x85\x01\n" +
 	"\vcom.node.v1B\n" +
@@ -1194,7 +1498,7 @@ func file_node_v1_local_proto_rawDescGZIP() []byte {
 
 var (
 	file_node_v1_local_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-	file_node_v1_local_proto_msgTypes  = make([]protoimpl.MessageInfo, 16)
+	file_node_v1_local_proto_msgTypes  = make([]protoimpl.MessageInfo, 22)
 	file_node_v1_local_proto_goTypes   = []any{
 		GetStatusResponse_State(0),          // 0: node.v1.GetStatusResponse.State
 		(*GetStatusRequest)(nil),            // 1: node.v1.GetStatusRequest
@@ -1209,44 +1513,60 @@ var (
 		(*LeaveClusterResponse)(nil),        // 10: node.v1.LeaveClusterResponse
 		(*CreateDashboardLinkRequest)(nil),  // 11: node.v1.CreateDashboardLinkRequest
 		(*CreateDashboardLinkResponse)(nil), // 12: node.v1.CreateDashboardLinkResponse
-		(*DiagnoseRequest)(nil),             // 13: node.v1.DiagnoseRequest
-		(*DiagnoseResponse)(nil),            // 14: node.v1.DiagnoseResponse
-		(*FetchBlobRequest)(nil),            // 15: node.v1.FetchBlobRequest
-		(*FetchBlobResponse)(nil),           // 16: node.v1.FetchBlobResponse
-		v1.NodeRole(0),                      // 17: cluster.v1.NodeRole
-		v1.NodeSpec_Availability(0),         // 18: cluster.v1.NodeSpec.Availability
-		(*v1.ClusterSpec)(nil),              // 19: cluster.v1.ClusterSpec
+		(*DescribeMachineRequest)(nil),      // 13: node.v1.DescribeMachineRequest
+		(*DescribeMachineResponse)(nil),     // 14: node.v1.DescribeMachineResponse
+		(*ResolveImageRequest)(nil),         // 15: node.v1.ResolveImageRequest
+		(*ResolveImageResponse)(nil),        // 16: node.v1.ResolveImageResponse
+		(*CheckLoginRequest)(nil),           // 17: node.v1.CheckLoginRequest
+		(*CheckLoginResponse)(nil),          // 18: node.v1.CheckLoginResponse
+		(*DiagnoseRequest)(nil),             // 19: node.v1.DiagnoseRequest
+		(*DiagnoseResponse)(nil),            // 20: node.v1.DiagnoseResponse
+		(*FetchBlobRequest)(nil),            // 21: node.v1.FetchBlobRequest
+		(*FetchBlobResponse)(nil),           // 22: node.v1.FetchBlobResponse
+		v1.NodeRole(0),                      // 23: cluster.v1.NodeRole
+		v1.NodeSpec_Availability(0),         // 24: cluster.v1.NodeSpec.Availability
+		(*v1.ClusterSpec)(nil),              // 25: cluster.v1.ClusterSpec
+		(*v1.NodeDescription)(nil),          // 26: cluster.v1.NodeDescription
+		(*v1.ResolvedImage)(nil),            // 27: cluster.v1.ResolvedImage
 	}
 )
 
 var file_node_v1_local_proto_depIdxs = []int32{
 	0,  // 0: node.v1.GetStatusResponse.state:type_name -> node.v1.GetStatusResponse.State
-	17, // 1: node.v1.GetStatusResponse.role:type_name -> cluster.v1.NodeRole
-	18, // 2: node.v1.InitClusterRequest.availability:type_name -> cluster.v1.NodeSpec.Availability
-	19, // 3: node.v1.InitClusterRequest.spec:type_name -> cluster.v1.ClusterSpec
-	18, // 4: node.v1.JoinClusterRequest.availability:type_name -> cluster.v1.NodeSpec.Availability
-	17, // 5: node.v1.JoinClusterResponse.role:type_name -> cluster.v1.NodeRole
-	1,  // 6: node.v1.LocalService.GetStatus:input_type -> node.v1.GetStatusRequest
-	3,  // 7: node.v1.LocalService.InitCluster:input_type -> node.v1.InitClusterRequest
-	5,  // 8: node.v1.LocalService.JoinCluster:input_type -> node.v1.JoinClusterRequest
-	7,  // 9: node.v1.LocalService.MoveNode:input_type -> node.v1.MoveNodeRequest
-	9,  // 10: node.v1.LocalService.LeaveCluster:input_type -> node.v1.LeaveClusterRequest
-	13, // 11: node.v1.LocalService.Diagnose:input_type -> node.v1.DiagnoseRequest
-	11, // 12: node.v1.LocalService.CreateDashboardLink:input_type -> node.v1.CreateDashboardLinkRequest
-	15, // 13: node.v1.PeerService.FetchBlob:input_type -> node.v1.FetchBlobRequest
-	2,  // 14: node.v1.LocalService.GetStatus:output_type -> node.v1.GetStatusResponse
-	4,  // 15: node.v1.LocalService.InitCluster:output_type -> node.v1.InitClusterResponse
-	6,  // 16: node.v1.LocalService.JoinCluster:output_type -> node.v1.JoinClusterResponse
-	8,  // 17: node.v1.LocalService.MoveNode:output_type -> node.v1.MoveNodeResponse
-	10, // 18: node.v1.LocalService.LeaveCluster:output_type -> node.v1.LeaveClusterResponse
-	14, // 19: node.v1.LocalService.Diagnose:output_type -> node.v1.DiagnoseResponse
-	12, // 20: node.v1.LocalService.CreateDashboardLink:output_type -> node.v1.CreateDashboardLinkResponse
-	16, // 21: node.v1.PeerService.FetchBlob:output_type -> node.v1.FetchBlobResponse
-	14, // [14:22] is the sub-list for method output_type
-	6,  // [6:14] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	23, // 1: node.v1.GetStatusResponse.role:type_name -> cluster.v1.NodeRole
+	24, // 2: node.v1.InitClusterRequest.availability:type_name -> cluster.v1.NodeSpec.Availability
+	25, // 3: node.v1.InitClusterRequest.spec:type_name -> cluster.v1.ClusterSpec
+	24, // 4: node.v1.JoinClusterRequest.availability:type_name -> cluster.v1.NodeSpec.Availability
+	23, // 5: node.v1.JoinClusterResponse.role:type_name -> cluster.v1.NodeRole
+	26, // 6: node.v1.DescribeMachineResponse.description:type_name -> cluster.v1.NodeDescription
+	27, // 7: node.v1.ResolveImageResponse.image:type_name -> cluster.v1.ResolvedImage
+	1,  // 8: node.v1.LocalService.GetStatus:input_type -> node.v1.GetStatusRequest
+	3,  // 9: node.v1.LocalService.InitCluster:input_type -> node.v1.InitClusterRequest
+	5,  // 10: node.v1.LocalService.JoinCluster:input_type -> node.v1.JoinClusterRequest
+	7,  // 11: node.v1.LocalService.MoveNode:input_type -> node.v1.MoveNodeRequest
+	9,  // 12: node.v1.LocalService.LeaveCluster:input_type -> node.v1.LeaveClusterRequest
+	19, // 13: node.v1.LocalService.Diagnose:input_type -> node.v1.DiagnoseRequest
+	11, // 14: node.v1.LocalService.CreateDashboardLink:input_type -> node.v1.CreateDashboardLinkRequest
+	13, // 15: node.v1.LocalService.DescribeMachine:input_type -> node.v1.DescribeMachineRequest
+	15, // 16: node.v1.LocalService.ResolveImage:input_type -> node.v1.ResolveImageRequest
+	17, // 17: node.v1.LocalService.CheckLogin:input_type -> node.v1.CheckLoginRequest
+	21, // 18: node.v1.PeerService.FetchBlob:input_type -> node.v1.FetchBlobRequest
+	2,  // 19: node.v1.LocalService.GetStatus:output_type -> node.v1.GetStatusResponse
+	4,  // 20: node.v1.LocalService.InitCluster:output_type -> node.v1.InitClusterResponse
+	6,  // 21: node.v1.LocalService.JoinCluster:output_type -> node.v1.JoinClusterResponse
+	8,  // 22: node.v1.LocalService.MoveNode:output_type -> node.v1.MoveNodeResponse
+	10, // 23: node.v1.LocalService.LeaveCluster:output_type -> node.v1.LeaveClusterResponse
+	20, // 24: node.v1.LocalService.Diagnose:output_type -> node.v1.DiagnoseResponse
+	12, // 25: node.v1.LocalService.CreateDashboardLink:output_type -> node.v1.CreateDashboardLinkResponse
+	14, // 26: node.v1.LocalService.DescribeMachine:output_type -> node.v1.DescribeMachineResponse
+	16, // 27: node.v1.LocalService.ResolveImage:output_type -> node.v1.ResolveImageResponse
+	18, // 28: node.v1.LocalService.CheckLogin:output_type -> node.v1.CheckLoginResponse
+	22, // 29: node.v1.PeerService.FetchBlob:output_type -> node.v1.FetchBlobResponse
+	19, // [19:30] is the sub-list for method output_type
+	8,  // [8:19] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_node_v1_local_proto_init() }
@@ -1260,7 +1580,7 @@ func file_node_v1_local_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_v1_local_proto_rawDesc), len(file_node_v1_local_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   16,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

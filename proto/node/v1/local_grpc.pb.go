@@ -27,6 +27,9 @@ const (
 	LocalService_LeaveCluster_FullMethodName        = "/node.v1.LocalService/LeaveCluster"
 	LocalService_Diagnose_FullMethodName            = "/node.v1.LocalService/Diagnose"
 	LocalService_CreateDashboardLink_FullMethodName = "/node.v1.LocalService/CreateDashboardLink"
+	LocalService_DescribeMachine_FullMethodName     = "/node.v1.LocalService/DescribeMachine"
+	LocalService_ResolveImage_FullMethodName        = "/node.v1.LocalService/ResolveImage"
+	LocalService_CheckLogin_FullMethodName          = "/node.v1.LocalService/CheckLogin"
 )
 
 // LocalServiceClient is the client API for LocalService service.
@@ -51,6 +54,14 @@ type LocalServiceClient interface {
 	// CreateDashboardLink returns a link that starts one session of the dashboard
 	// that this daemon serves. It fails as FailedPrecondition if it serves none.
 	CreateDashboardLink(ctx context.Context, in *CreateDashboardLinkRequest, opts ...grpc.CallOption) (*CreateDashboardLinkResponse, error)
+	// DescribeMachine tells about the machine, also while it is in no cluster.
+	DescribeMachine(ctx context.Context, in *DescribeMachineRequest, opts ...grpc.CallOption) (*DescribeMachineResponse, error)
+	// ResolveImage tells which content an image stands for. A manager answers as it would
+	// for a new service; other nodes ask the registry.
+	ResolveImage(ctx context.Context, in *ResolveImageRequest, opts ...grpc.CallOption) (*ResolveImageResponse, error)
+	// CheckLogin tries a login at its registry and stores nothing. Unauthenticated means
+	// that the registry refused it.
+	CheckLogin(ctx context.Context, in *CheckLoginRequest, opts ...grpc.CallOption) (*CheckLoginResponse, error)
 }
 
 type localServiceClient struct {
@@ -131,6 +142,36 @@ func (c *localServiceClient) CreateDashboardLink(ctx context.Context, in *Create
 	return out, nil
 }
 
+func (c *localServiceClient) DescribeMachine(ctx context.Context, in *DescribeMachineRequest, opts ...grpc.CallOption) (*DescribeMachineResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DescribeMachineResponse)
+	err := c.cc.Invoke(ctx, LocalService_DescribeMachine_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *localServiceClient) ResolveImage(ctx context.Context, in *ResolveImageRequest, opts ...grpc.CallOption) (*ResolveImageResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ResolveImageResponse)
+	err := c.cc.Invoke(ctx, LocalService_ResolveImage_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *localServiceClient) CheckLogin(ctx context.Context, in *CheckLoginRequest, opts ...grpc.CallOption) (*CheckLoginResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckLoginResponse)
+	err := c.cc.Invoke(ctx, LocalService_CheckLogin_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // LocalServiceServer is the server API for LocalService service.
 // All implementations must embed UnimplementedLocalServiceServer
 // for forward compatibility.
@@ -153,6 +194,14 @@ type LocalServiceServer interface {
 	// CreateDashboardLink returns a link that starts one session of the dashboard
 	// that this daemon serves. It fails as FailedPrecondition if it serves none.
 	CreateDashboardLink(context.Context, *CreateDashboardLinkRequest) (*CreateDashboardLinkResponse, error)
+	// DescribeMachine tells about the machine, also while it is in no cluster.
+	DescribeMachine(context.Context, *DescribeMachineRequest) (*DescribeMachineResponse, error)
+	// ResolveImage tells which content an image stands for. A manager answers as it would
+	// for a new service; other nodes ask the registry.
+	ResolveImage(context.Context, *ResolveImageRequest) (*ResolveImageResponse, error)
+	// CheckLogin tries a login at its registry and stores nothing. Unauthenticated means
+	// that the registry refused it.
+	CheckLogin(context.Context, *CheckLoginRequest) (*CheckLoginResponse, error)
 	mustEmbedUnimplementedLocalServiceServer()
 }
 
@@ -189,6 +238,18 @@ func (UnimplementedLocalServiceServer) Diagnose(context.Context, *DiagnoseReques
 
 func (UnimplementedLocalServiceServer) CreateDashboardLink(context.Context, *CreateDashboardLinkRequest) (*CreateDashboardLinkResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CreateDashboardLink not implemented")
+}
+
+func (UnimplementedLocalServiceServer) DescribeMachine(context.Context, *DescribeMachineRequest) (*DescribeMachineResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DescribeMachine not implemented")
+}
+
+func (UnimplementedLocalServiceServer) ResolveImage(context.Context, *ResolveImageRequest) (*ResolveImageResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ResolveImage not implemented")
+}
+
+func (UnimplementedLocalServiceServer) CheckLogin(context.Context, *CheckLoginRequest) (*CheckLoginResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckLogin not implemented")
 }
 func (UnimplementedLocalServiceServer) mustEmbedUnimplementedLocalServiceServer() {}
 func (UnimplementedLocalServiceServer) testEmbeddedByValue()                      {}
@@ -337,6 +398,60 @@ func _LocalService_CreateDashboardLink_Handler(srv interface{}, ctx context.Cont
 	return interceptor(ctx, in, info, handler)
 }
 
+func _LocalService_DescribeMachine_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DescribeMachineRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LocalServiceServer).DescribeMachine(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LocalService_DescribeMachine_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LocalServiceServer).DescribeMachine(ctx, req.(*DescribeMachineRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _LocalService_ResolveImage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResolveImageRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LocalServiceServer).ResolveImage(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LocalService_ResolveImage_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LocalServiceServer).ResolveImage(ctx, req.(*ResolveImageRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _LocalService_CheckLogin_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckLoginRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LocalServiceServer).CheckLogin(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LocalService_CheckLogin_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LocalServiceServer).CheckLogin(ctx, req.(*CheckLoginRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // LocalService_ServiceDesc is the grpc.ServiceDesc for LocalService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -371,6 +486,18 @@ var LocalService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CreateDashboardLink",
 			Handler:    _LocalService_CreateDashboardLink_Handler,
+		},
+		{
+			MethodName: "DescribeMachine",
+			Handler:    _LocalService_DescribeMachine_Handler,
+		},
+		{
+			MethodName: "ResolveImage",
+			Handler:    _LocalService_ResolveImage_Handler,
+		},
+		{
+			MethodName: "CheckLogin",
+			Handler:    _LocalService_CheckLogin_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

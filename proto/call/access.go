@@ -1,0 +1,26 @@
+package call
+
+import (
+	"fmt"
+
+	"github.com/containerd/errdefs"
+)
+
+// A worker whose node has the label AccessLabel with the value AccessRead is a [Reader].
+// Only managers write a node's labels. As a label, the grant can also be set by Docker's
+// tools and be named in the constraint of the service that needs it.
+const (
+	AccessLabel = "muster.access"
+	AccessRead  = "read"
+)
+
+// GrantsRead reports whether a worker with these node labels is a [Reader].
+func GrantsRead(labels map[string]string) bool { return labels[AccessLabel] == AccessRead }
+
+// CheckAccess refuses node labels that ask for an access that does not exist.
+func CheckAccess(labels map[string]string) error {
+	if value, ok := labels[AccessLabel]; ok && value != AccessRead {
+		return fmt.Errorf("label %s=%.64q: the only access that can be granted is %q: %w", AccessLabel, value, AccessRead, errdefs.ErrInvalidArgument)
+	}
+	return nil
+}

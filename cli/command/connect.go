@@ -95,18 +95,28 @@ func (l *link) connect() (*grpc.ClientConn, error) {
 	if err := l.probe(ctx, creds); err != nil {
 		return nil, unreachable(l.to, err)
 	}
+	return newClient(l.to.addr, creds, l.reach, l.env.Err)
+}
+
+// NewConn returns a connection to a daemon's socket for a client that runs for long. Like
+// a command's, it gives writes an id, waits for a leader, and returns errors of errdefs'
+// kinds. It dials on first use.
+func NewConn(dial func(context.Context) (net.Conn, error)) (*grpc.ClientConn, error) {
+	return newClient("localhost", insecure.NewCredentials(), dial, io.Discard)
+}
+
+// newClient prepares a connection, which tells on notices when it waits for a leader.
+func newClient(addr string, creds credentials.TransportCredentials, dial func(context.Context) (net.Conn, error), notices io.Writer) (*grpc.ClientConn, error) {
 	options := []grpc.DialOption{
 		grpc.WithTransportCredentials(creds),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(call.MaxMessage)),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
-			return l.reach(ctx)
-		}),
-		grpc.WithChainUnaryInterceptor(identify(), retryUnavailable(l.env.Err)),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return dial(ctx) }),
+		grpc.WithChainUnaryInterceptor(identify(), retryUnavailable(notices)),
 	}
 	// Translation is innermost: the interceptors above see kinds of errors.
-	conn, err := grpc.NewClient("passthrough:///"+l.to.addr, append(options, rpcerror.DialOptions()...)...)
+	conn, err := grpc.NewClient("passthrough:///"+addr, append(options, rpcerror.DialOptions()...)...)
 	if err != nil {
-		return nil, fmt.Errorf("connect to %s: %w", l.to, err)
+		return nil, fmt.Errorf("connect to %s: %w", addr, err)
 	}
 	return conn, nil
 }

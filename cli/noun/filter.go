@@ -63,8 +63,8 @@ func flag[T any](fs *pflag.FlagSet, filters []Filter[T]) render.Filters {
 	return render.FilterFlag(fs, note, keys...)
 }
 
-// check finds a value that a filter does not know, before any call.
-func check[T any](filters []Filter[T], values render.Filters) error {
+// Check finds a value that a filter does not know, before any call.
+func Check[T any](filters []Filter[T], values render.Filters) error {
 	for _, f := range filters {
 		if f.Check == nil {
 			continue
@@ -76,7 +76,8 @@ func check[T any](filters []Filter[T], values render.Filters) error {
 	return nil
 }
 
-func selected[T any](filters []Filter[T], values render.Filters, t T) bool {
+// Selected reports whether t passes all filters.
+func Selected[T any](filters []Filter[T], values render.Filters, t T) bool {
 	for _, f := range filters {
 		if f.Match != nil && !f.Match(values, t) {
 			return false

@@ -49,7 +49,7 @@ func (l List[C, T]) Command(env *command.Env, cmd *cobra.Command) *cobra.Command
 		flags.On(fs, &quiet, "quiet", "q", "show only IDs")
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := check(l.Filters, filters); err != nil {
+		if err := Check(l.Filters, filters); err != nil {
 			return err
 		}
 		if err := l.Table().Check(format); err != nil {
@@ -72,7 +72,7 @@ func (l List[C, T]) run(ctx context.Context, env *command.Env, args []string, fi
 	if err != nil && found == nil {
 		return err
 	}
-	found = slices.DeleteFunc(found, func(t T) bool { return !selected(l.Filters, filters, t) })
+	found = slices.DeleteFunc(found, func(t T) bool { return !Selected(l.Filters, filters, t) })
 	if l.Compare != nil {
 		slices.SortFunc(found, l.Compare)
 	}

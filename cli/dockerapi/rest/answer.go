@@ -1,0 +1,76 @@
+package rest
+
+import (
+	"bufio"
+	"encoding/json"
+	"io"
+	"net/http"
+	"time"
+)
+
+const jsonType = "application/json"
+
+// Header returns the headers of the answer, which can be set until it begins.
+func (c *Call) Header() http.Header { return c.w.Header() }
+
+// Status answers without a body. It returns nil, so that a handler can end with it.
+func (c *Call) Status(status int) error {
+	c.w.WriteHeader(status)
+	c.finish = abortOnError
+	return nil
+}
+
+// JSON answers with v.
+func (c *Call) JSON(status int, v any) error {
+	return newEncoder(c.document(status, jsonType)).Encode(v)
+}
+
+// Text answers 200 with plain text.
+func (c *Call) Text(s string) error {
+	_, err := io.WriteString(c.document(http.StatusOK, "text/plain; charset=utf-8"), s)
+	return err
+}
+
+// List answers 200 with an array of what convert makes of each item; [] if there is none.
+// It holds one converted item at a time, however long the list is.
+func List[T, D any](c *Call, items []T, convert func(T) D) error {
+	w := bufio.NewWriterSize(c.document(http.StatusOK, jsonType), 32<<10)
+	encoder := newEncoder(w)
+	_ = w.WriteByte('[') // w keeps its first error for Flush
+	for i, item := range items {
+		if i > 0 {
+			_ = w.WriteByte(',')
+		}
+		if err := encoder.Encode(convert(item)); err != nil {
+			return err
+		}
+	}
+	_, _ = w.WriteString("]\n")
+	return w.Flush()
+}
+
+// document begins an answer that the client must read in bounded time.
+func (c *Call) document(status int, contentType string) io.Writer {
+	_ = http.NewResponseController(c.w).SetWriteDeadline(time.Now().Add(transferTimeout)) // a closed connection fails the write too
+	c.begin(status, contentType)
+	return c.w
+}
+
+func (c *Call) begin(status int, contentType string) {
+	c.Header().Set("Content-Type", contentType)
+	c.w.WriteHeader(status)
+	c.finish = abortOnError
+}
+
+// abortOnError cuts the connection, so that half an answer is not taken for a whole one.
+func abortOnError(err error) {
+	if err != nil {
+		panic(http.ErrAbortHandler)
+	}
+}
+
+func newEncoder(w io.Writer) *json.Encoder {
+	encoder := json.NewEncoder(w)
+	encoder.SetEscapeHTML(false)
+	return encoder
+}

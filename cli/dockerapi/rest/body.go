@@ -1,0 +1,98 @@
+package rest
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io"
+	"maps"
+	"mime"
+	"net/http"
+	"reflect"
+	"strings"
+	"time"
+)
+
+// maxBody bounds a JSON body, in bytes. The largest are configs, in base64.
+const maxBody = 4 << 20
+
+// Decode reads the JSON body into the struct that v points to; see [Unmarshal]. Without a
+// body it leaves v as it is.
+func (c *Call) Decode(v any) error {
+	data, err := c.Body()
+	if err != nil || len(data) == 0 {
+		return err
+	}
+	return Unmarshal(data, v)
+}
+
+// Body returns the JSON body as it was sent, for a handler that decodes it itself.
+func (c *Call) Body() ([]byte, error) {
+	control := http.NewResponseController(c.w)
+	_ = control.SetReadDeadline(time.Now().Add(transferTimeout)) // a closed connection fails the read too
+	data, err := io.ReadAll(http.MaxBytesReader(c.w, c.Request.Body, maxBody))
+	if _, large := errors.AsType[*http.MaxBytesError](err); large {
+		return nil, Errorf(http.StatusRequestEntityTooLarge, "the body is larger than %d MiB", maxBody>>20)
+	}
+	if err != nil {
+		return nil, Invalidf("read the body: %v", err)
+	}
+	_ = control.SetReadDeadline(time.Time{})
+	contentType := c.Request.Header.Get("Content-Type")
+	if mediaType, _, _ := mime.ParseMediaType(contentType); len(data) > 0 && mediaType != jsonType {
+		return nil, Invalidf("unsupported Content-Type header (%s): must be '%s'", contentType, jsonType)
+	}
+	return data, nil
+}
+
+// Unmarshal decodes JSON into the struct that v points to. Unlike Docker it refuses a
+// field that v does not have, unless its value is empty: clients send those without
+// meaning anything.
+func Unmarshal(data []byte, v any) error {
+	err := json.Unmarshal(data, v)
+	if err == nil {
+		err = checkFields(data, reflect.TypeOf(v).Elem())
+	}
+	if err != nil {
+		return Invalidf("invalid JSON: %s", strings.TrimPrefix(err.Error(), "json: "))
+	}
+	return nil
+}
+
+// checkFields decodes what is not empty in data once more, strictly.
+func checkFields(data []byte, t reflect.Type) error {
+	var fields map[string]any
+	loose := json.NewDecoder(bytes.NewReader(data))
+	loose.UseNumber()
+	if err := loose.Decode(&fields); err != nil {
+		return err
+	}
+	// dockerode repeats the parameters of an update in its body.
+	for _, key := range []string{"version", "registryAuthFrom", "rollback"} {
+		delete(fields, key)
+	}
+	dropEmpty(fields)
+	data, err := json.Marshal(fields)
+	if err != nil {
+		return err
+	}
+	strict := json.NewDecoder(bytes.NewReader(data))
+	strict.DisallowUnknownFields()
+	return strict.Decode(reflect.New(t).Interface())
+}
+
+// dropEmpty removes the empty fields of all objects in v, and reports whether v is empty.
+func dropEmpty(v any) bool {
+	switch v := v.(type) {
+	case map[string]any:
+		maps.DeleteFunc(v, func(_ string, field any) bool { return dropEmpty(field) })
+		return len(v) == 0
+	case []any:
+		for _, element := range v {
+			dropEmpty(element)
+		}
+		return len(v) == 0
+	default:
+		return v == nil || v == false || v == "" || v == json.Number("0")
+	}
+}

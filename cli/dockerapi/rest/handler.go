@@ -1,0 +1,68 @@
+package rest
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"runtime"
+	"time"
+
+	"github.com/moby/moby/api/types/common"
+)
+
+const (
+	// callTimeout bounds a call that is no stream. It leaves room for the 30 s that a
+	// call waits for a leader.
+	callTimeout = time.Minute
+	// transferTimeout bounds reading a JSON body, and writing an answer that is no stream.
+	transferTimeout = 30 * time.Second
+)
+
+// Handler answers requests by its routes.
+type Handler struct {
+	Routes []Route
+	Log    *slog.Logger
+}
+
+// ServeHTTP implements http.Handler.
+func (h Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Api-Version", MaxVersion.String())
+	w.Header().Set("Docker-Experimental", "false")
+	w.Header().Set("Ostype", runtime.GOOS)
+	w.Header().Set("Server", "muster")
+	c := &Call{Request: r, w: w}
+	err := h.dispatch(r.Context(), c)
+	if err != nil {
+		h.Log.DebugContext(r.Context(), "call failed", "method", r.Method, "path", r.URL.Path, "err", err)
+	}
+	switch {
+	case c.finish != nil:
+		c.finish(err)
+	case err != nil:
+		e := ErrorOf(err)
+		_ = c.JSON(e.Status, common.ErrorResponse{Message: e.Message}) // fails only if the client is gone
+	}
+}
+
+func (h Handler) dispatch(ctx context.Context, c *Call) (err error) {
+	r := c.Request
+	if c.Version, err = versionOf(r.URL.Path); err != nil {
+		return err
+	}
+	route, name, err := Find(h.Routes, r.Method, r.URL.Path)
+	if err != nil {
+		return err
+	}
+	if route.Handle == nil {
+		return Unsupportedf("%s is not supported: %s", route.Pattern, route.Refusal)
+	}
+	if err := c.parseTarget(name); err != nil {
+		return err
+	}
+	if !route.Stream {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+	}
+	return route.Handle(ctx, c)
+}

@@ -1,0 +1,66 @@
+package rest
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/moby/moby/api/pkg/stdcopy"
+)
+
+// lingerTimeout bounds the wait for a client to close its side of a hijacked connection.
+const lingerTimeout = 2 * time.Second
+
+// Stdio is a hijacked connection as the streams of a process.
+type Stdio struct {
+	// In ends when the client closes its sending side or goes away.
+	In       io.Reader
+	Out, Err io.Writer
+}
+
+// Hijack takes over the connection for exec and attach; decode the body first. Output is
+// framed unless there is a terminal. The connection is closed when ctx is done or the
+// handler has returned, which also ends a Read of In.
+func (c *Call) Hijack(ctx context.Context, tty bool) (Stdio, error) {
+	conn, buffered, err := http.NewResponseController(c.w).Hijack()
+	if err != nil {
+		return Stdio{}, fmt.Errorf("take over the connection: %w", err)
+	}
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	c.finish = func(err error) {
+		defer stop()
+		_ = conn.SetWriteDeadline(time.Now().Add(transferTimeout)) // fails only if it is closed
+		writeFailure(conn, tty, err)
+		linger(conn)
+	}
+	// Clients that did not ask for an upgrade expect 200, and the others insist on 101.
+	status := "200 OK"
+	c.Header().Set("Content-Type", c.outputType(tty))
+	if c.Request.Header.Get("Upgrade") != "" {
+		status = "101 UPGRADED"
+		c.Header().Set("Connection", "Upgrade")
+		c.Header().Set("Upgrade", "tcp")
+	}
+	fmt.Fprintf(buffered, "HTTP/1.1 %s\r\n", status)
+	_ = c.Header().Write(buffered) // buffered keeps its first error for Flush
+	fmt.Fprint(buffered, "\r\n")
+	early, _ := buffered.Peek(buffered.Reader.Buffered()) // input that came with the request
+	return Stdio{
+		In:  io.MultiReader(bytes.NewReader(early), conn),
+		Out: frame(conn, tty, stdcopy.Stdout), Err: frame(conn, tty, stdcopy.Stderr),
+	}, buffered.Flush()
+}
+
+// linger closes conn after the client has. Closing it with unread input would reset it,
+// and the client could lose the end of the output.
+func linger(conn net.Conn) {
+	defer conn.Close()
+	if half, ok := conn.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil {
+		_ = conn.SetReadDeadline(time.Now().Add(lingerTimeout))
+		_, _ = io.Copy(io.Discard, conn)
+	}
+}

@@ -1,0 +1,48 @@
+package rest
+
+import (
+	"strconv"
+	"strings"
+)
+
+// Version is the minor number of a version of the API: 44 stands for 1.44.
+type Version int
+
+// The versions that are served. A path without one is answered as MaxVersion.
+const (
+	MinVersion Version = 24
+	MaxVersion Version = 51
+)
+
+// String returns the version as clients write it.
+func (v Version) String() string { return "1." + strconv.Itoa(int(v)) }
+
+// cutVersion splits "/v1.44/info" into "1.44" and "/info". The version may be missing.
+func cutVersion(path string) (version, rest string) {
+	after, ok := strings.CutPrefix(path, "/v")
+	rest = strings.TrimLeft(after, "0123456789.")
+	if !ok || rest == after || !strings.HasPrefix(rest, "/") {
+		return "", path
+	}
+	return after[:len(after)-len(rest)], rest
+}
+
+// versionOf returns the version that a path asks for. Clients parse the errors, which
+// are Docker's word for word.
+func versionOf(path string) (Version, error) {
+	written, _ := cutVersion(path)
+	if written == "" {
+		return MaxVersion, nil
+	}
+	parts := strings.SplitN(written+".", ".", 3)
+	major, _ := strconv.Atoi(parts[0]) // 0 if it is missing, the largest int if it is too large
+	minor, _ := strconv.Atoi(parts[1])
+	switch v := Version(minor); {
+	case major > 1 || major == 1 && v > MaxVersion:
+		return 0, Invalidf("client version %s is too new. Maximum supported API version is %s", written, MaxVersion)
+	case major < 1 || v < MinVersion:
+		return 0, Invalidf("client version %s is too old. Minimum supported API version is %s, please upgrade your client to a newer version", written, MinVersion)
+	default:
+		return v, nil
+	}
+}

@@ -1,0 +1,20 @@
+// Package dockerapi serves Docker's Engine API, so that Docker's tools work with muster.
+// It is a client of the daemon's socket, like a command. See DESIGN.md.
+package dockerapi
+
+import (
+	"slices"
+
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/cli/dockerapi/rest"
+)
+
+// Routes returns every operation of the API, served or refused. They call the daemon
+// over conn, which command.NewConn makes.
+func Routes(conn grpc.ClientConnInterface) []rest.Route {
+	return slices.Concat(
+		rest.Refuse("muster does not build images; build elsewhere, then push or load the image",
+			"POST /build", "POST /build/prune", "POST /session"),
+	)
+}

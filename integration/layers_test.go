@@ -38,7 +38,7 @@ const layers = `
 	proto/*, internal/text < proto/configtree < proto/spec;
 	proto/spec < proto/autoscale < proto/dependency;
 	WIRE < proto/docker/dockertest;
-	proto/*, internal/text < proto/usage < PROTO;
+	proto/*, internal/text < proto/stack, proto/usage < PROTO;
 
 	# What is about no part of a cluster.
 	NOTHING < internal/thread;

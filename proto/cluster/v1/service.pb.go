@@ -714,7 +714,10 @@ type Service struct {
 	// still. It keeps its spec and its slots for when it is resumed.
 	PausedToZero bool `protobuf:"varint,25,opt,name=paused_to_zero,json=pausedToZero,proto3" json:"paused_to_zero,omitempty"`
 	// autoscale is unset unless the cluster chooses the number of replicas.
-	Autoscale     *Autoscale `protobuf:"bytes,26,opt,name=autoscale,proto3" json:"autoscale,omitempty"`
+	Autoscale *Autoscale `protobuf:"bytes,26,opt,name=autoscale,proto3" json:"autoscale,omitempty"`
+	// repeated_spec: the last update changed nothing, and so added nothing to history.
+	// To Docker's clients the previous spec is then the present one.
+	RepeatedSpec  bool `protobuf:"varint,40,opt,name=repeated_spec,json=repeatedSpec,proto3" json:"repeated_spec,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -866,6 +869,13 @@ func (x *Service) GetAutoscale() *Autoscale {
 		return x.Autoscale
 	}
 	return nil
+}
+
+func (x *Service) GetRepeatedSpec() bool {
+	if x != nil {
+		return x.RepeatedSpec
+	}
+	return false
 }
 
 // ResolvedImage is what an image of a spec stood for when the cluster asked.
@@ -3546,7 +3556,7 @@ var File_cluster_v1_service_proto protoreflect.FileDescriptor
 const file_cluster_v1_service_proto_rawDesc = "" +
 	"\n" +
 	"\x18cluster/v1/service.proto\x12\n" +
-	"cluster.v1\x1a\x1acluster/v1/autoscale.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x16cluster/v1/mount.proto\x1a\x18cluster/v1/network.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x83\x06\n" +
+	"cluster.v1\x1a\x1acluster/v1/autoscale.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x16cluster/v1/mount.proto\x1a\x18cluster/v1/network.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa8\x06\n" +
 	"\aService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -3567,7 +3577,8 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x05files\x18\r \x03(\v2\x18.cluster.v1.ResolvedFileR\x05files\x12'\n" +
 	"\x03job\x18\x18 \x01(\v2\x15.cluster.v1.JobStatusR\x03job\x12$\n" +
 	"\x0epaused_to_zero\x18\x19 \x01(\bR\fpausedToZero\x123\n" +
-	"\tautoscale\x18\x1a \x01(\v2\x15.cluster.v1.AutoscaleR\tautoscaleJ\x04\b\x0e\x10\x0fR\x06run_at\"\x8b\x01\n" +
+	"\tautoscale\x18\x1a \x01(\v2\x15.cluster.v1.AutoscaleR\tautoscale\x12#\n" +
+	"\rrepeated_spec\x18( \x01(\bR\frepeatedSpecJ\x04\b\x0e\x10\x0fR\x06run_at\"\x8b\x01\n" +
 	"\rResolvedImage\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06pinned\x18\x02 \x01(\tR\x06pinned\x122\n" +

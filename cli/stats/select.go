@@ -11,7 +11,6 @@ import (
 	"github.com/muster/muster/cli/noun"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
 // newQuery selects the tasks that the arguments name; all without any.
@@ -49,8 +48,8 @@ func (q *query) add(ctx context.Context, env *command.Env, name string) error {
 		q.nodeIDs = append(q.nodeIDs, id)
 		return err
 	}
-	if id, host, err := q.task(ctx, name); !errdefs.IsNotFound(err) {
-		q.taskIDs, q.taskHosts = append(q.taskIDs, id), append(q.taskHosts, host)
+	if r, err := controlpb.NewTaskServiceClient(q.conn).GetTask(ctx, &controlpb.GetTaskRequest{Task: name}); !errdefs.IsNotFound(err) {
+		q.taskIDs, q.taskHosts = append(q.taskIDs, r.GetTask().GetId()), append(q.taskHosts, r.GetTask().GetNodeId())
 		return err
 	}
 	return fmt.Errorf("no service, node or task is called %q: %w", name, errdefs.ErrNotFound)
@@ -59,14 +58,4 @@ func (q *query) add(ctx context.Context, env *command.Env, name string) error {
 func (q *query) service(ctx context.Context, name string) (*clusterpb.Service, error) {
 	r, err := controlpb.NewServiceServiceClient(q.conn).GetService(ctx, &controlpb.GetServiceRequest{Service: name})
 	return r.GetService(), err
-}
-
-// task finds any task by its id, and one that runs as SERVICE.SLOT.
-func (q *query) task(ctx context.Context, name string) (id, nodeID string, err error) {
-	r, err := controlpb.NewTaskServiceClient(q.conn).GetTask(ctx, &controlpb.GetTaskRequest{Task: name})
-	if !errdefs.IsNotFound(err) {
-		return r.GetTask().GetId(), r.GetTask().GetNodeId(), err
-	}
-	found, err := insidepb.NewFinderServiceClient(q.conn).FindContainer(ctx, &insidepb.FindContainerRequest{Target: name})
-	return found.GetTaskId(), found.GetNodeId(), err
 }

@@ -121,7 +121,7 @@ func (m *Manager) open(st *state.State, r *whypb.WhyRequest) (*judge.Case, error
 	case whypb.Kind_KIND_SERVICE:
 		return openCase(st, name, lookup.Service, judge.Service)
 	case whypb.Kind_KIND_TASK:
-		return openCase(st, name, findTask, judge.Task)
+		return openCase(st, name, lookup.Task, judge.Task)
 	case whypb.Kind_KIND_NODE:
 		if name == self {
 			name = m.Nodes.Self

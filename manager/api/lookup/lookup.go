@@ -13,6 +13,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/raftstore/state"
@@ -51,8 +52,20 @@ func File(s *state.State, kind clusterpb.FileKind, ref string) (*clusterpb.File,
 		func(o *clusterpb.File) string { return o.GetSpec().GetName() })
 }
 
-// Task finds a task.
+// Task finds a task. SERVICE.SLOT stands for the newest task of that slot.
 func Task(s *state.State, ref string) (*clusterpb.Task, error) {
+	if t, ok := s.Task(ref); ok {
+		return t, nil
+	}
+	if strings.Contains(ref, ".") {
+		tasks := pod.Named(s.Tasks(), ref, func(nodeID string) string {
+			n, _ := s.Node(nodeID)
+			return n.GetDescription().GetHostname()
+		})
+		if len(tasks) > 0 {
+			return slices.MinFunc(tasks, lifecycle.NewestFirst), nil
+		}
+	}
 	return find("task", ref, s.Tasks(), (*clusterpb.Task).GetId, pod.Name)
 }
 

@@ -23,7 +23,7 @@ func cluster(t *testing.T) *state.State {
 			Id: id, Spec: &clusterpb.ServiceSpec{Name: name, Task: &clusterpb.TaskSpec{}},
 		}))
 	}
-	for id, host := range map[string]string{"n1": "alpha", "n2": "twin", "n3": "twin", "n4": ""} {
+	for id, host := range map[string]string{"n1": "alpha", "n2": "twin", "n3": "twin", "n4": "", "n5": "a.example.com"} {
 		changes = append(changes, state.PutNode(&raftpb.PutNode{Id: id, Spec: &clusterpb.NodeSpec{}}),
 			state.ObserveNode(&raftpb.ObserveNode{Id: id, Description: &clusterpb.NodeDescription{Hostname: host}}))
 	}
@@ -33,6 +33,9 @@ func cluster(t *testing.T) *state.State {
 			Id: id, ServiceId: "abc1", ServiceName: "web", Slot: 1, Desired: lifecycle.Running, Spec: &clusterpb.TaskSpec{},
 		}))
 	}
+	changes = append(changes, state.CreateTask(&clusterpb.Task{
+		Id: "g1", ServiceId: "abd2", ServiceName: "db", SlotNodeId: "n5", Desired: lifecycle.Running, Spec: &clusterpb.TaskSpec{},
+	}))
 	return storetest.State(t, changes...)
 }
 
@@ -79,7 +82,9 @@ func TestFind(t *testing.T) {
 		"task by id":                 {tasks, "t1", "t1", nil},
 		"task by prefix":             {tasks, "t2", "t22", nil},
 		"task by its whole name":     {tasks, "web.1.t22", "t22", nil},
-		"tasks of a slot":            {tasks, "web.1", `no task "web.1"`, errdefs.IsNotFound},
+		"task of a slot":             {tasks, "web.1", "t1", nil},
+		"task of a node with dots":   {tasks, "db.a.example.com", "g1", nil},
+		"no such slot":               {tasks, "web.2", `no task "web.2"`, errdefs.IsNotFound},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -181,7 +181,7 @@ func (x *ListTasksResponse) GetNextPageToken() string {
 
 type GetTaskRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// task is an id or a unique id prefix.
+	// task is an id, a unique id prefix, or SERVICE.SLOT for the newest task of a slot.
 	Task          string `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

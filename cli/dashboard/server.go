@@ -23,6 +23,9 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
+// So many connections may be open in all, and from one address.
+const maxConnections, maxConnectionsEach = 1024, 64
+
 const (
 	// maxRequests bounds the requests of one role in progress, which are mostly live
 	// pages and shells.
@@ -84,7 +87,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) (err error) {
 		ErrorLog: slog.NewLogLogger(s.cfg.Log.Handler(), slog.LevelDebug),
 	}
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
-	l = limitedListener{l, quota.New(maxConnections, maxConnectionsEach)}
+	l = quota.Listener(l, maxConnections, maxConnectionsEach)
 	if s.cert == nil {
 		err = server.Serve(l)
 	} else {

@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -20,6 +19,7 @@ import (
 
 	"github.com/muster/muster/internal/metric"
 	"github.com/muster/muster/internal/quota"
+	"github.com/muster/muster/internal/repeat"
 )
 
 // Bounds of what clients take of the daemon.
@@ -35,7 +35,7 @@ type Server struct {
 	cfg    Config
 	log    *slog.Logger
 	member atomic.Pointer[Member] // nil while the node is in no cluster
-	warned atomic.Int64           // the minute of the last warning
+	warned repeat.Filter
 }
 
 // New returns a server for a valid configuration; nil if it has no address.
@@ -70,7 +70,7 @@ func (s *Server) serve(ctx context.Context, l net.Listener) error {
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", s.guard(s.handler()))
 	server := &http.Server{
-		Handler: mux, ConnState: limitConnections(),
+		Handler:           mux,
 		ReadHeaderTimeout: readTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout, MaxHeaderBytes: maxHeader,
 		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug), // anybody can fail a handshake
 	}
@@ -78,6 +78,7 @@ func (s *Server) serve(ctx context.Context, l net.Listener) error {
 	server.SetKeepAlivesEnabled(false)
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()
+	l = quota.Listener(l, maxConnections, maxConnectionsEach)
 	err := server.Serve(tls.NewListener(l, &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: s.tlsConfig}))
 	if !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("serve metrics: %w", err)
@@ -129,31 +130,12 @@ func (s *Server) guard(next http.Handler) http.HandlerFunc {
 	}
 }
 
-// warn logs why a file cannot be used, at most once a minute: any request reads it.
+// warn logs why a file cannot be used, but not each time: any request reads it.
 func (s *Server) warn(err error) {
-	if minute := time.Now().Unix() / 60; err != nil && s.warned.Swap(minute) != minute {
-		s.log.Warn("scrapes are refused", "err", err)
+	if err == nil {
+		return
 	}
-}
-
-// limitConnections returns an http.Server.ConnState that closes those beyond the bounds.
-func limitConnections() func(net.Conn, http.ConnState) {
-	var mu sync.Mutex
-	open, releases := quota.New(maxConnections, maxConnectionsEach), make(map[net.Conn]func())
-	return func(conn net.Conn, state http.ConnState) {
-		mu.Lock()
-		defer mu.Unlock()
-		if release := releases[conn]; release != nil && state == http.StateClosed {
-			release()
-			delete(releases, conn)
-		}
-		if state != http.StateNew {
-			return
-		}
-		if release, ok := open.Take(quota.Source(conn)); ok {
-			releases[conn] = release
-		} else {
-			_ = conn.Close()
-		}
+	if _, due := s.warned.Pass(err.Error()); due {
+		s.log.Warn("scrapes are refused", "err", err)
 	}
 }

@@ -145,39 +145,6 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// caller is a connection from an address.
-type caller struct {
-	net.Conn
-	from   byte
-	closed bool
-}
-
-func (c *caller) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IP{192, 0, 2, c.from}} }
-
-func (c *caller) Close() error {
-	c.closed = true
-	return nil
-}
-
-func TestOneAddressCannotTakeAllConnections(t *testing.T) {
-	changed := limitConnections()
-	connect := func(from byte) *caller {
-		c := &caller{from: from}
-		changed(c, http.StateNew)
-		return c
-	}
-	var last *caller
-	for range maxConnectionsEach {
-		last = connect(1)
-	}
-	if last.closed || !connect(1).closed || connect(2).closed {
-		t.Error("want only the connection beyond the bound of its address closed")
-	}
-	if changed(last, http.StateClosed); connect(1).closed {
-		t.Error("a connection that ended still counts")
-	}
-}
-
 func TestSeriesOfTasks(t *testing.T) {
 	tasks := []*statspb.TaskStats{{
 		TaskId: "t", ServiceName: "web", Slot: 2, NodeName: "w1", LimitNanoCpus: 5e8, LimitMemoryBytes: 12,

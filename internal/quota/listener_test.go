@@ -1,4 +1,4 @@
-package dashboard
+package quota_test
 
 import (
 	"net"
@@ -23,7 +23,7 @@ func (l *backlog) Accept() (net.Conn, error) {
 
 func TestConnectionsAreLimitedForEachAddress(t *testing.T) {
 	callers := &backlog{left: 2}
-	l := limitedListener{callers, quota.New(10, 1)}
+	l := quota.Listener(callers, 10, 1)
 	first, _ := l.Accept()
 	if _, err := l.Accept(); err == nil {
 		t.Error("a second connection is accepted")

@@ -1,18 +1,16 @@
-package dashboard
+package quota
 
-import (
-	"net"
+import "net"
 
-	"github.com/muster/muster/internal/quota"
-)
+// Listener returns a listener that closes the connections of l beyond so many open ones
+// in all, and from each address.
+func Listener(l net.Listener, total, each int) net.Listener {
+	return limitedListener{l, New(total, each)}
+}
 
-// So many connections may be open in all, and from one address.
-const maxConnections, maxConnectionsEach = 1024, 64
-
-// limitedListener closes connections beyond a quota, so that no stranger takes them all.
 type limitedListener struct {
 	net.Listener
-	open *quota.Quota
+	open *Quota
 }
 
 // Accept implements net.Listener.
@@ -22,7 +20,7 @@ func (l limitedListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		if release, ok := l.open.Take(quota.Source(conn)); ok {
+		if release, ok := l.open.Take(Source(conn)); ok {
 			return &countedConn{conn, release}, nil
 		}
 		_ = conn.Close()

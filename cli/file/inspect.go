@@ -51,9 +51,7 @@ func (g group) inspector() noun.Inspect[controlpb.FileServiceClient, *controlpb.
 
 // pretty writes a secret, or a config with what is in it, for people.
 func pretty(w io.Writer, r *controlpb.GetFileResponse, now time.Time) {
-	line := func(key string, value any) {
-		fmt.Fprintf(w, "%-20s%s\n", key+":", command.Printable(fmt.Sprint(value)))
-	}
+	line := render.Fields(w)
 	f := r.GetFile().GetFile()
 	line("ID", f.GetId())
 	line("Name", f.GetSpec().GetName())

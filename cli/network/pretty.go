@@ -18,11 +18,7 @@ import (
 
 // pretty writes a network and who is in it for people.
 func pretty(w io.Writer, v view, now time.Time) {
-	line := func(key string, value any) {
-		if text := fmt.Sprint(value); text != "" {
-			fmt.Fprintf(w, "%-20s%s\n", command.Printable(key)+":", command.Printable(text))
-		}
-	}
+	line := render.Fields(w)
 	n := docker.NetworkOf(v.GetNetwork())
 	line("ID", n.ID)
 	line("Name", n.Name)

@@ -40,11 +40,7 @@ func manages(line func(key string, value any), m *swarm.ManagerStatus) {
 // pretty writes a node for people.
 func pretty(w io.Writer, v *controlpb.NodeView, now time.Time) {
 	n := docker.NodeOf(v)
-	line := func(key string, value any) {
-		if text := fmt.Sprint(value); text != "" {
-			fmt.Fprintf(w, "%-20s%s\n", key+":", command.Printable(text))
-		}
-	}
+	line := render.Fields(w)
 	labels := func(name string, m map[string]string) {
 		if len(m) == 0 {
 			return

@@ -96,11 +96,7 @@ func written(ctx context.Context, env *command.Env, t *clusterpb.Task) (*int64, 
 }
 
 func pretty(w io.Writer, t inspected, now time.Time) {
-	line := func(key, value string) {
-		if value != "" {
-			fmt.Fprintf(w, "%-20s%s\n", key+":", command.Printable(value))
-		}
-	}
+	line := render.Fields(w)
 	line("ID", t.GetId())
 	line("Name", t.shape.Name)
 	line("Node", t.node)

@@ -47,11 +47,7 @@ func inspector(env *command.Env) noun.Inspect[controlpb.VolumeServiceClient, *co
 }
 
 func pretty(w io.Writer, v *controlpb.VolumeView, now time.Time) {
-	line := func(key, value string) {
-		if value != "" {
-			fmt.Fprintf(w, "%-20s%s\n", key+":", command.Printable(value))
-		}
-	}
+	line := render.Fields(w)
 	s := v.GetVolume().GetSpec()
 	line("Name", s.GetName())
 	line("Labels", strings.Join(render.Pairs(s.GetLabels()), " "))

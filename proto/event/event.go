@@ -40,12 +40,28 @@ const (
 	Drop = "drop"
 )
 
+// Actions of users inside a task, which its node reports. The names are Docker's where it has one.
+const (
+	ArchivePath  = "archive-path"
+	Attach       = "attach"
+	Debug        = "debug"
+	Detach       = "detach"
+	ExecDetach   = "exec_detach"
+	ExecDie      = "exec_die"
+	ExecStart    = "exec_start"
+	ExtractToDir = "extract-to-dir"
+	Kill         = "kill"
+	Pause        = "pause"
+	PortForward  = "port-forward"
+	Top          = "top"
+	Unpause      = "unpause"
+)
+
 // Reportable reports whether a node may note an action. None of these is derived from a
 // change of a task, so a node cannot make up what looks like the managers' word.
 func Reportable(action string) bool {
 	switch verb, _, _ := strings.Cut(action, ":"); verb {
-	case "archive-path", "attach", "debug", "detach", "exec_detach", "exec_die", "exec_start", "extract-to-dir",
-		"kill", "pause", "port-forward", "top", "unpause":
+	case ArchivePath, Attach, Debug, Detach, ExecDetach, ExecDie, ExecStart, ExtractToDir, Kill, Pause, PortForward, Top, Unpause:
 		return true
 	}
 	return false

@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/internal/archive"
 	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/event"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
@@ -59,7 +60,7 @@ func (s *Server) ReadArchive(r *insidepb.ReadArchiveRequest, stream insidepb.Ins
 	}
 	ctx := stream.Context()
 	return s.withRoot(ctx, r.GetContainerId(), r.GetPath(), func(c container, root archive.Root) error {
-		s.record(ctx, c, "archive-path", "path", r.GetPath())
+		s.record(ctx, c, event.ArchivePath, "path", r.GetPath())
 		return chunk.Send(func(data []byte) error { return stream.Send(&insidepb.ReadArchiveResponse{Data: data}) },
 			func(w io.Writer) error { return root.Pack(w, r.GetPath(), r.GetName(), r.GetFollow()) })
 	})
@@ -76,7 +77,7 @@ func (s *Server) WriteArchive(stream insidepb.InsideService_WriteArchiveServer) 
 	}
 	ctx := stream.Context()
 	err = s.withRoot(ctx, r.GetContainerId(), r.GetPath(), func(c container, root archive.Root) error {
-		s.record(ctx, c, "extract-to-dir", "path", r.GetPath())
+		s.record(ctx, c, event.ExtractToDir, "path", r.GetPath())
 		return root.Unpack(ctx, chunk.Receive(stream.Recv), r.GetPath(), archive.UnpackOptions{KeepOwners: r.GetKeepOwners(), Confine: r.GetConfine()})
 	})
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/proto/call"
+	"github.com/muster/muster/proto/event"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/port"
@@ -55,7 +56,7 @@ func (s *Server) dial(ctx context.Context, id, number string) (executor.Conn, er
 		return nil, err
 	}
 	if s.forwards.add(call.From(ctx).String() + " " + id + " " + number) {
-		s.record(ctx, c, "port-forward", "port", number)
+		s.record(ctx, c, event.PortForward, "port", number)
 	}
 	ctx, cancel := context.WithTimeout(ctx, runtimeTimeout)
 	defer cancel()

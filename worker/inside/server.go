@@ -16,6 +16,7 @@ import (
 
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/event"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
@@ -153,7 +154,7 @@ func (s *Server) ListProcesses(ctx context.Context, r *insidepb.ListProcessesReq
 	}
 	ctx, cancel := context.WithTimeout(ctx, runtimeTimeout)
 	defer cancel()
-	s.record(ctx, c, "top")
+	s.record(ctx, c, event.Top)
 	list, err := s.Runtime.Processes(ctx, c.id)
 	return list, explainTimeout(err)
 }
@@ -170,7 +171,7 @@ func (s *Server) KillContainer(ctx context.Context, r *insidepb.KillContainerReq
 	}
 	ctx, cancel := context.WithTimeout(ctx, runtimeTimeout)
 	defer cancel()
-	s.record(ctx, c, "kill", "signal", strconv.Itoa(int(sig)))
+	s.record(ctx, c, event.Kill, "signal", strconv.Itoa(int(sig)))
 	return &insidepb.KillContainerResponse{}, explainTimeout(s.Runtime.Kill(ctx, c.id, sig))
 }
 
@@ -183,9 +184,9 @@ func (s *Server) PauseTask(ctx context.Context, r *insidepb.PauseTaskRequest) (*
 	if err := task.SetPaused(ctx, c, r.GetPaused()); err != nil {
 		return nil, err
 	}
-	action := "unpause"
+	action := event.Unpause
 	if r.GetPaused() {
-		action = "pause"
+		action = event.Pause
 	}
 	s.Record(ctx, r.GetTaskId(), action, nil)
 	return &insidepb.PauseTaskResponse{}, nil

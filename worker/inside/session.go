@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/event"
 	"github.com/muster/muster/proto/id"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	"github.com/muster/muster/proto/spec"
@@ -103,20 +104,20 @@ func (s *session) recordStart(ctx context.Context) {
 	}
 	switch {
 	case s.attaches():
-		s.server.record(ctx, s.in, "attach")
+		s.server.record(ctx, s.in, event.Attach)
 	case s.start.GetDebug() != nil:
-		s.server.record(ctx, s.in, "debug", append(attributes, "debugImage", s.start.GetDebug().GetImage().GetReference())...)
+		s.server.record(ctx, s.in, event.Debug, append(attributes, "debugImage", s.start.GetDebug().GetImage().GetReference())...)
 	default:
-		s.server.record(ctx, s.in, "exec_start: "+cmd.GetArgs()[0], attributes...)
+		s.server.record(ctx, s.in, event.ExecStart+": "+cmd.GetArgs()[0], attributes...)
 	}
 }
 
 func (s *session) wait(ctx context.Context) error {
 	code, err := s.process.Wait(ctx, &s.out)
 	if s.attaches() {
-		s.server.record(ctx, s.in, "detach")
+		s.server.record(ctx, s.in, event.Detach)
 	} else if err == nil {
-		s.server.record(ctx, s.in, "exec_die", "execID", s.id, "exitCode", strconv.Itoa(int(code)))
+		s.server.record(ctx, s.in, event.ExecDie, "execID", s.id, event.ExitCode, strconv.Itoa(int(code)))
 	}
 	if err == nil && !s.start.GetExec().GetDetached() {
 		s.out.exit(&insidepb.Exit{Code: code})
@@ -144,7 +145,7 @@ func (s *session) converse(stream insidepb.InsideService_OpenSessionServer, ende
 	if err != nil || s.attaches() {
 		s.hangUp()
 	} else {
-		s.server.record(stream.Context(), s.in, "exec_detach", "execID", s.id)
+		s.server.record(stream.Context(), s.in, event.ExecDetach, "execID", s.id)
 	}
 	return err
 }
@@ -190,7 +191,7 @@ func (s *Server) SignalSession(ctx context.Context, r *insidepb.SignalSessionReq
 		return nil, err
 	}
 	if one.attaches() {
-		s.record(ctx, one.in, "kill", "signal", strconv.Itoa(int(sig)))
+		s.record(ctx, one.in, event.Kill, "signal", strconv.Itoa(int(sig)))
 	}
 	return &insidepb.SignalSessionResponse{}, one.process.Signal(ctx, sig)
 }

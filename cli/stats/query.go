@@ -1,7 +1,6 @@
 package stats
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -29,7 +28,7 @@ type query struct {
 	// taskHosts are the ids of the nodes that have the tasks of taskIDs, and serviceHosts
 	// of those that run tasks of serviceIDs.
 	taskHosts, serviceHosts []string
-	// These are those of a ListStatsRequest.
+	// These are passed on in each ListStatsRequest.
 	ended        bool
 	window, step time.Duration
 }
@@ -125,8 +124,6 @@ func (q *query) ask(ctx context.Context) (a answer) {
 	}
 	gather(whole, nil, nil)
 	gather(partly, q.serviceIDs, q.taskIDs)
-	slices.SortStableFunc(a.tasks, func(x, y *statspb.TaskStats) int {
-		return cmp.Or(cmp.Compare(x.GetServiceName(), y.GetServiceName()), cmp.Compare(x.GetSlot(), y.GetSlot()))
-	})
+	slices.SortStableFunc(a.tasks, usage.Compare)
 	return a
 }

@@ -71,7 +71,7 @@ func historyRows(tasks []*statspb.TaskStats, noTrunc bool) (rows []render.Row) {
 func taskRow(t *statspb.TaskStats, s *statspb.Sample, rate usage.Rate, noTrunc bool) render.Row {
 	id, memory, limit := render.ID(t.GetTaskId(), noTrunc), int64(s.GetMemoryBytes()), usage.MemoryLimit(t)
 	return render.Row{
-		"ID": id, "Container": id, "Name": t.GetServiceName() + "." + usage.Slot(t), "Service": t.GetServiceName(), "Node": t.GetNodeName(),
+		"ID": id, "Container": id, "Name": usage.Name(t), "Service": t.GetServiceName(), "Node": t.GetNodeName(),
 		"CPUPerc": percent(rate.Cores), "Throttled": percent(rate.Throttled),
 		"MemUsage": render.Memory(memory) + " / " + render.Memory(limit), "MemPerc": percent(float64(memory) / float64(max(limit, 1))),
 		"PIDs": s.GetPids(), "OOMKills": s.GetOomKills(),

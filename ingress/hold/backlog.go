@@ -74,7 +74,7 @@ func (b *backlog) release(now time.Time) {
 	}
 }
 
-// wake offers tell the services that managers should hear of now. If it declines, they
+// wake calls tell with the services that managers should hear of. If it declines, they
 // are offered again the next time.
 func (b *backlog) wake(tell func(serviceIDs []string) bool, now time.Time) {
 	var due []string

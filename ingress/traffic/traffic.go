@@ -108,7 +108,7 @@ func addOpen(found map[netip.Addr]Traffic, addrs []netip.Addr) error {
 	return c.Each(conntrack.Filter{Servers: addrs}, func(f *conntrack.Flow) {
 		switch task := f.Server.Addr(); {
 		case own[f.Client] && f.Called == f.Server: // a health check
-		case f.Client == task: // which may last as long as the task does
+		case f.Client == task: // a task's connection to itself is no load
 		case f.IsOpen() && f.TCPState >= conntrack.TCPEstablished: // a forged SYN is no load
 			found[task] = Traffic{Connections: found[task].Connections + 1}
 		case f.Protocol != unix.IPPROTO_TCP: // open until conntrack forgets it

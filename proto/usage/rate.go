@@ -73,3 +73,11 @@ func MemoryLimit(t *statspb.TaskStats) int64 {
 func Slot(t *statspb.TaskStats) string {
 	return pod.Slot(&clusterpb.Task{Slot: t.GetSlot(), SlotNodeId: t.GetSlotNodeId()})
 }
+
+// Name is SERVICE.SLOT.
+func Name(t *statspb.TaskStats) string { return t.GetServiceName() + "." + Slot(t) }
+
+// Compare orders tasks by service and slot.
+func Compare(a, b *statspb.TaskStats) int {
+	return cmp.Or(cmp.Compare(a.GetServiceName(), b.GetServiceName()), cmp.Compare(a.GetSlot(), b.GetSlot()))
+}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 
 	"github.com/containerd/errdefs"
@@ -109,7 +108,7 @@ func (s Server) measureLogs(ctx context.Context) (items []*systempb.Item, err er
 		return nil, err
 	}
 	for _, container := range containers {
-		size, err := usage(ctx, filepath.Join(tasklog.Dir(s.StateDir), container))
+		size, err := usage(ctx, tasklog.TaskDir(s.StateDir, container))
 		if err != nil {
 			return nil, err
 		}

@@ -76,10 +76,17 @@ type NotExecuted struct {
 
 func (e *NotExecuted) Error() string { return e.Reason }
 
+// Shells and inits exit with these when a program cannot be executed or is not found
+// (POSIX, "Exit Status for Commands").
+const (
+	ExitNotExecutable = 126
+	ExitNotFound      = 127
+)
+
 // Code is the exit status that a shell gives such a command.
 func (e *NotExecuted) Code() int32 {
 	if e.Missing {
-		return 127
+		return ExitNotFound
 	}
-	return 126
+	return ExitNotExecutable
 }

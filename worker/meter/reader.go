@@ -27,7 +27,7 @@ func (r *reader) required(path string) string {
 	return text
 }
 
-// optional is required for a file that is empty if it does not exist.
+// optional reads a file; one that does not exist is empty.
 func (r *reader) optional(path string) string {
 	var one reader
 	text := one.required(path)

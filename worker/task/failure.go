@@ -12,13 +12,6 @@ import (
 	"github.com/muster/muster/worker/executor"
 )
 
-// Shells and inits exit with these when a program cannot be executed or is not found
-// (POSIX, "Exit Status for Commands").
-const (
-	exitNotExecutable = 126
-	exitNotFound      = 127
-)
-
 // failureOf returns the kind of the cause that ended a task. Managers get only the
 // text of the cause, so it is classified here, where it still has its type.
 func failureOf(cause error) clusterpb.TaskStatus_Failure {
@@ -33,7 +26,7 @@ func failureOf(cause error) clusterpb.TaskStatus_Failure {
 		return part.kind
 	case errors.As(cause, &sick): // its text is the task's own output
 	case errors.As(cause, &exit):
-		if exit.Reason != "" || exit.Code == exitNotExecutable || exit.Code == exitNotFound {
+		if exit.Reason != "" || exit.Code == executor.ExitNotExecutable || exit.Code == executor.ExitNotFound {
 			return clusterpb.TaskStatus_FAILURE_COMMAND
 		}
 	case errors.Is(cause, executor.ErrCommand):

@@ -48,9 +48,7 @@ func loadStats(ctx context.Context, r *Request, s *Subject) (any, error) {
 	tasks, warnings := usage.Gather(ctx, statspb.NewStatsServiceClient(r.Conn), hosts, &statspb.ListStatsRequest{
 		ServiceIds: s.serviceIDs, TaskIds: s.taskIDs, Ended: true, Window: durationpb.New(window), Step: durationpb.New(window / chartSteps),
 	})
-	slices.SortStableFunc(tasks, func(a, b *statspb.TaskStats) int {
-		return cmp.Or(cmp.Compare(a.GetServiceName(), b.GetServiceName()), cmp.Compare(a.GetSlot(), b.GetSlot()))
-	})
+	slices.SortStableFunc(tasks, usage.Compare)
 	var rows []usageRow
 	for _, t := range tasks {
 		if !t.GetEnded() {
@@ -64,7 +62,7 @@ func loadStats(ctx context.Context, r *Request, s *Subject) (any, error) {
 func (s *Subject) usageRow(t *statspb.TaskStats) usageRow {
 	latest := usage.Latest(t)
 	row := usageRow{
-		Task: link{Text: t.GetServiceName() + "." + usage.Slot(t), Path: "/tasks/" + t.GetTaskId() + "/stats"}, Node: s.nodeLink(t.GetNodeId()),
+		Task: link{Text: usage.Name(t), Path: "/tasks/" + t.GetTaskId() + "/stats"}, Node: s.nodeLink(t.GetNodeId()),
 		Memory: render.Memory(int64(latest.GetMemoryBytes())) + " / " + render.Memory(usage.MemoryLimit(t)), Latest: latest,
 	}
 	if samples := t.GetSamples(); len(samples) > 1 {

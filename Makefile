@@ -168,7 +168,7 @@ cover: ## Report the coverage of the unit tests.
 
 .PHONY: bench
 bench: setup-tests build ## Measure the figures that the README and docs/performance.md quote.
-	go test -run '^$$' -bench . -benchtime 1x -p 1 -timeout 60m ./integration/bench/... ./cli/daemon/metrics ./ingress/... ./manager ./manager/scheduler
+	go test -run '^$$' -bench . -benchtime 1x -p 1 -timeout 60m ./integration/bench/... ./cli/daemon/metrics ./ingress/... ./manager ./manager/api/events ./manager/scheduler
 
 .PHONY: demo
 demo: setup build ## Start three nodes and a service on this machine, lose a node, watch it heal.

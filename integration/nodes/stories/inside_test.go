@@ -55,6 +55,10 @@ func TestInside(t *testing.T) {
 		s.run(t, `muster exec -d -u late web sleep 1001; until muster top web | grep -q "sleep 1001"; do :; done; muster top web`, `\nroot +1 +0 .*httpd -f -p 80\n(?s:.*)\nlate +\d+ +0 .* sleep 1001\n`)
 		s.run(t, `muster exec web sh -c 'sleep 1002 & echo left behind'`, `^left behind\n$`)
 	})
+	t.Run("over tcp", func(t *testing.T) {
+		s.run(t, fmt.Sprintf(`export MUSTER_HOST=tcp://%s MUSTER_IDENTITY=%s/identity
+			echo from afar >f; muster cp f web:/afar; muster exec web cat /afar`, f.Nodes[0].Addr, s.user.StateDir()), `^from afar\n$`)
+	})
 	t.Run("names in a user namespace", func(t *testing.T) {
 		s.run(t, `muster exec mapped nslookup -type=a mapped.`, `Name:\s+mapped\s+Address`)
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"io/fs"
 	"math"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/configtree"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/docker"
 	"github.com/muster/muster/proto/file"
@@ -77,7 +79,22 @@ func pretty(w io.Writer, r *controlpb.GetFileResponse, now time.Time) {
 	for _, u := range r.GetFile().GetUsers() {
 		line(" "+u.GetName(), fmt.Sprintf("revision %d, tasks: %d", u.GetRevision(), u.GetTasks()))
 	}
-	if f.GetSpec().GetKind() == file.Config {
+	if f.GetSpec().GetTree() {
+		listTree(w, r.GetContent())
+	} else if f.GetSpec().GetKind() == file.Config {
 		fmt.Fprintf(w, "Data:\n%s\n", text.Clean(string(r.GetContent()), math.MaxInt))
+	}
+}
+
+// listTree names the files and links of a config tree.
+func listTree(w io.Writer, archive []byte) {
+	fmt.Fprintln(w, "Tree:")
+	entries, _ := configtree.Parse(archive) // the managers store no other
+	for _, e := range entries {
+		if e.Type == fs.ModeSymlink {
+			fmt.Fprintf(w, " %s\n", command.Printable(e.Path+" -> "+string(e.Content)))
+		} else if e.Type.IsRegular() {
+			fmt.Fprintf(w, " %s (%s)\n", command.Printable(e.Path), render.Size(int64(len(e.Content))))
+		}
 	}
 }

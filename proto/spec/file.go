@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/configtree"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/template"
@@ -51,12 +52,18 @@ func ValidateFile(f *clusterpb.FileSpec, content []byte) error {
 		return err
 	}
 	switch most := file.MaxSize(f.GetKind()); {
+	case f.GetTree() && (f.GetKind() != file.Config || f.GetTemplate()):
+		return invalid("%s is a tree: only a config without templates can be one", file.Name(f))
 	case f.GetDriver() != "":
 		return validateDriver(f, content)
 	case len(content) == 0:
 		return invalid("%s is empty: it needs a content", file.Name(f))
 	case len(content) > most:
 		return invalid("%s is too large: at most %d KiB are allowed", file.Name(f), most>>10)
+	case f.GetTree():
+		if _, err := configtree.Parse(content); err != nil {
+			return invalid("%s is a tree, which \"muster stack deploy\" makes from a bind mount: %v", file.Name(f), err)
+		}
 	}
 	if !f.GetTemplate() {
 		return nil

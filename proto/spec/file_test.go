@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/configtree"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/template"
@@ -117,5 +118,26 @@ func TestBadTemplates(t *testing.T) {
 	big := template.New(template.Values{}).With(map[string]template.Call{"secret": func(string) (string, error) { return strings.Repeat("x", 500<<10), nil }})
 	if _, err := big.Expand(strings.Repeat(`{{if eq (secret "x") "y"}}{{end}}`, 3)); err == nil || !strings.Contains(err.Error(), "more than") {
 		t.Errorf("what costs very much is done: %v", err)
+	}
+}
+
+func TestValidateTree(t *testing.T) {
+	tree, err := configtree.Pack(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct {
+		spec    *clusterpb.FileSpec
+		content []byte
+	}{
+		"valid":    {&clusterpb.FileSpec{Kind: file.Config}, tree},
+		"text":     {&clusterpb.FileSpec{Kind: file.Config}, []byte("listen 80;")},
+		"secret":   {&clusterpb.FileSpec{Kind: file.Secret}, tree},
+		"template": {&clusterpb.FileSpec{Kind: file.Config, Template: true}, tree},
+	} {
+		c.spec.Name, c.spec.Tree = name, true
+		if err := ValidateFile(c.spec, c.content); (err == nil) != (name == "valid") {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }

@@ -153,7 +153,7 @@ func (o *objects) resolveFiles(old *clusterpb.Service, next *raftpb.PutService) 
 func resolvedTo(f *clusterpb.File) *clusterpb.ResolvedFile {
 	return &clusterpb.ResolvedFile{
 		Kind: f.GetSpec().GetKind(), Name: f.GetSpec().GetName(), FileId: f.GetId(),
-		Revision: file.Present(f).GetNumber(), Template: f.GetSpec().GetTemplate(), Driver: f.GetSpec().GetDriver(),
+		Revision: file.Present(f).GetNumber(), Template: f.GetSpec().GetTemplate(), Driver: f.GetSpec().GetDriver(), Tree: f.GetSpec().GetTree(),
 	}
 }
 

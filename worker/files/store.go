@@ -39,8 +39,8 @@ func New(dir string, fetch Fetch) *Store { return &Store{dir: dir, fetch: fetch}
 
 // In the tmpfs there is a directory for contents, by revision, and one for each
 // task. That has for its file number N a link N.content, and N itself: the same, or a
-// copy where the container is to see another owner, other rights, or templates
-// filled in.
+// copy where the container is to see another owner, other rights, templates
+// filled in, or a tree unpacked.
 func (s *Store) contents() string { return filepath.Join(s.dir, "contents") }
 
 func (s *Store) tasks() string { return filepath.Join(s.dir, "tasks") }
@@ -144,11 +144,12 @@ func write(path string, content []byte, ref *clusterpb.FileReference) error {
 
 // Make makes the files of a task as its container is to see them, and returns how
 // they are bound into it, where nobody can write to them. Fetch was called before,
-// and the templates of t's own spec are filled in.
-func (s *Store) Make(t *clusterpb.Task, node template.Node) (mounts []specs.Mount, err error) {
+// and the templates of t's own spec are filled in. others are the container's other
+// mounts, which may be inside a config tree.
+func (s *Store) Make(t *clusterpb.Task, node template.Node, others []specs.Mount) (mounts []specs.Mount, err error) {
 	refs := pod.Main(t.GetSpec()).GetFiles()
 	for n, ref := range refs {
-		if err := s.make(t, node, n); err != nil {
+		if err := s.make(t, node, n, others); err != nil {
 			return nil, fmt.Errorf("make %s %s: %w", file.Word(ref.GetKind()), ref.GetName(), err)
 		}
 		mounts = append(mounts, specs.Mount{
@@ -160,9 +161,13 @@ func (s *Store) Make(t *clusterpb.Task, node template.Node) (mounts []specs.Moun
 	return mounts, nil
 }
 
-func (s *Store) make(t *clusterpb.Task, node template.Node, n int) error {
+func (s *Store) make(t *clusterpb.Task, node template.Node, n int, others []specs.Mount) error {
 	ref := pod.Main(t.GetSpec()).GetFiles()[n]
-	plain := !file.Resolved(t.GetFiles(), ref).GetTemplate()
+	resolved := file.Resolved(t.GetFiles(), ref)
+	if resolved.GetTree() {
+		return unpack(s.link(t.GetId(), n), s.at(t.GetId(), n), ref, others)
+	}
+	plain := !resolved.GetTemplate()
 	if plain && ref.GetUid() == 0 && ref.GetGid() == 0 && file.Mode(ref) == file.DefaultMode {
 		return link(s.link(t.GetId(), n), s.at(t.GetId(), n))
 	}

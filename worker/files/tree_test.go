@@ -1,0 +1,67 @@
+package files_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/opencontainers/runtime-spec/specs-go"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/configtree"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/template"
+	"github.com/muster/muster/worker/files"
+)
+
+func TestTree(t *testing.T) {
+	_, _, dir := open(t)
+	source, outside := t.TempDir(), t.TempDir()
+	if err := errors.Join(os.WriteFile(source+"/app.js", []byte("js"), 0o600), os.Symlink(outside, source+"/out")); err != nil {
+		t.Fatal(err)
+	}
+	s := files.New(dir, func(context.Context, *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
+		archive, err := configtree.Pack(source)
+		return &dispatchpb.FetchFileResponse{Content: archive}, err
+	})
+	task := having("t1", 1, &clusterpb.FileReference{Kind: file.Config, Name: "app", Uid: 33})
+	task.Files = []*clusterpb.ResolvedFile{{Kind: file.Config, Name: "app", FileId: "f4", Revision: 1, Tree: true}}
+	if err := s.Fetch(t.Context(), task); err != nil {
+		t.Fatal(err)
+	}
+
+	_, err := s.Make(task, template.Node{}, []specs.Mount{{Type: "tmpfs", Destination: "/app/out/planted"}})
+	if planted, _ := os.ReadDir(outside); len(planted) > 0 || err == nil || !strings.Contains(err.Error(), "/app/out/planted") {
+		t.Errorf("a mount point behind a link made %v: %v", planted, err)
+	}
+
+	for range 2 { // a daemon that was killed in between does it again
+		mounts, err := s.Make(task, template.Node{}, []specs.Mount{
+			{Type: "bind", Source: outside, Destination: "/app/lib/modules"},
+			{Type: "bind", Source: source + "/app.js", Destination: "/app/local.js"},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for name, want := range map[string]string{
+			".": "dr-xr-xr-x 33", "app.js": "-r--r--r-- 33", "out": "Lrwxrwxrwx 33", "lib/modules": "dr-xr-xr-x 0", "local.js": "-rw------- 0",
+		} {
+			info, err := os.Lstat(filepath.Join(mounts[0].Source, name))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := fmt.Sprint(info.Mode(), info.Sys().(*syscall.Stat_t).Uid); got != want {
+				t.Errorf("%s is %s, want %s", name, got, want)
+			}
+		}
+	}
+	if err := s.Release("t1"); err != nil {
+		t.Error(err)
+	}
+}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/credential"
 	"github.com/muster/muster/proto/image"
 )
@@ -81,6 +82,16 @@ func For(ctx context.Context, getenv func(string) string, name string, warn func
 		return "", err
 	}
 	return a.header(host)
+}
+
+// Add gives each container of a service the login [For] its image.
+func Add(ctx context.Context, getenv func(string) string, s *clusterpb.ServiceSpec, warn func(string)) (err error) {
+	for _, c := range s.GetTask().GetContainers() {
+		if c.RegistryAuth, err = For(ctx, getenv, c.GetImage(), warn); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // directory is where config.json is; "" for a user without a home.

@@ -95,13 +95,18 @@ type screen struct {
 	last []string
 }
 
-// fit returns the lines of a report that fit on a screen. What is above its
-// first row can no longer be redrawn, and the cursor takes the last one.
-func (s *screen) fit(r Report, columns, rows int) []string {
+// usableRows is how many lines fit on a screen. What is above its first row can no
+// longer be redrawn, and the cursor takes the last one.
+func usableRows(rows int) int {
 	if rows <= 0 {
 		rows = maxLines + 3
 	}
-	room := max(rows-1, 1)
+	return max(rows-1, 1)
+}
+
+// fit returns the lines of a report that fit on a screen.
+func (s *screen) fit(r Report, columns, rows int) []string {
+	room := usableRows(rows)
 	lines := s.lines(r, max(0, min(maxLines, room-2))) // beside the headline and the count of the rest
 	lines = lines[:min(len(lines), room)]
 	for i, line := range lines {
@@ -113,7 +118,11 @@ func (s *screen) fit(r Report, columns, rows int) []string {
 
 func (s *screen) draw(r Report) {
 	columns, rows := s.size()
-	lines := s.fit(r, columns, rows)
+	s.redraw(s.fit(r, columns, rows))
+}
+
+// redraw puts lines in the place of the last ones.
+func (s *screen) redraw(lines []string) {
 	var b strings.Builder
 	if n := len(s.last); n > 0 {
 		fmt.Fprintf(&b, "\x1b[%dA", n)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -42,9 +43,7 @@ func Follow(ctx context.Context, env *command.Env, svc *clusterpb.Service, opts 
 	if err != nil {
 		return err
 	}
-	return newFollower(env, clients{
-		services: controlpb.NewServiceServiceClient(conn), nodes: controlpb.NewNodeServiceClient(conn), logs: controlpb.NewLogServiceClient(conn),
-	}, svc, opts).run(ctx)
+	return newFollower(env, newClients(conn), svc, opts).run(ctx)
 }
 
 // clients ask the managers for what a wait shows.
@@ -52,6 +51,12 @@ type clients struct {
 	services controlpb.ServiceServiceClient
 	nodes    controlpb.NodeServiceClient
 	logs     controlpb.LogServiceClient
+}
+
+func newClients(conn grpc.ClientConnInterface) clients {
+	return clients{
+		services: controlpb.NewServiceServiceClient(conn), nodes: controlpb.NewNodeServiceClient(conn), logs: controlpb.NewLogServiceClient(conn),
+	}
 }
 
 func newFollower(env *command.Env, ask clients, svc *clusterpb.Service, opts Options) *follower {
@@ -91,13 +96,17 @@ type follower struct {
 // errTimeout is why a wait that took too long was given up.
 var errTimeout = errors.New("time is up")
 
-func (f *follower) run(ctx context.Context) error {
-	caller := ctx
-	if f.opts.Timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, f.opts.Timeout, errTimeout)
-		defer cancel()
+// withTimeout ends ctx with errTimeout after limit, unless that is 0.
+func withTimeout(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
+	if limit == 0 {
+		return context.WithCancel(ctx)
 	}
+	return context.WithTimeoutCause(ctx, limit, errTimeout)
+}
+
+func (f *follower) run(ctx context.Context) error {
+	ctx, cancel := withTimeout(ctx, f.opts.Timeout)
+	defer cancel()
 	f.bestAt = time.Now()
 	delays := backoff.NewExponentialBackOff()
 	delays.InitialInterval, delays.MaxInterval = 100*time.Millisecond, 2*time.Second
@@ -107,10 +116,10 @@ func (f *follower) run(ctx context.Context) error {
 		switch {
 		case err == nil:
 			return f.outcome(ctx)
-		case caller.Err() != nil:
-			return f.interrupted()
 		case errors.Is(context.Cause(ctx), errTimeout) || errors.Is(err, errTimeout):
 			return f.timedOut(ctx, err)
+		case ctx.Err() != nil:
+			return f.interrupted()
 		case errdefs.IsNotFound(err):
 			return fmt.Errorf("service %s was removed while waiting for it", f.name)
 		case !errdefs.IsUnavailable(err) && !errors.Is(err, errEnded):

@@ -19,7 +19,7 @@ import (
 )
 
 type createOptions struct {
-	waitOptions
+	progress.Wait
 	edits        *edit.Edits
 	name         string
 	image        string
@@ -51,7 +51,7 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 	flags.On(fs, &opts.keepVolumes, "keep-image-volumes", "", "mount a named volume for each replica wherever the image declares a volume")
 	flags.On(fs, &opts.noResolve, "no-resolve-image", "", "use the image as written, without looking up its digest")
 	flags.On(fs, &opts.registryAuth, "with-registry-auth", "", "pass the registry login of this client on to the nodes")
-	opts.addFlags(fs)
+	opts.AddFlags(fs)
 	opts.edits = edit.ForCreate(fs, env.LookupEnv)
 	command.CompleteFlagFrom(env, cmd, "network", command.NetworkNames)
 	command.CompleteFlagFrom(env, cmd, "secret", command.FileNames(file.Secret))
@@ -82,7 +82,7 @@ func runCreate(ctx context.Context, env *command.Env, opts createOptions) error 
 	}
 	warn(env, response.GetWarnings())
 	fmt.Fprintln(env.Out, response.GetService().GetId())
-	return opts.wait(ctx, env, response.GetService(), progress.Goal{})
+	return wait(ctx, env, opts.Wait, response.GetService(), progress.Goal{})
 }
 
 // newSpec makes and checks the spec, before any call.
@@ -107,21 +107,11 @@ func newSpec(ctx context.Context, env *command.Env, opts createOptions) (*cluste
 		return nil, err
 	}
 	if opts.registryAuth {
-		if err := addLogins(ctx, env, s); err != nil {
+		if err := login.Add(ctx, env.Getenv, s, env.Warn); err != nil {
 			return nil, err
 		}
 	}
 	return s, nil
-}
-
-// addLogins gives each container the client's login for the registry of its image.
-func addLogins(ctx context.Context, env *command.Env, s *clusterpb.ServiceSpec) (err error) {
-	for _, c := range s.GetTask().GetContainers() {
-		if c.RegistryAuth, err = login.For(ctx, env.Getenv, c.GetImage(), env.Warn); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // resolveImages says which images to ask about: all when the user names one, as

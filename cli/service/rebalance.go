@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/progress"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/cli/task"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -30,7 +31,7 @@ const rebalanceExitHelp = `Exit status:
   130  interrupted; the rebalance goes on in the background`
 
 type rebalanceOptions struct {
-	waitOptions
+	progress.Wait
 	plan bool
 }
 
@@ -44,7 +45,7 @@ func newRebalanceCommand(env *command.Env) *cobra.Command {
 		Args: command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return runRebalance(cmd.Context(), env, args[0], opts) },
 	}
-	opts.addFlags(cmd.Flags())
+	opts.AddFlags(cmd.Flags())
 	flags.On(cmd.Flags(), &opts.plan, "plan", "", "show which tasks would move, and move none")
 	return cmd
 }
@@ -63,10 +64,10 @@ func runRebalance(ctx context.Context, env *command.Env, service string, opts re
 		return showMoves(ctx, env, controlpb.NewNodeServiceClient(conn), response.GetPlan())
 	}
 	fmt.Fprintln(env.Out, service)
-	if opts.detach {
+	if opts.Detach {
 		return nil
 	}
-	err = awaitRebalance(ctx, env, services, response.GetService(), opts.waitOptions)
+	err = awaitRebalance(ctx, env, services, response.GetService(), opts.Wait)
 	if err != nil && ctx.Err() != nil {
 		return &command.StatusError{Status: command.ExitInterrupted, Err: errors.New("interrupted: the rebalance goes on in the background")}
 	}
@@ -99,7 +100,7 @@ func showMoves(ctx context.Context, env *command.Env, nodes controlpb.NodeServic
 
 // awaitRebalance waits for the end, which comes without a timeout too: managers
 // give each move the service's progress deadline.
-func awaitRebalance(ctx context.Context, env *command.Env, services controlpb.ServiceServiceClient, svc *clusterpb.Service, opts waitOptions) (err error) {
+func awaitRebalance(ctx context.Context, env *command.Env, services controlpb.ServiceServiceClient, svc *clusterpb.Service, opts progress.Wait) (err error) {
 	name, began, told := svc.GetSpec().GetName(), time.Now(), ""
 	for {
 		r := svc.GetRebalance()
@@ -107,7 +108,7 @@ func awaitRebalance(ctx context.Context, env *command.Env, services controlpb.Se
 		if r.GetPlanned() == 0 {
 			moved = "no task has a better node"
 		}
-		if moved != told && !opts.quiet {
+		if moved != told && !opts.Quiet {
 			fmt.Fprintf(env.Err, "%s: %s\n", name, moved)
 			told = moved
 		}
@@ -116,8 +117,8 @@ func awaitRebalance(ctx context.Context, env *command.Env, services controlpb.Se
 			return fmt.Errorf("service %s: the rebalance stopped with %s: %s", name, moved, r.GetErr())
 		case !rollout.IsRebalancing(svc):
 			return nil
-		case opts.timeout > 0 && time.Since(began) >= opts.timeout:
-			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("service %s: %s in %s; the rebalance goes on in the background", name, moved, opts.timeout)}
+		case opts.Timeout > 0 && time.Since(began) >= opts.Timeout:
+			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("service %s: %s in %s; the rebalance goes on in the background", name, moved, opts.Timeout)}
 		}
 		select {
 		case <-ctx.Done():

@@ -18,7 +18,7 @@ import (
 )
 
 type rollbackOptions struct {
-	waitOptions
+	progress.Wait
 	service   string
 	to        uint64
 	ifVersion uint64
@@ -38,7 +38,7 @@ func newRollbackCommand(env *command.Env) *cobra.Command {
 	}
 	flags.Var(cmd.Flags(), "to", "", "number of the spec in \"service history\" (default the last one that was rolled out whole)", flags.Int(1, math.MaxInt64),
 		func(n int64) { opts.to = uint64(n) })
-	opts.addFlags(cmd.Flags())
+	opts.AddFlags(cmd.Flags())
 	return cmd
 }
 
@@ -59,10 +59,10 @@ func runRollback(ctx context.Context, env *command.Env, opts rollbackOptions) er
 		return err
 	}
 	fmt.Fprintln(env.Out, opts.service)
-	if !opts.quiet {
+	if !opts.Quiet {
 		fmt.Fprintf(env.Err, "%s: back to %s: %s\n", opts.service, target(response.GetTo()), changed(before, response.GetService()))
 	}
-	return opts.wait(ctx, env, response.GetService(), progress.Goal{Before: before, Rollback: true})
+	return wait(ctx, env, opts.Wait, response.GetService(), progress.Goal{Before: before, Rollback: true})
 }
 
 func target(number uint64) string {

@@ -13,7 +13,7 @@ import (
 )
 
 type rolloutOptions struct {
-	waitOptions
+	progress.Wait
 	service string
 	action  controlpb.ControlRolloutRequest_Action
 }
@@ -34,37 +34,37 @@ Exit status:
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts.service, opts.action = args[0], controlpb.ControlRolloutRequest_ACTION_PAUSE_TO_ZERO
 			if !toZero {
-				if opts.waitOptions != (waitOptions{}) {
+				if opts.Wait != (progress.Wait{}) {
 					return command.Misusef("--detach, --quiet and --timeout need --to-zero: pausing a rollout waits for nothing")
 				}
-				opts.action, opts.detach = controlpb.ControlRolloutRequest_ACTION_PAUSE, true
+				opts.action, opts.Detach = controlpb.ControlRolloutRequest_ACTION_PAUSE, true
 			}
 			return runRollout(cmd.Context(), env, opts)
 		},
 	}
 	flags.On(cmd.Flags(), &toZero, "to-zero", "", `stop all tasks, and the schedule of a job, until "service resume"; the number of replicas is kept`)
-	opts.addFlags(cmd.Flags())
+	opts.AddFlags(cmd.Flags())
 	return cmd
 }
 
 func newResumeCommand(env *command.Env) *cobra.Command {
 	opts := rolloutOptions{action: controlpb.ControlRolloutRequest_ACTION_RESUME}
 	cmd := newRolloutCommand(env, &opts, "resume [OPTIONS] SERVICE", "Resume a service that is paused to zero, or its paused rollout")
-	opts.addFlags(cmd.Flags())
+	opts.AddFlags(cmd.Flags())
 	return cmd
 }
 
 func newPromoteCommand(env *command.Env) *cobra.Command {
 	opts := rolloutOptions{action: controlpb.ControlRolloutRequest_ACTION_PROMOTE}
 	cmd := newRolloutCommand(env, &opts, "promote [OPTIONS] SERVICE", "Let the canaries of a service take over")
-	opts.addFlags(cmd.Flags())
+	opts.AddFlags(cmd.Flags())
 	return cmd
 }
 
 func newRestartCommand(env *command.Env) *cobra.Command {
 	opts := rolloutOptions{action: controlpb.ControlRolloutRequest_ACTION_RESTART}
 	cmd := newRolloutCommand(env, &opts, "restart [OPTIONS] SERVICE", "Replace the tasks of a service, following its update settings")
-	opts.addFlags(cmd.Flags())
+	opts.AddFlags(cmd.Flags())
 	return cmd
 }
 
@@ -103,5 +103,5 @@ func runRollout(ctx context.Context, env *command.Env, opts rolloutOptions) erro
 		return err
 	}
 	fmt.Fprintln(env.Out, opts.service)
-	return opts.wait(ctx, env, response.GetService(), goal)
+	return wait(ctx, env, opts.Wait, response.GetService(), goal)
 }

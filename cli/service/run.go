@@ -12,7 +12,7 @@ import (
 )
 
 func newRunCommand(env *command.Env) *cobra.Command {
-	var opts waitOptions
+	var opts progress.Wait
 	cmd := &cobra.Command{
 		Use:   "run [OPTIONS] JOB [-- ARG...]",
 		Short: "Run a job now",
@@ -26,11 +26,11 @@ func newRunCommand(env *command.Env) *cobra.Command {
 			return runJob(cmd.Context(), env, &controlpb.RunServiceRequest{Service: args[0], Args: args[1:]}, opts)
 		},
 	}
-	opts.addFlags(cmd.Flags())
+	opts.AddFlags(cmd.Flags())
 	return cmd
 }
 
-func runJob(ctx context.Context, env *command.Env, request *controlpb.RunServiceRequest, opts waitOptions) error {
+func runJob(ctx context.Context, env *command.Env, request *controlpb.RunServiceRequest, opts progress.Wait) error {
 	conn, err := env.Control()
 	if err != nil {
 		return err
@@ -40,10 +40,10 @@ func runJob(ctx context.Context, env *command.Env, request *controlpb.RunService
 		return err
 	}
 	fmt.Fprintln(env.Out, response.GetRun())
-	if opts.detach {
+	if opts.Detach {
 		return nil
 	}
 	return progress.Follow(ctx, env, response.GetService(), progress.Options{
-		Goal: progress.Goal{Run: response.GetRun()}, Quiet: opts.quiet, Timeout: opts.timeout, ExitStatus: true,
+		Goal: progress.Goal{Run: response.GetRun()}, Quiet: opts.Quiet, Timeout: opts.Timeout, ExitStatus: true,
 	})
 }

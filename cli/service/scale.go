@@ -18,7 +18,7 @@ import (
 )
 
 type scaleOptions struct {
-	waitOptions
+	progress.Wait
 	targets []scaleTarget
 }
 
@@ -41,7 +41,7 @@ func newScaleCommand(env *command.Env) *cobra.Command {
 			return runScale(cmd.Context(), env, opts)
 		},
 	}
-	opts.addFlags(cmd.Flags())
+	opts.AddFlags(cmd.Flags())
 	return cmd
 }
 
@@ -65,7 +65,7 @@ func runScale(ctx context.Context, env *command.Env, opts scaleOptions) error {
 		return nil
 	})
 	return errors.Join(err, noun.ForEach(scaled, func(svc *clusterpb.Service) error {
-		return opts.wait(ctx, env, svc, progress.Goal{Before: svc})
+		return wait(ctx, env, opts.Wait, svc, progress.Goal{Before: svc})
 	}))
 }
 

@@ -2,13 +2,10 @@ package service
 
 import (
 	"context"
-	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/logs"
 	"github.com/muster/muster/cli/progress"
 	"github.com/muster/muster/cli/service/autoscale"
@@ -47,26 +44,14 @@ func New(env *command.Env) *cobra.Command {
 	)
 }
 
-// waitOptions say whether and how a command waits for the service.
-type waitOptions struct {
-	detach, quiet bool
-	timeout       time.Duration
-}
-
-func (o *waitOptions) addFlags(fs *pflag.FlagSet) {
-	flags.On(fs, &o.detach, "detach", "d", "return immediately, without waiting for the service to converge")
-	flags.On(fs, &o.quiet, "quiet", "q", "suppress progress output")
-	flags.Var(fs, "timeout", "", "wait at most this long; 0 waits as long as there is progress", flags.Limit, flags.Into(&o.timeout))
-}
-
 // wait follows svc unless the command is detached.
-func (o waitOptions) wait(ctx context.Context, env *command.Env, svc *clusterpb.Service, goal progress.Goal) error {
-	if o.detach {
+func wait(ctx context.Context, env *command.Env, o progress.Wait, svc *clusterpb.Service, goal progress.Goal) error {
+	if o.Detach {
 		return nil
 	}
 	goal.Version, goal.Rollout = svc.GetVersion(), svc.GetUpdate().GetVersion()
 	goal.Run = runToAwait(goal.Before, svc)
-	return progress.Follow(ctx, env, svc, progress.Options{Goal: goal, Quiet: o.quiet, Timeout: o.timeout})
+	return progress.Follow(ctx, env, svc, progress.Options{Goal: goal, Quiet: o.Quiet, Timeout: o.Timeout})
 }
 
 // runToAwait is the number of the run that a command waits for after it changed a

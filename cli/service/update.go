@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/login"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/progress"
 	"github.com/muster/muster/cli/service/edit"
@@ -21,7 +22,7 @@ import (
 )
 
 type updateOptions struct {
-	waitOptions
+	progress.Wait
 	edits        *edit.Edits
 	service      string
 	force        bool
@@ -57,7 +58,7 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 	flags.On(fs, &opts.keepVolumes, "keep-image-volumes", "", "mount a named volume for each replica wherever the image declares a volume")
 	flags.On(fs, &opts.noResolve, "no-resolve-image", "", "do not look up the image's digest")
 	flags.On(fs, &opts.registryAuth, "with-registry-auth", "", "pass the registry login of this client on to the nodes")
-	opts.addFlags(fs)
+	opts.AddFlags(fs)
 	opts.edits = edit.ForUpdate(fs, env.LookupEnv)
 	command.CompleteFlagFrom(env, cmd, "network-add", command.NetworkNames)
 	command.CompleteFlagFrom(env, cmd, "network-rm", command.NetworkNames)
@@ -75,7 +76,7 @@ func (o updateOptions) check() error {
 		return command.Misusef("--rollback takes the whole spec back and cannot be combined with other changes")
 	case o.rollback && o.plan:
 		return command.Misusef("--plan cannot be combined with --rollback; see \"muster service history\" for what a rollback goes to")
-	case o.plan && o.detach:
+	case o.plan && o.Detach:
 		return command.Misusef("--plan changes nothing to be detached from: leave out --detach")
 	}
 	return o.edits.Check()
@@ -86,7 +87,7 @@ func runUpdate(ctx context.Context, env *command.Env, opts updateOptions) error 
 		return err
 	}
 	if opts.rollback {
-		return runRollback(ctx, env, rollbackOptions{waitOptions: opts.waitOptions, service: opts.service, ifVersion: opts.ifVersion})
+		return runRollback(ctx, env, rollbackOptions{Wait: opts.Wait, service: opts.service, ifVersion: opts.ifVersion})
 	}
 	conn, err := env.Control()
 	if err != nil {
@@ -122,7 +123,7 @@ func runUpdate(ctx context.Context, env *command.Env, opts updateOptions) error 
 		return showPlan(ctx, env, before, response)
 	}
 	fmt.Fprintln(env.Out, opts.service)
-	return opts.wait(ctx, env, response.GetService(), progress.Goal{Before: before})
+	return wait(ctx, env, opts.Wait, response.GetService(), progress.Goal{Before: before})
 }
 
 // nameNetworks has networks that the user calls by their ids called by their names.
@@ -152,7 +153,7 @@ func updateRequest(ctx context.Context, env *command.Env, before *clusterpb.Serv
 		return nil, err
 	}
 	if opts.registryAuth {
-		if err := addLogins(ctx, env, s); err != nil {
+		if err := login.Add(ctx, env.Getenv, s, env.Warn); err != nil {
 			return nil, err
 		}
 	}

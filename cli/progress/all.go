@@ -1,0 +1,91 @@
+package progress
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/muster/muster/cli/command"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// maxFollowed is how many services are followed at a time. Each takes a stream, and
+// a connection between managers carries 1,000 for all clients.
+const maxFollowed = 200
+
+// errDependency is why a service is no longer waited for: it might never start.
+var errDependency = errors.New("a service that it depends on has failed")
+
+// Target is a service to wait for.
+type Target struct {
+	Service *clusterpb.Service
+	Goal    Goal
+}
+
+// FollowAll is [Follow] for several services at once. When one fails, it goes on
+// waiting for those that do not depend on it. The error tells of each that failed,
+// and has the lowest of their exit statuses; it is ctx's once ctx has ended.
+func FollowAll(ctx context.Context, env *command.Env, targets []Target, wait Wait) error {
+	ask, err := command.Client(env, newClients)()
+	if err != nil {
+		return err
+	}
+	waiting, cancel := withTimeout(ctx, wait.Timeout)
+	defer cancel()
+	b := newBoard(env, len(targets), wait.Quiet)
+	defer b.close()
+
+	errs, runs := make([]error, len(targets)), make([]func() error, len(targets))
+	dependents := make(map[string][]context.CancelCauseFunc)
+	for i, t := range targets {
+		own, giveUp := context.WithCancelCause(waiting)
+		defer giveUp(nil)
+		for _, d := range t.Service.GetSpec().GetDependsOn() {
+			dependents[d.GetService()] = append(dependents[d.GetService()], giveUp)
+		}
+		runs[i] = func() error { return b.follow(own, ask, i, t, wait) }
+	}
+	var group errgroup.Group
+	group.SetLimit(maxFollowed)
+	for i, run := range runs {
+		group.Go(func() error {
+			if errs[i] = run(); errs[i] != nil && waiting.Err() == nil {
+				for _, giveUp := range dependents[targets[i].Service.GetSpec().GetName()] {
+					giveUp(errDependency)
+				}
+			}
+			return errs[i]
+		})
+	}
+	if err := group.Wait(); err == nil || ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return together(errs)
+}
+
+// follow waits for target number i and shows it on the board.
+func (b *board) follow(ctx context.Context, ask clients, i int, t Target, wait Wait) error {
+	var outcome strings.Builder
+	f := newFollower(&command.Env{Err: &outcome}, ask, t.Service, Options{Goal: t.Goal, Quiet: wait.Quiet, Timeout: wait.Timeout})
+	if !wait.Quiet {
+		f.drawer = b.drawer(i, view{f.name, f.nodeName})
+	}
+	err := f.run(ctx)
+	fmt.Fprint(b, outcome.String())
+	if command.ExitStatus(err) == command.ExitInterrupted && errors.Is(context.Cause(ctx), errDependency) {
+		return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("service %s is not waited for: %w", f.name, errDependency)}
+	}
+	return err
+}
+
+// together joins errors, not all of them nil, under the lowest of their exit statuses.
+func together(errs []error) error {
+	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
+	slices.SortStableFunc(errs, func(a, b error) int { return command.ExitStatus(a) - command.ExitStatus(b) })
+	errs[0] = &command.StatusError{Status: command.ExitStatus(errs[0]), Err: errs[0]}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,97 @@
+package progress
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/render"
+)
+
+// board shows the progress of several services, each drawn by a goroutine of its own.
+type board struct {
+	mu     sync.Mutex
+	w      io.Writer
+	screen *screen // nil unless it is redrawn in place
+	panels []panel
+	below  strings.Builder // what was written while the screen was in use
+}
+
+// panel is what a board shows of one service.
+type panel struct {
+	headline string
+	pending  []string // lines of the slots that are not done
+	over     bool
+}
+
+func newBoard(env *command.Env, services int, quiet bool) *board {
+	b := &board{w: env.Err, panels: make([]panel, services)}
+	if env.Screen != nil && !quiet {
+		b.screen = &screen{w: env.Err, size: env.Screen}
+	}
+	return b
+}
+
+// Write shows text in one piece. On a screen it appears when the board is closed.
+func (b *board) Write(text []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.screen != nil {
+		return b.below.Write(text)
+	}
+	return b.w.Write(text)
+}
+
+func (b *board) close() { fmt.Fprint(b.w, b.below.String()) }
+
+type drawFunc func(Report)
+
+func (f drawFunc) draw(r Report) { f(r) }
+
+// drawer returns the drawer of service number i.
+func (b *board) drawer(i int, v view) drawer {
+	if b.screen == nil {
+		return &plain{view: v, w: b, slots: make(map[string]string)}
+	}
+	return drawFunc(func(r Report) {
+		p := panel{headline: v.headline(r), over: r.Verdict != Waiting}
+		for _, s := range r.Slots {
+			if !s.Done && len(p.pending) < maxLines {
+				p.pending = append(p.pending, v.slot(s))
+			}
+		}
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.panels[i] = p
+		columns, rows := b.screen.size()
+		lines := arrange(b.panels, usableRows(rows))
+		for n, line := range lines {
+			lines[n] = render.Ellipsis(line, columns)
+		}
+		b.screen.redraw(lines)
+	})
+}
+
+// arrange returns at most room lines. Headlines come before slots, and services that
+// are still waited for before the others.
+func arrange(panels []panel, room int) (lines []string) {
+	shown := slices.DeleteFunc(slices.Clone(panels), func(p panel) bool { return p.headline == "" })
+	total := len(shown)
+	if total > room {
+		room-- // for the count of the rest
+		shown = slices.DeleteFunc(shown, func(p panel) bool { return p.over })
+		shown = shown[:min(len(shown), room)]
+	}
+	spare := room - len(shown)
+	for _, p := range shown {
+		n := min(len(p.pending), spare)
+		lines, spare = append(append(lines, p.headline), p.pending[:n]...), spare-n
+	}
+	if hidden := total - len(shown); hidden > 0 {
+		lines = append(lines, fmt.Sprintf("(%d services not shown)", hidden))
+	}
+	return lines
+}

@@ -1,0 +1,25 @@
+package progress
+
+import (
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/muster/muster/cli/flags"
+)
+
+// Wait has the flags that say whether and how a command waits for services.
+type Wait struct {
+	// Detach does not wait at all.
+	Detach bool
+	// Quiet and Timeout are as in Options.
+	Quiet   bool
+	Timeout time.Duration
+}
+
+// AddFlags defines --detach, --quiet and --timeout.
+func (w *Wait) AddFlags(fs *pflag.FlagSet) {
+	flags.On(fs, &w.Detach, "detach", "d", "return immediately, without waiting for the service to converge")
+	flags.On(fs, &w.Quiet, "quiet", "q", "suppress progress output")
+	flags.Var(fs, "timeout", "", "wait at most this long; 0 waits as long as there is progress", flags.Limit, flags.Into(&w.Timeout))
+}

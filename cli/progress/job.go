@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/muster/muster/cli/render"
@@ -13,6 +14,7 @@ import (
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/schedule"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -56,7 +58,7 @@ func lookAtJob(goal Goal, v *controlpb.FollowServiceResponse, now time.Time) Rep
 func nextRun(svc *clusterpb.Service) (Verdict, string) {
 	next := svc.GetJob().GetNextAt()
 	switch {
-	case !job.IsScheduled(svc.GetSpec()):
+	case !job.IsScheduled(svc.GetSpec()), strings.TrimSpace(svc.GetSpec().GetJob().GetSchedule()) == schedule.Manual:
 		return Converged, "it has no schedule; \"muster service run\" runs it"
 	case next == nil:
 		return Waiting, ""

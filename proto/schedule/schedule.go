@@ -22,16 +22,19 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
+// Manual is the expression that never fires: its job runs only when a user asks.
+const Manual = "@manual"
+
 // Schedule is a parsed cron expression with its time zone.
 type Schedule struct {
-	// Either every or fields is set.
+	// Either every or fields is set, or neither for Manual.
 	every  time.Duration
 	fields *cron.SpecSchedule
 	zone   *time.Location
 }
 
 const (
-	forms = `use "MINUTE HOUR DAY MONTH WEEKDAY" as in crontab, @hourly, @daily, @weekly, @monthly, @yearly or "@every DURATION"`
+	forms = `use "MINUTE HOUR DAY MONTH WEEKDAY" as in crontab, @hourly, @daily, @weekly, @monthly, @yearly, @manual or "@every DURATION"`
 	// maxLength is enough to list every value of every field.
 	maxLength = 512
 	// allHours is the set of the hours 0 to 23.
@@ -55,6 +58,8 @@ func Parse(expression, zone string) (Schedule, error) {
 func parse(expression string) (Schedule, error) {
 	interval, isInterval := strings.CutPrefix(expression, "@every ")
 	switch {
+	case expression == Manual:
+		return Schedule{}, nil
 	case len(expression) > maxLength:
 		return Schedule{}, fmt.Errorf("use at most %d characters", maxLength)
 	case strings.Contains(expression, "TZ="):
@@ -111,6 +116,8 @@ func (s Schedule) Next(t time.Time) time.Time {
 	switch {
 	case s.every > 0:
 		return t.Truncate(s.every).Add(s.every)
+	case s.fields == nil:
+		return time.Time{}
 	case s.fields.Hour&allHours == allHours:
 		return s.fields.Next(t.In(s.zone))
 	}

@@ -82,7 +82,7 @@ var misuses = map[string]string{
 	"service create --isolation hyperv nginx":              `unknown flag: --isolation: it is Docker's for containers of Windows, and nodes run Linux; see`,
 	"service create --cpus 2 nginx":                        `unknown flag: --cpus: it is of "docker run", and services have --limit-cpu; see`,
 	"service create --log-driver gelf nginx":               `--log-driver "gelf": must be local, json-file, journald, syslog, fluentd, otlp or none`,
-	"service create --log-opt tags=a nginx":                `log option "tags": the driver local takes env, env-regex, labels, labels-regex, max-file, max-size, mode, tag`,
+	"service create --log-opt tags=a nginx":                `log option "tags": the driver local takes env, env-regex, labels, labels-regex, max-buffer-size, max-file, max-size, mode, tag`,
 	"service create --device fuse nginx":                   `--device "fuse": must be a device of the node as PATH`,
 	"service create --device vendor.com/gpu nginx":         `must be a device of the node as PATH`,
 	"service create --device-cgroup-rule x nginx":          `device cgroup rule "x": use TYPE MAJOR:MINOR PERMISSIONS`,

@@ -136,7 +136,7 @@ func (c *Config) whyUnknown(key string) string {
 		return "the log driver none keeps nothing"
 	}
 	switch key {
-	case "max-buffer-size", "fluentd-buffer-limit", "fluentd-max-retries", "cache-disabled", "cache-max-size", "cache-max-file":
+	case "fluentd-buffer-limit", "fluentd-max-retries", "cache-disabled", "cache-max-size", "cache-max-file":
 		return "lines wait in the task's log files until they are delivered; use max-size and max-file to limit those"
 	}
 	return "the driver " + c.Name + " takes " + strings.Join(slices.Sorted(maps.Keys(c.options())), ", ")

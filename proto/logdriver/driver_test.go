@@ -24,6 +24,7 @@ func driver(s string) *clusterpb.LogDriver {
 func TestAddresses(t *testing.T) {
 	for in, want := range map[string]Address{
 		"syslog":                                    {"unixgram", "/dev/log", false},
+		"syslog max-buffer-size=4m":                 {"unixgram", "/dev/log", false},
 		"syslog syslog-address=udp://logs":          {"udp", "logs:514", false},
 		"syslog syslog-address=tcp://[::1]:601":     {"tcp", "[::1]:601", false},
 		"syslog syslog-address=tcp+tls://logs":      {"tcp", "logs:6514", true},
@@ -46,7 +47,8 @@ func TestRefusals(t *testing.T) {
 		"local env-regex=(":                                  "missing closing )",
 		"local labels=a=b":                                   "names without values",
 		"json-file compress=yes":                             "true or false",
-		"syslog max-buffer-size=1m":                          "use max-size and max-file",
+		"syslog max-buffer-size=much":                        "use a size",
+		"syslog cache-max-size=1m":                           "use max-size and max-file",
 		"syslog syslog-address=logs:514":                     `"logs:514": use udp://`,
 		"syslog syslog-address=tcp://logs:65536":             "use udp://",
 		"syslog syslog-address=tcp://logs/path":              "use udp://",

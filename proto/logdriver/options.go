@@ -29,14 +29,15 @@ type option func(value string) error
 // options returns those of the driver, each of which sets its field of c.
 func (c *Config) options() map[string]option {
 	all := map[string]option{
-		"max-size":     into(&c.MaxSize, parseSize),
-		"max-file":     into(&c.MaxFiles, parseFiles),
-		TagOption:      func(string) error { return nil }, // only the whole spec tells whether it is valid
-		"labels":       into(&c.Labels.names, parseList),
-		"labels-regex": into(&c.Labels.pattern, regexp.Compile),
-		"env":          into(&c.Env.names, parseList),
-		"env-regex":    into(&c.Env.pattern, regexp.Compile),
-		"mode":         neverBlocks("non-blocking"),
+		"max-size":        into(&c.MaxSize, parseSize),
+		"max-file":        into(&c.MaxFiles, parseFiles),
+		TagOption:         func(string) error { return nil }, // only the whole spec tells whether it is valid
+		"labels":          into(&c.Labels.names, parseList),
+		"labels-regex":    into(&c.Labels.pattern, regexp.Compile),
+		"env":             into(&c.Env.names, parseList),
+		"env-regex":       into(&c.Env.pattern, regexp.Compile),
+		"max-buffer-size": checkBufferSize,
+		"mode":            neverBlocks("non-blocking"),
 	}
 	switch c.Name {
 	case None:
@@ -88,6 +89,15 @@ func neverBlocks(only string) option {
 		}
 		return nil
 	}
+}
+
+// checkBufferSize accepts Docker's bound on the lines that queue up in memory in mode
+// non-blocking. Any bound holds here, since they wait on disk.
+func checkBufferSize(s string) error {
+	if _, err := units.RAMInBytes(s); err != nil {
+		return errors.New("use a size such as 4m")
+	}
+	return nil
 }
 
 func parseSize(s string) (int64, error) {

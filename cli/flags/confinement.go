@@ -103,6 +103,20 @@ func parseSecurityOpt(s string) ([2]string, error) {
 	return [2]string{}, errorf("must be no-new-privileges, seccomp=FILE|unconfined|builtin, apparmor=PROFILE|unconfined, label=disable or systempaths=unconfined|confined")
 }
 
+// SetSecurityOpt sets what a value of [SecurityOpt] is about.
+func SetSecurityOpt(c *clusterpb.ContainerSpec, option [2]string) {
+	switch key, value := option[0], option[1]; key {
+	case "no-new-privileges":
+		c.NoNewPrivileges = value != ""
+	case "seccomp":
+		c.Seccomp = value
+	case "apparmor":
+		c.Apparmor = value
+	case "systempaths":
+		c.OpenPaths = value == spec.Unconfined
+	}
+}
+
 // readProfile reads a profile of system calls, which is JSON.
 func readProfile(path string) (string, error) {
 	raw, err := os.ReadFile(path)

@@ -7,7 +7,6 @@ import (
 	"github.com/muster/muster/cli/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/device"
-	"github.com/muster/muster/proto/spec"
 )
 
 // security defines what a container may do to its node.
@@ -21,7 +20,8 @@ func security(e *Edits) {
 		include(&container(s).CapDrop, v)
 	}))
 	e.toggle("privileged", "", "give the container all capabilities and devices: its root is the node's", func(s *Spec, on bool) { container(s).Privileged = on })
-	flags.Repeatable(one(e, "security-opt", "", "no-new-privileges, seccomp=FILE|unconfined|builtin, apparmor=PROFILE|unconfined, label=disable or systempaths=unconfined|confined", flags.SecurityOpt, setSecurity))
+	flags.Repeatable(one(e, "security-opt", "", "no-new-privileges, seccomp=FILE|unconfined|builtin, apparmor=PROFILE|unconfined, label=disable or systempaths=unconfined|confined", flags.SecurityOpt,
+		func(s *Spec, option [2]string) { flags.SetSecurityOpt(container(s), option) }))
 	const form = ": PATH[:PATH_IN_CONTAINER][:PERMISSIONS], which are some of r, w and m, or VENDOR/CLASS=NAME of CDI"
 	many(e, list{"device", "", "device of the node to have" + form, "add or replace a device" + form, "remove a device by its path on the node"}, flags.Device,
 		func(s *Spec, d *clusterpb.Device) {
@@ -33,21 +33,6 @@ func security(e *Edits) {
 		func(s *Spec, v string) { include(&container(s).DeviceRules, v) },
 		func(s *Spec, v string) { exclude(&container(s).DeviceRules, v) })
 	namespaces(e)
-}
-
-// setSecurity sets what a --security-opt is about.
-func setSecurity(s *Spec, option [2]string) {
-	c := container(s)
-	switch key, value := option[0], option[1]; key {
-	case "no-new-privileges":
-		c.NoNewPrivileges = value != ""
-	case "seccomp":
-		c.Seccomp = value
-	case "apparmor":
-		c.Apparmor = value
-	case "systempaths":
-		c.OpenPaths = value == spec.Unconfined
-	}
 }
 
 func removeDevice(s *Spec, path string) {

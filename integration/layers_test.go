@@ -107,6 +107,8 @@ const layers = `
 	cli/render < cli/eventstream < cli/task;
 	cli/logprint < cli/prune < cli/*;
 	PROTO < cli/login;
+	cli/command < cli/compose/model < cli/compose/keys;
+	cli/compose/keys, cli/flags < cli/compose < cli/*;
 	cli/render < cli/why < cli/*, cli/service;
 	cli/logprint < cli/logs < cli/service;
 	cli/logprint, cli/login < cli/* < cli;

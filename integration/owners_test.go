@@ -34,9 +34,10 @@ var owned = []struct {
 	{"RestartPolicy_CONDITION_", "manager/orchestrator/restart", map[string]string{
 		"proto/spec":       "says which of them is meant by none",
 		"cli/service/edit": "makes restart policies",
+		"cli/compose":      "makes restart policies",
 	}},
-	{".GetStopGracePeriod()", "proto/spec", nil},
-	{".GetDrainTimeout()", "proto/spec", nil},
+	{".GetStopGracePeriod()", "proto/spec", map[string]string{"cli/compose": "exports it only if it is set"}},
+	{".GetDrainTimeout()", "proto/spec", map[string]string{"cli/compose": "exports it only if it is set"}},
 	{"Port_PROTOCOL_", "proto/port", map[string]string{
 		"proto/spec":       "refuses a port without one",
 		"cli/flags":        "makes ports",

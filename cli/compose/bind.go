@@ -1,0 +1,80 @@
+package compose
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/muster/muster/cli/flags"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/configtree"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/stack"
+)
+
+const bindRemedy = "use a named volume for data, or --bind host to mount this path of each node"
+
+// isRelativeBind reports whether a mount is of a path beside the compose file.
+func isRelativeBind(mount value) bool {
+	source := mount.Get("source").Text()
+	return mount.Get("type").Text() == "bind" && source != "" && !filepath.IsAbs(source) && !strings.HasPrefix(source, "~")
+}
+
+// shipBind turns a relative bind into a config tree. The copies on the nodes are read-only,
+// so that nothing is written that would be lost; a bind that is plainly for data is refused.
+func shipBind(p *project, v value) *clusterpb.FileReference {
+	source, target, readOnly := v.Get("source").Text(), v.Get("target"), v.Get("read_only")
+	ref := &clusterpb.FileReference{Kind: file.Config, Name: treeName(p.name, source), Target: parse(target, flags.MountTarget, target.Text())}
+	refuseOptions(v, "a copy of "+source, "bind", "volume", "tmpfs", "image", extension)
+	if p.trees[ref.GetName()] == nil {
+		content, err := configtree.Pack(p.Abs(source))
+		if err != nil {
+			v.Errorf("%s cannot be copied to the nodes: %v; %s", source, err, bindRemedy)
+			return ref
+		}
+		p.trees[ref.GetName()] = &clusterpb.DeclaredFile{
+			Spec:    &clusterpb.FileSpec{Kind: file.Config, Name: ref.GetName(), Labels: map[string]string{stack.Label: p.name}, Tree: true},
+			Content: content,
+		}
+	}
+	switch {
+	case get(readOnly, flags.Bool):
+	case readOnly.IsSet() || strings.Contains(v.Written(), ":rw"):
+		v.Errorf("%s is to be writable, but its copies on the nodes are read-only; %s", source, bindRemedy)
+	case isPlaceholder(p.Abs(source)):
+		v.Errorf("%s is empty and seems meant to be written, but its copies on the nodes are read-only; add :ro, %s", source, bindRemedy)
+	default:
+		v.Warnf("%s is copied to the nodes and mounted read-only; add :ro, or use a named volume if it is written to", source)
+	}
+	return ref
+}
+
+// isPlaceholder reports whether path is an empty file, or a directory with nothing but
+// hidden files such as .gitkeep.
+func isPlaceholder(path string) bool {
+	if entries, err := os.ReadDir(path); err == nil {
+		return !slices.ContainsFunc(entries, func(e os.DirEntry) bool { return !strings.HasPrefix(e.Name(), ".") })
+	}
+	info, err := os.Stat(path)
+	return err == nil && info.Size() == 0
+}
+
+// treeName names the config for a relative path, in at most 64 bytes. It depends neither on
+// the content, whose changes are revisions, nor on where the project is checked out.
+func treeName(stackName, source string) string {
+	source = filepath.Clean(source)
+	sum := sha256.Sum256([]byte(stackName + "/" + source))
+	return fmt.Sprintf("%.55s-%x", stackName+"_"+slug(source), sum[:4])
+}
+
+// slug keeps of s what names and keys may consist of.
+func slug(s string) string {
+	parts := strings.FieldsFunc(s, func(r rune) bool {
+		return r > unicode.MaxASCII || !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_.", r)
+	})
+	return strings.TrimLeft(strings.Join(parts, "-"), "-.")
+}

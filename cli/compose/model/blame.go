@@ -1,0 +1,41 @@
+package model
+
+import "slices"
+
+// Blame finds the part of v that makes a check of the whole fail. It removes from a copy
+// of v all that the failure does not depend on, except for the keys in keep, and returns
+// the innermost value that is left. Errors that fails reports meanwhile are dropped.
+func Blame(v Value, fails func(Value) bool, keep ...string) Value {
+	v.model.muted = true
+	defer func() { v.model.muted = false }()
+	v.raw = mapScalars(v.raw, func(scalar any) any { return scalar })
+	return narrow(v, func() bool { return fails(v) }, keep)
+}
+
+func narrow(v Value, fails func() bool, keep []string) Value {
+	if v.IsList() {
+		return narrowList(v, fails)
+	}
+	culprit := v
+	for _, entry := range v.Entries() {
+		if slices.Contains(keep, entry.key) {
+			continue
+		}
+		if entry.remove(); !fails() {
+			entry.replace(entry.raw)
+			culprit = narrow(entry, fails, nil)
+		}
+	}
+	return culprit
+}
+
+// narrowList returns the item that fails by itself, or else the list.
+func narrowList(list Value, fails func() bool) Value {
+	for _, item := range list.Items() {
+		if list.replace([]any{item.raw}); fails() {
+			return item
+		}
+	}
+	list.replace(list.raw)
+	return list
+}

@@ -1,0 +1,68 @@
+package model
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/format"
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/muster/muster/internal/text"
+)
+
+// explain finds the place that an error of compose-go is about. Its errors have neither
+// types nor positions, so this goes by their text; at worst it names the first file.
+func (m *Model) explain(err error) {
+	f := finding{position{file: m.details.ConfigFiles[0].Filename}, err.Error()}
+	match := func(pattern string) []string { return regexp.MustCompile(pattern).FindStringSubmatch(f.text) }
+	if found := match(`(?s)^(?:validating|failed to parse) (.+?): (.*)`); found != nil {
+		f.file, f.text = found[1], found[2]
+	}
+	if found := match(`(?s)yaml.*\bline (\d+)(?:, column \d+)?: (.*)`); found != nil {
+		f.line, _ = strconv.Atoi(found[1])
+		f.text = "invalid YAML: " + found[2]
+	} else if found := match(`(?:^| )((?:services|jobs|networks|volumes|secrets|configs)\b[^\s:]*)`); found != nil {
+		v := m.Root()
+		for key := range strings.SplitSeq(found[1], ".") {
+			v = v.child(key, nil)
+		}
+		f.position = m.sources.locate(v)
+	}
+	m.sources.eachScalar(func(path string, n node) {
+		value := m.sources.text(n)
+		if f.line == 0 && isReference(path) && mentions(f.text, value) {
+			f.position = n.position()
+		}
+		if m.root == nil && !strings.Contains(value, "$") {
+			if err := checkShortSyntax(path, value); err != nil {
+				m.fail(n.position(), fmt.Sprintf("%s: %s: %v", path, text.Quote(value), err))
+			}
+		}
+	})
+	m.fallback = []finding{f}
+}
+
+// isReference reports whether the value at path names another file or service.
+func isReference(path string) bool {
+	return strings.HasPrefix(path, "include") || strings.Contains(path, ".extends")
+}
+
+func mentions(message, name string) bool {
+	return strings.Contains(message, "/"+filepath.Base(name)) ||
+		strings.Contains(message, strconv.Quote(name)+" not found") || strings.Contains(message, "extends "+name+" ")
+}
+
+// checkShortSyntax parses what compose-go refuses without saying where it is.
+func checkShortSyntax(path, value string) (err error) {
+	switch {
+	case value == "" || strings.Count(path, ".") != 2:
+	case strings.HasSuffix(path, ".ports"):
+		_, err = types.ParsePortConfig(value)
+	case strings.HasSuffix(path, ".volumes"):
+		_, err = format.ParseVolume(value)
+	}
+	return err
+}

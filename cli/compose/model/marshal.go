@@ -1,0 +1,82 @@
+package model
+
+import (
+	"bytes"
+	"strings"
+	"time"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"gopkg.in/yaml.v3"
+)
+
+// YAML returns the model as one compose file that means the same. It leaves out what
+// compose-go has looked up for secrets and configs from the environment.
+func (m *Model) YAML() ([]byte, error) {
+	root := m.Root()
+	root.raw = mapScalars(root.raw, func(scalar any) any {
+		if _, isDate := scalar.(time.Time); isDate {
+			return scalarText(scalar)
+		}
+		return scalar
+	})
+	for _, f := range append(root.Get("secrets").Entries(), root.Get("configs").Entries()...) {
+		if f.Has("environment") {
+			f.Get(types.SecretConfigXValue).remove()
+			f.Get("content").remove()
+		}
+	}
+	if m.options.SkipInterpolation {
+		return encode(root.raw)
+	}
+	return Marshal(root.mapping())
+}
+
+// Marshal writes a tree of map[string]any, []any and scalars as a compose file, in
+// which no "$" begins a variable.
+func Marshal(root map[string]any) ([]byte, error) {
+	return encode(mapScalars(root, func(scalar any) any {
+		if s, ok := scalar.(string); ok {
+			return quoteIfIndented(strings.ReplaceAll(s, "$", "$$"))
+		}
+		return scalar
+	}))
+}
+
+// quoteIfIndented keeps the encoder from writing a block that begins with white space,
+// which it does not always do in a way that reads back the same.
+func quoteIfIndented(s string) any {
+	if strings.TrimLeft(s, " \t\n") == s || s != strings.ToValidUTF8(s, "") {
+		return s
+	}
+	return &yaml.Node{Kind: yaml.ScalarNode, Style: yaml.DoubleQuotedStyle, Value: s}
+}
+
+func encode(root any) ([]byte, error) {
+	var out bytes.Buffer
+	e := yaml.NewEncoder(&out)
+	e.SetIndent(2)
+	if err := e.Encode(root); err != nil {
+		return nil, err
+	}
+	err := e.Close()
+	return out.Bytes(), err
+}
+
+// mapScalars returns a deep copy of raw with f applied to each scalar.
+func mapScalars(raw any, f func(any) any) any {
+	switch raw := raw.(type) {
+	case map[string]any:
+		out := make(map[string]any, len(raw))
+		for key, value := range raw {
+			out[key] = mapScalars(value, f)
+		}
+		return out
+	case []any:
+		out := make([]any, len(raw))
+		for i, item := range raw {
+			out[i] = mapScalars(item, f)
+		}
+		return out
+	}
+	return f(raw)
+}

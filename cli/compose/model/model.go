@@ -1,0 +1,109 @@
+// Package model loads compose files by compose-go and presents the merged result as
+// a tree of values, each of which can report a problem at its file and line.
+package model
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"path/filepath"
+
+	"github.com/compose-spec/compose-go/v2/loader"
+	"github.com/compose-spec/compose-go/v2/paths"
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/containerd/log"
+)
+
+// Options say what to load. See compose.Options for the fields.
+type Options struct {
+	Name, Dir                          string
+	Files, EnvFiles, Environ, Profiles []string
+	Stdin                              io.Reader
+	SkipInterpolation                  bool
+}
+
+// Model is the merged content of compose files, mostly in the long syntax. Paths that
+// were relative are now relative to the first file. It is not safe for concurrent use.
+type Model struct {
+	options Options
+	details types.ConfigDetails
+	root    map[string]any
+	sources *sources
+	report
+}
+
+// Load merges the files, fills in variables and leaves out inactive profiles. It fails
+// if there is no model to look at. Other problems are collected for [Model.Err], so that
+// they are reported together with those that the caller finds.
+func Load(ctx context.Context, o Options) (*Model, error) {
+	// compose-go writes to the global logger, which containerd's package controls too.
+	if err := log.SetLevel("fatal"); err != nil {
+		return nil, err
+	}
+	var err error
+	if o.Dir, err = filepath.Abs(o.Dir); err != nil {
+		return nil, err
+	}
+	m := &Model{options: o, report: report{dir: o.Dir}}
+	if m.details, err = readInput(o); err != nil {
+		return nil, err
+	}
+	if m.refuseAliasCycles(); m.Failures() > 0 {
+		return nil, m.Err()
+	}
+	variables := make(substitutions)
+	if m.root, err = m.merge(ctx, variables); err != nil {
+		// The schema names one mistake only. Without it the caller can find all.
+		m.root, _ = m.merge(ctx, variables, loader.WithSkipValidation)
+	}
+	m.sources = &sources{details: m.details, variables: variables}
+	m.reportVariables(variables)
+	if err != nil {
+		m.explain(err)
+	}
+	if m.root == nil {
+		return nil, m.Err()
+	}
+	m.selectProfiles()
+	m.undoMountGuesses()
+	return m, nil
+}
+
+func (m *Model) merge(ctx context.Context, variables substitutions, more ...func(*loader.Options)) (root map[string]any, err error) {
+	defer func() {
+		// compose-go asserts the types of some values before it has validated them.
+		if p := recover(); p != nil {
+			root, err = nil, fmt.Errorf("a value has the wrong type: %v", p)
+		}
+	}()
+	return loader.LoadModelWithContext(ctx, m.details, append(more, func(o *loader.Options) {
+		name := cmp.Or(m.options.Name, filepath.Base(m.details.WorkingDir))
+		o.SetProjectName(cmp.Or(loader.NormalizeProjectName(name), "stack"), m.options.Name != "")
+		o.ResolvePaths = false     // a relative bind differs from an absolute one
+		o.SkipNormalization = true // it adds keys that the user has not written
+		o.SkipInterpolation = m.options.SkipInterpolation
+		o.Interpolate.Substitute = variables.substitute
+	})...)
+}
+
+// Root returns the top-level mapping.
+func (m *Model) Root() Value { return Value{model: m, raw: m.root} }
+
+// Workloads returns the services and then the jobs.
+func (m *Model) Workloads() []Value {
+	return append(m.Root().Get("services").Entries(), m.Root().Get("jobs").Entries()...)
+}
+
+// LookupEnv finds a variable of the client or of its env files.
+func (m *Model) LookupEnv(name string) (string, bool) { return m.details.LookupEnv(name) }
+
+// Abs returns the absolute form of a path in the model.
+func (m *Model) Abs(path string) string { return join(m.details.WorkingDir, paths.ExpandUser(path)) }
+
+func join(dir, path string) string {
+	if filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(dir, path)
+}

@@ -1,0 +1,37 @@
+package model
+
+import "strings"
+
+// undoMountGuesses takes back what compose-go has added to mounts and is wrong here.
+func (m *Model) undoMountGuesses() {
+	for _, workload := range m.Workloads() {
+		for _, container := range append(workload.Get("pre_start").Items(), workload) {
+			if volumes := container.Get("volumes"); volumes.IsList() {
+				var mounts []any
+				for _, mount := range volumes.Items() {
+					mounts = append(mounts, m.withoutGuesses(mount))
+				}
+				volumes.replace(mounts)
+			}
+		}
+	}
+}
+
+func (m *Model) withoutGuesses(mount Value) any {
+	if !mount.IsMapping() {
+		return mount.raw
+	}
+	// Whether ${DATA}:/data is a bind or a volume is not known yet.
+	if m.options.SkipInterpolation && strings.Contains(mount.Written(), "$") {
+		return mount.Written()
+	}
+	// As in Swarm, a node that lacks the source of a bind must not offer an empty directory.
+	bind := mount.Get("bind")
+	if create := bind.Get("create_host_path"); create.IsSet() && !m.sources.has(create) {
+		create.remove()
+	}
+	if len(bind.Entries()) == 0 {
+		bind.remove()
+	}
+	return mount.raw
+}

@@ -1,0 +1,89 @@
+package model
+
+import (
+	"cmp"
+	"strings"
+
+	"gopkg.in/yaml.v3"
+)
+
+// node is a value as one file has it.
+type node struct {
+	*yaml.Node
+	file string
+	dir  string // which its paths are relative to
+	line int    // of its key, if it has one
+}
+
+func (n node) position() position { return position{n.file, n.line} }
+
+// at returns another node of the same file, with an alias resolved.
+func (n node) at(value *yaml.Node, line int) node {
+	n.Node, n.line = cmp.Or(value.Alias, value), line
+	return n
+}
+
+// items returns those of a sequence, or else n itself.
+func (n node) items() (items []node) {
+	if n.Kind != yaml.SequenceNode {
+		return []node{n}
+	}
+	for _, item := range n.Content {
+		items = append(items, n.at(item, item.Line))
+	}
+	return items
+}
+
+// get returns the values of a key in nodes. Those that a node has itself come before those
+// that it merges in by "<<". An item KEY or KEY=VALUE of a sequence counts as a value.
+func get(key string, nodes ...node) (found []node) {
+	seen := make(map[*yaml.Node]bool)
+	for _, n := range nodes {
+		found = append(found, n.lookup(key, seen)...)
+	}
+	return found
+}
+
+func (n node) lookup(key string, seen map[*yaml.Node]bool) (found []node) {
+	if seen[n.Node] {
+		return nil
+	}
+	seen[n.Node] = true
+	if n.Kind != yaml.MappingNode {
+		for _, item := range n.items() {
+			if name, _, _ := strings.Cut(item.Value, "="); name == key {
+				found = append(found, item)
+			}
+		}
+		return found
+	}
+	var merged []node
+	for i := 0; i+1 < len(n.Content); i += 2 {
+		switch value := n.at(n.Content[i+1], n.Content[i].Line); n.Content[i].Value {
+		case key:
+			found = append(found, value)
+		case "<<":
+			merged = append(merged, value.items()...)
+		}
+	}
+	for _, base := range merged {
+		found = append(found, base.lookup(key, seen)...)
+	}
+	return found
+}
+
+// walk visits the scalars in n with the keys that lead to them. It follows no alias.
+func (n node) walk(path string, visit func(path string, n node)) {
+	if n.Kind == yaml.ScalarNode {
+		visit(strings.TrimPrefix(path, "."), n)
+	}
+	for i, child := range n.Content {
+		switch {
+		case child.Alias != nil:
+		case n.Kind != yaml.MappingNode:
+			n.at(child, child.Line).walk(path, visit)
+		case i%2 == 1:
+			n.at(child, child.Line).walk(path+"."+n.Content[i-1].Value, visit)
+		}
+	}
+}

@@ -1,0 +1,45 @@
+package model
+
+import (
+	"slices"
+	"strings"
+)
+
+// selectProfiles removes the services and jobs of which no profile is active, and the
+// secrets and configs that only these or builds use.
+func (m *Model) selectProfiles() {
+	active := m.options.Profiles
+	if len(active) == 0 {
+		active = strings.FieldsFunc(m.details.Environment["COMPOSE_PROFILES"], func(r rune) bool { return r == ',' || r == ' ' })
+	}
+	isActive := func(profile string) bool { return slices.Contains(active, profile) || slices.Contains(active, "*") }
+	var unneeded, needed [][2]string
+	for _, w := range m.Workloads() {
+		unneeded = append(unneeded, filesOf(w.Get("build"))...)
+		if profiles := w.Get("profiles").Texts(); len(profiles) == 0 || slices.ContainsFunc(profiles, isActive) {
+			needed = append(needed, filesOf(w)...)
+			w.Get("profiles").remove()
+		} else {
+			unneeded = append(unneeded, filesOf(w)...)
+			w.remove()
+		}
+	}
+	for _, f := range unneeded {
+		if !slices.Contains(needed, f) {
+			m.Root().Get(f[:]...).remove()
+		}
+	}
+}
+
+// filesOf returns the section and key of each secret and config that user refers to.
+func filesOf(user Value) (files [][2]string) {
+	for _, section := range []string{"secrets", "configs"} {
+		for _, ref := range user.Get(section).Items() {
+			files = append(files, [2]string{section, ref.Get("source").Text()})
+		}
+	}
+	for _, step := range user.Get("pre_start").Items() {
+		files = append(files, filesOf(step)...)
+	}
+	return files
+}

@@ -1,0 +1,185 @@
+package model
+
+import (
+	"bytes"
+	"maps"
+	"math"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+	"gopkg.in/yaml.v3"
+)
+
+// sources finds values of the merged model in the files that they came from, which
+// compose-go does not record. It parses the files again when it is first asked.
+type sources struct {
+	details   types.ConfigDetails
+	variables substitutions
+	// roots are the documents that are merged. One that overrides another comes first.
+	roots []node
+	// files has the documents by path, also of files that are only extended.
+	files map[string][]node
+}
+
+func (s *sources) index() {
+	if s.files != nil {
+		return
+	}
+	s.files = make(map[string][]node)
+	for _, f := range slices.Backward(s.details.ConfigFiles) {
+		s.addRoots(s.parse(f, s.details.WorkingDir))
+	}
+}
+
+// parse returns the documents of a file, last first, as far as it can be read.
+func (s *sources) parse(f types.ConfigFile, dir string) []node {
+	docs, known := s.files[f.Filename]
+	if known {
+		return docs
+	}
+	if f.Content == nil {
+		f.Content, _ = ReadFile(f.Filename) // compose-go has reported a failure
+	}
+	decoder := yaml.NewDecoder(bytes.NewReader(f.Content))
+	for doc := new(yaml.Node); decoder.Decode(doc) == nil; doc = new(yaml.Node) {
+		docs = slices.Insert(docs, 0, node{file: f.Filename, dir: dir}.at(doc.Content[0], 0))
+	}
+	s.files[f.Filename] = docs
+	for _, doc := range docs {
+		doc.walk("", func(path string, n node) {
+			if strings.HasSuffix(path, ".extends.file") {
+				s.open(n)
+			}
+		})
+	}
+	return docs
+}
+
+// open parses the file that n names.
+func (s *sources) open(n node) []node {
+	path := join(n.dir, s.text(n))
+	return s.parse(types.ConfigFile{Filename: path}, filepath.Dir(path))
+}
+
+// addRoots adds documents, each followed by those that it includes.
+func (s *sources) addRoots(docs []node) {
+	for _, doc := range docs {
+		if slices.Contains(s.roots, doc) {
+			continue
+		}
+		s.roots = append(s.roots, doc)
+		for _, include := range itemsOf(get("include", doc)) {
+			for _, path := range slices.Backward(itemsOf(longOrShort("path", include))) {
+				s.addRoots(s.open(path))
+			}
+		}
+	}
+}
+
+// longOrShort returns a key of n, or n itself if it is in the short syntax.
+func longOrShort(key string, n node) []node {
+	if n.Kind == yaml.ScalarNode {
+		return []node{n}
+	}
+	return get(key, n)
+}
+
+func itemsOf(lists []node) (items []node) {
+	for _, list := range lists {
+		items = append(items, list.items()...)
+	}
+	return items
+}
+
+func (s *sources) text(n node) string { return s.variables.expand(n.Value) }
+
+func (s *sources) eachScalar(visit func(path string, n node)) {
+	s.index()
+	for _, name := range slices.Sorted(maps.Keys(s.files)) {
+		for _, doc := range s.files[name] {
+			doc.walk("", visit)
+		}
+	}
+}
+
+// has reports whether a file spells v out.
+func (s *sources) has(v Value) bool { return len(s.find(v)) > 0 }
+
+// locate returns where v is written, or else the nearest value around it.
+func (s *sources) locate(v Value) position {
+	for ; v.parent != nil; v = *v.parent {
+		if found := s.find(v); len(found) > 0 {
+			return found[0].position()
+		}
+	}
+	return position{file: s.details.ConfigFiles[0].Filename}
+}
+
+// find returns the nodes that were merged into v, the decisive one first.
+func (s *sources) find(v Value) []node {
+	switch {
+	case v.parent == nil:
+		s.index()
+		return s.roots
+	case v.isItem:
+		return s.mostAlike(itemsOf(s.find(*v.parent)), v.raw)
+	case v.parent.path() == "services":
+		return s.withBases(nil, get(v.key, s.find(*v.parent)...))
+	}
+	return get(v.key, s.find(*v.parent)...)
+}
+
+// withBases appends services to all, each followed by those that it extends.
+func (s *sources) withBases(all, services []node) []node {
+	for _, service := range services {
+		if slices.Contains(all, service) {
+			continue
+		}
+		all = append(all, service)
+		for _, extends := range get("extends", service) {
+			docs := slices.Concat(s.files[service.file], s.roots)
+			if file := get("file", extends); len(file) > 0 {
+				docs = s.open(file[0])
+			}
+			for _, name := range longOrShort("service", extends) {
+				all = s.withBases(all, get(s.text(name), get("services", docs...)...))
+			}
+		}
+	}
+	return all
+}
+
+// mostAlike picks the item that raw was made of. Merging changes the index of an item, and
+// the long syntax its form, so this is the one with most of its words and fewest others.
+func (s *sources) mostAlike(items []node, raw any) (best []node) {
+	var wanted []string
+	mapScalars(raw, func(scalar any) any {
+		wanted = append(wanted, words(scalarText(scalar))...)
+		return nil
+	})
+	highest := math.MinInt
+	for _, item := range items {
+		score := 0
+		item.walk("", func(_ string, n node) {
+			for _, word := range words(s.text(n)) {
+				if slices.Contains(wanted, word) {
+					score++
+				} else {
+					score -= 2
+				}
+			}
+		})
+		if score > highest {
+			best, highest = []node{item}, score
+		}
+	}
+	return best
+}
+
+// words splits a text at the separators of the short syntaxes.
+func words(text string) []string {
+	return slices.DeleteFunc(strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(":/=,.", r) }),
+		func(word string) bool { return word == "ro" || word == "rw" })
+}

@@ -1,0 +1,178 @@
+package model
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Value is a place in a model, which may be unset. A method that finds another type
+// there than it reads reports that to the model and returns a zero value.
+type Value struct {
+	model  *Model
+	parent *Value
+	key    string // in the parent, unless isItem
+	isItem bool
+	raw    any
+}
+
+// Key returns the key of v in its mapping.
+func (v Value) Key() string { return v.key }
+
+// IsSet reports whether there is a value other than null.
+func (v Value) IsSet() bool { return v.raw != nil }
+
+// IsList reports whether v is a sequence.
+func (v Value) IsList() bool {
+	_, ok := v.raw.([]any)
+	return ok
+}
+
+// IsMapping reports whether v has keys.
+func (v Value) IsMapping() bool {
+	_, ok := v.raw.(map[string]any)
+	return ok
+}
+
+// IsString reports whether v is a string, and not a number that looks the same.
+func (v Value) IsString() bool {
+	_, ok := v.raw.(string)
+	return ok
+}
+
+// Has reports whether a mapping has the key, even with the value null.
+func (v Value) Has(key string) bool {
+	_, ok := v.mapping()[key]
+	return ok
+}
+
+// Get descends through mappings, one key each.
+func (v Value) Get(keys ...string) Value {
+	for _, key := range keys {
+		v = v.child(key, v.mapping()[key])
+	}
+	return v
+}
+
+func (v Value) child(key string, raw any) Value {
+	return Value{model: v.model, parent: &v, key: key, raw: raw}
+}
+
+func (v Value) mapping() map[string]any {
+	m, ok := v.raw.(map[string]any)
+	if !ok && v.IsSet() {
+		v.Errorf("must be a mapping")
+	}
+	return m
+}
+
+// Entries returns the values of a mapping, ordered by key.
+func (v Value) Entries() (entries []Value) {
+	for _, key := range slices.Sorted(maps.Keys(v.mapping())) {
+		entries = append(entries, v.Get(key))
+	}
+	return entries
+}
+
+// Pairs is Entries for a mapping that may be written as a list of KEY[=VALUE].
+func (v Value) Pairs() (entries []Value) {
+	if !v.IsList() {
+		return v.Entries()
+	}
+	for _, item := range v.Texts() {
+		if key, value, found := strings.Cut(item, "="); found {
+			entries = append(entries, v.child(key, value))
+		} else {
+			entries = append(entries, v.child(key, nil))
+		}
+	}
+	return entries
+}
+
+// Items returns the items of a list. A scalar counts as a list of one.
+func (v Value) Items() (items []Value) {
+	switch raw := v.raw.(type) {
+	case nil:
+	case []any:
+		for _, item := range raw {
+			items = append(items, Value{model: v.model, parent: &v, isItem: true, raw: item})
+		}
+	case map[string]any:
+		v.Errorf("must be a list")
+	default:
+		items = []Value{v}
+	}
+	return items
+}
+
+// Text returns a scalar as text; it is empty if v is unset.
+func (v Value) Text() string {
+	if v.IsList() || v.IsMapping() {
+		v.Errorf("must be a single value")
+		return ""
+	}
+	return scalarText(v.raw)
+}
+
+// Texts returns the text of each of the Items.
+func (v Value) Texts() (texts []string) {
+	for _, item := range v.Items() {
+		texts = append(texts, item.Text())
+	}
+	return texts
+}
+
+func scalarText(raw any) string {
+	switch raw := raw.(type) {
+	case nil:
+		return ""
+	case float64:
+		return strconv.FormatFloat(raw, 'f', -1, 64)
+	case time.Time: // what YAML makes of a date without quotes
+		return strings.TrimSuffix(raw.Format(time.RFC3339Nano), "T00:00:00Z")
+	}
+	return fmt.Sprint(raw)
+}
+
+// Errorf reports that the value is wrong.
+func (v Value) Errorf(format string, args ...any) {
+	if !v.model.muted {
+		v.model.fail(v.model.sources.locate(v), v.path()+": "+fmt.Sprintf(format, args...))
+	}
+}
+
+// Warnf reports that the value may not do what its author expects.
+func (v Value) Warnf(format string, args ...any) {
+	v.model.warn(v.model.sources.locate(v), v.path()+": "+fmt.Sprintf(format, args...))
+}
+
+// Where returns "FILE:LINE".
+func (v Value) Where() string { return v.model.sources.locate(v).format(v.model.dir) }
+
+// Written returns v as its file has it, if that is in the short syntax.
+func (v Value) Written() string {
+	if found := v.model.sources.find(v); len(found) > 0 {
+		return v.model.sources.text(found[0])
+	}
+	return ""
+}
+
+// path joins the keys that lead to v. Items are not numbered: their line tells them apart.
+func (v Value) path() string {
+	switch {
+	case v.parent == nil || v.parent.parent == nil:
+		return v.key
+	case v.isItem:
+		return v.parent.path()
+	}
+	return v.parent.path() + "." + v.key
+}
+
+// replace changes v in its mapping.
+func (v Value) replace(raw any) { v.parent.mapping()[v.key] = raw }
+
+// remove deletes v from its mapping.
+func (v Value) remove() { delete(v.parent.mapping(), v.key) }

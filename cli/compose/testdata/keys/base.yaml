@@ -1,0 +1,4 @@
+services:
+  base:
+    image: base
+    user: nobody

@@ -1,0 +1,12 @@
+services:
+  controller:
+    image: jenkins/jenkins:lts
+    init: true
+    expose: ["50000"]
+  docker:
+    image: docker:dind
+    privileged: true
+    networks:
+      default:
+        aliases: [builder, dind]
+    volumes: [/var/lib/docker]

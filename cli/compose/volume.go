@@ -1,0 +1,48 @@
+package compose
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/template"
+)
+
+func declareVolumes(p *project) (volumes []*clusterpb.DeclaredVolume) {
+	for _, v := range p.own(p.Root().Get("volumes").Entries()) {
+		// A template stands for many volumes, which the tasks that mount them create.
+		if !template.Has(p.objectName(v)) {
+			volumes = append(volumes, validated(p, v, readVolume, validateVolume))
+		} else if v.Has(extension) {
+			v.Get(extension).Errorf("not supported: the name has a template; use muster volume update on each of the volumes")
+		}
+	}
+	return volumes
+}
+
+func validateVolume(v *clusterpb.DeclaredVolume) error {
+	return cmp.Or(spec.ValidateVolume(v.GetSpec()), spec.ValidateVolumePolicy(v.GetSpec(), v.GetPolicy()))
+}
+
+func readVolume(p *project, v value) *clusterpb.DeclaredVolume {
+	policy := orNil(decode(&clusterpb.VolumePolicy{}, v.Get(extension)))
+	for _, ref := range v.Get(extension, "secrets").Pairs() {
+		policy.Secrets[ref.Key()] = p.objectName(p.declaration("secrets", ref.Text(), ref))
+	}
+	return &clusterpb.DeclaredVolume{Spec: readVolumeSpec(p, v), Policy: policy}
+}
+
+func readVolumeSpec(p *project, v value) *clusterpb.VolumeSpec {
+	s := &clusterpb.VolumeSpec{Name: p.objectName(v)}
+	if isExternal(v) {
+		return s
+	}
+	s.Labels = p.labels(v.Get("labels"))
+	putPairs(&s.Options, v.Get("driver_opts"))
+	if path := s.GetOptions()["device"]; path != "" && slices.Contains(strings.Split(s.GetOptions()["o"], ","), "bind") {
+		s.Options["device"] = p.Abs(path)
+	}
+	return s
+}

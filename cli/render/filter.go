@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/proto/label"
 )
 
 // Filters are the values of --filter by key. Values of one key are joined by
@@ -87,13 +88,7 @@ func (f Filters) CheckPattern(key string) error {
 // MatchLabels reports whether labels have every KEY or KEY=VALUE asked for.
 // Unlike other keys, labels are joined by and, as in Docker.
 func (f Filters) MatchLabels(key string, labels map[string]string) bool {
-	for _, want := range f[key] {
-		name, value, hasValue := strings.Cut(want, "=")
-		if have, ok := labels[name]; !ok || hasValue && have != value {
-			return false
-		}
-	}
-	return true
+	return label.Match(labels, f[key]...)
 }
 
 func (f Filters) match(key string, is func(want string) bool) bool {

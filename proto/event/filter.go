@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/internal/text"
 	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/proto/label"
 )
 
 const (
@@ -97,9 +98,7 @@ func matches(e *eventspb.Event, key, want string) bool {
 	case "scope":
 		return true
 	case "label":
-		name, value, hasValue := strings.Cut(want, "=")
-		have, ok := e.GetLabels()[name]
-		return ok && (!hasValue || have == value)
+		return label.Match(e.GetLabels(), want)
 	case Image:
 		name := e.GetImage()
 		if e.GetType() == Image {

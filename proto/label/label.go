@@ -1,0 +1,16 @@
+// Package label holds the rule by which filters select objects by their labels.
+package label
+
+import "strings"
+
+// Match reports whether labels have everything that is wanted: KEY with any value, or
+// KEY=VALUE.
+func Match(labels map[string]string, wanted ...string) bool {
+	for _, want := range wanted {
+		key, value, hasValue := strings.Cut(want, "=")
+		if have, ok := labels[key]; !ok || hasValue && have != value {
+			return false
+		}
+	}
+	return true
+}

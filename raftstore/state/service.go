@@ -235,7 +235,8 @@ func (tx *tx) respec(old *clusterpb.Service, next *raftpb.PutService) (*clusterp
 	if old.GetSpec() == nil || replacesTasks(old, svc) {
 		svc.SpecVersion = tx.index
 	}
-	if old.GetSpec() != nil && (svc.GetSpecVersion() != old.GetSpecVersion() || !proto.Equal(old.GetSpec(), svc.GetSpec())) {
+	svc.RepeatedSpec = svc.GetSpecVersion() == old.GetSpecVersion() && proto.Equal(old.GetSpec(), svc.GetSpec())
+	if old.GetSpec() != nil && !svc.GetRepeatedSpec() {
 		svc.History = rollout.Record(old, svc.GetSpecVersion(), next.GetRollback())
 	}
 	return svc, nil

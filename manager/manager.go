@@ -102,7 +102,7 @@ func (m *Manager) Register(s grpc.ServiceRegistrar) {
 func (m *Manager) register(s grpc.ServiceRegistrar) {
 	users := api.New(api.Config{
 		Store: m.cfg.Store, Members: m.cfg.Store, Images: m.cfg.Images, Gossip: m.cfg.Gossip,
-		Preview: preview, Explain: scheduler.Explain, Moves: scheduler.Moves, Tally: tally,
+		Preview: preview, Explain: scheduler.Explain, Moves: scheduler.Moves, Tally: tally, OutOfDate: outOfDate,
 		LowWaterMark: m.dispatcher.LowWaterMark, Node: m.cfg.Node, Objections: scheduler.Objections, Autoscaling: m.autoscaler.Status,
 	})
 	users.Register(s)
@@ -121,6 +121,10 @@ func preview(st *state.State, svc, next *clusterpb.Service) []*controlpb.Planned
 }
 
 func namedImages(st *state.State) map[string]bool { return plan.NamedImages(st) }
+
+func outOfDate(st *state.State, svc *clusterpb.Service) func(*clusterpb.Task) bool {
+	return slot.NewDates(svc, st.Node).OutOfDate
+}
 
 func tally(st *state.State, svc *clusterpb.Service) (desired, completed uint32) {
 	return slot.Tally(svc, st.TasksOf(svc.GetId()), st)

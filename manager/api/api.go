@@ -49,6 +49,8 @@ type Config struct {
 	LowWaterMark func() (mark uint64, risen <-chan struct{})
 	// Objections returns why a node could not take one more task of svc, wherever its volumes are.
 	Objections func(st *state.State, svc *clusterpb.Service, n *clusterpb.Node, now time.Time) []string
+	// OutOfDate returns what tells whether a rollout of svc would replace a task.
+	OutOfDate func(st *state.State, svc *clusterpb.Service) func(*clusterpb.Task) bool
 	// Autoscaling returns the autoscaler's last look at a service, or nil.
 	Autoscaling func(*clusterpb.Service) *autoscalepb.Status
 	// Node opens a connection to the control port of a node.
@@ -78,7 +80,7 @@ func New(c Config) *API {
 		service: &service.Server{
 			Store: c.Store, Images: c.Images, Preview: c.Preview, Explain: c.Explain, Moves: c.Moves, Tally: c.Tally, LowWaterMark: c.LowWaterMark,
 		},
-		task:   &task.Server{Store: c.Store},
+		task:   &task.Server{Store: c.Store, OutOfDate: c.OutOfDate},
 		volume: &volume.Server{Store: c.Store, Objections: c.Objections, Node: c.Node},
 
 		autoscale: &autoscale.Server{Store: c.Store, Status: c.Autoscaling},

@@ -5,6 +5,8 @@ package file
 import (
 	"context"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -70,16 +72,24 @@ func (s *Server) CreateFile(ctx context.Context, r *controlpb.CreateFileRequest)
 }
 
 // UpdateFile gives a secret or config another content, and the services that have
-// it.
+// it; or other labels.
 func (s *Server) UpdateFile(ctx context.Context, r *controlpb.UpdateFileRequest) (*controlpb.UpdateFileResponse, error) {
 	f, err := s.write(ctx, r.GetKind(), func(st *state.State) (*raftpb.PutFile, error) {
 		f, err := lookup.File(st, r.GetKind(), r.GetFile())
 		if err != nil {
 			return nil, err
 		}
-		return &raftpb.PutFile{
-			Id: f.GetId(), Version: f.GetVersion(), Spec: f.GetSpec(), Content: r.GetContent(), NoRoll: r.GetNoRoll(),
-		}, checkUsers(st, f, r.GetContent())
+		if err := once.CheckVersion(file.Name(f.GetSpec()), f.GetVersion(), r.GetVersion()); err != nil {
+			return nil, err
+		}
+		put := &raftpb.PutFile{Id: f.GetId(), Version: f.GetVersion(), Spec: proto.CloneOf(f.GetSpec()), Content: r.GetContent(), NoRoll: r.GetNoRoll()}
+		if r.GetSetLabels() {
+			put.Spec.Labels = r.GetLabels()
+			if len(r.GetContent()) == 0 {
+				put.Content, _ = st.FileContent(f.GetId(), file.Present(f).GetNumber())
+			}
+		}
+		return put, checkUsers(st, f, put.GetContent())
 	})
 	if err != nil {
 		return nil, err

@@ -41,6 +41,9 @@ func (s *Server) ListNetworks(_ context.Context, r *controlpb.ListNetworksReques
 	resp := &controlpb.ListNetworksResponse{}
 	resp.Networks, resp.NextPageToken = page.Cut(p, lookup.Networks(st), (*clusterpb.Network).GetId, func(n *clusterpb.Network) *controlpb.NetworkView {
 		v := &controlpb.NetworkView{Network: n}
+		if r.GetSkipUsage() {
+			return v
+		}
 		for range st.ServicesIn(n.GetSpec().GetName()) {
 			v.Services++
 		}

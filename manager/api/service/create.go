@@ -14,6 +14,7 @@ import (
 
 // CreateService stores a new service; its tasks follow.
 func (s *Server) CreateService(ctx context.Context, r *controlpb.CreateServiceRequest) (*controlpb.CreateServiceResponse, error) {
+	var unresolved []string
 	svc, err := s.write(ctx, true, func(st *state.State) (*raftpb.Change, error) {
 		want := proto.CloneOf(r.GetSpec())
 		if err := settle(st, nil, want); err != nil {
@@ -24,10 +25,7 @@ func (s *Server) CreateService(ctx context.Context, r *controlpb.CreateServiceRe
 		if err := st.CheckServiceName(r.GetSpec().GetName(), next); err != nil {
 			return nil, err
 		}
-		images, err := s.resolve(ctx, st, nil, want, r.GetResolve())
-		if err == nil && r.GetKeepImageVolumes() {
-			err = keepImageVolumes(want, images)
-		}
+		images, err := s.imagesFor(ctx, st, nil, want, r, &unresolved)
 		if err != nil {
 			return nil, err
 		}
@@ -38,6 +36,6 @@ func (s *Server) CreateService(ctx context.Context, r *controlpb.CreateServiceRe
 	}
 	return &controlpb.CreateServiceResponse{
 		Service:  svc,
-		Warnings: slices.Concat(warnings(r.GetSpec()), volumeWarnings(nil, svc), missingDependencies(s.Store.State(), r.GetSpec())),
+		Warnings: slices.Concat(unresolved, warnings(r.GetSpec()), volumeWarnings(nil, svc), missingDependencies(s.Store.State(), r.GetSpec())),
 	}, nil
 }

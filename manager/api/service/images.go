@@ -27,11 +27,11 @@ func (s *Server) resolve(
 		if err != nil {
 			return nil, err
 		}
-		if ref.IsPinned() || pod.Resolved(resolved, name) != nil {
+		if pod.Resolved(resolved, name) != nil {
 			continue
 		}
 		r := pod.Resolved(old.GetImages(), name)
-		if asks(which, old, name) {
+		if !ref.IsPinned() && asks(which, old, name) {
 			if r, err = s.Images.Resolve(ctx, st, name, auth); err != nil {
 				return nil, err
 			}

@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
@@ -26,26 +27,29 @@ import (
 func (s *Server) UpdateService(ctx context.Context, r *controlpb.UpdateServiceRequest) (*controlpb.UpdateServiceResponse, error) {
 	resp := &controlpb.UpdateServiceResponse{Warnings: append(warnings(r.GetSpec()), missingDependencies(s.Store.State(), r.GetSpec())...)}
 	before, _ := lookup.Service(s.Store.State(), r.GetService()) // the write says if there is none
-	var err error
+	var (
+		unresolved []string
+		err        error
+	)
 	if r.GetPlan() {
-		resp.Service, resp.Plan, err = s.plan(ctx, r)
+		resp.Service, resp.Plan, err = s.plan(ctx, r, &unresolved)
 	} else {
 		resp.Service, err = s.write(ctx, r.GetVersion() != 0, func(st *state.State) (*raftpb.Change, error) {
-			_, put, err := s.next(ctx, st, r)
+			_, put, err := s.next(ctx, st, r, &unresolved)
 			return state.PutService(put), err
 		})
 	}
 	if err != nil {
 		return nil, err
 	}
-	resp.Warnings = append(resp.GetWarnings(), volumeWarnings(before, resp.GetService())...)
+	resp.Warnings = slices.Concat(unresolved, resp.GetWarnings(), volumeWarnings(before, resp.GetService()))
 	return resp, nil
 }
 
 // plan tells what an update would do.
-func (s *Server) plan(ctx context.Context, r *controlpb.UpdateServiceRequest) (*clusterpb.Service, []*controlpb.PlannedSlot, error) {
+func (s *Server) plan(ctx context.Context, r *controlpb.UpdateServiceRequest, unresolved *[]string) (*clusterpb.Service, []*controlpb.PlannedSlot, error) {
 	st := s.Store.State()
-	svc, put, err := s.next(ctx, st, r)
+	svc, put, err := s.next(ctx, st, r, unresolved)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -59,7 +63,9 @@ func (s *Server) plan(ctx context.Context, r *controlpb.UpdateServiceRequest) (*
 }
 
 // next is what an update puts in the place of svc.
-func (s *Server) next(ctx context.Context, st *state.State, r *controlpb.UpdateServiceRequest) (svc *clusterpb.Service, put *raftpb.PutService, err error) {
+func (s *Server) next(
+	ctx context.Context, st *state.State, r *controlpb.UpdateServiceRequest, unresolved *[]string,
+) (svc *clusterpb.Service, put *raftpb.PutService, err error) {
 	if svc, err = find(st, r.GetService(), r.GetVersion()); err != nil {
 		return nil, nil, err
 	}
@@ -76,12 +82,10 @@ func (s *Server) next(ctx context.Context, st *state.State, r *controlpb.UpdateS
 	if err := autoscale.ValidateChange(svc, want); err != nil {
 		return nil, nil, err
 	}
+	takeLogin(want, svc, r.GetLoginFrom())
 	credential.Keep(want, svc.GetSpec())
 	logdriver.KeepCredentials(want.GetTask().GetLog(), svc.GetSpec().GetTask().GetLog())
-	images, err := s.resolve(ctx, st, svc, want, r.GetResolve())
-	if err == nil && r.GetKeepImageVolumes() {
-		err = keepImageVolumes(want, images)
-	}
+	images, err := s.imagesFor(ctx, st, svc, want, r, unresolved)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -2,6 +2,7 @@
 package task
 
 import (
+	"cmp"
 	"container/heap"
 	"context"
 	"iter"
@@ -13,6 +14,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/credential"
 	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/label"
 	"github.com/muster/muster/proto/page"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -22,6 +24,8 @@ type Server struct {
 	controlpb.UnimplementedTaskServiceServer
 
 	Store once.Store
+	// OutOfDate returns what tells whether a rollout of svc would replace a task.
+	OutOfDate func(st *state.State, svc *clusterpb.Service) func(*clusterpb.Task) bool
 }
 
 var _ controlpb.TaskServiceServer = (*Server)(nil)
@@ -32,15 +36,38 @@ func (s *Server) ListTasks(_ context.Context, r *controlpb.ListTasksRequest) (*c
 	if err != nil {
 		return nil, err
 	}
-	if err := id.Few("services", r.GetServiceIds()); err != nil {
+	if err := cmp.Or(id.Few("services", r.GetServiceIds()), id.Few("nodes", r.GetNodeIds()), id.Few("labels", r.GetServiceLabels())); err != nil {
 		return nil, err
 	}
-	if err := id.Few("nodes", r.GetNodeIds()); err != nil {
-		return nil, err
-	}
-	resp := &controlpb.ListTasksResponse{}
-	resp.Tasks, resp.NextPageToken = page.Cut(p, tasksOf(s.Store.State(), r, p.After), (*clusterpb.Task).GetId, credential.Redact[*clusterpb.Task])
+	st, resp := s.Store.State(), &controlpb.ListTasksResponse{}
+	tasks := where(s.filter(st, r), tasksOf(st, r, p.After))
+	resp.Tasks, resp.NextPageToken = page.Cut(p, tasks, (*clusterpb.Task).GetId, credential.Redact[*clusterpb.Task])
 	return resp, nil
+}
+
+// filter returns what applies the filters of r that no index serves.
+func (s *Server) filter(st *state.State, r *controlpb.ListTasksRequest) func(*clusterpb.Task) bool {
+	desired := slices.Sorted(slices.Values(r.GetDesired()))
+	outOfDate := make(map[*clusterpb.Service]func(*clusterpb.Task) bool)
+	return func(t *clusterpb.Task) bool {
+		if _, ok := slices.BinarySearch(desired, t.GetDesired()); !ok && len(desired) > 0 {
+			return false
+		}
+		if len(r.GetServiceLabels()) == 0 && !r.GetUpToDate() {
+			return true
+		}
+		svc, ok := st.Service(t.GetServiceId())
+		if !ok || !label.Match(svc.GetSpec().GetLabels(), r.GetServiceLabels()...) {
+			return false
+		}
+		if !r.GetUpToDate() {
+			return true
+		}
+		if outOfDate[svc] == nil {
+			outOfDate[svc] = s.OutOfDate(st, svc)
+		}
+		return !outOfDate[svc](t)
+	}
 }
 
 // tasksOf yields the tasks that r asks for which come after an id, ordered by id.
@@ -69,9 +96,16 @@ func distinct(ids []string) []string {
 
 // on yields the tasks that are on one of the nodes.
 func on(nodes []string, tasks iter.Seq[*clusterpb.Task]) iter.Seq[*clusterpb.Task] {
+	return where(func(t *clusterpb.Task) bool {
+		_, ok := slices.BinarySearch(nodes, t.GetNodeId())
+		return ok
+	}, tasks)
+}
+
+func where(keep func(*clusterpb.Task) bool, tasks iter.Seq[*clusterpb.Task]) iter.Seq[*clusterpb.Task] {
 	return func(yield func(*clusterpb.Task) bool) {
 		for t := range tasks {
-			if _, ok := slices.BinarySearch(nodes, t.GetNodeId()); ok && !yield(t) {
+			if keep(t) && !yield(t) {
 				return
 			}
 		}

@@ -2,10 +2,12 @@ package command
 
 import (
 	"context"
+	"iter"
 
 	"google.golang.org/protobuf/proto"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	containerspb "github.com/muster/muster/proto/containers/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/page"
 )
@@ -20,15 +22,33 @@ func Nodes(ctx context.Context, client controlpb.NodeServiceClient) ([]*controlp
 
 // Services lists all services.
 func Services(ctx context.Context, client controlpb.ServiceServiceClient) ([]*controlpb.ServiceView, error) {
-	return page.All(func(token string) ([]*controlpb.ServiceView, string, error) {
-		r, err := client.ListServices(ctx, &controlpb.ListServicesRequest{PageToken: token})
+	return page.Collect(EachService(ctx, client, &controlpb.ListServicesRequest{}))
+}
+
+// EachService yields the services that request, which names no page, asks for.
+func EachService(ctx context.Context, client controlpb.ServiceServiceClient, request *controlpb.ListServicesRequest) iter.Seq2[*controlpb.ServiceView, error] {
+	return page.Each(func(token string) ([]*controlpb.ServiceView, string, error) {
+		next := proto.CloneOf(request)
+		next.PageToken = token
+		r, err := client.ListServices(ctx, next)
 		return r.GetServices(), r.GetNextPageToken(), err
 	})
 }
 
+// StateETag returns a text that changes whenever any object of the cluster does.
+func StateETag(ctx context.Context, client controlpb.ServiceServiceClient) (string, error) {
+	r, err := client.ListServices(ctx, &controlpb.ListServicesRequest{PageSize: 1, ShortHistory: true})
+	return r.GetStateEtag(), err
+}
+
 // Tasks lists all tasks that request, which names no page, asks for.
 func Tasks(ctx context.Context, client controlpb.TaskServiceClient, request *controlpb.ListTasksRequest) ([]*clusterpb.Task, error) {
-	return page.All(func(token string) ([]*clusterpb.Task, string, error) {
+	return page.Collect(EachTask(ctx, client, request))
+}
+
+// EachTask is [Tasks] for lists that may be too long to hold.
+func EachTask(ctx context.Context, client controlpb.TaskServiceClient, request *controlpb.ListTasksRequest) iter.Seq2[*clusterpb.Task, error] {
+	return page.Each(func(token string) ([]*clusterpb.Task, string, error) {
 		next := proto.CloneOf(request)
 		next.PageToken = token
 		r, err := client.ListTasks(ctx, next)
@@ -65,5 +85,13 @@ func Images(ctx context.Context, client controlpb.ImageServiceClient) ([]*contro
 	return page.All(func(token string) ([]*controlpb.LocalImage, string, error) {
 		r, err := client.ListImages(ctx, &controlpb.ListImagesRequest{PageToken: token})
 		return r.GetImages(), r.GetNextPageToken(), err
+	})
+}
+
+// Containers lists the containers of the node that answers, with their sizes if asked to.
+func Containers(ctx context.Context, client containerspb.ContainerServiceClient, size bool) ([]*containerspb.Container, error) {
+	return page.All(func(token string) ([]*containerspb.Container, string, error) {
+		r, err := client.ListContainers(ctx, &containerspb.ListContainersRequest{Size: size, PageToken: token})
+		return r.GetContainers(), r.GetNextPageToken(), err
 	})
 }

@@ -119,20 +119,41 @@ func (s *Size) Full() bool { return s.objects >= Most || s.bytes >= MostBytes }
 
 // All asks for one page after the other and returns the whole list.
 func All[T any](ask func(token string) (part []T, next string, err error)) ([]T, error) {
-	var all []T
-	token := ""
-	for {
-		part, next, err := ask(token)
+	return Collect(Each(ask))
+}
+
+// Collect returns all objects of a list, or its error.
+func Collect[T any](list iter.Seq2[T, error]) (all []T, err error) {
+	for o, err := range list {
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, part...)
-		if next == "" {
-			return all, nil
+		all = append(all, o)
+	}
+	return all, nil
+}
+
+// Each yields the objects of a list, and holds one page at a time. An error is the
+// last thing that it yields.
+func Each[T any](ask func(token string) (part []T, next string, err error)) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		for token := ""; ; {
+			part, next, err := ask(token)
+			if err == nil && next != "" && next == token {
+				err = fmt.Errorf("the list does not go on: its page %.64q is followed by itself: %w", token, errdefs.ErrInternal)
+			}
+			if err != nil {
+				yield(*new(T), err)
+				return
+			}
+			for _, o := range part {
+				if !yield(o, nil) {
+					return
+				}
+			}
+			if token = next; token == "" {
+				return
+			}
 		}
-		if next == token {
-			return nil, fmt.Errorf("the list does not go on: its page %.64q is followed by itself: %w", token, errdefs.ErrInternal)
-		}
-		token = next
 	}
 }

@@ -1,0 +1,176 @@
+package convert
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/docker"
+	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/port"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
+)
+
+// Previous returns the spec that s had before its last update, which is what Docker
+// shows as PreviousSpec and rolls back to; nil if it was never updated.
+func Previous(s *clusterpb.Service) *clusterpb.SpecRecord {
+	switch history := s.GetHistory(); {
+	case s.GetRepeatedSpec():
+		return rollout.Present(s)
+	case len(history) > 0:
+		return history[len(history)-1]
+	}
+	return nil
+}
+
+// ShowService returns s as Docker would. With defaults, unset policies are shown with
+// the values that apply.
+func ShowService(s *clusterpb.Service, networks Networks, defaults bool) swarm.Service {
+	ours := docker.ServiceOf(s)
+	out := swarm.Service{
+		ID: ours.ID, Meta: ours.Meta, Spec: plainSpec(ours.Spec, s.GetSpec(), defaults),
+		Endpoint: swarm.Endpoint{Ports: plainPorts(ours.Endpoint.Ports), VirtualIPs: ours.Endpoint.VirtualIPs},
+	}
+	out.Endpoint.Spec = *out.Spec.EndpointSpec
+	networks.useIDs(out.Spec.TaskTemplate.Networks)
+	if previous := Previous(s); previous != nil {
+		out.PreviousSpec = new(showSpec(previous))
+		networks.useIDs(out.PreviousSpec.TaskTemplate.Networks)
+	}
+	if ours.JobStatus != nil {
+		out.JobStatus = &ours.JobStatus.JobStatus
+	}
+	// Docker forgets a rollout with the next update. Its CLI takes "completed" as the
+	// outcome of its own change, and would not wait for the replicas of a scale.
+	if u := s.GetUpdate(); !rollout.IsOver(u.GetState()) || u.GetVersion() >= s.GetVersion() {
+		out.UpdateStatus = ours.UpdateStatus
+	}
+	return out
+}
+
+// ShowTask returns t as Docker would.
+func ShowTask(t *clusterpb.Task, networks Networks) swarm.Task {
+	ours := docker.TaskOf(t, networks.byID)
+	out := ours.Task
+	out.Name, out.Spec = "", plainTaskSpec(ours.Spec, t.GetSpec(), false)
+	networks.useIDs(out.Spec.Networks)
+	// The CLI's progress display counts global tasks by node, and a job's slots from 0.
+	out.NodeID = cmp.Or(out.NodeID, t.GetSlotNodeId())
+	if t.GetRun() > 0 && out.Slot > 0 {
+		out.Slot--
+	}
+	// Every task is in the ingress network. Proxies and Prometheus would take an address
+	// there for one that they can reach.
+	if !slices.ContainsFunc(t.GetPorts(), port.IsMeshed) {
+		out.NetworksAttachments = slices.DeleteFunc(out.NetworksAttachments, func(a swarm.NetworkAttachment) bool {
+			return a.Network.ID == network.Ingress
+		})
+	}
+	return out
+}
+
+// showSpec names networks by their names.
+func showSpec(r *clusterpb.SpecRecord) swarm.ServiceSpec {
+	return plainSpec(docker.ServiceSpecOf(r.GetSpec(), r.GetImages(), r.GetFiles(), r.GetRestarts()), r.GetSpec(), false)
+}
+
+func plainSpec(s docker.ServiceSpec, written *clusterpb.ServiceSpec, defaults bool) swarm.ServiceSpec {
+	out := swarm.ServiceSpec{
+		Annotations:  s.Annotations,
+		TaskTemplate: plainTaskSpec(s.TaskTemplate, written.GetTask(), defaults),
+		Mode:         s.Mode,
+		EndpointSpec: &swarm.EndpointSpec{Mode: s.EndpointSpec.Mode, Ports: plainPorts(s.EndpointSpec.Ports)},
+	}
+	if defaults || written.GetUpdate() != nil {
+		out.UpdateConfig = plainUpdateConfig(s.UpdateConfig)
+	}
+	if defaults || written.GetRollback() != nil {
+		out.RollbackConfig = plainUpdateConfig(s.RollbackConfig)
+	}
+	return out
+}
+
+func plainUpdateConfig(u *docker.UpdateConfig) *swarm.UpdateConfig {
+	if u == nil {
+		return nil
+	}
+	out := u.UpdateConfig
+	out.Parallelism, out.Monitor = *u.Parallelism, *u.Monitor
+	return &out
+}
+
+func plainPorts(list []docker.PortConfig) (out []swarm.PortConfig) {
+	for _, p := range list {
+		out = append(out, p.PortConfig)
+	}
+	return out
+}
+
+func plainTaskSpec(t docker.TaskSpec, written *clusterpb.TaskSpec, defaults bool) swarm.TaskSpec {
+	out := swarm.TaskSpec{
+		ContainerSpec: plainContainerSpec(t.ContainerSpec, pod.Main(written), defaults),
+		Resources:     &t.Resources.ResourceRequirements,
+		Placement:     &t.Placement.Placement,
+		LogDriver:     t.LogDriver,
+		ForceUpdate:   t.ForceUpdate,
+		Runtime:       t.Runtime,
+	}
+	out.Resources.Limits = &t.Resources.Limits.Limit
+	if defaults || written.GetRestart() != nil {
+		out.RestartPolicy = &t.RestartPolicy.RestartPolicy
+	}
+	for _, a := range t.Networks {
+		out.Networks = append(out.Networks, a.NetworkAttachmentConfig)
+	}
+	return out
+}
+
+func plainContainerSpec(c docker.ContainerSpec, written *clusterpb.ContainerSpec, defaults bool) *swarm.ContainerSpec {
+	out := c.ContainerSpec
+	// Ansible compares what stands before the @ with the name that it has sent.
+	if !strings.HasPrefix(out.Image, written.GetImage()+"@") {
+		out.Image = written.GetImage()
+	}
+	if !defaults && written.StopGracePeriod == nil {
+		out.StopGracePeriod = nil
+	}
+	if h := c.Healthcheck; h != nil && h.HTTP == "" && h.TCP == 0 {
+		out.Healthcheck = &h.HealthConfig
+	}
+	out.Privileges, out.Mounts = showPrivileges(written), nil
+	for i, m := range written.GetMounts() {
+		if m.GetPod() == nil {
+			out.Mounts = append(out.Mounts, c.Mounts[i])
+		}
+	}
+	for _, ref := range c.Secrets {
+		out.Secrets = append(out.Secrets, &ref.SecretReference)
+	}
+	for _, ref := range c.Configs {
+		out.Configs = append(out.Configs, &ref.ConfigReference)
+	}
+	return &out
+}
+
+func showPrivileges(c *clusterpb.ContainerSpec) *swarm.Privileges {
+	out := swarm.Privileges{NoNewPrivileges: c.GetNoNewPrivileges()}
+	switch profile := c.GetSeccomp(); profile {
+	case "":
+	case spec.Unconfined:
+		out.Seccomp = &swarm.SeccompOpts{Mode: swarm.SeccompModeUnconfined}
+	default:
+		out.Seccomp = &swarm.SeccompOpts{Mode: swarm.SeccompModeCustom, Profile: []byte(profile)}
+	}
+	if c.GetApparmor() == spec.Unconfined {
+		out.AppArmor = &swarm.AppArmorOpts{Mode: swarm.AppArmorModeDisabled}
+	}
+	if out == (swarm.Privileges{}) {
+		return nil
+	}
+	return &out
+}

@@ -1,0 +1,154 @@
+package convert
+
+import (
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+	"google.golang.org/protobuf/proto"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/image"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/rollout"
+)
+
+// UpdateService returns the request that updates old for a client of API version
+// 1.minor, and warnings for the user.
+//
+// The client sends a whole spec, but cannot express all of ours. So this is a
+// three-way merge: only what differs between s and what that client would read of
+// old is changed. Sidecars, schedules, canaries and the like stay as they are.
+func UpdateService(old *clusterpb.Service, s ServiceSpec, minor int) (*controlpb.UpdateServiceRequest, []string, error) {
+	shown := showSpec(rollout.Present(old))
+	dropNewerFields(&shown.TaskTemplate, minor)
+	var r reader
+	read, sent := serviceSpec(new(reader), ServiceSpec{ServiceSpec: shown}), serviceSpec(&r, s)
+	if r.err != nil {
+		return nil, nil, r.err
+	}
+	if sent.GetName() == "" {
+		sent.Name = read.GetName()
+	}
+	// Clients that do not read the counter first send 0.
+	restarts := s.TaskTemplate.ForceUpdate
+	request := &controlpb.UpdateServiceRequest{
+		Service: old.GetId(), Version: old.GetVersion(), AllowUnresolved: true,
+		Force: restarts != 0 && restarts != old.GetRestarts(),
+	}
+
+	was, is := pod.Main(read.GetTask()), pod.Main(sent.GetTask())
+	ref, err := image.Parse(is.GetImage())
+	if err != nil {
+		return nil, nil, err
+	}
+	if isSpellingOf(ref, was.GetImage()) || isSpellingOf(ref, pod.Image(old.GetSpec().GetTask(), old.GetImages())) {
+		is.Image = was.GetImage()
+	}
+	if request.GetForce() && !ref.IsPinned() {
+		// Docker's nodes pull a tag for each new task, and deploy tools rely on that.
+		request.Resolve = controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS
+	}
+	// Platforms that were only sent back say nothing about an image that is yet to be resolved.
+	if ref.IsPinned() || !slices.Equal(orZero(s.TaskTemplate.Placement).Platforms, shown.TaskTemplate.Placement.Platforms) {
+		request.Platforms = platforms(s)
+	}
+	request.Spec = mergeSpec(old.GetSpec(), read, sent)
+	return request, r.warnings, nil
+}
+
+// isSpellingOf reports whether ref is other as Docker's Go client sends it back:
+// without docker.io, and with the default tag.
+func isSpellingOf(ref image.Ref, other string) bool {
+	o, err := image.Parse(other)
+	return err == nil && ref.Name() == o.Name() && ref.Digest == o.Digest
+}
+
+// dropNewerFields clears what a client of API version 1.minor does not know, and so
+// cannot send back. The versions are those of the API's change log.
+func dropNewerFields(t *swarm.TaskSpec, minor int) {
+	c := t.ContainerSpec
+	t.Resources.SwapBytes, t.Resources.MemorySwappiness = nil, nil // 1.52
+	if minor < 46 {
+		c.OomScoreAdj = 0
+	}
+	for _, m := range c.Mounts {
+		if minor < 45 && m.VolumeOptions != nil {
+			m.VolumeOptions.Subpath = ""
+		}
+	}
+	if minor < 44 {
+		c.Privileges = nil
+		if c.Healthcheck != nil {
+			c.Healthcheck.StartInterval = 0
+		}
+	}
+	if minor < 41 {
+		c.CapabilityAdd, c.CapabilityDrop, c.Ulimits, t.Resources.Limits.Pids = nil, nil, nil, 0
+	}
+	if minor < 40 {
+		c.Sysctls, t.Placement.MaxReplicas = nil, 0
+	}
+	if minor < 37 {
+		c.Init = nil
+	}
+}
+
+// mergeSpec returns old with the changes that lead from read to sent. It uses up both.
+func mergeSpec(old, read, sent *clusterpb.ServiceSpec) *clusterpb.ServiceSpec {
+	out := proto.CloneOf(old)
+	main := pod.Main(out.GetTask())
+	merge(main.ProtoReflect(), pod.Main(read.GetTask()).ProtoReflect(), pod.Main(sent.GetTask()).ProtoReflect())
+	read.Task.Containers, sent.Task.Containers = nil, nil
+	merge(out.ProtoReflect(), read.ProtoReflect(), sent.ProtoReflect())
+
+	if h := main.GetHealth(); len(h.GetTest()) > 0 {
+		h.Http, h.Tcp = "", 0 // a container has one kind of check
+	}
+	// A list that changed was replaced as a whole.
+	keepPortAccess(out.GetPorts(), old.GetPorts())
+	keepAddresses(out.GetTask().GetNetworks(), old.GetTask().GetNetworks())
+	keepPodMounts(main, pod.Main(old.GetTask()))
+	return out
+}
+
+// keepPortAccess carries over who may call each port, also when one of its two
+// numbers has changed: an edit must not open a port to everybody.
+func keepPortAccess(next, old []*clusterpb.Port) {
+	next, old = slices.Clone(next), slices.Clone(old)
+	for _, same := range []func(a, b *clusterpb.Port) bool{
+		func(a, b *clusterpb.Port) bool {
+			return a.GetPublished() == b.GetPublished() && a.GetTarget() == b.GetTarget()
+		},
+		func(a, b *clusterpb.Port) bool { return a.GetTarget() == b.GetTarget() },
+		func(a, b *clusterpb.Port) bool { return a.GetPublished() == b.GetPublished() && a.GetPublished() != 0 },
+	} {
+		next = slices.DeleteFunc(next, func(p *clusterpb.Port) (matched bool) {
+			i := slices.IndexFunc(old, func(o *clusterpb.Port) bool { return o.GetProtocol() == p.GetProtocol() && same(o, p) })
+			if i >= 0 {
+				p.HostIp, p.Allow = old[i].GetHostIp(), old[i].GetAllow()
+				old = slices.Delete(old, i, i+1)
+			}
+			return i >= 0
+		})
+	}
+}
+
+func keepAddresses(next, old []*clusterpb.AttachmentSpec) {
+	for _, a := range next {
+		for _, o := range old {
+			if o.GetNetwork() == a.GetNetwork() {
+				a.Addresses = o.GetAddresses()
+			}
+		}
+	}
+}
+
+func keepPodMounts(next, old *clusterpb.ContainerSpec) {
+	for _, m := range old.GetMounts() {
+		sameTarget := func(other *clusterpb.Mount) bool { return other.GetTarget() == m.GetTarget() }
+		if m.GetPod() != nil && !slices.ContainsFunc(next.GetMounts(), sameTarget) {
+			next.Mounts = append(next.Mounts, m)
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/filters"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -22,11 +23,7 @@ func (g group) newListCommand() *cobra.Command {
 	return noun.List[controlpb.FileServiceClient, *controlpb.FileView]{
 		Connect: g.connect,
 		Table:   table,
-		Filters: []noun.Filter[*controlpb.FileView]{
-			noun.Prefix("id", func(v *controlpb.FileView) string { return v.GetFile().GetId() }),
-			noun.Labels("label", func(v *controlpb.FileView) map[string]string { return v.GetFile().GetSpec().GetLabels() }),
-			noun.Prefix("name", name),
-		},
+		Filters: filters.Files(),
 		Find: func(ctx context.Context, files controlpb.FileServiceClient, _ []string, _ render.Filters) ([]*controlpb.FileView, error) {
 			all, err := command.Files(ctx, files, g.kind)
 			if err != nil {

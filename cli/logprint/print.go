@@ -33,9 +33,17 @@ type Options struct {
 	Single bool
 }
 
+// Sink takes messages and warnings that are to be written in another format.
+type Sink interface {
+	Message(m *logspb.LogMessage) error
+	Warning(text string)
+}
+
 // Printer writes log messages: standard output to Out, standard error to Err.
 type Printer struct {
 	Out, Err io.Writer
+	// Sink, if set, gets everything instead of Out and Err.
+	Sink Sink
 	Options
 	// Names and Tasks name what a message comes from; a task that is not in
 	// Tasks is asked for by Lookup, once.
@@ -88,6 +96,10 @@ func (p *Printer) Copy(ctx context.Context, in controlpb.LogService_SubscribeLog
 
 // Warn tells of what is missing.
 func (p *Printer) Warn(text string) {
+	if p.Sink != nil {
+		p.Sink.Warning(text)
+		return
+	}
 	p.endLine()
 	fmt.Fprintf(p.Err, "muster: warning: %s\n", command.Printable(text))
 }
@@ -118,6 +130,12 @@ func (p *Printer) Print(ctx context.Context, messages ...*logspb.LogMessage) err
 	for _, m := range messages {
 		if at := m.GetAt().AsTime(); at.After(p.Last) {
 			p.Last = at
+		}
+		if p.Sink != nil {
+			if err := p.Sink.Message(m); err != nil {
+				return err
+			}
+			continue
 		}
 		from := stream{m.GetTaskId(), m.GetContainer(), m.GetStream()}
 		if p.open && from != p.current {

@@ -26,9 +26,9 @@ const (
 // errSilent is why a stream was given up that nothing came on.
 var errSilent = errors.New("the managers have sent nothing for " + logsSilence.String())
 
-// copyLogs prints the logs; when following, it goes on at another manager
+// Copy prints the logs; when following, it goes on at another manager
 // where one that went away stopped.
-func copyLogs(ctx context.Context, client controlpb.LogServiceClient, printer *logprint.Printer, request *controlpb.SubscribeLogsRequest) error {
+func Copy(ctx context.Context, client controlpb.LogServiceClient, printer *logprint.Printer, request *controlpb.SubscribeLogsRequest) error {
 	var printing []string // before the last manager was lost
 	for lost := time.Now(); ; {
 		last := printer.Last

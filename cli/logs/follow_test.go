@@ -69,7 +69,7 @@ func TestManagersThatFallSilent(t *testing.T) {
 				var out, warned bytes.Buffer
 				p := &logprint.Printer{Out: &out, Err: &warned, Options: logprint.Options{Raw: true}}
 				began := time.Now()
-				err := copyLogs(t.Context(), &silentLogs{after: tt.after}, p, &controlpb.SubscribeLogsRequest{Options: &logspb.LogOptions{Follow: tt.follow}})
+				err := Copy(t.Context(), &silentLogs{after: tt.after}, p, &controlpb.SubscribeLogsRequest{Options: &logspb.LogOptions{Follow: tt.follow}})
 				if !errors.Is(err, errSilent) || time.Since(began) > tt.took {
 					t.Errorf("ended after %v with %v", time.Since(began), err)
 				}
@@ -137,7 +137,7 @@ func TestTasksGoneWhileTheLeadChanged(t *testing.T) {
 			}
 			return nil, errdefs.ErrNotFound
 		}}
-		if err := copyLogs(t.Context(), &changing{}, p, &controlpb.SubscribeLogsRequest{Options: &logspb.LogOptions{Follow: true}}); err != nil {
+		if err := Copy(t.Context(), &changing{}, p, &controlpb.SubscribeLogsRequest{Options: &logspb.LogOptions{Follow: true}}); err != nil {
 			t.Fatal(err)
 		}
 		if got, want := warned.String(), "muster: warning: removed while no manager was heard: their last lines may be missing: tasks a, c\n"; got != want {

@@ -98,7 +98,7 @@ func (s *selection) show(ctx context.Context, env *command.Env, opts *options) e
 		request.TaskIds = slices.Sorted(maps.Keys(known))
 	}
 	printer := &logprint.Printer{Out: env.Out, Err: env.Err, Options: opts.Options, Names: s.names, Tasks: known, Lookup: s.getTask}
-	err := copyLogs(ctx, controlpb.NewLogServiceClient(s.conn), printer, request)
+	err := Copy(ctx, controlpb.NewLogServiceClient(s.conn), printer, request)
 	if ctx.Err() != nil {
 		return &command.StatusError{Status: command.ExitInterrupted, Err: context.Canceled}
 	}

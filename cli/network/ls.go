@@ -11,12 +11,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/filters"
 	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/docker"
-	"github.com/muster/muster/proto/network"
 )
 
 func newListCommand(env *command.Env) *cobra.Command {
@@ -31,7 +31,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 	return noun.List[controlpb.NetworkServiceClient, *controlpb.NetworkView]{
 		Connect: command.Client(env, controlpb.NewNetworkServiceClient),
 		Table:   table,
-		Filters: filters(),
+		Filters: filters.Networks(),
 		Find: func(ctx context.Context, networks controlpb.NetworkServiceClient, _ []string, _ render.Filters) ([]*controlpb.NetworkView, error) {
 			return list(ctx, networks)
 		},
@@ -49,32 +49,6 @@ func list(ctx context.Context, networks controlpb.NetworkServiceClient) ([]*cont
 }
 
 func name(v *controlpb.NetworkView) string { return v.GetNetwork().GetSpec().GetName() }
-
-// filters are Docker's: id and name fit by a regular expression in any part.
-func filters() []noun.Filter[*controlpb.NetworkView] {
-	return []noun.Filter[*controlpb.NetworkView]{
-		noun.Word("dangling", func(v *controlpb.NetworkView) string { return strconv.FormatBool(dangling(v)) }, "true", "false"),
-		noun.Word("driver", func(v *controlpb.NetworkView) string { return docker.NetworkDriver(v.GetNetwork()) }, "overlay", "bridge", "host", "null", "macvlan", "ipvlan"),
-		noun.Pattern("id", func(v *controlpb.NetworkView) string { return v.GetNetwork().GetId() }),
-		noun.Labels("label", func(v *controlpb.NetworkView) map[string]string { return v.GetNetwork().GetSpec().GetLabels() }),
-		noun.Pattern("name", name),
-		noun.Word("scope", func(v *controlpb.NetworkView) string { return docker.NetworkScope(v.GetNetwork()) }, "swarm", "global", "local"),
-		noun.Word("type", kind, "custom", "builtin"),
-	}
-}
-
-// kind tells networks that users made from those that are there from the start.
-func kind(v *controlpb.NetworkView) string {
-	if id := v.GetNetwork().GetId(); id == network.Ingress || network.IsPredefined(id) {
-		return "builtin"
-	}
-	return "custom"
-}
-
-// dangling reports whether nobody would miss the network.
-func dangling(v *controlpb.NetworkView) bool {
-	return kind(v) == "custom" && v.GetServices() == 0 && v.GetTasks() == 0
-}
 
 func table() render.Table {
 	return render.Table{

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/filters"
 	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/prune"
@@ -49,7 +49,7 @@ func runPrune(ctx context.Context, env *command.Env, fits func(map[string]string
 		return err
 	}
 	all = slices.DeleteFunc(all, func(v *controlpb.NetworkView) bool {
-		return !dangling(v) || !fits(v.GetNetwork().GetSpec().GetLabels(), v.GetNetwork().GetCreatedAt().AsTime())
+		return !filters.UnusedNetwork(v) || !fits(v.GetNetwork().GetSpec().GetLabels(), v.GetNetwork().GetCreatedAt().AsTime())
 	})
 	if len(all) == 0 {
 		return nil
@@ -65,8 +65,8 @@ func runPrune(ctx context.Context, env *command.Env, fits func(map[string]string
 	fmt.Fprintln(env.Out, "Deleted Networks:")
 	return noun.ForEach(all, func(v *controlpb.NetworkView) error {
 		_, err := networks.RemoveNetwork(ctx, &controlpb.RemoveNetworkRequest{Network: v.GetNetwork().GetId()})
-		if errdefs.IsNotFound(err) || errdefs.IsFailedPrecondition(err) {
-			return nil // someone else removed it, or uses it by now
+		if prune.Overtaken(err) {
+			return nil
 		}
 		if err == nil {
 			fmt.Fprintln(env.Out, name(v))

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/logprint"
 	"github.com/muster/muster/cli/render"
@@ -27,3 +29,7 @@ func Filter(f render.Filters, now time.Time) (fits func(labels map[string]string
 		return f.MatchLabels("label", labels) && !slices.ContainsFunc(f["label!"], has) && !slices.ContainsFunc(until, younger)
 	}, nil
 }
+
+// Overtaken reports whether a removal failed because somebody else has removed the object
+// since it was listed, or uses it by now. Pruning goes on after that.
+func Overtaken(err error) bool { return errdefs.IsNotFound(err) || errdefs.IsFailedPrecondition(err) }

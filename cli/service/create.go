@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/login"
+	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/progress"
 	"github.com/muster/muster/cli/service/edit"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -57,7 +58,7 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 	command.CompleteFlagFrom(env, cmd, "secret", command.FileNames(file.Secret))
 	command.CompleteFlagFrom(env, cmd, "config", command.FileNames(file.Config))
 	command.CompleteFlag(cmd, "endpoint-mode", edit.EndpointModes()...)
-	command.CompleteFlag(cmd, "mode", edit.Modes()...)
+	command.CompleteFlag(cmd, "mode", spec.Modes()...)
 	return cmd
 }
 
@@ -74,7 +75,7 @@ func runCreate(ctx context.Context, env *command.Env, opts createOptions) error 
 	request := &controlpb.CreateServiceRequest{Spec: s, Resolve: resolveImages(true, opts.noResolve), KeepImageVolumes: opts.keepVolumes}
 	response, err := services.CreateService(ctx, request)
 	for tries := 0; opts.name == "" && errdefs.IsAlreadyExists(err) && tries < 10; tries++ {
-		s.Name = randomName() // the last one was taken
+		s.Name = noun.RandomName() // the last one was taken
 		response, err = services.CreateService(ctx, request)
 	}
 	if err != nil {
@@ -100,7 +101,7 @@ func newSpec(ctx context.Context, env *command.Env, opts createOptions) (*cluste
 		Mode: &clusterpb.ServiceSpec_Replicated{Replicated: &clusterpb.ReplicatedMode{Replicas: 1}},
 	}
 	if s.Name == "" {
-		s.Name = randomName()
+		s.Name = noun.RandomName()
 	}
 	opts.edits.Apply(s)
 	if err := spec.ValidateService(s); err != nil {

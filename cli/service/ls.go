@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/filters"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
-	"github.com/muster/muster/cli/service/edit"
 	"github.com/muster/muster/cli/service/text"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/docker"
@@ -24,13 +24,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 	return noun.List[controlpb.ServiceServiceClient, *controlpb.ServiceView]{
 		Connect: command.Client(env, controlpb.NewServiceServiceClient),
 		Table:   listTable,
-		Filters: []noun.Filter[*controlpb.ServiceView]{
-			noun.Prefix("id", func(v *controlpb.ServiceView) string { return v.GetService().GetId() }),
-			noun.Labels("label", func(v *controlpb.ServiceView) map[string]string { return v.GetService().GetSpec().GetLabels() }),
-			noun.Word("mode", func(v *controlpb.ServiceView) string { return spec.Mode(v.GetService().GetSpec()) }, edit.Modes()...),
-			noun.Prefix("name", name),
-			noun.Word("runtime", func(*controlpb.ServiceView) string { return "container" }, "container", "plugin"),
-		},
+		Filters: filters.Services(),
 		Find:    list,
 		Compare: func(a, b *controlpb.ServiceView) int { return cmp.Compare(name(a), name(b)) },
 		Rows:    noun.Each(func(v *controlpb.ServiceView) render.Row { return listRow(env, v) }),

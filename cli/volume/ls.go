@@ -5,12 +5,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/filters"
 	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
@@ -24,13 +24,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 	cmd := noun.List[controlpb.VolumeServiceClient, *controlpb.VolumeView]{
 		Connect: command.Client(env, controlpb.NewVolumeServiceClient),
 		Table:   func() render.Table { return table(asCluster) },
-		Filters: []noun.Filter[*controlpb.VolumeView]{
-			noun.Word("dangling", func(v *controlpb.VolumeView) string { return strconv.FormatBool(len(v.GetServices()) == 0) }, "true", "false"),
-			noun.Word("driver", func(*controlpb.VolumeView) string { return docker.VolumeDriver }, docker.VolumeDriver),
-			noun.Pattern("group", func(v *controlpb.VolumeView) string { return v.GetVolume().GetPolicy().GetGroup() }),
-			noun.Labels("label", labels),
-			noun.Pattern("name", name),
-		},
+		Filters: filters.Volumes(),
 		Find: func(ctx context.Context, volumes controlpb.VolumeServiceClient, _ []string, _ render.Filters) ([]*controlpb.VolumeView, error) {
 			return list(ctx, volumes)
 		},

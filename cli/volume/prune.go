@@ -6,12 +6,13 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/filters"
 	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/cli/prune"
 	"github.com/muster/muster/cli/render"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
@@ -38,6 +39,10 @@ func newPruneCommand(env *command.Env) *cobra.Command {
 }
 
 func runPrune(ctx context.Context, env *command.Env, f render.Filters, force bool) error {
+	fits, err := prune.Filter(f, env.Now())
+	if err != nil {
+		return err
+	}
 	volumes, err := command.Client(env, controlpb.NewVolumeServiceClient)()
 	if err != nil {
 		return err
@@ -47,8 +52,7 @@ func runPrune(ctx context.Context, env *command.Env, f render.Filters, force boo
 		return err
 	}
 	unused = slices.DeleteFunc(unused, func(v *controlpb.VolumeView) bool {
-		has := func(label string) bool { return render.Filters{"label": {label}}.MatchLabels("label", labels(v)) }
-		return len(v.GetServices()) > 0 || v.GetVolume().GetRemoved() || !f.MatchLabels("label", labels(v)) || slices.ContainsFunc(f["label!"], has)
+		return !filters.UnusedVolume(v) || !fits(labels(v), v.GetVolume().GetCreatedAt().AsTime())
 	})
 	if len(unused) == 0 {
 		return nil
@@ -63,8 +67,8 @@ func runPrune(ctx context.Context, env *command.Env, f render.Filters, force boo
 	fmt.Fprintln(env.Out, "Deleted Volumes:")
 	return noun.ForEach(names, func(name string) error {
 		err := remove(ctx, env, volumes, name)
-		if errdefs.IsNotFound(err) || errdefs.IsFailedPrecondition(err) {
-			return nil // someone else removed it, or mounts it by now
+		if prune.Overtaken(err) {
+			return nil
 		}
 		if err == nil {
 			fmt.Fprintln(env.Out, name)

@@ -4,6 +4,9 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
+// Modes are all values of [Mode].
+func Modes() []string { return []string{"replicated", "global", "replicated-job", "global-job"} }
+
 // Mode is the kind of a service in the words of Docker's --mode.
 func Mode(s *clusterpb.ServiceSpec) string {
 	switch {

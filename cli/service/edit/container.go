@@ -15,11 +15,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// Modes are the words of --mode.
-func Modes() []string { return []string{"replicated", "global", "replicated-job", "global-job"} }
-
 // mode makes a spec that asks for tasks by number one of a kind.
-var mode = flags.OneOf(Modes(), map[string]func(*Spec){
+var mode = flags.OneOf(spec.Modes(), map[string]func(*Spec){
 	"replicated":     func(*Spec) {},
 	"global":         func(s *Spec) { s.Mode = &clusterpb.ServiceSpec_Global{Global: new(clusterpb.GlobalMode)} },
 	"replicated-job": asReplicatedJob,

@@ -1,10 +1,10 @@
-package service
+package noun
 
 import "math/rand/v2"
 
-// randomName returns a name for a service that was given none, such as
+// RandomName returns a name for a service that was given none, such as
 // "calm-heron". It is a DNS label.
-func randomName() string {
+func RandomName() string {
 	adjectives := [...]string{
 		"agile", "amber", "bold", "brave", "bright", "brisk", "calm", "clever", "cosy", "crisp", "eager", "early",
 		"fair", "fleet", "fond", "frank", "fresh", "gentle", "glad", "golden", "grand", "green", "happy", "hardy",

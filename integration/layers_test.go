@@ -106,6 +106,9 @@ const layers = `
 	cli/command < cli/flags < cli/help, cli/render < cli/noun, cli/progress < cli/task < cli/logprint;
 	cli/render < cli/eventstream < cli/task;
 	cli/logprint < cli/prune < cli/*;
+	cli/noun < cli/filters < cli/*, cli/service;
+	PROTO < cli/dockerapi/convert, cli/dockerapi/removal < cli/dockerapi/*;
+	cli/filters, cli/logs, cli/prune < cli/dockerapi/*;
 	PROTO < cli/login;
 	cli/command < cli/compose/model < cli/compose/keys;
 	cli/compose/keys, cli/flags < cli/compose < cli/*;

@@ -7,13 +7,21 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/cli/dockerapi/files"
+	"github.com/muster/muster/cli/dockerapi/networks"
 	"github.com/muster/muster/cli/dockerapi/rest"
+	"github.com/muster/muster/cli/dockerapi/services"
+	"github.com/muster/muster/cli/dockerapi/volumes"
 )
 
 // Routes returns every operation of the API, served or refused. They call the daemon
 // over conn, which command.NewConn makes.
 func Routes(conn grpc.ClientConnInterface) []rest.Route {
 	return slices.Concat(
+		services.Routes(conn),
+		files.Routes(conn),
+		networks.Routes(conn),
+		volumes.Routes(conn),
 		rest.Refuse("muster does not build images; build elsewhere, then push or load the image",
 			"POST /build", "POST /build/prune", "POST /session"),
 	)

@@ -1,7 +1,6 @@
 package rest
 
 import (
-	"bufio"
 	"encoding/json"
 	"io"
 	"net/http"
@@ -34,19 +33,13 @@ func (c *Call) Text(s string) error {
 // List answers 200 with an array of what convert makes of each item; [] if there is none.
 // It holds one converted item at a time, however long the list is.
 func List[T, D any](c *Call, items []T, convert func(T) D) error {
-	w := bufio.NewWriterSize(c.document(http.StatusOK, jsonType), 32<<10)
-	encoder := newEncoder(w)
-	_ = w.WriteByte('[') // w keeps its first error for Flush
-	for i, item := range items {
-		if i > 0 {
-			_ = w.WriteByte(',')
-		}
-		if err := encoder.Encode(convert(item)); err != nil {
+	array := NewArray(c.JSONWriter())
+	for _, item := range items {
+		if err := array.Add(convert(item)); err != nil {
 			return err
 		}
 	}
-	_, _ = w.WriteString("]\n")
-	return w.Flush()
+	return array.Close()
 }
 
 // document begins an answer that the client must read in bounded time.

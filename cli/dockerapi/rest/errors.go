@@ -63,6 +63,9 @@ func Missing(err error, kind, name string) error {
 	}
 }
 
+// IsNoManager reports whether a call failed because this node is a worker, or in no cluster.
+func IsNoManager(err error) bool { return call.IsOnWorker(err) || call.IsNoCluster(err) }
+
 // ErrorOf returns the answer to a call that failed with err.
 func ErrorOf(err error) *Error {
 	if e, ok := errors.AsType[*Error](err); ok {

@@ -1,0 +1,154 @@
+// Package files serves /secrets and /configs of the Engine API.
+package files
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/dockerapi/convert"
+	"github.com/muster/muster/cli/dockerapi/removal"
+	"github.com/muster/muster/cli/dockerapi/rest"
+	"github.com/muster/muster/cli/filters"
+	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/cli/render"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/docker"
+	"github.com/muster/muster/proto/file"
+)
+
+// api serves one kind. Docker's JSON of a config is that of a secret.
+type api struct {
+	kind     clusterpb.FileKind
+	files    controlpb.FileServiceClient
+	services controlpb.ServiceServiceClient
+}
+
+// Routes returns the operations on secrets and configs.
+func Routes(conn grpc.ClientConnInterface) (routes []rest.Route) {
+	for _, kind := range []clusterpb.FileKind{file.Secret, file.Config} {
+		a := api{kind, controlpb.NewFileServiceClient(conn), controlpb.NewServiceServiceClient(conn)}
+		path := "/" + file.Word(kind) + "s"
+		routes = append(routes, []rest.Route{
+			{Pattern: "GET " + path, Handle: a.list},
+			{Pattern: "POST " + path + "/create", Handle: a.create},
+			{Pattern: "GET " + path + "/{id}", Handle: a.inspect},
+			{Pattern: "POST " + path + "/{id}/update", Handle: a.update},
+			{Pattern: "DELETE " + path + "/{id}", Handle: a.remove, Stream: true},
+		}...)
+	}
+	return routes
+}
+
+func (a api) list(ctx context.Context, c *rest.Call) error {
+	known := append(filters.Files(), noun.Filter[*controlpb.FileView]{Key: "names", Match: func(f render.Filters, v *controlpb.FileView) bool {
+		return f.Match("names", v.GetFile().GetSpec().GetName())
+	}})
+	f, err := rest.FiltersOf(c, known)
+	if err != nil {
+		return err
+	}
+	all, err := command.Files(ctx, a.files, a.kind)
+	if err != nil {
+		return err
+	}
+	array := rest.NewArray(c.JSONWriter())
+	for _, v := range all {
+		if !noun.Selected(known, f, v) {
+			continue
+		}
+		r, err := a.withData(ctx, v)
+		if errdefs.IsNotFound(err) {
+			continue // removed since it was listed
+		}
+		if err != nil {
+			return err
+		}
+		if err := array.Add(docker.FileOf(r).Secret); err != nil {
+			return err
+		}
+	}
+	return array.Close()
+}
+
+// withData adds the content of a config, which Docker's lists have.
+func (a api) withData(ctx context.Context, v *controlpb.FileView) (*controlpb.GetFileResponse, error) {
+	if a.kind == file.Secret {
+		return &controlpb.GetFileResponse{File: v}, nil
+	}
+	return a.files.GetFile(ctx, &controlpb.GetFileRequest{Kind: a.kind, File: v.GetFile().GetId()})
+}
+
+func (a api) get(ctx context.Context, name string) (*controlpb.GetFileResponse, error) {
+	r, err := a.files.GetFile(ctx, &controlpb.GetFileRequest{Kind: a.kind, File: name})
+	return r, rest.Missing(err, file.Word(a.kind), name)
+}
+
+func (a api) inspect(ctx context.Context, c *rest.Call) error {
+	r, err := a.get(ctx, c.Name)
+	if err != nil {
+		return err
+	}
+	return c.JSON(http.StatusOK, docker.FileOf(r).Secret)
+}
+
+func (a api) create(ctx context.Context, c *rest.Call) error {
+	var spec swarm.SecretSpec
+	if err := c.Decode(&spec); err != nil {
+		return err
+	}
+	request, err := convert.CreateFile(a.kind, spec)
+	if err != nil {
+		return err
+	}
+	r, err := a.files.CreateFile(ctx, request)
+	if err != nil {
+		return err
+	}
+	return c.JSON(http.StatusCreated, swarm.SecretCreateResponse{ID: r.GetFile().GetFile().GetId()})
+}
+
+func (a api) update(ctx context.Context, c *rest.Call) error {
+	var spec swarm.SecretSpec
+	if err := c.Decode(&spec); err != nil {
+		return err
+	}
+	old, err := a.get(ctx, c.Name)
+	if err != nil {
+		return err
+	}
+	request, err := convert.UpdateFile(old.GetFile().GetFile(), spec)
+	if err != nil {
+		return err
+	}
+	if request.Version, err = c.ObjectVersion(); err != nil {
+		return err
+	}
+	if _, err := a.files.UpdateFile(ctx, request); err != nil {
+		return err
+	}
+	return c.Status(http.StatusOK)
+}
+
+func (a api) remove(ctx context.Context, c *rest.Call) error {
+	ctx, cancel := context.WithTimeout(ctx, removal.Timeout)
+	defer cancel()
+	ref := c.Name // its id from the first answer on: the name may be given anew meanwhile
+	err := removal.Await(ctx, a.services, func() ([]*controlpb.FileUser, error) {
+		r, err := a.get(ctx, ref)
+		ref = r.GetFile().GetFile().GetId()
+		return r.GetFile().GetUsers(), err
+	})
+	if err != nil {
+		return err
+	}
+	if _, err := a.files.RemoveFile(ctx, &controlpb.RemoveFileRequest{Kind: a.kind, File: ref}); err != nil {
+		return rest.Missing(err, file.Word(a.kind), c.Name)
+	}
+	return c.Status(http.StatusNoContent)
+}

@@ -1,0 +1,50 @@
+package rest
+
+import (
+	"bufio"
+	"encoding/json"
+	"io"
+	"net/http"
+)
+
+// JSONWriter returns the body of a 200 for JSON that is encoded already. The answer begins
+// with the first write: until then a handler's error has its own status.
+func (c *Call) JSONWriter() io.Writer { return jsonWriter{c} }
+
+type jsonWriter struct{ c *Call }
+
+func (w jsonWriter) Write(p []byte) (int, error) {
+	if w.c.finish == nil {
+		w.c.document(http.StatusOK, jsonType)
+	}
+	return w.c.w.Write(p)
+}
+
+// Array writes a JSON array one element at a time.
+type Array struct {
+	w       *bufio.Writer // keeps its first error
+	encoder *json.Encoder
+	begun   bool
+}
+
+// NewArray begins an array. It writes nothing to w yet.
+func NewArray(w io.Writer) *Array {
+	buffer := bufio.NewWriterSize(w, 32<<10)
+	_ = buffer.WriteByte('[')
+	return &Array{w: buffer, encoder: newEncoder(buffer)}
+}
+
+// Add appends an element.
+func (a *Array) Add(v any) error {
+	if a.begun {
+		_ = a.w.WriteByte(',')
+	}
+	a.begun = true
+	return a.encoder.Encode(v)
+}
+
+// Close ends the array and writes what is left of it.
+func (a *Array) Close() error {
+	_, _ = a.w.WriteString("]\n")
+	return a.w.Flush()
+}

@@ -1,0 +1,55 @@
+package volumes
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/volume"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/dockerapi/convert"
+	"github.com/muster/muster/cli/dockerapi/rest"
+	"github.com/muster/muster/cli/filters"
+	"github.com/muster/muster/cli/noun"
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+// list is empty on a worker, not refused: Portainer's agent joins the lists of all nodes.
+func (a api) list(ctx context.Context, c *rest.Call) error {
+	known := filters.Volumes()
+	f, err := rest.FiltersOf(c, known)
+	if err != nil {
+		return err
+	}
+	answer := volume.ListResponse{Volumes: []volume.Volume{}}
+	all, err := command.Volumes(ctx, a.volumes)
+	if rest.IsNoManager(err) {
+		answer.Warnings = []string{"this node is not a manager, and only managers list volumes"}
+	} else if err != nil {
+		return err
+	}
+	for _, v := range all {
+		if !v.GetVolume().GetRemoved() && noun.Selected(known, f, v) {
+			answer.Volumes = append(answer.Volumes, convert.ShowVolume(v))
+		}
+	}
+	return c.JSON(http.StatusOK, answer)
+}
+
+func (a api) inspect(ctx context.Context, c *rest.Call) error {
+	v, err := a.get(ctx, c.Name)
+	if err != nil {
+		return err
+	}
+	return c.JSON(http.StatusOK, convert.ShowVolume(v))
+}
+
+// get takes a volume for gone once it is removed, though nodes may still have copies.
+func (a api) get(ctx context.Context, name string) (*controlpb.VolumeView, error) {
+	r, err := a.volumes.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name})
+	if r.GetVolume().GetVolume().GetRemoved() {
+		err = errdefs.ErrNotFound
+	}
+	return r.GetVolume(), rest.Missing(err, "volume", name)
+}

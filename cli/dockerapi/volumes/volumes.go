@@ -1,0 +1,157 @@
+// Package volumes serves /volumes of the Engine API.
+package volumes
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/volume"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/dockerapi/convert"
+	"github.com/muster/muster/cli/dockerapi/rest"
+	"github.com/muster/muster/cli/filters"
+	"github.com/muster/muster/cli/prune"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/id"
+)
+
+type api struct {
+	volumes controlpb.VolumeServiceClient
+}
+
+// Routes returns the operations on volumes.
+func Routes(conn grpc.ClientConnInterface) []rest.Route {
+	a := api{controlpb.NewVolumeServiceClient(conn)}
+	return []rest.Route{
+		{Pattern: "GET /volumes", Handle: a.list},
+		{Pattern: "GET /volumes/{name}", Handle: a.inspect},
+		{Pattern: "POST /volumes/create", Handle: a.create},
+		{Pattern: "PUT /volumes/{name}", Handle: a.update},
+		{Pattern: "DELETE /volumes/{name}", Handle: a.remove},
+		{Pattern: "POST /volumes/prune", Handle: a.prune},
+	}
+}
+
+func (a api) create(ctx context.Context, c *rest.Call) error {
+	var body volume.CreateRequest
+	if err := c.Decode(&body); err != nil {
+		return err
+	}
+	body.Name = cmp.Or(body.Name, id.New())
+	request, err := convert.CreateVolume(body)
+	if err != nil {
+		return err
+	}
+	r, err := a.volumes.CreateVolume(ctx, request)
+	v := r.GetVolume()
+	if errdefs.IsAlreadyExists(err) { // no error in Docker, and scripts rely on that
+		if v, err = a.get(ctx, body.Name); err == nil && !satisfies(v.GetVolume(), request) {
+			return rest.Errorf(http.StatusConflict, "volume %s already exists with other labels or options", body.Name)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return c.JSON(http.StatusCreated, convert.ShowVolume(v))
+}
+
+// satisfies reports whether v has all that r asks for.
+func satisfies(v *clusterpb.Volume, r *controlpb.CreateVolumeRequest) bool {
+	merged := proto.CloneOf(v.GetSpec())
+	proto.Merge(merged, r.GetSpec())
+	return proto.Equal(merged, v.GetSpec()) && (proto.Size(r.GetPolicy()) == 0 || proto.Equal(r.GetPolicy(), v.GetPolicy()))
+}
+
+func (a api) update(ctx context.Context, c *rest.Call) error {
+	var body struct{ Spec volume.ClusterVolumeSpec }
+	// Not ObjectVersion: a volume that only a service has named is at version 0.
+	version, err := c.Int("version", 0)
+	if err := cmp.Or(err, c.Decode(&body)); err != nil {
+		return err
+	}
+	old, err := a.get(ctx, c.Name)
+	if err != nil {
+		return err
+	}
+	if current := old.GetVolume().GetVersion(); current != uint64(version) {
+		return fmt.Errorf("volume %s is at version %d, not %d: %w", c.Name, current, version, errdefs.ErrConflict)
+	}
+	request, err := convert.UpdateVolume(old, body.Spec)
+	if err != nil {
+		return err
+	}
+	if _, err := a.volumes.UpdateVolume(ctx, request); err != nil {
+		return err
+	}
+	return c.Status(http.StatusOK)
+}
+
+func (a api) remove(ctx context.Context, c *rest.Call) error {
+	switch _, err := a.volumes.RemoveVolume(ctx, &controlpb.RemoveVolumeRequest{Name: c.Name}); {
+	case err == nil:
+		a.awaitRemoval(ctx, c.Name)
+	case !errdefs.IsNotFound(err) || !c.Bool("force"):
+		return rest.Missing(err, "volume", c.Name)
+	}
+	return c.Status(http.StatusNoContent)
+}
+
+// awaitRemoval gives the nodes a few seconds to remove their copies, because the name
+// is taken until then and clients create it again at once.
+func (a api) awaitRemoval(ctx context.Context, name string) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	for delay := 20 * time.Millisecond; ; delay *= 2 {
+		if r, _ := a.volumes.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name}); !r.GetVolume().GetVolume().GetRemoved() {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(delay):
+		}
+	}
+}
+
+// prune needs the filter all=true to remove anything, since anonymous volumes go with
+// their tasks. Docker implies it before API 1.42, but only for one node's volumes.
+func (a api) prune(ctx context.Context, c *rest.Call) error {
+	f, err := c.Filters("all", "label", "label!")
+	if err != nil {
+		return err
+	}
+	fits, err := prune.Filter(f, time.Now())
+	if err := cmp.Or(err, f.Check("all", "true", "false", "1", "0")); err != nil {
+		return err
+	}
+	report := volume.PruneReport{VolumesDeleted: []string{}}
+	if !slices.Contains(f["all"], "true") && !slices.Contains(f["all"], "1") {
+		return c.JSON(http.StatusOK, report)
+	}
+	all, err := command.Volumes(ctx, a.volumes)
+	if err != nil {
+		return err
+	}
+	for _, v := range all {
+		spec := v.GetVolume().GetSpec()
+		if !filters.UnusedVolume(v) || !fits(spec.GetLabels(), v.GetVolume().GetCreatedAt().AsTime()) {
+			continue
+		}
+		switch _, err := a.volumes.RemoveVolume(ctx, &controlpb.RemoveVolumeRequest{Name: spec.GetName()}); {
+		case err == nil:
+			report.VolumesDeleted = append(report.VolumesDeleted, spec.GetName())
+		case !prune.Overtaken(err):
+			return err
+		}
+	}
+	return c.JSON(http.StatusOK, report)
+}

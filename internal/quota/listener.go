@@ -1,6 +1,9 @@
 package quota
 
-import "net"
+import (
+	"errors"
+	"net"
+)
 
 // Listener returns a listener that closes the connections of l beyond so many open ones
 // in all, and from each address.
@@ -36,4 +39,12 @@ type countedConn struct {
 func (c *countedConn) Close() error {
 	c.release()
 	return c.Conn.Close()
+}
+
+// CloseWrite closes the sending side, if the connection can do that.
+func (c *countedConn) CloseWrite() error {
+	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return errors.ErrUnsupported
 }

@@ -36,6 +36,9 @@ type Config struct {
 	Command []string
 	// Env is added to the environment of the daemon.
 	Env []string
+	// Holds, if set, returns a file that each new process keeps open without using it, so
+	// that the next daemon can have it back ([Child.Held]). The Child closes its copy.
+	Holds func() (*os.File, error)
 	// RunDir is where the child's sockets are. A child that runs while this
 	// directory was emptied cannot be reached: it is started anew. "" for a child
 	// that goes on all the same.
@@ -216,6 +219,14 @@ func (c *Child) start() (*exec.Cmd, error) {
 	cmd.Dir = "/"
 	cmd.Stdout, cmd.Stderr = out, out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	if c.cfg.Holds != nil {
+		held, err := c.cfg.Holds()
+		if err != nil {
+			return nil, fmt.Errorf("open the file that the child holds: %w", err)
+		}
+		defer func() { _ = held.Close() }()
+		cmd.ExtraFiles = []*os.File{held}
+	}
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start child: %w", err)
 	}

@@ -1,0 +1,33 @@
+package supervise
+
+import (
+	"errors"
+	"fmt"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// heldFD is the descriptor of the first of exec.Cmd.ExtraFiles.
+const heldFD = 3
+
+// Held returns a copy of the file that the running child was given by [Config.Holds],
+// also by an earlier daemon. A child that was given none may have any file in its place,
+// so the caller must check what it gets.
+func (c *Child) Held() (*os.File, error) {
+	p, _, err := adopt(c.pidFile())
+	if err != nil {
+		return nil, err
+	}
+	defer p.close()
+	raw, err := p.file.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	var fd int
+	controlErr := raw.Control(func(pidfd uintptr) { fd, err = unix.PidfdGetfd(int(pidfd), heldFD, 0) })
+	if err := errors.Join(controlErr, err); err != nil {
+		return nil, fmt.Errorf("copy the file that %s holds: %w", c.cfg.Name, err)
+	}
+	return os.NewFile(uintptr(fd), "held by "+c.cfg.Name), nil
+}

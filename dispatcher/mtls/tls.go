@@ -91,7 +91,7 @@ func (s Server) admit(protocol string, id Identity) error {
 			return err
 		}
 	}
-	return s.allow(protocol, kind, call.Principal{Kind: kind, NodeID: id.NodeID}.String())
+	return s.allow(protocol, kind, call.Principal{Kind: kind &^ call.Reader, NodeID: id.NodeID}.String())
 }
 
 func (s Server) allow(protocol string, kind call.Callers, who string) error {

@@ -64,6 +64,24 @@ func TestEveryMethodHasARule(t *testing.T) {
 	}
 }
 
+// A worker with read access sees where things run, and nothing that would give it more:
+// no tokens, secrets, configs, logs or volumes. Nor streams, which would outlast the grant.
+func TestWhatReadersMayCall(t *testing.T) {
+	var got []string
+	for _, s := range services(t) {
+		for i := range s.Methods().Len() {
+			name := string(s.Methods().Get(i).Name())
+			if rule, _ := call.Lookup("/" + string(s.FullName()) + "/" + name); rule.Callers&call.Reader != 0 {
+				got = append(got, name)
+			}
+		}
+	}
+	const want = "ListNetworks GetNetwork ListNodes GetNode ListServices GetService ListTasks GetTask"
+	if strings.Join(got, " ") != want {
+		t.Errorf("readers may call %v, want %s", got, want)
+	}
+}
+
 func TestLookup(t *testing.T) {
 	users := call.Manager | call.Local
 	tests := map[string]call.Rule{
@@ -71,7 +89,7 @@ func TestLookup(t *testing.T) {
 		"/ca.v1.CAService/IssueNodeCertificate":      {Write: true, Leader: true, Callers: call.Anyone},
 		"/control.v1.ClusterService/GetJoinToken":    {Leader: true, Callers: users},
 		"/control.v1.ClusterService/RotateJoinToken": {Write: true, Leader: true, Callers: users},
-		"/control.v1.NodeService/ListNodes":          {Leader: true, Callers: users},
+		"/control.v1.NodeService/ListNodes":          {Leader: true, Callers: users | call.Reader},
 		"/control.v1.NodeService/RemoveNode":         {Write: true, Leader: true, Callers: users},
 		"/control.v1.ServiceService/FollowService":   {Leader: true, Stream: true, Callers: users},
 		"/control.v1.ServiceService/ControlRollout":  {Write: true, Leader: true, Callers: users},

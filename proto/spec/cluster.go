@@ -3,6 +3,7 @@ package spec
 import (
 	"time"
 
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 )
@@ -37,6 +38,9 @@ func ValidateNode(n *clusterpb.NodeSpec) error {
 			return invalid("taint %s: the node has one with that key already", t)
 		}
 		keys[t.Key] = true
+	}
+	if err := call.CheckAccess(n.GetLabels()); err != nil {
+		return err
 	}
 	return ValidateNodeLabels(n.GetLabels())
 }

@@ -30,9 +30,6 @@ const (
 	maxReason = 200
 )
 
-// hubKey is under what Docker keeps the login of Docker Hub.
-const hubKey = "https://index.docker.io/v1/"
-
 // config is what we read of Docker's config.json.
 type config struct {
 	Auths       map[string]auth   `json:"auths"`
@@ -115,24 +112,17 @@ func directory(getenv func(string) string) string {
 func (c config) find(ctx context.Context, host string) (*auth, error) {
 	key := host
 	if host == "docker.io" {
-		key = hubKey
+		key = credential.HubAddress
 	}
 	if helper := cmp.Or(c.CredHelpers[host], c.CredsStore); helper != "" {
 		return ask(ctx, helper, key)
 	}
 	for name, a := range c.Auths {
-		if name == key || hostOf(name) == host {
+		if name == key || credential.Host(name) == host {
 			return &a, nil
 		}
 	}
 	return nil, nil //nolint:nilnil // no login, as documented
-}
-
-// hostOf is the registry of a key such as https://registry.example.com/v2/.
-func hostOf(key string) string {
-	key = strings.TrimPrefix(strings.TrimPrefix(key, "https://"), "http://")
-	host, _, _ := strings.Cut(key, "/")
-	return host
 }
 
 // helperError is why a credential helper gave no answer.

@@ -21,7 +21,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 	return noun.List[controlpb.NodeServiceClient, *controlpb.NodeView]{
 		Connect: command.Client(env, controlpb.NewNodeServiceClient),
 		Table:   listTable,
-		Filters: listFilters(),
+		Filters: ListFilters(),
 		Find: func(ctx context.Context, nodes controlpb.NodeServiceClient, _ []string, _ render.Filters) ([]*controlpb.NodeView, error) {
 			all, err := command.Nodes(ctx, nodes)
 			if err != nil {
@@ -43,7 +43,8 @@ func newListCommand(env *command.Env) *cobra.Command {
 	})
 }
 
-func listFilters() []noun.Filter[*controlpb.NodeView] {
+// ListFilters are the keys by which a list of nodes is filtered.
+func ListFilters() []noun.Filter[*controlpb.NodeView] {
 	text := func(of func(*clusterpb.Node) string) func(*controlpb.NodeView) string {
 		return func(v *controlpb.NodeView) string { return of(v.GetNode()) }
 	}

@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"strings"
 
 	"github.com/containerd/errdefs"
 )
@@ -59,6 +60,16 @@ func (l Login) Header() string {
 
 // hubHost is where Docker Hub, docker.io, answers.
 const hubHost = "registry-1.docker.io"
+
+// HubAddress is what Docker's tools call Docker Hub in logins.
+const HubAddress = "https://index.docker.io/v1/"
+
+// Host returns the host and port of a login's address, such as https://example.com/v2/.
+func Host(address string) string {
+	address = strings.TrimPrefix(strings.TrimPrefix(address, "https://"), "http://")
+	host, _, _ := strings.Cut(address, "/")
+	return host
+}
 
 // For returns the login as UserAndSecret does, if host, with its port, is where
 // the registry answers or what the login says that it is for. Others, such as

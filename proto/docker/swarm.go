@@ -1,10 +1,15 @@
 package docker
 
 import (
+	"crypto/x509"
+	"encoding/pem"
+	"net/netip"
+
 	"github.com/moby/moby/api/types/swarm"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/spec"
 )
 
 // Swarm is what a node's daemon knows of the cluster it is in, as "docker info"
@@ -33,4 +38,39 @@ func SwarmOf(s *nodepb.GetStatusResponse) Swarm {
 		out.Cluster = &Cluster{s.GetClusterId()}
 	}
 	return out
+}
+
+// ClusterName is the name of every cluster, as of every swarm.
+const ClusterName = "default"
+
+// ClusterInfoOf returns c in Docker's shape, with the defaults filled in.
+func ClusterInfoOf(c *clusterpb.Cluster) swarm.ClusterInfo {
+	out := swarm.ClusterInfo{
+		ID: c.GetId(), Meta: meta(c), DataPathPort: c.GetDataPathPort(),
+		Spec: swarm.Spec{
+			Annotations:   swarm.Annotations{Name: ClusterName, Labels: labels(nil)},
+			Orchestration: swarm.OrchestrationConfig{TaskHistoryRetentionLimit: new(int64(spec.HistoryLimit(c.GetSpec())))},
+			Dispatcher:    swarm.DispatcherConfig{HeartbeatPeriod: spec.HeartbeatPeriod(c.GetSpec())},
+			CAConfig:      swarm.CAConfig{NodeCertExpiry: spec.CertExpiry(c.GetSpec())},
+		},
+		TLSInfo: tlsInfo(c.GetRootCa()),
+	}
+	pools, _ := spec.AddrPools(c) // Docker has none of IPv6
+	for _, pool := range pools {
+		if prefix, err := netip.ParsePrefix(pool.GetPrefix()); err == nil {
+			out.DefaultAddrPool, out.SubnetSize = append(out.DefaultAddrPool, prefix), pool.GetSubnetBits()
+		}
+	}
+	return out
+}
+
+// tlsInfo describes the root, which is also the issuer of every node's certificate.
+func tlsInfo(rootPEM []byte) swarm.TLSInfo {
+	info := swarm.TLSInfo{TrustRoot: string(rootPEM)}
+	if block, _ := pem.Decode(rootPEM); block != nil {
+		if root, err := x509.ParseCertificate(block.Bytes); err == nil {
+			info.CertIssuerSubject, info.CertIssuerPublicKey = root.RawSubject, root.RawSubjectPublicKeyInfo
+		}
+	}
+	return info
 }

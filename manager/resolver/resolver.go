@@ -198,6 +198,11 @@ func (r *Resolver) resolver(ctx context.Context, ref image.Ref, auth string) (re
 	if err != nil {
 		return nil, err
 	}
+	return docker.NewResolver(docker.ResolverOptions{Hosts: r.hosts(ctx, ref, login)}), nil
+}
+
+// hosts says where the registry of ref and its mirrors answer, and who is shown the login.
+func (r *Resolver) hosts(ctx context.Context, ref image.Ref, login credential.Login) docker.RegistryHosts {
 	options := config.HostOptions{
 		Credentials: func(host string) (user, secret string, err error) {
 			user, secret = login.For(ref.Registry(), host)
@@ -205,7 +210,7 @@ func (r *Resolver) resolver(ctx context.Context, ref image.Ref, auth string) (re
 		},
 		HostDir: config.HostDirFromRoot(r.HostsDir),
 	}
-	return docker.NewResolver(docker.ResolverOptions{Hosts: config.ConfigureHosts(ctx, options)}), nil
+	return config.ConfigureHosts(ctx, options)
 }
 
 // readContent finds out for which platforms a name has images, and which volumes the

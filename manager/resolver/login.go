@@ -1,0 +1,80 @@
+package resolver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/containerd/containerd/v2/core/remotes/docker"
+	remoteerrors "github.com/containerd/containerd/v2/core/remotes/errors"
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/credential"
+	"github.com/muster/muster/proto/image"
+)
+
+// CheckLogin tries a login at the registry that it names, by default Docker Hub.
+// Unauthenticated means that the registry refused it, Unavailable that it could not be
+// asked.
+func (r *Resolver) CheckLogin(ctx context.Context, auth string) error {
+	login, err := credential.Parse(auth)
+	if err != nil {
+		return err
+	}
+	host := credential.Host(cmp.Or(login.ServerAddress, credential.HubAddress))
+	// In the name of an image, a host without a dot or port is a user of Docker Hub,
+	// which must not be sent this password.
+	ref, err := image.Parse(host + "/any")
+	if err != nil || ref.Registry() != host && host != credential.Host(credential.HubAddress) {
+		return fmt.Errorf("registry %s: use a host name with a dot or a port: %w", text.Quote(login.ServerAddress), errdefs.ErrInvalidArgument)
+	}
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.Timeout, DefaultTimeout))
+	defer cancel()
+	hosts, err := r.hosts(ctx, ref, login)(ref.Registry())
+	if err != nil {
+		return err
+	}
+	err = logIn(ctx, hosts[len(hosts)-1]) // the others are mirrors
+	answer, _ := errors.AsType[remoteerrors.ErrUnexpectedStatus](err)
+	switch {
+	case err == nil:
+		return nil
+	case answer.StatusCode == http.StatusUnauthorized, answer.StatusCode == http.StatusForbidden, errors.Is(err, docker.ErrInvalidAuthorization):
+		return errdefs.ErrUnauthenticated.WithMessage(fmt.Sprintf("login to %s failed: unauthorized: incorrect username or password", ref.Registry()))
+	default:
+		return &image.Refusal{Registry: ref.Registry(), Err: err, StatusCode: answer.StatusCode}
+	}
+}
+
+// logIn asks for the root of a registry's API, and once more if that is challenged.
+func logIn(ctx context.Context, host docker.RegistryHost) error {
+	for challenged := false; ; challenged = true {
+		request, err := http.NewRequestWithContext(ctx, http.MethodGet, host.Scheme+"://"+host.Host+host.Path+"/", nil)
+		if err != nil {
+			return err
+		}
+		if host.Header != nil {
+			request.Header = host.Header.Clone()
+		}
+		if err := host.Authorizer.Authorize(ctx, request); err != nil {
+			return err
+		}
+		response, err := host.Client.Do(request)
+		if err != nil {
+			return err
+		}
+		_ = response.Body.Close()
+		if response.StatusCode == http.StatusOK {
+			return nil
+		}
+		if response.StatusCode != http.StatusUnauthorized || challenged {
+			return remoteerrors.NewUnexpectedStatusErr(response)
+		}
+		if err := host.Authorizer.AddResponses(ctx, []*http.Response{response}); err != nil {
+			return err
+		}
+	}
+}

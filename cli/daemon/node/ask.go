@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -32,6 +33,18 @@ func (m *member) managers() []string { return m.gossip.managers() }
 // node.
 func (m *member) ask(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error {
 	return m.connect.askAny(ctx, m.others, call)
+}
+
+// newUplink returns the way from a worker's socket to the managers. Each new connection
+// tries another one first: the last may be up, but cut off from the leader.
+func newUplink(m *member) *forward.Uplink {
+	var turn atomic.Uint64
+	return &forward.Uplink{Credentials: m.holder.Current, Reach: func(ctx context.Context) (*grpc.ClientConn, error) {
+		addrs := m.others()
+		first := (turn.Add(1) - 1) % uint64(len(addrs))
+		conn, _, err := m.connect.reach(ctx, slices.Concat(addrs[first:], addrs[:first]))
+		return conn, err
+	}}
 }
 
 // others are the managers but this node, unless there is no other.

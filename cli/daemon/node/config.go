@@ -60,7 +60,7 @@ type Config struct {
 	Machine func(applied, named func(index uint64)) (*Machine, error)
 	// Content answers other nodes that ask for content.
 	Content nodepb.PeerServiceServer
-	// Images finds out what image references stand for; used by managers.
+	// Images finds out what image references stand for.
 	Images service.Images
 	// KeepStats has tasks measured every few seconds, not only when somebody asks.
 	KeepStats bool

@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // Answers are what a node answers to the clients of its machine by itself.
@@ -65,7 +66,11 @@ func (n *Node) toCluster(srv any, stream grpc.ServerStream) error {
 	if m == nil {
 		return call.ErrNoCluster()
 	}
-	return route(m, errdefs.ErrFailedPrecondition)(srv, stream)
+	handler := route(m, errdefs.ErrFailedPrecondition)
+	if m.manager == nil {
+		handler = m.uplink.Handler(handler)
+	}
+	return handler(srv, stream)
 }
 
 func list(addrs []string) string {
@@ -120,6 +125,16 @@ func (l *Local) MoveNode(ctx context.Context, r *nodepb.MoveNodeRequest) (*nodep
 // LeaveCluster stops this node's tasks and forgets the cluster.
 func (l *Local) LeaveCluster(ctx context.Context, r *nodepb.LeaveClusterRequest) (*nodepb.LeaveClusterResponse, error) {
 	return &nodepb.LeaveClusterResponse{}, l.Node.leave(ctx, r.GetForce())
+}
+
+// ResolveImage tells which content an image stands for.
+func (l *Local) ResolveImage(ctx context.Context, r *nodepb.ResolveImageRequest) (*nodepb.ResolveImageResponse, error) {
+	known := state.NewState() // which leaves it to the registry
+	if store := l.Node.Store(); store != nil {
+		known = store.State()
+	}
+	resolved, err := l.Node.cfg.Images.Resolve(ctx, known, r.GetImage(), r.GetRegistryAuth())
+	return &nodepb.ResolveImageResponse{Image: resolved}, err
 }
 
 // Diagnose compares the kernel with what it should hold.

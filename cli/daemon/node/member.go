@@ -53,6 +53,7 @@ type member struct {
 
 	listener *listen.Listener
 	targets  *forward.Inside // answers the calls that name this node
+	uplink   *forward.Uplink // takes reads from the socket to a manager; used by workers
 
 	cancel context.CancelFunc
 	ended  chan error
@@ -93,7 +94,7 @@ func (n *Node) startMember(ctx context.Context, s settings, credentials *mtls.Cr
 
 // assemble makes the parts and returns what runs them all.
 func (m *member) assemble(ctx context.Context) (run func(context.Context) error, err error) {
-	m.gossip = newGossiper(m)
+	m.gossip, m.uplink = newGossiper(m), newUplink(m)
 	m.events = audit.New(m.ask, m.log.With("part", "events"))
 	if m.machine, err = m.node.cfg.Machine(func(index uint64) { m.worker.Applied(index) }, func(index uint64) { m.worker.Named(index) }); err != nil {
 		return nil, err
@@ -111,6 +112,7 @@ func (m *member) assemble(ctx context.Context) (run func(context.Context) error,
 		return nil, errors.Join(err, db.Close(), m.closeStore(ctx))
 	}
 	return func(ctx context.Context) error {
+		defer m.uplink.Close()
 		err := m.run(ctx)
 		return errors.Join(err, db.Close())
 	}, nil

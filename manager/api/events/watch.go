@@ -3,6 +3,7 @@ package events
 import (
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -61,6 +62,10 @@ type watch struct {
 }
 
 func (s *Server) newWatch(r *eventspb.WatchEventsRequest, caller call.Principal, send func(*eventspb.WatchEventsResponse) error) (*watch, error) {
+	// A worker must say that it wants its own, so that nobody takes them for the cluster's.
+	if own := event.Node + "=" + caller.NodeID; caller.Kind == call.Worker && !slices.Contains(r.GetFilters(), own) {
+		return nil, fmt.Errorf("a worker may follow only its own events, with the filter %s: %w", own, errdefs.ErrPermissionDenied)
+	}
 	if err := checkRange(r, s.Store.State().Index); err != nil {
 		return nil, err
 	}

@@ -1,0 +1,110 @@
+package forward
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/proto/call"
+)
+
+// Uplink takes calls from a worker's socket to a manager, over one connection that is
+// made on first use. They arrive as calls of the worker, so the managers decide what is
+// allowed.
+type Uplink struct {
+	// Reach connects to a manager. Calls on the connection return errdefs' kinds.
+	Reach func(ctx context.Context) (*grpc.ClientConn, error)
+	// Credentials are those that a new connection shows.
+	Credentials func() *mtls.Credentials
+
+	mu     sync.Mutex
+	conn   *grpc.ClientConn
+	shown  *mtls.Credentials // on conn
+	closed bool
+}
+
+// Handler forwards the reads that the managers may allow a worker. It leaves all other
+// calls to rest, and also those that the managers refuse. Unavailable means: ask again.
+func (u *Uplink) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
+	return func(srv any, in grpc.ServerStream) error {
+		ctx := in.Context()
+		method, _ := grpc.Method(ctx)
+		if rule, _ := call.Lookup(method); !rule.Leader || rule.Write || rule.Callers&(call.Worker|call.Reader) == 0 {
+			return rest(srv, in)
+		}
+		conn, err := u.connect(ctx)
+		if err != nil {
+			return err
+		}
+		switch err := proxy(ctx, in, conn, method, "its manager stops"); {
+		case errdefs.IsPermissionDenied(err):
+			return rest(srv, in)
+		case ctx.Err() == nil && (errdefs.IsUnavailable(err) || errdefs.IsCanceled(err)):
+			u.drop(conn) // another manager may do better
+			return errdefs.ErrUnavailable.WithMessage(err.Error())
+		default:
+			return err
+		}
+	}
+}
+
+// connect returns the connection. It is replaced when the certificate has been renewed,
+// since the managers refuse it once the old one has expired.
+func (u *Uplink) connect(ctx context.Context) (*grpc.ClientConn, error) {
+	current := u.Credentials()
+	u.mu.Lock()
+	conn, shown := u.conn, u.shown
+	u.mu.Unlock()
+	if conn != nil && shown == current {
+		return conn, nil
+	}
+	u.drop(conn)
+	conn, err := u.Reach(ctx)
+	if err != nil {
+		return nil, err
+	}
+	conn, kept := u.keep(conn, current)
+	if !kept {
+		return nil, fmt.Errorf("this node is stopping or leaving its cluster: %w", errdefs.ErrUnavailable)
+	}
+	return conn, nil
+}
+
+// keep returns the connection to use, which is another if a concurrent call was faster.
+func (u *Uplink) keep(conn *grpc.ClientConn, shown *mtls.Credentials) (use *grpc.ClientConn, ok bool) {
+	u.mu.Lock()
+	if u.conn == nil && !u.closed {
+		u.conn, u.shown = conn, shown
+	}
+	use = u.conn
+	u.mu.Unlock()
+	if use != conn {
+		_ = conn.Close()
+	}
+	return use, use != nil
+}
+
+// drop closes conn, which may be nil or closed already.
+func (u *Uplink) drop(conn *grpc.ClientConn) {
+	u.mu.Lock()
+	if u.conn == conn {
+		u.conn = nil
+	}
+	u.mu.Unlock()
+	if conn != nil {
+		_ = conn.Close()
+	}
+}
+
+// Close cuts off the calls under way, and refuses later ones.
+func (u *Uplink) Close() {
+	u.mu.Lock()
+	u.closed = true
+	conn := u.conn
+	u.mu.Unlock()
+	u.drop(conn)
+}

@@ -119,7 +119,7 @@ const layers = `
 	cli/noun < cli/service/autoscale < cli/service;
 	cli/flags, cli/help, cli/render < cli/service/edit, cli/service/text < cli/service;
 	cli/logprint, cli/login, cli/noun, cli/progress < cli/service < cli;
-	cli/logprint < cli/dockerapi/rest < cli/dockerapi/* < cli/dockerapi < cli/daemon;
+	cli/*, internal/quota < cli/dockerapi/rest < cli/dockerapi/* < cli/dockerapi < cli/daemon;
 	NOTHING < cli/dashboard/assets, cli/dashboard/session < cli/dashboard;
 	cli/dashboard/assets, cli/eventstream, cli/logprint, cli/service/edit, cli/service/text < cli/dashboard/view < cli/dashboard < cli;
 

@@ -7,6 +7,8 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/cli/dockerapi/cluster"
+	"github.com/muster/muster/cli/dockerapi/engine"
 	"github.com/muster/muster/cli/dockerapi/files"
 	"github.com/muster/muster/cli/dockerapi/networks"
 	"github.com/muster/muster/cli/dockerapi/rest"
@@ -22,6 +24,8 @@ func Routes(conn grpc.ClientConnInterface) []rest.Route {
 		files.Routes(conn),
 		networks.Routes(conn),
 		volumes.Routes(conn),
+		engine.Routes(conn),
+		cluster.Routes(conn),
 		rest.Refuse("muster does not build images; build elsewhere, then push or load the image",
 			"POST /build", "POST /build/prune", "POST /session"),
 	)

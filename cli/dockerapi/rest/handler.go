@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/http"
 	"runtime"
+	"runtime/debug"
 	"time"
 
 	"github.com/moby/moby/api/types/common"
@@ -32,7 +33,7 @@ func (h Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Server", "muster")
 	c := &Call{Request: r, w: w}
 	err := h.dispatch(r.Context(), c)
-	if err != nil {
+	if err != nil && r.Context().Err() == nil {
 		h.Log.DebugContext(r.Context(), "call failed", "method", r.Method, "path", r.URL.Path, "err", err)
 	}
 	switch {
@@ -46,6 +47,13 @@ func (h Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (h Handler) dispatch(ctx context.Context, c *Call) (err error) {
 	r := c.Request
+	defer func() {
+		// The HTTP server would log it among failed handshakes, and leave a hijacked connection open.
+		if p := recover(); p != nil {
+			h.Log.ErrorContext(ctx, "handler panicked", "method", r.Method, "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
+			err = Errorf(http.StatusInternalServerError, "internal error: see the daemon's log")
+		}
+	}()
 	if c.Version, err = versionOf(r.URL.Path); err != nil {
 		return err
 	}

@@ -1,0 +1,118 @@
+package cluster
+
+import (
+	"cmp"
+	"math"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/muster/muster/cli/dockerapi/rest"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/docker"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/spec"
+)
+
+func initRequest(in swarm.InitRequest) (out *nodepb.InitClusterRequest, err error) {
+	if in.AutoLockManagers {
+		return nil, rest.Unsupportedf("AutoLockManagers: %s", noAutolock)
+	}
+	out = &nodepb.InitClusterRequest{
+		AdvertiseAddr: in.AdvertiseAddr, ListenAddr: in.ListenAddr, DataPathAddr: in.DataPathAddr, DataPathPort: in.DataPathPort,
+		ForceNewCluster: in.ForceNewCluster, DefaultAddrPoolMaskLength: in.SubnetSize,
+	}
+	for _, pool := range in.DefaultAddrPool {
+		out.DefaultAddrPools = append(out.DefaultAddrPools, pool.String())
+	}
+	if out.Availability, err = availabilityOf(in.Availability); err != nil {
+		return nil, err
+	}
+	out.Spec, err = clusterSpec(in.Spec, nil)
+	return out, err
+}
+
+// clusterSpec returns current, which may be nil, changed as in says. A zero keeps a setting,
+// as in Docker. So does the value that was shown for it, which leaves a default a default.
+func clusterSpec(in swarm.Spec, current *clusterpb.ClusterSpec) (*clusterpb.ClusterSpec, error) {
+	if err := checkSupported(in); err != nil {
+		return nil, err
+	}
+	next := cmp.Or(proto.CloneOf(current), new(clusterpb.ClusterSpec))
+	if limit := in.Orchestration.TaskHistoryRetentionLimit; limit != nil && *limit != int64(spec.HistoryLimit(current)) {
+		if *limit > math.MaxInt32 || *limit < math.MinInt32 {
+			return nil, rest.Invalidf("TaskHistoryRetentionLimit %d: use at most %d, or -1 to keep all", *limit, math.MaxInt32)
+		}
+		next.TaskHistoryLimit = new(int32(*limit))
+	}
+	if period := in.Dispatcher.HeartbeatPeriod; period != 0 && period != spec.HeartbeatPeriod(current) {
+		next.HeartbeatPeriod = durationpb.New(period)
+	}
+	if expiry := in.CAConfig.NodeCertExpiry; expiry != 0 && expiry != spec.CertExpiry(current) {
+		next.CertExpiry = durationpb.New(expiry)
+	}
+	return next, spec.ValidateCluster(next)
+}
+
+func checkSupported(in swarm.Spec) error {
+	if keep := in.Raft.KeepOldSnapshots; keep != nil && *keep == 0 {
+		in.Raft.KeepOldSnapshots = nil
+	}
+	switch ca, logs := in.CAConfig, in.TaskDefaults.LogDriver; {
+	case in.Name != "" && in.Name != docker.ClusterName:
+		return rest.Invalidf("swarm spec must be named %q", docker.ClusterName)
+	case len(in.Labels) > 0:
+		return rest.Unsupportedf("Labels: a muster cluster has no labels; label its nodes or services")
+	case in.Raft != swarm.RaftConfig{}:
+		return rest.Unsupportedf("Raft: muster's snapshots and elections cannot be tuned; leave these settings out")
+	case len(ca.ExternalCAs) > 0:
+		return rest.Unsupportedf("CAConfig.ExternalCAs: muster signs the certificates of nodes itself")
+	case ca.SigningCACert != "" || ca.SigningCAKey != "" || ca.ForceRotate != 0:
+		return rest.Unsupportedf("CAConfig: muster cannot replace or rotate its root certificate")
+	case logs != nil && (logs.Name != "" || len(logs.Options) > 0):
+		return rest.Unsupportedf("TaskDefaults.LogDriver: a muster cluster has no default log driver; set it on each service")
+	case in.EncryptionConfig.AutoLockManagers:
+		return rest.Unsupportedf("AutoLockManagers: %s", noAutolock)
+	}
+	return nil
+}
+
+// nodeSpec returns the spec that in asks for. The labels are replaced. What else is left
+// out is kept: Docker's clients do not know taints.
+func nodeSpec(in docker.NodeSpec, current *clusterpb.Node) (*clusterpb.NodeSpec, error) {
+	switch role := swarm.NodeRole(strings.ToLower(string(in.Role))); role {
+	case "", docker.Role(current.GetRole()):
+	case swarm.NodeRoleManager, swarm.NodeRoleWorker:
+		return nil, rest.Unsupportedf("muster cannot promote or demote a node; let it leave and join again with the %s token", role)
+	default:
+		return nil, rest.Invalidf("invalid Role %s: must be manager or worker", text.Quote(string(in.Role)))
+	}
+	if in.Name != "" && in.Name != current.GetDescription().GetHostname() {
+		return nil, rest.Unsupportedf("Name %s: a muster node is named by its daemon's --name", text.Quote(in.Name))
+	}
+	availability, err := availabilityOf(in.Availability)
+	if err != nil {
+		return nil, err
+	}
+	next := cmp.Or(proto.CloneOf(current.GetSpec()), new(clusterpb.NodeSpec))
+	next.Labels, next.Availability = in.Labels, cmp.Or(availability, next.GetAvailability())
+	if in.Taints != nil {
+		next.Taints = in.Taints
+	}
+	return next, nil
+}
+
+// availabilityOf is unspecified for "".
+func availabilityOf(word swarm.NodeAvailability) (a clusterpb.NodeSpec_Availability, err error) {
+	if word == "" {
+		return a, nil
+	}
+	if a, err = flags.Availability.Parse(strings.ToLower(string(word))); err != nil {
+		return a, rest.Invalidf("invalid Availability %s: %v", text.Quote(string(word)), err)
+	}
+	return a, nil
+}

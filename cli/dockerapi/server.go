@@ -1,0 +1,64 @@
+package dockerapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/dockerapi/rest"
+	"github.com/muster/muster/internal/quota"
+)
+
+// Bounds of what clients take of the daemon. Each stream takes a connection: "docker stats"
+// opens one for every container.
+const (
+	maxConnections, maxConnectionsEach = 4096, 512 // the second is for each address over TCP
+	maxHeader                          = 256 << 10 // with the path, where filters may name many ids
+	headerTimeout, idleTimeout         = 10 * time.Second, 5 * time.Minute
+)
+
+// Server is the Engine API of one node.
+type Server struct {
+	// Dial connects to the daemon's own socket.
+	Dial func(ctx context.Context) (net.Conn, error)
+	// Socket must be one that only root can open.
+	Socket net.Listener
+	// Remote is from [TLS.Listener]; nil serves the socket only.
+	Remote net.Listener
+	Log    *slog.Logger
+}
+
+// Run serves until ctx is done, which cuts off the calls under way and closes the listeners.
+func (s Server) Run(ctx context.Context) error {
+	conn, err := command.NewConn(s.Dial)
+	if err != nil {
+		return err
+	}
+	handler := rest.Handler{Routes: Routes(conn), Log: s.Log}
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return s.serve(ctx, quota.Listener(s.Socket, maxConnections, maxConnections), handler) })
+	if s.Remote != nil {
+		g.Go(func() error { return s.serve(ctx, s.Remote, identified(handler)) })
+	}
+	return errors.Join(g.Wait(), conn.Close())
+}
+
+func (s Server) serve(ctx context.Context, l net.Listener, handler http.Handler) error {
+	server := &http.Server{
+		Handler: handler, BaseContext: func(net.Listener) context.Context { return ctx },
+		ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
+		ErrorLog: slog.NewLogLogger(s.Log.Handler(), slog.LevelDebug), // anybody can fail a handshake
+	}
+	context.AfterFunc(ctx, func() { _ = server.Close() })
+	if err := server.Serve(l); ctx.Err() == nil {
+		return fmt.Errorf("serve Docker's API on %s: %w", l.Addr(), err)
+	}
+	return nil
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -49,6 +50,8 @@ type Config struct {
 	Metrics metrics.Config
 	// Dashboard says where the web dashboard is served.
 	Dashboard DashboardConfig
+	// Docker says where Docker's Engine API is served.
+	Docker DockerConfig
 	// LogLevel is debug, info, warn or error; LogFormat is text or json.
 	LogLevel, LogFormat string
 	// LogMaxSize is the size in bytes at which a task's log file is rotated;
@@ -80,6 +83,7 @@ func (c *Config) AddFlags(set *pflag.FlagSet) {
 	set.StringVar(&c.Metrics.TokenFile, "metrics-token-file", "", "`file` with the bearer token that admits to /metrics")
 	set.StringVar(&c.Metrics.ClientCA, "metrics-client-ca", "", "PEM `file` with the CAs whose client certificates admit to /metrics")
 	c.Dashboard.addFlags(set)
+	c.Docker.addFlags(set)
 	set.StringVar(&c.LogLevel, "log-level", "info", "log level: debug, info, warn or error")
 	set.StringVar(&c.LogFormat, "log-format", "text", "log format: text or json")
 	c.LogMaxSize = 10 << 20
@@ -296,9 +300,25 @@ func (c *Config) Logger() *slog.Logger {
 // Socket is where the daemon answers the client.
 func (c *Config) Socket() string { return filepath.Join(c.RunDir, "muster.sock") }
 
+// listenAddress reads the [IP]:PORT of a flag. The error suggests the usual port.
+func listenAddress(flag, value string, usual int) (netip.AddrPort, error) {
+	written := value
+	if strings.HasPrefix(written, ":") {
+		written = "0.0.0.0" + written // on which Go listens for IPv6 too
+	}
+	addr, err := netip.ParseAddrPort(written)
+	if err != nil || addr.Port() == 0 {
+		return addr, fmt.Errorf("%s %q: use [IP]:PORT, such as :%d or 127.0.0.1:%d: %w", flag, value, usual, usual, errdefs.ErrInvalidArgument)
+	}
+	return addr, nil
+}
+
 // httpPorts are the ports on which the daemon serves HTTP.
 func (c *Config) httpPorts() (ports []uint32) {
 	if addr, err := c.Dashboard.address(); err == nil && addr.IsValid() {
+		ports = append(ports, uint32(addr.Port()))
+	}
+	if addr, err := c.Docker.address(); err == nil && addr.IsValid() {
 		ports = append(ports, uint32(addr.Port()))
 	}
 	if port := c.Metrics.Port(); port != 0 {

@@ -27,6 +27,9 @@ func Run(ctx context.Context, cfg Config, version string) (err error) {
 	if _, err := cfg.Dashboard.address(); err != nil {
 		return err
 	}
+	if _, err := cfg.Docker.address(); err != nil {
+		return err
+	}
 	state, err := hold("state", cfg.StateDir, 0o700)
 	if err != nil {
 		return err
@@ -39,14 +42,19 @@ func Run(ctx context.Context, cfg Config, version string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, sock.Close(), sock.release()) }()
+	dockerSock, err := listenDocker(ctx, cfg, log)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, dockerSock.Close()) }()
 	log.InfoContext(ctx, "muster starts", "version", version, "state", cfg.StateDir, "pid", os.Getpid())
-	return runParts(ctx, cfg, version, sock, log)
+	return runParts(ctx, cfg, version, sock, dockerSock, log)
 }
 
 // runParts composes the daemon, which holds its directories by now, and runs it.
-func runParts(ctx context.Context, cfg Config, version string, sock *socket, log *slog.Logger) error {
+func runParts(ctx context.Context, cfg Config, version string, sock, dockerSock *socket, log *slog.Logger) error {
 	var n *node.Node
-	r, err := newRuntime(cfg, sock, images.PeerClient{
+	r, err := newRuntime(cfg, sock, dockerSock, images.PeerClient{
 		Dial: func(addr string) (nodepb.PeerServiceClient, error) { return n.Peer(addr) },
 	}, func(ctx context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
 		return node.FetchFile(ctx, n, r)
@@ -57,6 +65,10 @@ func runParts(ctx context.Context, cfg Config, version string, sock *socket, log
 	exporter := metrics.New(cfg.Metrics, log.With("part", "metrics"))
 	r.wake = func(ctx context.Context, serviceIDs []string) error { return node.Wake(ctx, n, serviceIDs) }
 	web, err := listenDashboard(cfg, log) //nolint:contextcheck // each request has its own
+	if err != nil {
+		return err
+	}
+	engine, err := newDockerAPI(cfg, dockerSock, log)
 	if err != nil {
 		return err
 	}
@@ -81,11 +93,12 @@ func runParts(ctx context.Context, cfg Config, version string, sock *socket, log
 	if exporter != nil {
 		g.Go(func() error { return exporter.Run(ctx) })
 	}
-	g.Go(func() error { return sock.keep(ctx) })
+	g.Go(func() error { return sock.keep(ctx, dockerSock) })
 	g.Go(func() error {
-		return n.ServeLocal(ctx, sock, &local{Local: node.Local{Node: n}, runtime: r, dashboard: web.server})
+		return n.ServeLocal(ctx, sock, &local{Local: node.Local{Node: n}, version: version, runtime: r, dashboard: web.server})
 	})
 	g.Go(func() error { return web.serve(ctx) })
+	g.Go(func() error { return engine.Run(ctx) })
 	g.Go(func() error { return n.Run(ctx) })
 	err = g.Wait()
 	log.Info("muster stops", "err", err)

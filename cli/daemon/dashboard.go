@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/spf13/pflag"
@@ -42,14 +41,7 @@ func (c *DashboardConfig) address() (addr netip.AddrPort, err error) {
 	if c.Addr == "" || (c.CertFile == "") != (c.KeyFile == "") {
 		return addr, fmt.Errorf("--dashboard-cert and --dashboard-key need each other and --dashboard-addr: %w", errdefs.ErrInvalidArgument)
 	}
-	written := c.Addr
-	if strings.HasPrefix(written, ":") {
-		written = "0.0.0.0" + written // on which Go listens for IPv6 too
-	}
-	if addr, err = netip.ParseAddrPort(written); err != nil || addr.Port() == 0 {
-		return addr, fmt.Errorf("--dashboard-addr %q: use [IP]:PORT, such as :2378 or 127.0.0.1:2378: %w", c.Addr, errdefs.ErrInvalidArgument)
-	}
-	return addr, nil
+	return listenAddress("--dashboard-addr", c.Addr, 2378)
 }
 
 // webDashboard is the daemon's dashboard. The zero value is none.

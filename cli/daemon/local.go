@@ -9,11 +9,13 @@ import (
 
 	"github.com/muster/muster/cli/daemon/node"
 	"github.com/muster/muster/cli/dashboard"
+	"github.com/muster/muster/manager/resolver"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/page"
+	"github.com/muster/muster/worker/describe"
 	"github.com/muster/muster/worker/images"
 )
 
@@ -22,6 +24,7 @@ import (
 type local struct {
 	controlpb.UnimplementedImageServiceServer
 	node.Local
+	version   string
 	runtime   *runtime
 	dashboard *dashboard.Server // nil if the daemon serves none
 }
@@ -33,6 +36,23 @@ func (l *local) GetStatus(ctx context.Context, r *nodepb.GetStatusRequest) (*nod
 	resp, err := l.Local.GetStatus(ctx, r)
 	resp.ContainerdVersion, resp.ContainerdPid = l.runtime.version(ctx), int32(l.runtime.pid())
 	return resp, err
+}
+
+// DescribeMachine tells about the machine, also while it is in no cluster.
+func (l *local) DescribeMachine(ctx context.Context, _ *nodepb.DescribeMachineRequest) (*nodepb.DescribeMachineResponse, error) {
+	cfg := l.runtime.cfg
+	d, err := describe.Node(describe.Given{
+		Hostname: cfg.Name, Version: l.version, ContainerdVersion: l.runtime.version(ctx), Labels: cfg.labels(), Generic: cfg.generic(),
+	})
+	return &nodepb.DescribeMachineResponse{
+		Description: d, OperatingSystem: describe.OperatingSystem(), StateDir: cfg.StateDir, CgroupVersion: describe.CgroupVersion(),
+	}, err
+}
+
+// CheckLogin tries a login at its registry.
+func (l *local) CheckLogin(ctx context.Context, r *nodepb.CheckLoginRequest) (*nodepb.CheckLoginResponse, error) {
+	registries := resolver.Resolver{HostsDir: l.runtime.cfg.HostsDir}
+	return &nodepb.CheckLoginResponse{}, registries.CheckLogin(ctx, r.GetRegistryAuth())
 }
 
 // ListImages lists what this node holds, a page at a time.

@@ -35,6 +35,8 @@ type runtime struct {
 	cfg  Config
 	log  *slog.Logger
 	sock *socket
+	// dockerSock is kept open by the logger.
+	dockerSock *socket
 	// managed is nil when containerd is not ours.
 	managed *containerd.Managed
 	address string // of containerd's socket
@@ -49,8 +51,8 @@ type runtime struct {
 	encryption *encryption
 }
 
-func newRuntime(cfg Config, sock *socket, peers images.Fetcher, fetch files.Fetch, log *slog.Logger) (*runtime, error) {
-	r := &runtime{cfg: cfg, log: log, sock: sock, fetch: fetch, encryption: newEncryption(cfg, log)}
+func newRuntime(cfg Config, sock, dockerSock *socket, peers images.Fetcher, fetch files.Fetch, log *slog.Logger) (*runtime, error) {
+	r := &runtime{cfg: cfg, log: log, sock: sock, dockerSock: dockerSock, fetch: fetch, encryption: newEncryption(cfg, log)}
 	var err error
 	if r.key, err = wireguard.LoadKey(filepath.Join(cfg.RunDir, "wireguard", "key")); err != nil {
 		return nil, err
@@ -85,14 +87,16 @@ func newRuntime(cfg Config, sock *socket, peers images.Fetcher, fetch files.Fetc
 }
 
 // newLogger makes the child that writes the logs of all tasks: this program
-// under another name, so that there is one binary.
-func newLogger(cfg Config, log *slog.Logger) (*supervise.Child, error) {
+// under another name, so that there is one binary. It runs for as long as there are
+// containers, and so also keeps open the file that holds returns.
+func newLogger(cfg Config, holds func() (*os.File, error), log *slog.Logger) (*supervise.Child, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("find this program: %w", err)
 	}
 	return supervise.New(supervise.Config{
-		Name: "logger",
+		Name:  "logger",
+		Holds: holds,
 		Command: []string{
 			self, LoggerCommand, "--state-dir", cfg.StateDir, "--run-dir", cfg.RunDir,
 			"--task-log-max-size", strconv.FormatUint(cfg.LogMaxSize, 10),
@@ -127,7 +131,7 @@ func (r *runtime) run(ctx context.Context) error {
 // runChildren keeps the logger and the resolver of tasks running until ctx is
 // done. They stay as long as there may be containers.
 func (r *runtime) runChildren(ctx context.Context, names names, logs *logship.Shipper) error {
-	logger, err := newLogger(r.cfg, r.log)
+	logger, err := newLogger(r.cfg, r.dockerSock.file, r.log)
 	if err != nil {
 		return err
 	}
@@ -154,7 +158,7 @@ func (r *runtime) stopIdleChildren(ctx context.Context) error {
 	if tasks, err = containerd.TasksWithCgroup(r.cfg.CgroupParent); err != nil || len(tasks) > 0 {
 		return err
 	}
-	logger, err := newLogger(r.cfg, r.log)
+	logger, err := newLogger(r.cfg, nil, r.log)
 	if err != nil {
 		return err
 	}

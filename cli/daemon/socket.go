@@ -22,10 +22,13 @@ const lookPeriod = time.Second
 // directory. Only root can open it.
 type socket struct {
 	path string
-	log  *slog.Logger
+	// parked, if set, is where Close moves the socket for the next daemon. Clients then
+	// fail at once, instead of waiting on a listener that is kept open.
+	parked string
+	log    *slog.Logger
 
 	mu     sync.Mutex
-	dir    *os.File // the run directory, held
+	dir    *os.File // the run directory, held; nil if another socket holds it
 	l      *net.UnixListener
 	made   os.FileInfo // of l, as it was made
 	closed bool
@@ -53,6 +56,9 @@ func (s *socket) open() error {
 	if err := os.Remove(s.path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("remove the old socket: %w", err)
 	}
+	if s.parked != "" {
+		_ = os.Remove(s.parked) // there is seldom one
+	}
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: s.path, Net: "unix"})
 	if err != nil {
 		return fmt.Errorf("listen for the client: %w", err)
@@ -70,9 +76,9 @@ func (s *socket) open() error {
 	return nil
 }
 
-// keep keeps the socket where clients look for it until ctx is done. It fails
-// when another daemon has taken the run directory meanwhile.
-func (s *socket) keep(ctx context.Context) error {
+// keep keeps the socket, and those beside it, where clients look for them until ctx is
+// done. It fails when another daemon has taken the run directory meanwhile.
+func (s *socket) keep(ctx context.Context, beside ...*socket) error {
 	tick := time.NewTicker(lookPeriod)
 	defer tick.Stop()
 	for {
@@ -83,6 +89,11 @@ func (s *socket) keep(ctx context.Context) error {
 		}
 		if err := s.look(); errdefs.IsFailedPrecondition(err) {
 			return err
+		} else if err != nil {
+			continue
+		}
+		for _, other := range beside {
+			_ = other.look() // logged, and tried again
 		}
 	}
 }
@@ -107,6 +118,9 @@ func (s *socket) look() error {
 }
 
 func (s *socket) again() error {
+	if s.dir == nil {
+		return s.open()
+	}
 	held, err := s.dir.Stat()
 	if err != nil {
 		return err
@@ -155,7 +169,7 @@ func (s *socket) current() *net.UnixListener {
 // Addr implements net.Listener.
 func (s *socket) Addr() net.Addr { return &net.UnixAddr{Name: s.path, Net: "unix"} }
 
-// Close implements net.Listener. It removes the socket. The run directory
+// Close implements net.Listener. It removes or parks the socket. The run directory
 // stays held.
 func (s *socket) Close() error {
 	s.mu.Lock()
@@ -164,7 +178,11 @@ func (s *socket) Close() error {
 		return nil
 	}
 	s.closed = true
-	if stands(s.path, s.made) {
+	switch {
+	case !stands(s.path, s.made):
+	case s.parked != "":
+		_ = os.Rename(s.path, s.parked)
+	default:
 		_ = os.Remove(s.path)
 	}
 	return s.l.Close()

@@ -1,0 +1,111 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net"
+	"os"
+	"syscall"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sys/unix"
+)
+
+// A container that has docker.sock bind-mounted holds its inode, and no new listener can be
+// bound to an old inode. So the listener must outlive the daemon, as the container does: the
+// logger keeps it open, and the next daemon takes it back. See cli/dockerapi/DESIGN.md.
+
+// listenDocker opens the socket of the Engine API. The run directory is held.
+func listenDocker(ctx context.Context, cfg Config, log *slog.Logger) (*socket, error) {
+	logger, err := newLogger(cfg, nil, log)
+	if err != nil {
+		return nil, err
+	}
+	s := &socket{path: cfg.dockerSocket(), parked: cfg.dockerSocket() + ".parked", log: log}
+	held, err := logger.Held()
+	if err == nil {
+		err = errors.Join(s.resume(ctx, held), held.Close())
+	}
+	if err != nil {
+		log.DebugContext(ctx, "no socket of an earlier daemon to take over", "socket", s.path, "err", err)
+		if err := s.open(); err != nil {
+			return nil, err
+		}
+	}
+	if cfg.Docker.Link != "" {
+		if err := linkSocket(ctx, s.path, cfg.Docker.Link); err != nil {
+			return nil, errors.Join(fmt.Errorf("--docker-socket %s: %w", cfg.Docker.Link, err), s.Close())
+		}
+	}
+	return s, nil
+}
+
+// resume listens on held, if that is the listener which an earlier daemon had at the path.
+func (s *socket) resume(ctx context.Context, held *os.File) error {
+	name, _ := unix.Getsockname(int(held.Fd())) // nil for what is no socket
+	if addr, ok := name.(*unix.SockaddrUnix); !ok || addr.Name != s.path {
+		return errors.New("the file that was kept is not this socket")
+	}
+	if err := os.Rename(s.parked, s.path); err != nil && !errors.Is(err, fs.ErrNotExist) { // a crash parks nothing
+		return err
+	}
+	if dead(ctx, s.path) {
+		return errors.New("the socket that was kept has been removed since")
+	}
+	made, err := os.Stat(s.path)
+	if err != nil {
+		return err
+	}
+	l, err := net.FileListener(held)
+	s.l, _ = l.(*net.UnixListener)
+	s.made = made
+	return err
+}
+
+// file returns a copy of the listener for a child to hold. Unlike UnixListener.File, it does
+// not make the listener blocking when the child starts.
+func (s *socket) file() (*os.File, error) {
+	raw, err := s.current().SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	var copied int
+	controlErr := raw.Control(func(fd uintptr) { copied, err = unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0) })
+	if err := errors.Join(controlErr, err); err != nil {
+		return nil, err
+	}
+	return os.NewFile(uintptr(copied), s.path), nil
+}
+
+// linkSocket makes link a symbolic link to the socket at path. It replaces only a socket on
+// which nobody listens, or a link to nothing.
+func linkSocket(ctx context.Context, path, link string) error {
+	switch there, err := os.Stat(link); {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		return err
+	case stands(path, there):
+		return nil
+	case there.Mode().Type() != fs.ModeSocket:
+		return fmt.Errorf("it exists and is no socket: remove it, or choose another path: %w", errdefs.ErrFailedPrecondition)
+	case !dead(ctx, link):
+		return fmt.Errorf(`another daemon listens there: stop it ("systemctl disable --now docker.socket docker"), or choose another path: %w`,
+			errdefs.ErrFailedPrecondition)
+	}
+	if err := os.Remove(link); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return os.Symlink(path, link)
+}
+
+// dead reports whether it is certain that nobody listens at a path.
+func dead(ctx context.Context, path string) bool {
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", path) // does not wait for Accept
+	if err == nil {
+		_ = conn.Close()
+	}
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, fs.ErrNotExist)
+}

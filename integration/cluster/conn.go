@@ -20,6 +20,7 @@ type end struct {
 
 	in, out chan packet
 	rest    []byte // of what was received; used by the reader only
+	drained bool   // the last packet has come; used by the reader only
 	reading deadline
 	writing deadline
 
@@ -45,6 +46,7 @@ type peer struct {
 type packet struct {
 	data []byte
 	at   time.Time // of its arrival
+	last bool      // no data, and none follows
 }
 
 // pair returns a new connection of a host to a port.
@@ -98,9 +100,15 @@ func (e *end) Read(b []byte) (int, error) {
 // receive waits for bytes. What was sent before the other end was closed
 // still arrives.
 func (e *end) receive() error {
+	if e.drained {
+		return io.EOF
+	}
 	p, err := e.next()
 	if err != nil {
 		return err
+	}
+	if e.drained = p.last; e.drained {
+		return io.EOF
 	}
 	if wait := time.Until(p.at); wait > 0 {
 		time.Sleep(wait)
@@ -143,7 +151,7 @@ func (e *end) Write(b []byte) (int, error) {
 	default:
 	}
 	select {
-	case e.out <- packet{append([]byte(nil), b...), time.Now().Add(latency)}:
+	case e.out <- packet{data: append([]byte(nil), b...), at: time.Now().Add(latency)}:
 		return len(b), nil
 	case <-e.closed:
 		return 0, net.ErrClosed

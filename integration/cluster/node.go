@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"sync/atomic"
@@ -102,7 +103,8 @@ func (n *Node) start() error {
 	ctx, stop := context.WithCancel(context.Background())
 	l := &life{of: n, host: n.cluster.network.host(n.Name, n.addr), stop: stop}
 	socket, err := l.host.ListenLocal()
-	if err != nil {
+	engine, engineErr := l.dockerAPI()
+	if err := errors.Join(err, engineErr); err != nil {
 		stop()
 		return fmt.Errorf("start %s: %w", n.Name, err)
 	}
@@ -113,7 +115,10 @@ func (n *Node) start() error {
 	n.cluster.mu.Unlock()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return l.node.Run(ctx) })
-	g.Go(func() error { return l.node.ServeLocal(ctx, socket, &answers{Local: node.Local{Node: l.node}}) })
+	g.Go(func() error {
+		return l.node.ServeLocal(ctx, socket, &answers{Local: node.Local{Node: l.node}, life: l})
+	})
+	g.Go(func() error { return engine.Run(ctx) })
 	go func() {
 		defer close(ended)
 		err := g.Wait()
@@ -137,6 +142,7 @@ func (n *Node) start() error {
 type answers struct {
 	controlpb.UnimplementedImageServiceServer
 	node.Local
+	life *life
 }
 
 // offer is what the daemon was told to offer.

@@ -15,6 +15,13 @@
 //	use SERVICE CORES MIB [BYTES]    say what each of its tasks uses, and sends a second
 //	pass DURATION                    let time pass
 //	crash NODE                       cut the power of a machine
+//	api [@NODE] STATUS METHOD PATH [Header:value...] [BODY | < FILE]
+//	                                 call the Engine API and print the body: JSON indented,
+//	                                 frames as "stdout: ...". The headers go to stderr. With
+//	                                 Upgrade:tcp, what follows the JSON of BODY is input
+//	record ...                       as api, and compare with testdata/STORY.golden, where
+//	                                 what differs from run to run is masked
+//	pick VAR PATH                    set $VAR from the JSON last printed: 0.Version.Index
 //
 // Every task has said one line, "hello from NODE", a minute before one looks.
 //

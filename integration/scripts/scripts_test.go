@@ -12,6 +12,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/internal/goldentest"
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/executor/executortest"
 )
@@ -27,8 +28,11 @@ func TestScripts(t *testing.T) {
 			cfg := cluster.Config{Managers: 1, Workers: 2, Idle: 1, Mixed: true, Generic: offered(), Devices: installed()}
 			cfg.KeepStats = file == "stats.txtar"
 			cluster.Run(t, cfg, func(ctx context.Context, c *cluster.Cluster) {
-				s := story{ctx, c}
+				s := story{ctx, c, new(strings.Builder)}
 				testscript.RunT(inline{c.T()}, testscript.Params{Files: []string{file}, Cmds: s.commands()})
+				if s.recorded.Len() > 0 {
+					goldentest.Compare(c.T(), strings.TrimSuffix(file, ".txtar")+".golden", s.recorded.String())
+				}
 			})
 		})
 	}
@@ -65,6 +69,8 @@ func (inline) Verbose() bool { return testing.Verbose() }
 type story struct {
 	ctx     context.Context
 	cluster *cluster.Cluster
+	// recorded are the exchanges with the Engine API that go into the golden file.
+	recorded *strings.Builder
 }
 
 // verb is a command of scripts. Fails tells that it must fail.
@@ -78,6 +84,9 @@ func (s story) commands() map[string]func(*testscript.TestScript, bool, []string
 	commands := make(map[string]func(*testscript.TestScript, bool, []string))
 	for name, v := range map[string]verb{
 		"muster": {"muster [@NODE] STATUS ARGS... [< FILE]", 2, s.muster},
+		"api":    {"api " + apiUsage, 3, s.api},
+		"record": {"record " + apiUsage, 3, s.record},
+		"pick":   {"pick VAR PATH", 2, pick},
 		"join":   {"join NODE FILE", 2, s.join},
 		"image":  {"image NAME [KEY=VALUE...]", 1, s.image},
 		"use":    {"use SERVICE CORES MIB [BYTES]", 3, s.use},

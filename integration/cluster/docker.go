@@ -1,0 +1,63 @@
+package cluster
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/cli/dockerapi"
+	"github.com/muster/muster/proto/credential"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/worker/describe"
+)
+
+func dockerSocketOf(name string) string { return name + "/docker.sock" }
+
+// dockerAPI opens the socket of the daemon's Engine API.
+func (l *life) dockerAPI() (dockerapi.Server, error) {
+	n := l.of
+	socket, err := l.host.network.listen(l.host, dockerSocketOf(n.Name))
+	return dockerapi.Server{
+		Socket: socket, Log: n.cluster.log.With("on", n.Name),
+		Dial: func(ctx context.Context) (net.Conn, error) { return l.host.dial(ctx, n.Name, socketOf(n.Name)) },
+	}, err
+}
+
+// DialDocker connects to the socket of a machine's Engine API. The connection has CloseWrite.
+func DialDocker(ctx context.Context, n *Node) (net.Conn, error) {
+	conn, err := n.cluster.network.host(n.Name, n.addr).dial(ctx, n.Name, dockerSocketOf(n.Name))
+	if err != nil {
+		return nil, err
+	}
+	return halfCloser{conn.(*end)}, nil
+}
+
+// DialSocket connects to the daemon's own socket on a machine.
+func DialSocket(ctx context.Context, n *Node) (net.Conn, error) {
+	return n.cluster.network.host(n.Name, n.addr).dial(ctx, n.Name, socketOf(n.Name))
+}
+
+type halfCloser struct{ *end }
+
+// CloseWrite has the other end read io.EOF after what was written.
+func (h halfCloser) CloseWrite() error {
+	h.out <- packet{at: time.Now(), last: true}
+	return nil
+}
+
+// DescribeMachine implements LocalService.
+func (a *answers) DescribeMachine(ctx context.Context, _ *nodepb.DescribeMachineRequest) (*nodepb.DescribeMachineResponse, error) {
+	d, err := a.life.describeMachine(ctx, describe.Given{Hostname: a.life.of.Name, Version: "test", Generic: a.life.of.offer()})
+	return &nodepb.DescribeMachineResponse{Description: d, OperatingSystem: "Test Linux", StateDir: "/var/lib/muster", CgroupVersion: 2}, err
+}
+
+// CheckLogin implements LocalService. Every registry takes the password "secret".
+func (*answers) CheckLogin(_ context.Context, r *nodepb.CheckLoginRequest) (*nodepb.CheckLoginResponse, error) {
+	login, err := credential.Parse(r.GetRegistryAuth())
+	if err == nil && login.Password != "secret" {
+		err = errdefs.ErrUnauthenticated
+	}
+	return &nodepb.CheckLoginResponse{}, err
+}

@@ -1,0 +1,134 @@
+package scripts
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/muster/muster/integration/cluster"
+)
+
+const apiUsage = "[@NODE] STATUS METHOD PATH [Header:value...] [BODY | < FILE]"
+
+// exchange is a call of the Engine API as a script writes it, and its answer.
+type exchange struct {
+	node, method, target string
+	header               http.Header
+	body                 string
+
+	status   int
+	answered http.Header
+	answer   []byte
+}
+
+func (s story) api(ts *testscript.TestScript, _ bool, args []string) { s.exchange(ts, args) }
+
+func (s story) record(ts *testscript.TestScript, _ bool, args []string) {
+	s.recorded.WriteString(s.exchange(ts, args).transcript())
+}
+
+var headerArg = regexp.MustCompile(`^([A-Z][A-Za-z-]*):(.*)$`)
+
+func (s story) exchange(ts *testscript.TestScript, args []string) *exchange {
+	e := &exchange{node: "m1", header: make(http.Header)}
+	if name, ok := strings.CutPrefix(args[0], "@"); ok {
+		e.node, args = name, args[1:]
+	}
+	want, err := strconv.Atoi(args[0])
+	ts.Check(err)
+	e.method, e.target = args[1], args[2]
+	for args = args[3:]; len(args) > 0 && headerArg.MatchString(args[0]); args = args[1:] {
+		key, value, _ := strings.Cut(args[0], ":")
+		e.header.Add(key, value)
+	}
+	switch {
+	case len(args) == 1:
+		e.body = args[0]
+	case len(args) == 2 && args[0] == "<":
+		if e.body = ts.ReadFile(args[1]); strings.HasPrefix(e.body, "{") {
+			e.body = os.Expand(e.body, ts.Getenv)
+		}
+	case len(args) > 0:
+		ts.Fatalf("usage: api %s", apiUsage)
+	}
+	s.send(ts, e)
+	_, err = io.WriteString(ts.Stdout(), readable(e.answered, e.answer, nil))
+	ts.Check(err)
+	_, err = io.WriteString(ts.Stderr(), headerLines(e.answered, nil))
+	ts.Check(err)
+	if e.status != want {
+		ts.Fatalf("status %d, want %d", e.status, want)
+	}
+	return e
+}
+
+// send makes the call on a connection of its own, and reads the answer to its end.
+func (s story) send(ts *testscript.TestScript, e *exchange) {
+	body, input := e.body, ""
+	if e.header.Get("Upgrade") != "" {
+		var first json.RawMessage
+		_ = json.NewDecoder(strings.NewReader(body)).Decode(&first) // attach has only input
+		body, input = string(first), strings.TrimPrefix(body[len(first):], "\n")
+	}
+	request, err := http.NewRequest(e.method, "http://docker"+escaped(e.target), strings.NewReader(body))
+	ts.Check(err)
+	if request.Header = e.header.Clone(); body != "" && e.header.Get("Content-Type") == "" {
+		request.Header.Set("Content-Type", "application/json")
+	}
+	conn, err := cluster.DialDocker(s.ctx, s.machine(ts, e.node))
+	ts.Check(err)
+	defer conn.Close()
+	ts.Check(conn.SetDeadline(time.Now().Add(3 * time.Minute)))
+	ts.Check(request.Write(conn))
+	wire := bufio.NewReader(conn)
+	response, err := http.ReadResponse(wire, request)
+	ts.Check(err)
+	defer response.Body.Close()
+	var answer io.Reader = response.Body
+	if response.StatusCode == http.StatusSwitchingProtocols {
+		answer = wire
+		_, _ = io.WriteString(conn, input) // the process may have ended
+		ts.Check(conn.(interface{ CloseWrite() error }).CloseWrite())
+	}
+	e.status, e.answered = response.StatusCode, response.Header
+	e.answer, err = io.ReadAll(answer)
+	ts.Check(err)
+}
+
+// escaped lets scripts write the JSON of filters as it is.
+func escaped(target string) string {
+	return regexp.MustCompile(`[ "{}\[\]\\^|]`).ReplaceAllStringFunc(target, url.PathEscape)
+}
+
+// pick sets a variable to a value within the JSON that was printed last; to its JSON
+// unless it is a string.
+func pick(ts *testscript.TestScript, _ bool, args []string) {
+	values, ok := jsonValues([]byte(ts.ReadFile("stdout")))
+	if !ok || len(values) == 0 {
+		ts.Fatalf("no JSON was printed")
+	}
+	v := values[0]
+	for step := range strings.SplitSeq(args[1], ".") {
+		object, _ := v.(map[string]any)
+		list, _ := v.([]any)
+		if i, err := strconv.Atoi(step); err == nil && i < len(list) {
+			v = list[i]
+		} else if v, ok = object[step]; !ok {
+			ts.Fatalf("%s: there is no %s", args[1], step)
+		}
+	}
+	if _, plain := v.(string); !plain {
+		v = strings.TrimSpace(indented(v))
+	}
+	ts.Setenv(args[0], fmt.Sprint(v))
+}

@@ -39,6 +39,8 @@ func gate() Gate {
 		switch {
 		case id == "gone":
 			return 0, call.ErrRemoved(id)
+		case id == "reader":
+			return kind | call.Reader, nil
 		case id == "demoted" && kind == call.Manager:
 			return call.Worker, nil
 		}
@@ -61,7 +63,9 @@ func TestGate(t *testing.T) {
 		"anyone: worker":         {node(t, "w1", worker, now), getRootCA, ""},
 		"users: local":           {local, listNodes, ""},
 		"users: manager":         {node(t, "m1", manager, now), listNodes, ""},
-		"users: worker":          {node(t, "w1", worker, now), listNodes, "is for managers and the local socket, not for worker w1"},
+		"users: worker":          {node(t, "w1", worker, now), listNodes, "is for managers, the local socket and workers with read access, not for worker w1"},
+		"readers: granted":       {node(t, "reader", worker, now), listNodes, ""},
+		"readers: no more":       {node(t, "reader", worker, now), addManager, "not for worker reader"},
 		"users: anonymous":       {nobody, listNodes, "not for a caller without a certificate"},
 		"nodes: worker":          {node(t, "w1", worker, now), session, ""},
 		"nodes: local":           {local, session, "is for workers and managers, not for a caller on the local socket"},

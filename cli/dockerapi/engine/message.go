@@ -74,8 +74,8 @@ func containerAction(action string) string {
 	switch verb, _, _ := strings.Cut(action, ":"); verb {
 	case "assigned": // the last step before "start" that a fast task cannot skip
 		return event.Create
-	case "start", "restart", "health_status", "oom", "kill", "pause", "unpause", event.Die, event.Destroy,
-		"attach", "detach", "exec_start", "exec_detach", "exec_die", "archive-path", "extract-to-dir", "top":
+	case "start", "restart", "health_status", "oom", event.Kill, event.Pause, event.Unpause, event.Die, event.Destroy,
+		event.Attach, event.Detach, event.ExecStart, event.ExecDetach, event.ExecDie, event.ArchivePath, event.ExtractToDir, event.Top:
 		return action
 	}
 	return ""

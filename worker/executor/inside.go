@@ -27,6 +27,8 @@ type Inside interface {
 	Sweep(ctx context.Context, open func(sessionID string) bool) error
 	// Kill sends a signal to the container's first process.
 	Kill(ctx context.Context, id string, sig syscall.Signal) error
+	// Resize sets the size of the terminal of the container's first process.
+	Resize(ctx context.Context, id string, size *insidepb.Size) error
 	// Root opens the container's files, with its mounts.
 	Root(ctx context.Context, id string) (archive.Root, error)
 	// Dial makes a TCP connection to IP:PORT from the container's network namespace.

@@ -42,15 +42,19 @@ func (s *Server) withRoot(ctx context.Context, id, path string, f func(container
 
 // StatPath describes a file of a container.
 func (s *Server) StatPath(ctx context.Context, r *insidepb.StatPathRequest) (*insidepb.StatPathResponse, error) {
-	var info fs.FileInfo
-	err := s.withRoot(ctx, r.GetContainerId(), r.GetPath(), func(_ container, root archive.Root) (err error) {
-		info, err = root.Stat(r.GetPath(), r.GetFollow())
-		return err
+	var stat *insidepb.StatPathResponse
+	err := s.withRoot(ctx, r.GetContainerId(), r.GetPath(), func(_ container, root archive.Root) error {
+		info, err := root.Stat(r.GetPath(), r.GetFollow())
+		if err != nil {
+			return err
+		}
+		stat = &insidepb.StatPathResponse{Mode: uint32(info.Mode()), SizeBytes: info.Size(), ModifiedAt: timestamppb.New(info.ModTime())}
+		if info.Mode()&fs.ModeSymlink != 0 {
+			stat.LinkTarget = strings.ToValidUTF8(root.Resolve(r.GetPath()), "?")
+		}
+		return nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &insidepb.StatPathResponse{Mode: uint32(info.Mode()), SizeBytes: info.Size(), ModifiedAt: timestamppb.New(info.ModTime())}, nil
+	return stat, err
 }
 
 // ReadArchive streams a file or a directory of a container.

@@ -175,6 +175,18 @@ func (s *Server) KillContainer(ctx context.Context, r *insidepb.KillContainerReq
 	return &insidepb.KillContainerResponse{}, explainTimeout(s.Runtime.Kill(ctx, c.id, sig))
 }
 
+// ResizeContainer sets the size of the terminal of a container's first process.
+func (s *Server) ResizeContainer(ctx context.Context, r *insidepb.ResizeContainerRequest) (*insidepb.ResizeContainerResponse, error) {
+	if err := checkSize(r.GetSize()); err != nil {
+		return nil, err
+	}
+	c, err := s.running(r.GetContainerId())
+	if err != nil {
+		return nil, err
+	}
+	return &insidepb.ResizeContainerResponse{}, explainTimeout(s.Runtime.Resize(ctx, c.id, r.GetSize()))
+}
+
 // PauseTask freezes or thaws a task.
 func (s *Server) PauseTask(ctx context.Context, r *insidepb.PauseTaskRequest) (*insidepb.PauseTaskResponse, error) {
 	c := s.Controllers()[r.GetTaskId()]

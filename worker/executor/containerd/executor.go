@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"sync"
 
@@ -22,7 +21,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/template"
 	"github.com/muster/muster/worker/devices"
@@ -31,6 +29,7 @@ import (
 	"github.com/muster/muster/worker/files"
 	"github.com/muster/muster/worker/images"
 	"github.com/muster/muster/worker/logship"
+	"github.com/muster/muster/worker/runconfig"
 	"github.com/muster/muster/worker/volumes"
 )
 
@@ -144,11 +143,9 @@ func New(cfg Config) (*Executor, error) {
 		return nil, err
 	}
 	return &Executor{
-		cfg:  cfg,
-		host: host,
-		node: template.Node{
-			Hostname: cfg.NodeName, Platform: template.Platform{OS: runtime.GOOS, Architecture: constraint.Uname(runtime.GOARCH)},
-		},
+		cfg:   cfg,
+		host:  host,
+		node:  runconfig.Node(cfg.NodeName),
 		slots: make(chan struct{}, cfg.Parallel),
 		users: make(map[userKey]specs.User),
 		stale: stale,

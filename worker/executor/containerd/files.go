@@ -12,6 +12,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/worker/runconfig"
 )
 
 // What a container has of its task, over the image's.
@@ -29,7 +30,7 @@ func (x *Executor) writeFiles(t *clusterpb.Task) ([]specs.Mount, error) {
 		return nil, fmt.Errorf("make directory of the task: %w", err)
 	}
 	files := []struct{ at, content string }{
-		{hostnameFile, hostname(t) + "\n"},
+		{hostnameFile, runconfig.Hostname(t) + "\n"},
 		{hostsFile, hosts(t)},
 		{resolvFile, namesOf(t, x.cfg.NameServer.String())},
 	}
@@ -65,7 +66,7 @@ func hosts(t *clusterpb.Task) string {
 		b.WriteString(line + "\n")
 	}
 	for _, addr := range network.Known(t.GetAttachments()) {
-		fmt.Fprintf(&b, "%s\t%s\n", addr, hostname(t))
+		fmt.Fprintf(&b, "%s\t%s\n", addr, runconfig.Hostname(t))
 	}
 	return b.String()
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/muster/muster/worker/executor/confinement"
 	"github.com/muster/muster/worker/executor/enter"
 	"github.com/muster/muster/worker/executor/session"
+	"github.com/muster/muster/worker/runconfig"
 )
 
 // inside implements executor.Inside.
@@ -127,7 +128,7 @@ func (in inside) commandSpec(ctx context.Context, id string, cmd *insidepb.Comma
 	}
 	p := spec.Process
 	p.Args, p.Terminal, p.Cwd = cmd.GetArgs(), cmd.GetTty(), cmp.Or(cmd.GetDir(), p.Cwd)
-	p.Env = environment(&clusterpb.ContainerSpec{Tty: cmd.GetTty(), Env: cmd.GetEnv()}, p.Env, spec.Hostname)
+	p.Env = runconfig.Environment(&clusterpb.ContainerSpec{Tty: cmd.GetTty(), Env: cmd.GetEnv()}, p.Env, spec.Hostname)
 	if cmd.GetUser() != "" {
 		c, err := in.enter(ctx, id)
 		if err != nil {
@@ -149,6 +150,11 @@ func consoleSize(size *insidepb.Size) *specs.Box {
 // Kill implements executor.Inside.
 func (in inside) Kill(ctx context.Context, id string, sig syscall.Signal) error {
 	return in.x.kill(ctx, id, sig)
+}
+
+// Resize implements executor.Inside.
+func (in inside) Resize(ctx context.Context, id string, size *insidepb.Size) error {
+	return in.ref(id, "").Resize(ctx, size)
 }
 
 // Root implements executor.Inside.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -15,17 +14,15 @@ import (
 	"github.com/containerd/typeurl/v2"
 	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/runtime-spec/specs-go"
-	"google.golang.org/protobuf/proto"
-
-	"github.com/muster/muster/worker/executor"
-	"github.com/muster/muster/worker/images"
-	"github.com/muster/muster/worker/logship"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
-	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/worker/executor"
+	"github.com/muster/muster/worker/images"
+	"github.com/muster/muster/worker/logship"
+	"github.com/muster/muster/worker/runconfig"
 )
 
 // rootLabel keeps a snapshot from being collected before its container
@@ -176,13 +173,9 @@ func (x *Executor) snapshot(ctx context.Context, key, parent string, opts []snap
 }
 
 func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, img *images.Image, netns string, held []mounted) (*specs.Spec, error) {
-	var err error
-	ofNode := t.GetSpec().GetUts() == clusterpb.NamespaceMode_NAMESPACE_MODE_HOST || network.Instead(t.GetSpec()) == network.Host
-	if ofNode && t.GetSpec().GetHostname() == "" {
-		t = proto.CloneOf(t)
-		if t.Spec.Hostname, err = os.Hostname(); err != nil {
-			return nil, fmt.Errorf("ask for the node's name: %w", err)
-		}
+	t, err := runconfig.WithMachineHostname(t)
+	if err != nil {
+		return nil, err
 	}
 	c := pod.Main(t.GetSpec())
 	name := c.GetUser()

@@ -19,6 +19,7 @@ import (
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/resource"
+	"github.com/muster/muster/worker/runconfig"
 )
 
 // recipe is all that a container's OCI spec is made from.
@@ -44,7 +45,7 @@ func (r recipe) spec(ctx context.Context) (*specs.Spec, error) {
 	ctx = namespaces.WithNamespace(ctx, Namespace)
 	s, err := oci.GenerateSpec(ctx, nil, &containers.Container{ID: r.task.GetId()},
 		oci.WithoutRunMount,
-		oci.WithHostname(hostname(r.task)),
+		oci.WithHostname(runconfig.Hostname(r.task)),
 		oci.WithCgroup(r.cgroup),
 		oci.WithLinuxNamespace(specs.LinuxNamespace{Type: specs.CgroupNamespace}),
 		oci.WithLinuxNamespace(specs.LinuxNamespace{Type: specs.NetworkNamespace, Path: r.netns}),
@@ -72,7 +73,7 @@ func (r recipe) spec(ctx context.Context) (*specs.Spec, error) {
 // process fills in what is run and as whom.
 func (r recipe) process(s *specs.Spec) (err error) {
 	c, p := pod.Main(r.task.GetSpec()), s.Process
-	if p.Args, err = arguments(c, &r.image.Config); err != nil {
+	if p.Args, err = runconfig.Arguments(c, &r.image.Config); err != nil {
 		return err
 	}
 	if c.GetInit() {
@@ -80,10 +81,10 @@ func (r recipe) process(s *specs.Spec) (err error) {
 			return err
 		}
 	}
-	if p.Cwd, err = workdir(c, r.image.Config.WorkingDir); err != nil {
+	if p.Cwd, err = runconfig.Workdir(c, r.image.Config.WorkingDir); err != nil {
 		return err
 	}
-	p.Env = environment(c, r.image.Config.Env, s.Hostname, resource.Env(r.task.GetGeneric())...)
+	p.Env = runconfig.Environment(c, r.image.Config.Env, s.Hostname, resource.Env(r.task.GetGeneric())...)
 	if err := checkWords(p); err != nil {
 		return err
 	}

@@ -60,6 +60,9 @@ func (in Inside) Kill(_ context.Context, container string, sig syscall.Signal) e
 	return nil
 }
 
+// Resize implements executor.Inside.
+func (Inside) Resize(context.Context, string, *insidepb.Size) error { return nil }
+
 // Root implements executor.Inside. At first there are only /etc and /tmp.
 func (in Inside) Root(_ context.Context, container string) (archive.Root, error) {
 	for _, name := range []string{"etc", "tmp"} {

@@ -1,0 +1,122 @@
+// Package runconfig merges what a task's spec, its image and its node say about a
+// container's process. The executor runs the result, and worker/containers shows it.
+package runconfig
+
+import (
+	"fmt"
+	"os"
+	"path"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
+	"google.golang.org/protobuf/proto"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/constraint"
+	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/template"
+)
+
+const defaultPath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
+// Command merges the image's entrypoint and command with the spec's as
+// Docker does: an entrypoint of the spec drops the image's command too, and
+// one that is a single empty word leaves none.
+func Command(spec *clusterpb.ContainerSpec, image *dockerspec.DockerOCIImageConfig) (entrypoint, command []string) {
+	entrypoint, command = spec.GetCommand(), spec.GetArgs()
+	if len(entrypoint) == 0 {
+		entrypoint = image.Entrypoint
+		if len(command) == 0 {
+			command = image.Cmd
+		}
+	}
+	if len(entrypoint) == 1 && entrypoint[0] == "" {
+		entrypoint = nil
+	}
+	return entrypoint, command
+}
+
+// Arguments is the whole command line. InvalidArgument if it names no program.
+func Arguments(spec *clusterpb.ContainerSpec, image *dockerspec.DockerOCIImageConfig) ([]string, error) {
+	entrypoint, command := Command(spec, image)
+	args := slices.Concat(entrypoint, command)
+	if len(args) == 0 || args[0] == "" {
+		return nil, fmt.Errorf("image %q has no command and the service gives none: %w",
+			spec.GetImage(), errdefs.ErrInvalidArgument)
+	}
+	return args, nil
+}
+
+// Environment merges the defaults, the image's and the spec's variables; later
+// ones win. A spec entry without "=" takes the variable away.
+func Environment(spec *clusterpb.ContainerSpec, image []string, hostname string, given ...string) []string {
+	defaults := []string{defaultPath, "HOSTNAME=" + hostname}
+	if spec.GetTty() {
+		defaults = append(defaults, "TERM=xterm")
+	}
+	var env []string
+	places := make(map[string]int) // an image may have tens of thousands
+	for _, entry := range slices.Concat(defaults, image, spec.GetEnv(), given) {
+		key, _, assigned := strings.Cut(entry, "=")
+		at, known := places[key]
+		switch {
+		case key == "": // an image may say so, but no process can be given one
+		case !assigned && known:
+			env[at] = ""
+			delete(places, key)
+		case !assigned:
+		case known:
+			env[at] = entry
+		default:
+			places[key] = len(env)
+			env = append(env, entry)
+		}
+	}
+	return slices.DeleteFunc(env, func(entry string) bool { return entry == "" })
+}
+
+// Workdir is where the process begins; runc makes the directory.
+func Workdir(spec *clusterpb.ContainerSpec, image string) (string, error) {
+	dir := spec.GetDir()
+	if dir == "" {
+		dir = image
+	}
+	if dir == "" {
+		return "/", nil
+	}
+	if !path.IsAbs(dir) {
+		return "", fmt.Errorf("working directory %q: want an absolute path: %w", dir, errdefs.ErrInvalidArgument)
+	}
+	return path.Clean(dir), nil
+}
+
+// Hostname is the spec's, or the short id of the task.
+func Hostname(t *clusterpb.Task) string {
+	if h := t.GetSpec().GetHostname(); h != "" {
+		return h
+	}
+	return id.Short(pod.TaskID(t.GetId()))
+}
+
+// WithMachineHostname gives the machine's hostname to a task that shares its UTS or
+// network namespace and has no hostname of its own. It does not change t.
+func WithMachineHostname(t *clusterpb.Task) (_ *clusterpb.Task, err error) {
+	ofNode := t.GetSpec().GetUts() == clusterpb.NamespaceMode_NAMESPACE_MODE_HOST || network.Instead(t.GetSpec()) == network.Host
+	if ofNode && t.GetSpec().GetHostname() == "" {
+		t = proto.CloneOf(t)
+		if t.Spec.Hostname, err = os.Hostname(); err != nil {
+			return nil, fmt.Errorf("ask for the node's name: %w", err)
+		}
+	}
+	return t, nil
+}
+
+// Node is what templates are told about this node, but for its id.
+func Node(name string) template.Node {
+	return template.Node{Hostname: name, Platform: template.Platform{OS: runtime.GOOS, Architecture: constraint.Uname(runtime.GOARCH)}}
+}

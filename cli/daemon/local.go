@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/cli/daemon/node"
 	"github.com/muster/muster/cli/dashboard"
+	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/manager/resolver"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -92,31 +93,34 @@ func (l *local) LoadImage(stream controlpb.ImageService_LoadImageServer) error {
 	p := newProgress(func(p *controlpb.ImageProgress) error {
 		return stream.Send(&controlpb.LoadImageResponse{Progress: p})
 	})
-	loaded, err := l.runtime.images.Load(stream.Context(), &upload{receive: stream.Recv}, p.tell)
+	loaded, err := l.runtime.images.Load(stream.Context(), chunk.Receive(stream.Recv), p.tell)
 	return p.end(err, loaded...)
 }
 
-// upload reads the archive that a client sends.
-type upload struct {
-	receive func() (*controlpb.LoadImageRequest, error)
-	rest    []byte
+// GetImage describes one image in full.
+func (l *local) GetImage(ctx context.Context, r *controlpb.GetImageRequest) (*controlpb.GetImageResponse, error) {
+	return images.Inspect(ctx, l.runtime.images, r.GetImage())
 }
 
-// Read implements io.Reader.
-func (u *upload) Read(p []byte) (int, error) {
-	for len(u.rest) == 0 {
-		r, err := u.receive()
-		if err != nil {
-			return 0, err // io.EOF at the end
-		}
-		u.rest = r.GetData()
-	}
-	n := copy(p, u.rest)
-	u.rest = u.rest[n:]
-	return n, nil
+// TagImage gives an image a further name.
+func (l *local) TagImage(ctx context.Context, r *controlpb.TagImageRequest) (*controlpb.TagImageResponse, error) {
+	return &controlpb.TagImageResponse{}, images.Tag(ctx, l.runtime.images, r.GetImage(), r.GetName())
 }
 
-var _ io.Reader = (*upload)(nil)
+// SaveImages streams images as a tar archive.
+func (l *local) SaveImages(r *controlpb.SaveImagesRequest, stream controlpb.ImageService_SaveImagesServer) error {
+	return chunk.Send(func(data []byte) error { return stream.Send(&controlpb.SaveImagesResponse{Data: data}) },
+		func(w io.Writer) error { return images.Save(stream.Context(), l.runtime.images, r.GetImages(), w) })
+}
+
+// PushImage sends an image to its registry.
+func (l *local) PushImage(r *controlpb.PushImageRequest, stream controlpb.ImageService_PushImageServer) error {
+	p := newProgress(func(p *controlpb.ImageProgress) error {
+		return stream.Send(&controlpb.PushImageResponse{Progress: p})
+	})
+	pushed, err := images.Push(stream.Context(), l.runtime.images, r, p.tell)
+	return p.end(err, pushed...)
+}
 
 // progress tells a client how far an image is.
 type progress struct {

@@ -7,7 +7,7 @@ import (
 
 // Progress is how far the work on an image is.
 type Progress struct {
-	// Stage is waiting, resolving, fetching, unpacking or done.
+	// Stage is waiting, resolving, fetching, unpacking, pushing or done.
 	Stage string
 	// Done and Total are bytes; Total is 0 when it is not known.
 	Done, Total int64

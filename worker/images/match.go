@@ -3,6 +3,7 @@ package images
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/containerd/containerd/v2/core/images"
@@ -26,10 +27,11 @@ func (rs records) match(ctx context.Context, name string) ([]images.Image, error
 	if err == nil {
 		return []images.Image{record}, nil
 	}
-	if !isHex(name) || !errdefs.IsNotFound(err) && !errdefs.IsInvalidArgument(err) {
+	hex := strings.TrimPrefix(name, "sha256:")
+	if !isHex(hex) || !errdefs.IsNotFound(err) && !errdefs.IsInvalidArgument(err) {
 		return nil, err
 	}
-	records, listErr := rs.List(ctx, fmt.Sprintf("target.digest~=%q", "^sha256:"+name))
+	records, listErr := rs.List(ctx, fmt.Sprintf("target.digest~=%q", "^sha256:"+hex))
 	if listErr != nil {
 		return nil, fmt.Errorf("look for image %q: %w", name, listErr)
 	}
@@ -42,6 +44,23 @@ func (rs records) match(ctx context.Context, name string) ([]images.Image, error
 		}
 	}
 	return records, nil
+}
+
+// tags finds the records of all tags of a repository, ordered by name.
+func (rs records) tags(ctx context.Context, r image.Ref) ([]images.Image, error) {
+	list, err := rs.List(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list images: %w", err)
+	}
+	list = slices.DeleteFunc(list, func(record images.Image) bool {
+		other, _ := image.Parse(record.Name)
+		return other.Repository != r.Repository || other.Tag == ""
+	})
+	if len(list) == 0 {
+		return nil, fmt.Errorf("image %q is not on this node: %w", r.Familiar(), errdefs.ErrNotFound)
+	}
+	slices.SortFunc(list, func(a, b images.Image) int { return strings.Compare(a.Name, b.Name) })
+	return list, nil
 }
 
 // called finds the record of a reference.

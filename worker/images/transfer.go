@@ -50,6 +50,9 @@ func (s *Store) pull(ctx context.Context, ref image.Ref, resolver remotes.Resolv
 		client.WithResolver(&guardedResolver{Resolver: resolver, t: t, ref: ref}),
 		client.WithImageHandler(images.HandlerFunc(t.seen)),
 		client.WithPullSnapshotter(s.cfg.Snapshotter),
+		// Also layers that are unpacked here already, from a blob that was compressed in
+		// another way: without them the image could not be saved, pushed or handed on.
+		client.WithUnpackOpts([]client.UnpackOpt{client.WithUnpackFetchAllContent()}),
 		client.WithPullUnpack)
 	if err != nil {
 		if errors.Is(context.Cause(ctx), errStalled) {

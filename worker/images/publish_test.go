@@ -1,0 +1,118 @@
+package images_test
+
+import (
+	"bytes"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/containerd/errdefs"
+	"github.com/google/go-containerregistry/pkg/authn"
+	"github.com/google/go-containerregistry/pkg/name"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/empty"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"github.com/google/go-containerregistry/pkg/v1/static"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
+	"github.com/google/go-containerregistry/pkg/v1/types"
+	"github.com/google/go-containerregistry/pkg/v1/validate"
+
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/image"
+	"github.com/muster/muster/worker/images"
+)
+
+// must is for what only a mistake in the test makes fail.
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// tiny is an image of one layer.
+func tiny(architecture string, layer v1.Layer) v1.Image {
+	config := &v1.ConfigFile{OS: "linux", Architecture: architecture, RootFS: v1.RootFS{Type: "layers"}}
+	return must(mutate.AppendLayers(must(mutate.ConfigFile(empty.Image, config)), layer))
+}
+
+// TestTagSavePush takes the hard case: an image for two platforms, of which the node has
+// unpacked the layer before, from another blob.
+func TestTagSavePush(t *testing.T) {
+	ctx, s, emptyTar := t.Context(), store(t, nil), make([]byte, 1024)
+	opener := func(data []byte) tarball.Opener {
+		return func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(data)), nil }
+	}
+	layer := must(tarball.LayerFromOpener(opener(emptyTar)))
+	plain := tiny("amd64", static.NewLayer(emptyTar, types.DockerUncompressedLayer))
+	source, target, auth := hub(t, plain), hub(t, plain), login("ann", "secret")
+	asAnn := remote.WithAuth(&authn.Basic{Username: "ann", Password: "secret"})
+	var index v1.ImageIndex = empty.Index
+	for _, architecture := range []string{"arm64", "amd64"} {
+		index = mutate.AppendManifests(index, mutate.IndexAddendum{
+			Add: tiny(architecture, layer), Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: architecture}},
+		})
+	}
+	if err := remote.WriteIndex(must(name.NewTag(source+"/both:1")), index, asAnn); err != nil {
+		t.Fatal(err)
+	}
+	must(s.Pull(ctx, source+"/team/web:1", auth, quiet))
+	id := must(s.Pull(ctx, source+"/both:1", auth, quiet)).GetDigest()
+	given := func() (n int) {
+		for _, i := range must(s.Held(ctx)) {
+			if image.Given(i) {
+				n++
+			}
+		}
+		return n
+	}
+
+	t.Run("tag", func(t *testing.T) {
+		for from, to := range map[string]string{source + "/both:1": target + "/copy:a", id[:19]: target + "/copy:b"} {
+			if err := images.Tag(ctx, s, from, to); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := images.Tag(ctx, s, id, "copy@"+id); !errdefs.IsInvalidArgument(err) {
+			t.Errorf("a digest as the name: %v", err)
+		}
+		got, err := images.Inspect(ctx, s, id)
+		if err != nil || len(got.GetImages()) != 3 || got.GetLayerBytes()[0] != must(layer.Size()) || !strings.Contains(string(got.GetConfig()), "amd64") || given() != 2 {
+			t.Errorf("Inspect = %v, %v; %d count as loaded", got, err, given())
+		}
+	})
+	t.Run("push", func(t *testing.T) {
+		r := &controlpb.PushImageRequest{Image: target + "/copy", AllTags: true}
+		if _, err := images.Push(ctx, s, r, quiet); !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "docker login") {
+			t.Errorf("without a login: %v", err)
+		}
+		r.RegistryAuth = auth
+		pushed, err := images.Push(ctx, s, r, quiet)
+		if err != nil || len(pushed) != 2 || given() != 0 {
+			t.Fatalf("Push = %v, %v; %d still count as loaded", pushed, err, given())
+		}
+		for _, p := range pushed {
+			there := must(remote.Image(must(name.NewTag(p.GetName())), asAnn))
+			if err := validate.Image(there); err != nil || must(there.Digest()).String() != p.GetDigest() {
+				t.Errorf("%v in the registry: %v", p, err)
+			}
+		}
+	})
+	t.Run("save", func(t *testing.T) {
+		var saved bytes.Buffer
+		if err := images.Save(ctx, s, []string{id, "nothing"}, &saved); !errdefs.IsNotFound(err) || saved.Len() > 0 {
+			t.Errorf("one is missing: %v, %d bytes", err, saved.Len())
+		}
+		if err := images.Save(ctx, s, []string{target + "/copy", target + "/copy:a"}, &saved); err != nil {
+			t.Fatal(err)
+		}
+		if err := validate.Image(must(tarball.Image(opener(saved.Bytes()), nil))); err != nil {
+			t.Errorf("as a docker-archive: %v", err)
+		}
+		must(s.Remove(ctx, id, false, nobody))
+		if loaded, err := s.Load(ctx, &saved, quiet); err != nil || len(loaded) != 2 || loaded[0].GetDigest() != id {
+			t.Errorf("Load = %v, %v", loaded, err)
+		}
+	})
+}

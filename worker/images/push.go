@@ -1,0 +1,146 @@
+package images
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/containerd/containerd/v2/core/content"
+	"github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/containerd/v2/core/remotes"
+	"github.com/containerd/errdefs"
+	"github.com/containerd/platforms"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+	"golang.org/x/sync/semaphore"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/credential"
+	"github.com/muster/muster/proto/image"
+)
+
+const (
+	// maxUploads is how many layers of an image are sent at the same time.
+	maxUploads = 3
+	// pushPatience is how many times longer than a pull a push may stall: registries
+	// verify and move a layer before they answer.
+	pushPatience = 30
+)
+
+// Push sends a tag, or all tags of a repository, to their registry. It returns each name
+// with the digest and size of its manifest there. Of an image for several platforms, the
+// node holds and pushes only its own.
+func Push(ctx context.Context, s *Store, r *controlpb.PushImageRequest, progress func(Progress)) (pushed []*clusterpb.NodeImage, err error) {
+	login, err := credential.Parse(r.GetRegistryAuth())
+	if err != nil {
+		return nil, err
+	}
+	ctx = s.inNamespace(ctx)
+	found, err := toPush(ctx, s.records(), r)
+	if err != nil {
+		return nil, err
+	}
+	defer s.notify()
+	for _, record := range found {
+		manifest, err := push(ctx, s.cfg, record, login, progress)
+		if err != nil {
+			return nil, err
+		}
+		// From now on the registry says what the tag stands for, as after a pull.
+		delete(record.Labels, loadedLabel)
+		if _, err := s.records().Update(ctx, record, "labels."+loadedLabel); err != nil && !errdefs.IsNotFound(err) {
+			return nil, fmt.Errorf("image %q: note that it was pushed: %w", image.Familiar(record.Name), err)
+		}
+		pushed = append(pushed, &clusterpb.NodeImage{Name: record.Name, Digest: manifest.Digest.String(), SizeBytes: manifest.Size})
+	}
+	return pushed, nil
+}
+
+func toPush(ctx context.Context, rs records, r *controlpb.PushImageRequest) ([]images.Image, error) {
+	ref, err := parseTag(r.GetImage())
+	switch {
+	case err != nil:
+		return nil, err
+	case r.GetAllTags() && ref.Tag != "":
+		return nil, fmt.Errorf("image %q: to push all tags, name it without one: %w", r.GetImage(), errdefs.ErrInvalidArgument)
+	case r.GetAllTags():
+		return rs.tags(ctx, ref)
+	}
+	record, err := rs.called(ctx, r.GetImage())
+	return []images.Image{record}, err
+}
+
+func push(ctx context.Context, cfg Config, record images.Image, login credential.Login, progress func(Progress)) (ocispec.Descriptor, error) {
+	cs := cfg.Client.ContentStore()
+	manifest, total, err := platformManifest(ctx, cs, record)
+	if err != nil {
+		return manifest, err
+	}
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	stall := pushPatience * cfg.Stall
+	watchdog := time.AfterFunc(stall, func() { stop(image.NoAnswer(stall)) })
+	defer watchdog.Stop()
+	var done atomic.Int64
+	source := meteredProvider{cs, func(n int) {
+		watchdog.Reset(stall)
+		progress(Progress{Stage: "pushing", Done: min(done.Add(int64(n)), total), Total: total})
+	}}
+	ref, _ := image.Parse(record.Name) // it was found by a reference
+	pusher, err := registryOf(ctx, cfg.CertsDir, ref, login).Pusher(ctx, ref.Pin(manifest.Digest).String())
+	if err == nil {
+		err = remotes.PushContent(ctx, pusher, manifest, source, semaphore.NewWeighted(maxUploads), platforms.All, nil)
+	}
+	if err == nil {
+		return manifest, nil
+	}
+	if silent, ok := errors.AsType[image.NoAnswer](context.Cause(ctx)); ok {
+		err = silent
+	}
+	if err = refusal(ref, err); errdefs.IsPermissionDenied(err) {
+		err = fmt.Errorf(`registry %[1]s denies the push; check the name, and run "docker login %[1]s": %w`, ref.Registry(), errdefs.ErrPermissionDenied)
+	}
+	return manifest, fmt.Errorf("image %q: %w", ref.Familiar(), err)
+}
+
+// platformManifest returns an image's manifest for this node's platform, and the size of
+// its content in bytes. FailedPrecondition if a part of it is missing.
+func platformManifest(ctx context.Context, cs content.Store, record images.Image) (manifest ocispec.Descriptor, size int64, err error) {
+	var check images.HandlerFunc = func(ctx context.Context, desc ocispec.Descriptor) ([]ocispec.Descriptor, error) {
+		if size += desc.Size; images.IsManifestType(desc.MediaType) {
+			manifest = desc
+		}
+		_, err := cs.Info(ctx, desc.Digest)
+		return nil, err
+	}
+	this := platforms.Default()
+	best := images.LimitManifests(images.FilterPlatforms(images.ChildrenHandler(cs), this), this, 1)
+	if err = images.Walk(ctx, images.Handlers(check, best), record.Target); errdefs.IsNotFound(err) {
+		err = fmt.Errorf("image %q: this node holds only a part of it; pull or load it again: %w", image.Familiar(record.Name), errdefs.ErrFailedPrecondition)
+	}
+	return manifest, size, err
+}
+
+// meteredProvider tells how many bytes are read from its content.
+type meteredProvider struct {
+	content.InfoReaderProvider
+	count func(n int)
+}
+
+func (p meteredProvider) ReaderAt(ctx context.Context, desc ocispec.Descriptor) (content.ReaderAt, error) {
+	r, err := p.InfoReaderProvider.ReaderAt(ctx, desc)
+	return meteredReader{r, p.count}, err
+}
+
+type meteredReader struct {
+	content.ReaderAt
+	count func(n int)
+}
+
+func (r meteredReader) ReadAt(p []byte, offset int64) (int, error) {
+	n, err := r.ReaderAt.ReadAt(p, offset)
+	r.count(n)
+	return n, err
+}

@@ -1,0 +1,54 @@
+package images
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/containerd/containerd/v2/core/images"
+	"github.com/containerd/containerd/v2/core/images/archive"
+	"github.com/containerd/errdefs"
+	"github.com/containerd/platforms"
+
+	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/image"
+)
+
+// Save writes images as a tar that is both a docker-archive and an OCI layout, with the
+// layers for this node's platform. A name without a tag stands for all tags of its
+// repository, an id for all names of its image. Nothing is written if one is not here.
+func Save(ctx context.Context, s *Store, names []string, w io.Writer) error {
+	if len(names) == 0 || len(names) > id.Most {
+		return fmt.Errorf("%d images to save: name 1 to %d: %w", len(names), id.Most, errdefs.ErrInvalidArgument)
+	}
+	ctx = s.inNamespace(ctx)
+	var all []images.Image
+	for _, name := range names {
+		found, err := toSave(ctx, s.records(), name)
+		if err != nil {
+			return err
+		}
+		for _, record := range found {
+			if !slices.ContainsFunc(all, func(other images.Image) bool { return other.Name == record.Name }) {
+				all = append(all, record)
+			}
+		}
+	}
+	cs := s.cfg.Client.ContentStore()
+	for _, record := range all { // or else the export would skip what is missing of this platform too
+		if _, _, err := platformManifest(ctx, cs, record); err != nil {
+			return err
+		}
+	}
+	return archive.Export(ctx, cs, w, archive.WithImages(named(all)), archive.WithPlatform(platforms.Default()), archive.WithSkipMissing(cs))
+}
+
+func toSave(ctx context.Context, rs records, name string) ([]images.Image, error) {
+	if r, err := image.Parse(name); err == nil && r.Tag == "" && !r.IsPinned() {
+		if found, err := rs.tags(ctx, r); !errdefs.IsNotFound(err) {
+			return found, err
+		}
+	}
+	return rs.match(ctx, name)
+}

@@ -1,0 +1,36 @@
+package images
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/proto/image"
+)
+
+// Tag gives the image that source stands for a further name, NAME[:TAG]. No registry
+// knows it by that name, so it counts as loaded until it is pushed.
+func Tag(ctx context.Context, s *Store, source, name string) error {
+	r, err := parseTag(name)
+	if err != nil {
+		return err
+	}
+	ctx = s.inNamespace(ctx)
+	found, err := s.records().match(ctx, source)
+	if err != nil {
+		return err
+	}
+	defer s.notify()
+	_, err = s.bindAll(ctx, []archived{{r, found[0].Target}})
+	return err
+}
+
+// parseTag reads a reference that must not have a digest.
+func parseTag(name string) (image.Ref, error) {
+	r, err := image.Parse(name)
+	if err == nil && (r.IsPinned() || r.FamiliarName() == "sha256") {
+		err = fmt.Errorf("image %q: must be NAME[:TAG], without a digest: %w", name, errdefs.ErrInvalidArgument)
+	}
+	return r, err
+}

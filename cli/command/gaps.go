@@ -27,13 +27,9 @@ var gaps = map[string]string{
 	"diff":             "",
 	"export":           "",
 	"image build":      loadIt,
-	"image history":    "",
 	"image import":     "",
 	"image inspect":    `"muster image ls --format json" tells about images`,
 	"image prune":      "what no service needs goes by itself: see docs/images.md",
-	"image push":       "nodes fetch images from each other",
-	"image save":       "",
-	"image tag":        loadIt,
 	"import":           "",
 	"login":            loginIt,
 	"logout":           loginIt,
@@ -42,10 +38,8 @@ var gaps = map[string]string{
 	"node promote":     `"muster swarm leave" on the node, then "muster swarm join" with the other token`,
 	"plugin":           "",
 	"port":             `"muster service ls" shows published ports`,
-	"push":             "nodes fetch images from each other",
 	"rename":           "",
 	"run":              `"muster service create" starts a service`,
-	"save":             "",
 	"search":           "",
 	"stack":            `"muster service create" starts one service`,
 	"start":            `"muster service scale SERVICE=1" starts tasks`,
@@ -53,12 +47,11 @@ var gaps = map[string]string{
 	"swarm ca":         "",
 	"swarm unlock":     "",
 	"swarm unlock-key": "",
-	"tag":              loadIt,
 	"trust":            "",
 }
 
 const (
-	loadIt  = `"docker build" or "docker tag", then "docker save IMAGE | muster image load"`
+	loadIt  = `"docker build", then "docker save IMAGE | muster image load"`
 	loginIt = `"docker login" writes what "muster service create --with-registry-auth" and "muster image pull" read`
 )
 
@@ -81,6 +74,9 @@ var flagGaps = map[string][]string{
 	"node update":     {"role"},
 	"swarm init":      {"autolock", "external-ca", "max-snapshots", "snapshot-interval"},
 	"swarm update":    {"autolock", "external-ca", "max-snapshots", "snapshot-interval"},
+	"image history":   {"platform"},
+	"image push":      {"disable-content-trust", "platform"},
+	"image save":      {"platform"},
 	"image load":      {"platform"},
 	"image ls":        {"all", "tree"},
 	"image pull":      {"all-tags", "disable-content-trust", "platform"},

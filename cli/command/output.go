@@ -1,8 +1,12 @@
 package command
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 )
 
 // Output is standard output that remembers that it could not be written, so
@@ -27,4 +31,32 @@ func (o *Output) Err() error {
 		return nil
 	}
 	return fmt.Errorf("write the result: %w", o.err)
+}
+
+// WriteArchive calls write with the file that --output names, or with standard output if
+// that is "-".
+func WriteArchive(env *Env, output string, write func(io.Writer) error) error {
+	switch {
+	case output != "-":
+		return writeFile(output, write)
+	case env.Width > 0:
+		return Misusef("standard output is a terminal: name a file with --output, or redirect it")
+	}
+	return write(env.Out)
+}
+
+// writeFile replaces a file only by a complete one, so a command that fails leaves the last.
+func writeFile(name string, write func(io.Writer) error) error {
+	if info, err := os.Lstat(name); err == nil && !info.Mode().IsRegular() {
+		return Misusef("--output %s is not a regular file: name one, or redirect standard output", name)
+	}
+	f, err := os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".partial-")
+	if err != nil {
+		return Misusef("--output %s: %w", name, errors.Unwrap(err))
+	}
+	defer os.Remove(f.Name())
+	if err := cmp.Or(write(f), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), name)
 }

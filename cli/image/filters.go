@@ -13,8 +13,8 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// listFilters are Docker's for what this list tells of an image.
-func listFilters(now func() time.Time) []noun.Filter[*controlpb.LocalImage] {
+// Filters are Docker's for what this list tells of an image.
+func Filters(now func() time.Time) []noun.Filter[*controlpb.LocalImage] {
 	return []noun.Filter[*controlpb.LocalImage]{
 		{Key: "before"}, // this and since are relative to an image of the list: see bounds
 		noun.Word("dangling", func(i *controlpb.LocalImage) string {

@@ -9,9 +9,13 @@ import (
 // New returns the image command.
 func New(env *command.Env) *cobra.Command {
 	return command.Group("image", "Manage the images on this node",
+		newHistoryCommand(env),
 		newListCommand(env),
 		newLoadCommand(env),
 		newPullCommand(env),
+		newPushCommand(env),
 		newRemoveCommand(env),
+		newSaveCommand(env),
+		newTagCommand(env),
 	)
 }

@@ -51,17 +51,25 @@ func inspect(ctx context.Context, node controlpb.ImageServiceClient, name string
 	if i.GetCreatedAt() != nil {
 		d.Created = i.GetCreatedAt().AsTime()
 	}
-	for _, same := range all {
-		if same.GetDigest() != d.ID {
+	d.RepoTags, d.RepoDigests = Names(all, d.ID)
+	return d, nil
+}
+
+// Names returns Docker's RepoTags and RepoDigests of the image with a digest. all is
+// ordered by name. Neither result is nil.
+func Names(all []*controlpb.LocalImage, digest string) (tags, digests []string) {
+	tags, digests = []string{}, []string{}
+	for _, i := range all {
+		if i.GetDigest() != digest {
 			continue
 		}
-		repository, tag := split(same.GetName())
-		d.RepoDigests = slices.Compact(append(d.RepoDigests, repository+"@"+d.ID))
+		repository, tag := split(i.GetName())
+		digests = slices.Compact(append(digests, repository+"@"+digest))
 		if tag != none {
-			d.RepoTags = append(d.RepoTags, repository+":"+tag)
+			tags = append(tags, repository+":"+tag)
 		}
 	}
-	return d, nil
+	return tags, digests
 }
 
 func pretty(w io.Writer, d details, _ time.Time) {

@@ -8,10 +8,10 @@ import (
 	"os"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/internal/chunk"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/image"
 )
@@ -63,31 +63,16 @@ func runLoad(ctx context.Context, env *command.Env, opts loadOptions) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	stream, err := node.LoadImage(ctx)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	progress, err := Upload(ctx, node, in)
 	if err != nil {
 		return err
 	}
-	sent := make(chan struct{})
-	go func() {
-		defer close(sent)
-		if err := send(stream, in); err != nil {
-			cancel(err) // the node would wait for the rest
-		}
-	}()
-	images, err := watch(env, opts.quiet, func() (*controlpb.ImageProgress, error) {
-		r, err := stream.Recv()
-		return r.GetProgress(), err
-	})
+	images, err := watch(env, opts.quiet, progress)
 	if err != nil {
-		if ctx.Err() != nil {
-			err = context.Cause(ctx)
-		}
-		// The sender may be reading standard input, which cannot be stopped.
 		return fmt.Errorf("load image: %w", err)
 	}
-	<-sent // whoever writes to standard input is read to the end
 	for _, i := range images {
 		fmt.Fprintf(env.Out, "Loaded image: %s\n", image.Familiar(i.GetName()))
 	}
@@ -107,24 +92,32 @@ func open(path string) (*os.File, error) {
 	return f, nil
 }
 
-// chunk is how much of a file goes into one message.
-const chunk = 256 << 10
-
-// send passes on what in holds.
-func send(stream grpc.BidiStreamingClient[controlpb.LoadImageRequest, controlpb.LoadImageResponse], in io.Reader) error {
-	buffer := make([]byte, chunk)
-	for {
-		n, err := io.ReadFull(in, buffer)
-		if n > 0 {
-			if err := stream.Send(&controlpb.LoadImageRequest{Data: buffer[:n]}); err != nil {
-				return nil //nolint:nilerr // the answer says why the node stopped reading
-			}
-		}
-		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-			return stream.CloseSend()
-		}
-		if err != nil {
-			return fmt.Errorf("read: %w", err)
-		}
+// Upload sends an archive to a node, until ctx is done. progress returns the node's
+// reports, and io.EOF once the images are loaded. After another error a Read of in may
+// still be under way.
+func Upload(ctx context.Context, node controlpb.ImageServiceClient, in io.Reader) (progress func() (*controlpb.ImageProgress, error), err error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	stream, err := node.LoadImage(ctx)
+	if err != nil {
+		cancel(nil)
+		return nil, err
 	}
+	sent := make(chan struct{})
+	go func() {
+		defer close(sent)
+		err := chunk.Copy(func(data []byte) error { return stream.Send(&controlpb.LoadImageRequest{Data: data}) }, in)
+		if err != nil && !errors.Is(err, io.EOF) { // after io.EOF the answer says why the node stopped reading
+			cancel(fmt.Errorf("read: %w", err))
+		}
+		_ = stream.CloseSend()
+	}()
+	return func() (*controlpb.ImageProgress, error) {
+		r, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			<-sent // whoever writes to in is read to the end
+		} else if err != nil && ctx.Err() != nil {
+			err = context.Cause(ctx)
+		}
+		return r.GetProgress(), err
+	}, nil
 }

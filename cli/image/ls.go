@@ -35,9 +35,9 @@ func newListCommand(env *command.Env) *cobra.Command {
 	return noun.List[controlpb.ImageServiceClient, *controlpb.LocalImage]{
 		Connect: env.Images,
 		Table:   func() render.Table { return listTable(digests) },
-		Filters: listFilters(env.Now),
+		Filters: Filters(env.Now),
 		Find: func(ctx context.Context, node controlpb.ImageServiceClient, args []string, f render.Filters) ([]*controlpb.LocalImage, error) {
-			return list(ctx, node, args, f, env.Now())
+			return List(ctx, node, args, f, env.Now())
 		},
 		Compare: func(a, b *controlpb.LocalImage) int {
 			return cmp.Or(b.GetCreatedAt().AsTime().Compare(a.GetCreatedAt().AsTime()), cmp.Compare(a.GetName(), b.GetName()))
@@ -46,8 +46,9 @@ func newListCommand(env *command.Env) *cobra.Command {
 	}.Command(env, cmd)
 }
 
-// list finds all images, or those that a pattern of shells fits.
-func list(ctx context.Context, node controlpb.ImageServiceClient, args []string, f render.Filters, now time.Time) ([]*controlpb.LocalImage, error) {
+// List finds all images, or those that a pattern of shells in args fits. Of [Filters] it
+// applies those that have no Match.
+func List(ctx context.Context, node controlpb.ImageServiceClient, args []string, f render.Filters, now time.Time) ([]*controlpb.LocalImage, error) {
 	if len(args) > 0 {
 		if err := checkPattern(args[0]); err != nil {
 			return nil, err

@@ -11,7 +11,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// watch shows how a load or pull goes, in one line that is rewritten, and
+// watch shows how a load, pull or push goes, in one line that is rewritten, and
 // returns what it brought. Without a terminal it shows each stage once.
 func watch(env *command.Env, quiet bool, recv func() (*controlpb.ImageProgress, error)) ([]*clusterpb.NodeImage, error) {
 	var images []*clusterpb.NodeImage

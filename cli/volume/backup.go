@@ -1,12 +1,8 @@
 package volume
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"io"
-	"os"
-	"path/filepath"
 
 	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
@@ -27,14 +23,7 @@ func newBackupCommand(env *command.Env) *cobra.Command {
 		ValidArgsFunction: command.Complete(env, 1, command.VolumeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Name = args[0]
-			write := func(w io.Writer) error { return backup(cmd.Context(), env, r, w) }
-			switch {
-			case output != "-":
-				return writeFile(output, write)
-			case env.Width > 0:
-				return command.Misusef("standard output is a terminal: name a file with --output, or redirect it")
-			}
-			return write(env.Out)
+			return command.WriteArchive(env, output, func(w io.Writer) error { return backup(cmd.Context(), env, r, w) })
 		},
 	}
 	fs := cmd.Flags()
@@ -71,20 +60,4 @@ func streamingClient(ctx context.Context, env *command.Env, name string) (contro
 		return nil, err
 	}
 	return volumes, nil
-}
-
-// writeFile replaces a file only by a complete one, so a backup that fails leaves the last.
-func writeFile(name string, write func(io.Writer) error) error {
-	if info, err := os.Lstat(name); err == nil && !info.Mode().IsRegular() {
-		return command.Misusef("--output %s is not a regular file: name one, or redirect standard output", name)
-	}
-	f, err := os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".partial-")
-	if err != nil {
-		return command.Misusef("--output %s: %w", name, errors.Unwrap(err))
-	}
-	defer os.Remove(f.Name())
-	if err := cmp.Or(write(f), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), name)
 }

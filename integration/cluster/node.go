@@ -11,7 +11,6 @@ import (
 
 	"github.com/muster/muster/cli/daemon/node"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/resource"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/worker/executor/executortest"
@@ -137,10 +136,9 @@ func (n *Node) start() error {
 	}
 }
 
-// answers are what a daemon answers to users of its machine by itself. There
-// are no images to tell of.
+// answers are what a daemon answers to users of its machine by itself.
 type answers struct {
-	controlpb.UnimplementedImageServiceServer
+	imageStore
 	node.Local
 	life *life
 }

@@ -1,0 +1,72 @@
+package image
+
+import (
+	"context"
+	"strconv"
+	"strings"
+	"time"
+
+	dockerimage "github.com/moby/moby/api/types/image"
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/cli/render"
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+// commandWidth is how much of the command of a step is shown, as in Docker.
+const commandWidth = 45
+
+func newHistoryCommand(env *command.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:               "history [OPTIONS] IMAGE",
+		Short:             "Show the steps that built an image",
+		Long:              "Show the steps that built an image, the last one first. Sizes are those of the layers as they are stored, not unpacked.",
+		Args:              command.ExactArgs(1),
+		ValidArgsFunction: command.Complete(env, 1, imageNames),
+	}
+	var human, noTrunc bool
+	cmd.Flags().BoolVar(&human, "human", true, "round sizes and times")
+	flags.On(cmd.Flags(), &noTrunc, "no-trunc", "", "do not shorten output")
+	return noun.List[controlpb.ImageServiceClient, dockerimage.HistoryResponseItem]{
+		Connect: env.Images,
+		Table:   historyTable,
+		Find: func(ctx context.Context, node controlpb.ImageServiceClient, args []string, _ render.Filters) ([]dockerimage.HistoryResponseItem, error) {
+			d, err := Describe(ctx, node, args[0])
+			return d.Steps(), err
+		},
+		Rows: noun.Each(func(step dockerimage.HistoryResponseItem) render.Row {
+			return historyRow(step, env.Now(), human, noTrunc)
+		}),
+	}.Command(env, cmd)
+}
+
+func historyTable() render.Table {
+	return render.Table{
+		{Field: "ID", Header: "IMAGE"},
+		{Field: "CreatedSince", Header: "CREATED"},
+		{Field: "CreatedBy", Header: "CREATED BY"},
+		{Field: "Size", Header: "SIZE"},
+		{Field: "Comment", Header: "COMMENT"},
+		{Field: "CreatedAt", Header: "CREATED AT", Hidden: true},
+	}
+}
+
+func historyRow(step dockerimage.HistoryResponseItem, now time.Time, human, noTrunc bool) render.Row {
+	id, by := step.ID, strings.Join(strings.Fields(step.CreatedBy), " ")
+	if !noTrunc {
+		id, by = render.ID(strings.TrimPrefix(id, "sha256:"), false), render.Ellipsis(by, commandWidth)
+	}
+	row := render.Row{"ID": id, "CreatedBy": by, "Size": render.Size(step.Size), "Comment": step.Comment, "CreatedSince": "", "CreatedAt": ""}
+	if step.Created > 0 {
+		created := time.Unix(step.Created, 0).UTC()
+		row["CreatedSince"], row["CreatedAt"] = render.Ago(timestamppb.New(created), now), created.Format(time.RFC3339)
+	}
+	if !human {
+		row["CreatedSince"], row["Size"] = row["CreatedAt"], strconv.FormatInt(step.Size, 10)
+	}
+	return row
+}

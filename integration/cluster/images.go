@@ -1,0 +1,142 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/containerd/errdefs"
+	"github.com/opencontainers/go-digest"
+
+	"github.com/muster/muster/internal/chunk"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/image"
+)
+
+// imageConfig is the configuration of every image in an imageStore.
+const imageConfig = `{"os": "linux", "architecture": "amd64", "config": {"Cmd": ["server"], "ExposedPorts": {"80/tcp": {}}},
+"rootfs": {"type": "layers", "diff_ids": ["sha256:0123"]},
+"history": [{"created_by": "COPY server /bin"}, {"created_by": "CMD server", "empty_layer": true}]}`
+
+// imageBytes is the size of every image in an imageStore.
+const imageBytes = 1000
+
+// imageStore is a node's ImageService. It holds names only, which tasks take no notice
+// of. Any image can be pulled, one of private.example.com only with a login. An archive is
+// a list of names.
+type imageStore struct {
+	controlpb.UnimplementedImageServiceServer
+
+	mu     sync.Mutex
+	images []*controlpb.LocalImage // ordered by name
+}
+
+// put makes name stand for content, or without that for content of its own.
+func (s *imageStore) put(name, content string) *clusterpb.NodeImage {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	ref, _ := image.Parse(name)
+	added := &controlpb.LocalImage{Name: ref.Name(), Digest: cmp.Or(content, ref.Digest.String(), digest.FromString(ref.Name()).String()), SizeBytes: imageBytes}
+	s.images = append(slices.DeleteFunc(s.images, func(i *controlpb.LocalImage) bool { return i.GetName() == added.GetName() }), added)
+	slices.SortFunc(s.images, func(a, b *controlpb.LocalImage) int { return cmp.Compare(a.GetName(), b.GetName()) })
+	return &clusterpb.NodeImage{Name: added.GetName(), Digest: added.GetDigest(), SizeBytes: imageBytes}
+}
+
+func (s *imageStore) all() []*controlpb.LocalImage {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.images)
+}
+
+func (s *imageStore) find(name string) (*controlpb.LocalImage, error) {
+	ref, err := image.Parse(name)
+	for _, i := range s.all() {
+		if i.GetName() == ref.Name() || i.GetDigest() == name {
+			return i, nil
+		}
+	}
+	return nil, cmp.Or(err, fmt.Errorf("image %q is not on this node: %w", name, errdefs.ErrNotFound))
+}
+
+func checkLogin(name, auth string) error {
+	if strings.HasPrefix(name, "private.example.com/") && auth == "" {
+		return fmt.Errorf("registry private.example.com wants a login: %w", errdefs.ErrPermissionDenied)
+	}
+	return nil
+}
+
+func transferred(images ...*clusterpb.NodeImage) *controlpb.ImageProgress {
+	return &controlpb.ImageProgress{Stage: "done", DoneBytes: imageBytes, TotalBytes: imageBytes, Images: images}
+}
+
+func (s *imageStore) ListImages(context.Context, *controlpb.ListImagesRequest) (*controlpb.ListImagesResponse, error) {
+	return &controlpb.ListImagesResponse{Images: s.all()}, nil
+}
+
+func (s *imageStore) GetImage(_ context.Context, r *controlpb.GetImageRequest) (*controlpb.GetImageResponse, error) {
+	found, err := s.find(r.GetImage())
+	same := slices.DeleteFunc(s.all(), func(i *controlpb.LocalImage) bool { return i.GetDigest() != found.GetDigest() })
+	return &controlpb.GetImageResponse{Images: same, Config: []byte(imageConfig), LayerBytes: []int64{imageBytes}}, err
+}
+
+func (s *imageStore) TagImage(_ context.Context, r *controlpb.TagImageRequest) (*controlpb.TagImageResponse, error) {
+	found, err := s.find(r.GetImage())
+	if err == nil {
+		s.put(r.GetName(), found.GetDigest())
+	}
+	return &controlpb.TagImageResponse{}, err
+}
+
+func (s *imageStore) RemoveImage(_ context.Context, r *controlpb.RemoveImageRequest) (*controlpb.RemoveImageResponse, error) {
+	found, err := s.find(r.GetImage())
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.images = slices.DeleteFunc(s.images, func(i *controlpb.LocalImage) bool { return i == found })
+	went := &controlpb.RemoveImageResponse{Untagged: []string{found.GetName()}}
+	if !slices.ContainsFunc(s.images, func(i *controlpb.LocalImage) bool { return i.GetDigest() == found.GetDigest() }) {
+		went.Deleted = []string{found.GetDigest()}
+	}
+	return went, err
+}
+
+func (s *imageStore) PullImage(r *controlpb.PullImageRequest, stream controlpb.ImageService_PullImageServer) error {
+	err := stream.Send(&controlpb.PullImageResponse{Progress: &controlpb.ImageProgress{Stage: "resolving"}})
+	if err = cmp.Or(err, checkLogin(r.GetImage(), r.GetRegistryAuth())); err != nil {
+		return err
+	}
+	return stream.Send(&controlpb.PullImageResponse{Progress: transferred(s.put(r.GetImage(), ""))})
+}
+
+func (s *imageStore) PushImage(r *controlpb.PushImageRequest, stream controlpb.ImageService_PushImageServer) error {
+	found, err := s.find(r.GetImage())
+	if err = cmp.Or(err, checkLogin(r.GetImage(), r.GetRegistryAuth())); err != nil {
+		return err
+	}
+	return stream.Send(&controlpb.PushImageResponse{Progress: transferred(s.put(found.GetName(), found.GetDigest()))})
+}
+
+func (s *imageStore) SaveImages(r *controlpb.SaveImagesRequest, stream controlpb.ImageService_SaveImagesServer) error {
+	for _, name := range r.GetImages() {
+		if _, err := s.find(name); err != nil {
+			return err
+		}
+	}
+	return stream.Send(&controlpb.SaveImagesResponse{Data: []byte(strings.Join(r.GetImages(), " ") + "\n")})
+}
+
+func (s *imageStore) LoadImage(stream controlpb.ImageService_LoadImageServer) error {
+	names, err := io.ReadAll(chunk.Receive(stream.Recv))
+	if err != nil {
+		return err
+	}
+	var loaded []*clusterpb.NodeImage
+	for name := range strings.FieldsSeq(string(names)) {
+		loaded = append(loaded, s.put(name, ""))
+	}
+	return stream.Send(&controlpb.LoadImageResponse{Progress: transferred(loaded...)})
+}

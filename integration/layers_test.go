@@ -95,7 +95,7 @@ const layers = `
 	worker/* < worker/diskusage < cli/daemon/node;
 	NOTHING < worker/init;
 	worker/*, ingress < worker/examine < cli/daemon/node;
-	worker/task < worker/inside < cli/daemon/node;
+	worker/task < worker/containers, worker/inside < cli/daemon/node;
 	worker/* < worker/executor/enter, worker/executor/session < worker/executor/containerd;
 	NOTHING < worker/executor/program < worker/executor/containerd;
 	PROTO < worker/executor/confinement, worker/executor/userns < worker/executor/containerd;

@@ -165,6 +165,9 @@ func (w *Worker) Observed(yield func(*clusterpb.Task, *clusterpb.TaskStatus) boo
 	}
 }
 
+// Networks returns the cluster's networks as the node last heard of them.
+func (w *Worker) Networks() []*dispatchpb.Network { return w.told().settings.GetNetworks() }
+
 // Unrecorded is how many statuses of tasks wait for managers to record them.
 func (w *Worker) Unrecorded() int { return w.reports.Len() }
 

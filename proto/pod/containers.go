@@ -2,11 +2,14 @@ package pod
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/id"
 )
 
 // Short names of the roles beside that of the main container.
@@ -57,10 +60,20 @@ func ContainerID(taskID, name string) string {
 	return taskID + "." + name
 }
 
+// DistinctID is a container's id for Docker's tools. They cut ids to 12 characters, in
+// which the containers of a task do not differ, so all but the main one get a hash.
+func DistinctID(containerID string) string {
+	if containerID == TaskID(containerID) {
+		return containerID
+	}
+	sum := sha256.Sum256([]byte(containerID))
+	return hex.EncodeToString(sum[:])[:id.Length]
+}
+
 // TaskID returns the id of the task that a container belongs to.
 func TaskID(containerID string) string {
-	id, _, _ := strings.Cut(containerID, ".")
-	return id
+	task, _, _ := strings.Cut(containerID, ".")
+	return task
 }
 
 // Narrow returns the task as its container i sees it: with that container alone,

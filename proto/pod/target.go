@@ -7,9 +7,9 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// minPrefix is the shortest beginning of an id that names a task, so that a short name
+// MinPrefix is the shortest beginning of an id that names a task, so that a short name
 // of a service that is not there is hardly taken for one.
-const minPrefix = 4
+const MinPrefix = 4
 
 // Named returns the tasks, ended ones too, that a user means by TASK or SERVICE[.SLOT].
 // The first of these readings that fits any task counts: a task's id or full name, a
@@ -26,7 +26,7 @@ func Named(tasks iter.Seq[*clusterpb.Task], name string, hostname func(nodeID st
 			byService = append(byService, t)
 		case inService && (slot == Slot(t) || t.GetSlotNodeId() != "" && slot == hostname(t.GetSlotNodeId())):
 			bySlot = append(bySlot, t)
-		case len(name) >= minPrefix && strings.HasPrefix(t.GetId(), name):
+		case len(name) >= MinPrefix && strings.HasPrefix(t.GetId(), name):
 			byPrefix = append(byPrefix, t)
 		}
 	}

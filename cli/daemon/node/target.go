@@ -12,10 +12,13 @@ import (
 	"github.com/muster/muster/manager/forward"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	containerspb "github.com/muster/muster/proto/containers/v1"
 	"github.com/muster/muster/proto/image"
 	insidepb "github.com/muster/muster/proto/inside/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"
+	"github.com/muster/muster/worker/containers"
 	"github.com/muster/muster/worker/inside"
 )
 
@@ -24,6 +27,7 @@ import (
 func registerTargets(s grpc.ServiceRegistrar, m *member) {
 	insidepb.RegisterFinderServiceServer(s, finder(m))
 	insidepb.RegisterInsideServiceServer(s, m.inside)
+	containerspb.RegisterContainerServiceServer(s, containerServer(m))
 	statspb.RegisterStatsServiceServer(s, m.stats)
 	nodepb.RegisterTraceServiceServer(s, tracing{machine: m.machine})
 	registerWhy(s, m)
@@ -74,6 +78,26 @@ func finder(m *member) inside.Finder {
 			}
 			from := plan.ImageSource(now.Nodes(), r.GetNodeId(), name)
 			return &insidepb.Image{Reference: name, Digest: from.GetDigest(), Addrs: from.GetAddrs(), Loaded: from.GetLoaded()}, nil
+		},
+	}
+}
+
+// containerServer shows this node's containers. On a manager it also locates those of
+// all nodes that are not down.
+func containerServer(m *member) *containers.Server {
+	return &containers.Server{
+		NodeName: m.node.cfg.Name, Controllers: m.worker.Controllers, Networks: m.worker.Networks,
+		Meter: m.machine.Meter, Images: m.machine.Disk.Images, Logs: m.machine.Logs,
+		Elsewhere: func(yield func(*clusterpb.Task) bool) {
+			if m.store == nil {
+				return
+			}
+			now := m.store.State()
+			for t := range now.Tasks() {
+				if n, ok := now.Node(t.GetNodeId()); ok && !lifecycle.Down(n) && !yield(t) {
+					return
+				}
+			}
 		},
 	}
 }

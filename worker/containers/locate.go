@@ -1,0 +1,59 @@
+package containers
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/text"
+	containerspb "github.com/muster/muster/proto/containers/v1"
+	"github.com/muster/muster/proto/pod"
+)
+
+// LocateContainer resolves a name. The node's own containers come first, so that a name
+// means on a manager what it would mean to Docker.
+func (s *Server) LocateContainer(_ context.Context, r *containerspb.LocateContainerRequest) (*containerspb.LocateContainerResponse, error) {
+	name, own := r.GetName(), s.all()
+	found := called(own, name)
+	if len(found) == 0 {
+		found = withHostname(own, name, s.NodeName)
+	}
+	if len(found) == 0 && len(name) >= pod.MinPrefix {
+		for t := range s.Elsewhere {
+			found = append(found, called(containersOf(t, t.GetStatus()), name)...)
+		}
+	}
+	switch len(found) {
+	case 0:
+		return nil, errdefs.ErrNotFound.WithMessage("no container is called " + text.Quote(name))
+	case 1:
+		return &containerspb.LocateContainerResponse{NodeId: found[0].task.GetNodeId(), ContainerId: found[0].id()}, nil
+	}
+	return nil, fmt.Errorf("container %s is ambiguous: %d match; use more of the id: %w", text.Quote(name), len(found), errdefs.ErrInvalidArgument)
+}
+
+// called returns the containers of which name is the id, its beginning, or the full name.
+func called(list []container, name string) (found []container) {
+	for _, c := range list {
+		if id := c.id(); id == name || strings.HasPrefix(pod.DistinctID(id), name) || c.name() == name {
+			found = append(found, c)
+		}
+	}
+	return found
+}
+
+// withHostname returns the main container of the one running task that has a hostname.
+// A hostname that replicas share names none: it is often their service's name too.
+func withHostname(list []container, hostname, nodeName string) (found []container) {
+	for _, c := range list {
+		if c.index == 0 && c.task.GetSpec().GetHostname() != "" && c.started() && !c.ended() && c.narrowed(nodeName).GetSpec().GetHostname() == hostname {
+			found = append(found, c)
+		}
+	}
+	if len(found) > 1 {
+		return nil
+	}
+	return found
+}

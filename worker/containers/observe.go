@@ -1,0 +1,90 @@
+package containers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"runtime"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	containerspb "github.com/muster/muster/proto/containers/v1"
+	logspb "github.com/muster/muster/proto/logs/v1"
+	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/spec"
+	statspb "github.com/muster/muster/proto/stats/v1"
+)
+
+// waitPeriod is how often a container that is waited for is looked at.
+const waitPeriod = 100 * time.Millisecond
+
+// ReadLog streams what a container has printed.
+func (s *Server) ReadLog(r *containerspb.ReadLogRequest, stream containerspb.ContainerService_ReadLogServer) error {
+	c, _, err := s.find(r.GetContainerId())
+	switch {
+	case err != nil:
+		return err
+	case r.GetOptions().GetContainer() != "":
+		return fmt.Errorf("the options name a container: name it by container_id only: %w", errdefs.ErrInvalidArgument)
+	case s.Logs == nil || !spec.KeepsLogs(c.task.GetSpec()):
+		return fmt.Errorf("the output of %s is not kept: %w", c.name(), errdefs.ErrFailedPrecondition)
+	case !c.started(): // it may never start, so there is nothing to follow
+		return nil
+	}
+	return s.Logs.Read(stream.Context(), c.id(), r.GetOptions(), func(m *logspb.LogMessage) error {
+		return stream.Send(&containerspb.ReadLogResponse{Message: m})
+	})
+}
+
+// MeasureContainer takes one sample of a container.
+func (s *Server) MeasureContainer(_ context.Context, r *containerspb.MeasureContainerRequest) (*containerspb.MeasureContainerResponse, error) {
+	c, _, err := s.find(r.GetContainerId())
+	if err != nil {
+		return nil, err
+	}
+	sample, err := s.measure(c)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%s is not running: %w", c.name(), errdefs.ErrFailedPrecondition)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("measure %s: %w", c.name(), err)
+	}
+	sample.At = timestamppb.Now()
+	return &containerspb.MeasureContainerResponse{Sample: sample, NodeCpus: uint32(runtime.NumCPU()), NodeMemoryBytes: s.Meter.NodeMemory()}, nil
+}
+
+// measure returns fs.ErrNotExist for a container without a process, as the meter does.
+func (s *Server) measure(c container) (*statspb.Sample, error) {
+	if !c.started() || c.ended() {
+		return nil, fs.ErrNotExist
+	}
+	sample, err := s.Meter.Container(c.task, c.index)
+	if err != nil || network.Instead(c.task.GetSpec()) != "" {
+		return sample, err
+	}
+	traffic, err := s.Meter.Network(c.task, c.status().GetPid())
+	proto.Merge(sample, traffic)
+	return sample, err
+}
+
+// WaitContainer returns once a container has ended. It holds on to the task's controller,
+// which knows the exit status even after the node has forgotten the task.
+func (s *Server) WaitContainer(ctx context.Context, r *containerspb.WaitContainerRequest) (*containerspb.WaitContainerResponse, error) {
+	c, controller, err := s.find(r.GetContainerId())
+	if err != nil {
+		return nil, err
+	}
+	for !c.ended() || r.GetRemoved() && s.Controllers()[c.task.GetId()] != nil {
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(waitPeriod):
+			c.observed = controller.Snapshot().Status
+		}
+	}
+	return &containerspb.WaitContainerResponse{Status: c.status()}, nil
+}

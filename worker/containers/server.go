@@ -1,0 +1,101 @@
+// Package containers shows the containers of a node's tasks one by one: what they are,
+// print and use. It answers from what the node itself knows, so it needs no manager.
+package containers
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	containerspb "github.com/muster/muster/proto/containers/v1"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	logspb "github.com/muster/muster/proto/logs/v1"
+	"github.com/muster/muster/proto/page"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/worker/images"
+	"github.com/muster/muster/worker/stats"
+	"github.com/muster/muster/worker/task"
+)
+
+// runtimeTimeout bounds the questions of one call to a containerd that hangs.
+const runtimeTimeout = time.Minute
+
+// Logs are the logs of the node's containers, as in worker.Logs.
+type Logs interface {
+	Read(ctx context.Context, containerID string, opts *logspb.LogOptions, emit func(*logspb.LogMessage) error) error
+}
+
+// Server implements ContainerService.
+type Server struct {
+	containerspb.UnimplementedContainerServiceServer
+
+	NodeName string
+	// Controllers returns those of the node's tasks, by task id.
+	Controllers func() map[string]*task.Controller
+	// Networks returns the cluster's networks.
+	Networks func() []*dispatchpb.Network
+	// Elsewhere yields the tasks of the nodes that calls can be relayed to; none on a worker.
+	Elsewhere iter.Seq[*clusterpb.Task]
+	Meter     stats.Meter
+	// Images and Logs are nil on a node that keeps none.
+	Images *images.Store
+	Logs   Logs
+}
+
+// all returns the node's containers, ordered by id.
+func (s *Server) all() (list []container) {
+	for _, controller := range s.Controllers() {
+		now := controller.Snapshot()
+		list = append(list, containersOf(now.Task, now.Status)...)
+	}
+	slices.SortFunc(list, func(a, b container) int { return cmp.Compare(a.id(), b.id()) })
+	return list
+}
+
+// find returns a container and the controller of its task. No id reaches the disk that
+// has not passed here.
+func (s *Server) find(id string) (container, *task.Controller, error) {
+	if controller := s.Controllers()[pod.TaskID(id)]; controller != nil {
+		now := controller.Snapshot()
+		for _, c := range containersOf(now.Task, now.Status) {
+			if c.id() == id {
+				return c, controller, nil
+			}
+		}
+	}
+	return container{}, nil, errdefs.ErrNotFound.WithMessage("this node has no container " + text.Quote(id))
+}
+
+// ListContainers lists the node's containers.
+func (s *Server) ListContainers(ctx context.Context, r *containerspb.ListContainersRequest) (*containerspb.ListContainersResponse, error) {
+	p, err := page.Of("containers", r)
+	if err != nil {
+		return nil, err
+	}
+	all := s.all()
+	v, err := s.newViewer(ctx, r.GetSize(), all...)
+	if err != nil {
+		return nil, err
+	}
+	list, next := page.Cut(p, slices.Values(all), container.id, v.view)
+	return &containerspb.ListContainersResponse{Containers: list, NextPageToken: next}, nil
+}
+
+// GetContainer describes one container.
+func (s *Server) GetContainer(ctx context.Context, r *containerspb.GetContainerRequest) (*containerspb.GetContainerResponse, error) {
+	c, _, err := s.find(r.GetContainerId())
+	if err != nil {
+		return nil, err
+	}
+	v, err := s.newViewer(ctx, r.GetSize(), c)
+	if err != nil {
+		return nil, err
+	}
+	return &containerspb.GetContainerResponse{Container: v.view(c)}, nil
+}

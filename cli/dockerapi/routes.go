@@ -8,8 +8,10 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/dockerapi/cluster"
+	"github.com/muster/muster/cli/dockerapi/containers"
 	"github.com/muster/muster/cli/dockerapi/engine"
 	"github.com/muster/muster/cli/dockerapi/files"
+	"github.com/muster/muster/cli/dockerapi/images"
 	"github.com/muster/muster/cli/dockerapi/networks"
 	"github.com/muster/muster/cli/dockerapi/rest"
 	"github.com/muster/muster/cli/dockerapi/services"
@@ -26,6 +28,8 @@ func Routes(conn grpc.ClientConnInterface) []rest.Route {
 		volumes.Routes(conn),
 		engine.Routes(conn),
 		cluster.Routes(conn),
+		containers.Routes(conn),
+		images.Routes(conn),
 		rest.Refuse("muster does not build images; build elsewhere, then push or load the image",
 			"POST /build", "POST /build/prune", "POST /session"),
 	)

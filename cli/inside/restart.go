@@ -34,29 +34,30 @@ func newRestartCommand(env *command.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		r, err := controlpb.NewTaskServiceClient(conn).RestartTask(ctx, &controlpb.RestartTaskRequest{Task: t.GetTaskId()})
-		if err != nil {
-			return err
-		}
-		if err = awaitRestart(ctx, conn, r.GetServiceId(), t); err != nil && ctx.Err() != nil {
-			return &command.StatusError{Status: command.ExitInterrupted, Err: errors.New("interrupted: the restart goes on in the background")}
+		if err = Restart(ctx, conn, t.GetTaskId(), t.GetName()); err != nil && ctx.Err() != nil {
+			return &command.StatusError{Status: command.ExitInterrupted, Err: errors.New("interrupted: a restart that has begun goes on in the background")}
 		}
 		return err
 	})
 }
 
-// awaitRestart needs no timeout: managers give the new task the service's progress deadline.
-func awaitRestart(ctx context.Context, conn grpc.ClientConnInterface, serviceID string, t target) error {
+// Restart replaces a task, which errors call name, and waits for the outcome. It needs no
+// timeout: managers give the new task the service's progress deadline.
+func Restart(ctx context.Context, conn grpc.ClientConnInterface, taskID, name string) error {
+	begun, err := controlpb.NewTaskServiceClient(conn).RestartTask(ctx, &controlpb.RestartTaskRequest{Task: taskID})
+	if err != nil {
+		return err
+	}
 	for {
-		r, err := controlpb.NewServiceServiceClient(conn).GetService(ctx, &controlpb.GetServiceRequest{Service: serviceID})
+		r, err := controlpb.NewServiceServiceClient(conn).GetService(ctx, &controlpb.GetServiceRequest{Service: begun.GetServiceId()})
 		if err != nil {
 			return err
 		}
 		switch status := r.GetService().GetRebalance(); {
-		case status.GetRestart() != t.GetTaskId():
-			return checkReplaced(ctx, conn, t)
+		case status.GetRestart() != taskID:
+			return checkReplaced(ctx, conn, taskID, name)
 		case status.GetErr() != "":
-			return fmt.Errorf("the restart of %s failed: %s", t.GetName(), status.GetErr())
+			return fmt.Errorf("the restart of %s failed: %s", name, status.GetErr())
 		case !rollout.IsRebalancing(r.GetService()):
 			return nil
 		}
@@ -69,13 +70,13 @@ func awaitRestart(ctx context.Context, conn grpc.ClientConnInterface, serviceID 
 }
 
 // checkReplaced judges a restart whose outcome the next one has overwritten already.
-func checkReplaced(ctx context.Context, conn grpc.ClientConnInterface, t target) error {
-	r, err := controlpb.NewTaskServiceClient(conn).GetTask(ctx, &controlpb.GetTaskRequest{Task: t.GetTaskId()})
+func checkReplaced(ctx context.Context, conn grpc.ClientConnInterface, taskID, name string) error {
+	r, err := controlpb.NewTaskServiceClient(conn).GetTask(ctx, &controlpb.GetTaskRequest{Task: taskID})
 	switch {
 	case errdefs.IsNotFound(err):
 		return nil
 	case err == nil && lifecycle.Wanted(r.GetTask()):
-		return fmt.Errorf("the restart of %s failed: the old task runs on", t.GetName())
+		return fmt.Errorf("the restart of %s failed: the old task runs on", name)
 	}
 	return err
 }

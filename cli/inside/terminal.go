@@ -16,21 +16,23 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
-const defaultDetachKeys = "ctrl-p,ctrl-q"
+// DefaultDetachKeys are Docker's.
+const DefaultDetachKeys = "ctrl-p,ctrl-q"
 
 func addDetachKeys(fs *pflag.FlagSet, keys *[]byte) {
-	*keys, _ = parseKeys(defaultDetachKeys)
-	kind := flags.Kind[[]byte]{Name: "keys", Parse: parseKeys}
-	flags.Default(flags.Var(fs, "detach-keys", "", `keys that leave a terminal and let the process run on; "" for none`, kind, flags.Into(keys)), defaultDetachKeys)
+	*keys, _ = ParseKeys(DefaultDetachKeys)
+	kind := flags.Kind[[]byte]{Name: "keys", Parse: ParseKeys}
+	flags.Default(flags.Var(fs, "detach-keys", "", `keys that leave a terminal and let the process run on; "" for none`, kind, flags.Into(keys)), DefaultDetachKeys)
 }
 
-func parseKeys(s string) ([]byte, error) {
+// ParseKeys reads a sequence of keys such as [DefaultDetachKeys]; "" is none.
+func ParseKeys(s string) ([]byte, error) {
 	if s == "" {
 		return nil, nil
 	}
 	keys, err := mobyterm.ToBytes(s)
 	if err != nil || slices.Contains(strings.Split(s, ","), "") {
-		return nil, errors.New("must be characters or ctrl-LETTER, separated by commas, such as " + defaultDetachKeys)
+		return nil, errors.New("must be characters or ctrl-LETTER, separated by commas, such as " + DefaultDetachKeys)
 	}
 	return keys, nil
 }

@@ -20,6 +20,14 @@ type Stdio struct {
 	// In ends when the client closes its sending side or goes away.
 	In       io.Reader
 	Out, Err io.Writer
+
+	conn net.Conn
+}
+
+// Probe fails if the client has gone. Reading cannot tell that from the end of its input.
+func (s Stdio) Probe() error {
+	_, err := s.conn.Write(nil)
+	return err
 }
 
 // Hijack takes over the connection for exec and attach; decode the body first. Output is
@@ -52,6 +60,7 @@ func (c *Call) Hijack(ctx context.Context, tty bool) (Stdio, error) {
 	return Stdio{
 		In:  io.MultiReader(bytes.NewReader(early), conn),
 		Out: frame(conn, tty, stdcopy.Stdout), Err: frame(conn, tty, stdcopy.Stderr),
+		conn: conn,
 	}, buffered.Flush()
 }
 

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"bufio"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -33,6 +34,16 @@ func (f flushing) Write(p []byte) (int, error) {
 		return n, err
 	}
 	return n, f.control.Flush()
+}
+
+// Tar answers 200 with an archive. An error before its first byte has its own status.
+func (c *Call) Tar(archive io.Reader) error {
+	buffered := bufio.NewReaderSize(archive, 256<<10)
+	if _, err := buffered.Peek(1); err != nil {
+		return err
+	}
+	_, err := buffered.WriteTo(c.Stream("application/x-tar"))
+	return err
 }
 
 // JSONStream answers 200 at once with one JSON value a line, as events and stats do.

@@ -1,0 +1,163 @@
+package containers
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"time"
+
+	mobyterm "github.com/moby/term"
+
+	"github.com/muster/muster/cli/dockerapi/rest"
+	"github.com/muster/muster/cli/inside"
+	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/text"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+)
+
+// probePeriod is how often a hijacked connection is checked for a client that has gone.
+const probePeriod = time.Second
+
+// streams say which of a process's streams a client wants.
+type streams struct {
+	stdin, stdout, stderr bool
+	// detachKeys end the input of a terminal; there are none without one.
+	detachKeys []byte
+}
+
+// only discards the output that is not wanted.
+func (s streams) only(client rest.Stdio) rest.Stdio {
+	if !s.stdout {
+		client.Out = io.Discard
+	}
+	if !s.stderr {
+		client.Err = io.Discard
+	}
+	return client
+}
+
+func parseDetachKeys(written string, tty bool) ([]byte, error) {
+	keys, err := inside.ParseKeys(cmp.Or(written, inside.DefaultDetachKeys))
+	if err != nil {
+		return nil, rest.Invalidf("invalid detach keys %s: %v", text.Quote(written), err)
+	}
+	if !tty {
+		return nil, nil
+	}
+	return keys, nil
+}
+
+// notExecuted is the error of a command whose program could not be run.
+type notExecuted struct{ *insidepb.Exit }
+
+func (e notExecuted) Error() string { return "exec failed: " + e.GetErr() }
+
+// session is the connection to a process on a node.
+type session struct {
+	streams
+	id   string
+	call insidepb.InsideService_OpenSessionClient
+}
+
+// openSession returns once the process runs. It is hung up when ctx is done.
+func openSession(ctx context.Context, node insidepb.InsideServiceClient, begin *insidepb.Start, wanted streams) (s session, err error) {
+	s.streams, begin.Stdin = wanted, wanted.stdin
+	if s.call, err = node.OpenSession(ctx); err != nil {
+		return s, err
+	}
+	_ = s.call.Send(&insidepb.OpenSessionRequest{Kind: &insidepb.OpenSessionRequest_Start{Start: begin}}) // if it fails, Recv says why
+	for s.id == "" {
+		r, err := s.call.Recv()
+		if err != nil {
+			return s, err
+		}
+		if r.GetExit() != nil {
+			return s, notExecuted{r.GetExit()}
+		}
+		s.id = r.GetSessionId()
+	}
+	return s, nil
+}
+
+// copyOutput returns the exit status. Output that cannot be written is dropped: the
+// process may outlive its client.
+func (s session) copyOutput(client rest.Stdio) (int, error) {
+	for {
+		r, err := s.call.Recv()
+		switch {
+		case err != nil:
+			return 0, err
+		case r.GetExit() != nil:
+			return int(r.GetExit().GetCode()), nil
+		case len(r.GetStdout()) > 0:
+			_, _ = client.Out.Write(r.GetStdout())
+		case len(r.GetStderr()) > 0:
+			_, _ = client.Err.Write(r.GetStderr())
+		case r.GetNotice() != "":
+			fmt.Fprintf(client.Err, "muster: %s\r\n", r.GetNotice())
+		}
+	}
+}
+
+// copyInput passes on the client's input up to its end, or until it fails. The detach
+// keys are a mobyterm.EscapeError.
+func (s session) copyInput(in io.Reader) error {
+	if len(s.detachKeys) > 0 {
+		in = mobyterm.NewEscapeProxy(in, s.detachKeys)
+	}
+	_, err := io.Copy(chunk.Writer(func(data []byte) error {
+		return s.call.Send(&insidepb.OpenSessionRequest{Kind: &insidepb.OpenSessionRequest_Stdin{Stdin: data}})
+	}), in)
+	if err == nil || errors.Is(err, io.EOF) { // of Send: the process has ended
+		return s.call.CloseSend()
+	}
+	return err
+}
+
+// serve passes on input until ended receives or the client detaches. An error is that of
+// ended, or says that the client has gone.
+func (s session) serve(ctx context.Context, client rest.Stdio, ended <-chan error) error {
+	input := make(chan error, 1)
+	if s.stdin {
+		go func() { input <- s.copyInput(client.In) }()
+	}
+	var err error
+	for err == nil {
+		select {
+		case err := <-ended:
+			return err
+		case err = <-input:
+		case <-time.After(probePeriod):
+			err = client.Probe()
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+	}
+	if errors.Is(err, mobyterm.EscapeError{}) {
+		return nil
+	}
+	return err
+}
+
+// terminalSize reads the parameters of a resize.
+func terminalSize(c *rest.Call) (*insidepb.Size, error) {
+	rows, rowsErr := c.Int("h", -1)
+	columns, columnsErr := c.Int("w", -1)
+	size, err := sizeOf(&[2]uint{uint(rows), uint(columns)})
+	return size, cmp.Or(rowsErr, columnsErr, err)
+}
+
+// sizeOf reads Docker's [height, width], which may be nil.
+func sizeOf(console *[2]uint) (size *insidepb.Size, err error) {
+	switch {
+	case console == nil:
+	case max(console[0], console[1]) > math.MaxUint16:
+		err = rest.Invalidf("the height and the width of a terminal must be 0 to %d", math.MaxUint16)
+	default:
+		size = &insidepb.Size{Rows: uint32(console[0]), Columns: uint32(console[1])}
+	}
+	return size, err
+}

@@ -264,7 +264,7 @@ func ValidateConnection(t *clusterpb.Task, a *clusterpb.AttachmentSpec) error {
 func validateAliases(a *clusterpb.AttachmentSpec) error {
 	seen := make(map[string]bool)
 	for _, alias := range a.GetAliases() {
-		if err := validateName("alias", alias); err != nil {
+		if err := validateAlias(alias); err != nil {
 			return err
 		}
 		key := strings.ToLower(alias)
@@ -272,6 +272,23 @@ func validateAliases(a *clusterpb.AttachmentSpec) error {
 			return invalid("alias %s is given twice in network %s", alias, a.GetNetwork())
 		}
 		seen[key] = true
+	}
+	return nil
+}
+
+// validateAlias accepts a name or a domain name, unless that could hide the names of
+// another service's tasks: tasks.NAME, SLOT.NAME and NAME.SLOT.
+func validateAlias(alias string) error {
+	labels := strings.Split(alias, ".")
+	if len(labels) == 1 {
+		return validateName("alias", alias)
+	}
+	if len(alias) > maxDomain || slices.ContainsFunc(labels, func(label string) bool { return validateName("alias", label) != nil }) {
+		return invalid("alias %s: use a name such as db, or a domain name such as db.example.com", text.Quote(alias))
+	}
+	isNumber := func(label string) bool { return strings.Trim(label, "0123456789") == "" }
+	if strings.EqualFold(labels[0], "tasks") || isNumber(labels[0]) || isNumber(labels[len(labels)-1]) {
+		return invalid("alias %s: tasks.NAME, NUMBER.NAME and NAME.NUMBER are the names of tasks; use another", text.Quote(alias))
 	}
 	return nil
 }

@@ -106,7 +106,10 @@ func TestNetworksOfAService(t *testing.T) {
 		"two of a family":         {at("10.1.0.9", "10.1.0.8"), "addresses 10.1.0.9 and 10.1.0.8 in network back: a service has one of each family"},
 		"an address that is none": {at("db"), `address "db" in network back: use an IP address`},
 		"another form of one":     {at("fd00::0"), `address "fd00::0" in network back`},
-		"an alias with a dot":     {[]*clusterpb.AttachmentSpec{in("back", "tasks.db")}, `alias "tasks.db": use 1 to 63 letters`},
+		"a domain as an alias":    {[]*clusterpb.AttachmentSpec{in("back", "db.example.com")}, ""},
+		"an empty label":          {[]*clusterpb.AttachmentSpec{in("back", "db..com")}, "or a domain name"},
+		"the name of a slot":      {[]*clusterpb.AttachmentSpec{in("back", "db.1")}, "are the names of tasks"},
+		"the name of all tasks":   {[]*clusterpb.AttachmentSpec{in("back", "tasks.db")}, `alias "tasks.db": tasks.NAME`},
 		"an alias twice":          {[]*clusterpb.AttachmentSpec{in("back", "db", "DB")}, "alias DB is given twice in network back"},
 	}
 	for name, tt := range tests {

@@ -24,6 +24,10 @@ func TestUpdate(t *testing.T) {
 			Update{Services: []Service{{Key: Key{"front", "cache"}, Endpoints: []Endpoint{{Slot: "1", Addrs: addrs("10.1.0.21")}}}}},
 			"f", "cache.", "A 10.1.0.21/0",
 		},
+		"an alias is a domain name": {
+			Update{Services: []Service{{Key: Key{"front", "proxy"}, Aliases: []string{"auth.example.com"}, Virtual: addrs("10.1.0.9")}}},
+			"f", "auth.example.com.", "A 10.1.0.9/1",
+		},
 		"an alias is dropped": {
 			Update{Services: []Service{{Key: Key{"front", "cache"}, Endpoints: []Endpoint{{Slot: "1", Addrs: addrs("10.1.0.21")}}}}},
 			"f", "site.", "A 10.1.0.2/1",

@@ -95,7 +95,13 @@ secrets: {a: {file: password.txt}}`)).Objects
 	}
 }
 
-func TestExportOfAProject(t *testing.T) {
-	s := mustLoad(t, compose.Options{Name: "s", Files: []string{"testdata/projects/wordpress.yaml"}})
-	goldentest.Compare(t, "export.golden", roundTrip(t, s.Objects))
+func TestProjectsRoundTrip(t *testing.T) {
+	for _, path := range must(filepath.Glob("testdata/projects/*.yaml")) {
+		t.Run(filepath.Base(path), func(t *testing.T) {
+			text := roundTrip(t, mustLoad(t, compose.Options{Name: "s", Files: []string{path}}).Objects)
+			if filepath.Base(path) == "wordpress.yaml" {
+				goldentest.Compare(t, "export.golden", text)
+			}
+		})
+	}
 }

@@ -3,6 +3,7 @@ package compose
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/muster/muster/cli/compose/model"
 	"github.com/muster/muster/cli/flags"
@@ -52,7 +53,7 @@ func (p *project) objectName(v value) string {
 // for the name of a service outside the stack.
 func (p *project) serviceName(key string) string {
 	if v, ok := p.workloads[key]; ok {
-		return cmp.Or(v.Get(extension, "name").Text(), p.name+"_"+key)
+		return cmp.Or(v.Get(extension, "name").Text(), p.name+"_"+strings.ReplaceAll(key, ".", "-"))
 	}
 	return key
 }

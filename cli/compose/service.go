@@ -16,9 +16,6 @@ const imageLabel = "com.docker.stack.image"
 // declareServices translates services and jobs, and lists the images that are to be built.
 func declareServices(p *project) (services []*clusterpb.DeclaredService, built map[string]string) {
 	for _, v := range p.Workloads() {
-		if other, twice := p.workloads[v.Key()]; twice {
-			v.Errorf("the service at %s has the same name", other.Where())
-		}
 		p.workloads[v.Key()] = v
 		noteAwaited(p, v)
 	}
@@ -29,6 +26,9 @@ func declareServices(p *project) (services []*clusterpb.DeclaredService, built m
 	for _, v := range p.Workloads() {
 		declared := validated(p, v, readService, validateService)
 		s := declared.GetSpec()
+		if byName[s.GetName()] != nil {
+			v.Errorf("another service is called %s too: rename one of them", s.GetName())
+		}
 		services, byName[s.GetName()] = append(services, declared), s
 		if v.Get("build").IsSet() {
 			put(&built, s.GetName(), pod.Main(s.GetTask()).GetImage())

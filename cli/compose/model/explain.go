@@ -1,9 +1,11 @@
 package model
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -24,7 +26,7 @@ func (m *Model) explain(err error) {
 	if found := match(`(?s)yaml.*\bline (\d+)(?:, column \d+)?: (.*)`); found != nil {
 		f.line, _ = strconv.Atoi(found[1])
 		f.text = "invalid YAML: " + found[2]
-	} else if found := match(`(?:^| )((?:services|jobs|networks|volumes|secrets|configs)\b[^\s:]*)`); found != nil {
+	} else if found := match(`(?:^| )((?:services|jobs|networks|volumes|secrets|configs|version|name)\b[^\s:]*)`); found != nil {
 		v := m.Root()
 		for key := range strings.SplitSeq(found[1], ".") {
 			v = v.child(key, nil)
@@ -37,7 +39,7 @@ func (m *Model) explain(err error) {
 			f.position = n.position()
 		}
 		if m.root == nil && !strings.Contains(value, "$") {
-			if err := checkShortSyntax(path, value); err != nil {
+			if err := checkScalar(path, value, n.Tag == "!!str"); err != nil {
 				m.fail(n.position(), fmt.Sprintf("%s: %s: %v", path, text.Quote(value), err))
 			}
 		}
@@ -55,13 +57,18 @@ func mentions(message, name string) bool {
 		strings.Contains(message, strconv.Quote(name)+" not found") || strings.Contains(message, "extends "+name+" ")
 }
 
-// checkShortSyntax parses what compose-go refuses without saying where it is.
-func checkShortSyntax(path, value string) (err error) {
+// checkScalar finds what compose-go refuses without saying where it is.
+func checkScalar(path, value string, isString bool) (err error) {
+	hasSuffix := func(suffix string) bool { return strings.HasSuffix(path, suffix) }
 	switch {
+	case isReference(path) && (strings.Contains(value, "://") || strings.HasPrefix(value, "git@")):
+		err = errors.New("not supported: only local files are read; download it first")
+	case !isString && (isReference(path) || slices.ContainsFunc([]string{".env_file.path", ".secrets.target", ".configs.target"}, hasSuffix)):
+		err = errors.New("must be a string")
 	case value == "" || strings.Count(path, ".") != 2:
-	case strings.HasSuffix(path, ".ports"):
+	case hasSuffix(".ports"):
 		_, err = types.ParsePortConfig(value)
-	case strings.HasSuffix(path, ".volumes"):
+	case hasSuffix(".volumes"):
 		_, err = format.ParseVolume(value)
 	}
 	return err

@@ -182,8 +182,8 @@ resources:
 cdi:
   app: {gpus: all, deploy: {resources: {reservations: {devices: [{driver: cdi, device_ids: [vendor.com/tpu=0], capabilities: [tpu]}]}}}}
 links:
-  app: {links: ["db:database"], container_name: my-app}
-  services: {db: {image: db}}
+  app: {links: ["db.test:database"], container_name: my-app}
+  services: {db.test: {image: db}}
 autoscale:
   app:
     mem_limit: 1g

@@ -8,5 +8,5 @@ services:
     privileged: true
     networks:
       default:
-        aliases: [builder, dind]
+        aliases: [builder, dind.ci.example]
     volumes: [/var/lib/docker]

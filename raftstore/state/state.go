@@ -5,6 +5,9 @@ import (
 	"iter"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
@@ -84,4 +87,18 @@ func (tx *tx) restore(item *raftpb.SnapshotItem) error {
 	}
 	// Dropping it would make this replica differ from the others.
 	return errors.New("an object of a kind that this version of muster does not know")
+}
+
+// shallow copies a message but not the messages within it, which the copy
+// shares. That is safe because nothing in a State is ever changed, and it
+// keeps one copy of a task's spec in memory however often its status moves.
+func shallow[M proto.Message](m M) M {
+	from := m.ProtoReflect()
+	to := from.New()
+	from.Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
+		to.Set(field, value)
+		return true
+	})
+	to.SetUnknown(from.GetUnknown())
+	return to.Interface().(M) //nolint:forcetypeassert // made as the type of from
 }

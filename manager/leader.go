@@ -18,6 +18,7 @@ import (
 	"github.com/muster/muster/manager/orchestrator/runs"
 	"github.com/muster/muster/manager/orchestrator/update"
 	"github.com/muster/muster/manager/scheduler"
+	"github.com/muster/muster/manager/stacks"
 	"github.com/muster/muster/manager/volumes"
 	"github.com/muster/muster/manager/whereabouts"
 	"github.com/muster/muster/proto/call"
@@ -41,6 +42,7 @@ func controllers() []*control.Controller {
 		volumes.Controller(),                  // moves volumes, and stops the tasks of those that move or drain
 		scheduler.Controller(),                // places tasks and gives them addresses
 		reaper.Controller(),                   // forgets tasks that are history
+		stacks.Controller(),                   // removes what stacks no longer need
 		membership.Controller(time.Now()),     // forgets nodes that joined and never connected
 		gossipkeys.Controller(),               // gives gossip new keys
 	}

@@ -18,13 +18,14 @@ const (
 	Node    = "node"
 	Secret  = "secret"
 	Service = "service"
+	Stack   = "stack"
 	Task    = "task"
 	Volume  = "volume"
 )
 
 // Types lists all types.
 func Types() []string {
-	return []string{Cluster, Config, Image, Network, Node, Secret, Service, Task, Volume}
+	return []string{Cluster, Config, Image, Network, Node, Secret, Service, Stack, Task, Volume}
 }
 
 // Actions that several types have, or that programs wait for. As in Docker, services,

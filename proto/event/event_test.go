@@ -12,6 +12,7 @@ import (
 
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/proto/stack"
 )
 
 func TestFilter(t *testing.T) {
@@ -21,7 +22,7 @@ func TestFilter(t *testing.T) {
 			Type: event.Task, Action: "health_status: healthy", Id: "t123456789", Name: "web.1", By: "node/w1", Image: "nginx-plus:1",
 			ServiceId: "db12345678", ServiceName: "web", NodeId: "n123456789", NodeName: "w1", Labels: map[string]string{"a": "1", "b": "2"},
 		},
-		"volume": {Type: event.Volume, Action: "create", Id: "invoices-old", Name: "invoices-old", By: "manager/volumes"},
+		"volume": {Type: event.Volume, Action: "create", Id: "invoices-old", Name: "invoices-old", By: "manager/volumes", Labels: map[string]string{stack.Label: "shop"}},
 		"image":  {Type: event.Image, Action: "pull", Id: "sha256:abc", Name: "nginx:1.29", NodeName: "w1"},
 	}
 	for terms, want := range map[string]string{
@@ -36,6 +37,7 @@ func TestFilter(t *testing.T) {
 		"task=web.1.t123456789":          "task",
 		"task=web":                       "",
 		"node=w1":                        "image task",
+		"stack=shop":                     "volume",
 		"volume=invoices":                "",
 		"event=health_status":            "task",
 		"event=health_status: unhealthy": "",

@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/internal/text"
 	eventspb "github.com/muster/muster/proto/events/v1"
 	"github.com/muster/muster/proto/label"
+	"github.com/muster/muster/proto/stack"
 )
 
 const (
@@ -26,7 +27,7 @@ const (
 
 // FilterKeys lists the keys that ParseFilter knows.
 func FilterKeys() []string {
-	return []string{"by", Config, container, "event", Image, "label", Network, Node, "scope", Secret, Service, Task, "type", Volume}
+	return []string{"by", Config, container, "event", Image, "label", Network, Node, "scope", Secret, Service, Stack, Task, "type", Volume}
 }
 
 // Filter selects events; the zero value selects all. As in Docker, an event must match
@@ -107,6 +108,8 @@ func matches(e *eventspb.Event, key, want string) bool {
 		return begins(name, want, ":@")
 	case Service:
 		return names(want, e.GetServiceId(), e.GetServiceName())
+	case Stack:
+		return e.GetLabels()[stack.Label] == want
 	case Node:
 		return names(want, e.GetNodeId(), e.GetNodeName())
 	case Task:

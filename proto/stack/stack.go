@@ -5,6 +5,7 @@ package stack
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -58,3 +59,13 @@ func Word(kind clusterpb.ObjectRef_Kind) string {
 
 // Name names an object as people do: "service shop_web".
 func Name(ref *clusterpb.ObjectRef) string { return Word(ref.GetKind()) + " " + ref.GetName() }
+
+// Contains reports whether refs name the object of that kind and id.
+func Contains(refs []*clusterpb.ObjectRef, kind clusterpb.ObjectRef_Kind, id string) bool {
+	return slices.ContainsFunc(refs, func(ref *clusterpb.ObjectRef) bool { return ref.GetKind() == kind && ref.GetId() == id })
+}
+
+// Len counts the objects of a set.
+func Len(set *clusterpb.ObjectSet) int {
+	return len(set.GetServices()) + len(set.GetNetworks()) + len(set.GetFiles()) + len(set.GetVolumes())
+}

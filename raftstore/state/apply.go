@@ -118,6 +118,11 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // as long as ther
 		return autoscaleService(tx, k.AutoscaleService)
 	case *raftpb.Change_SetJobStatus:
 		return setJobStatus(tx, k.SetJobStatus)
+	case *raftpb.Change_ChangeStack:
+		return changeStack(tx, k.ChangeStack)
+	case *raftpb.Change_SweepStack:
+		sweepStack(tx, k.SweepStack.GetName())
+		return nil
 	case *raftpb.Change_CreateTask:
 		return tx.createTask(k.CreateTask)
 	case *raftpb.Change_AssignTask:

@@ -19,6 +19,7 @@ var shown = []string{
 	"cluster.removed_nodes.expires_at", // of a certificate, whatever anybody's clock says
 	"network.created_at", "network.updated_at",
 	"file.created_at", "file.updated_at", "file.revisions.created_at",
+	"stack.created_at", "stack.updated_at", "stack.revisions.created_at",
 	"node.created_at", "node.updated_at",
 	"volume.created_at", "volume.updated_at", "node.volumes.created_at", "node.volumes.used_at", // the latter by the node's clock
 	"volume.move.started_at", // both passes must go by the same time

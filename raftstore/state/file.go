@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -141,7 +142,7 @@ func (o *objects) resolveFiles(old *clusterpb.Service, next *raftpb.PutService) 
 			}
 			r := file.Resolved(slices.Concat(next.GetFiles(), old.GetFiles()), ref)
 			if _, kept := o.FileContent(f.GetId(), r.GetRevision()); !kept || r.GetFileId() != f.GetId() {
-				r = resolvedTo(f)
+				r = ResolveFile(f)
 			}
 			resolved = append(resolved, r)
 		}
@@ -149,8 +150,8 @@ func (o *objects) resolveFiles(old *clusterpb.Service, next *raftpb.PutService) 
 	return resolved, nil
 }
 
-// resolvedTo is the present revision of a file as services have it.
-func resolvedTo(f *clusterpb.File) *clusterpb.ResolvedFile {
+// ResolveFile returns the present revision of a file as services have it.
+func ResolveFile(f *clusterpb.File) *clusterpb.ResolvedFile {
 	return &clusterpb.ResolvedFile{
 		Kind: f.GetSpec().GetKind(), Name: f.GetSpec().GetName(), FileId: f.GetId(),
 		Revision: file.Present(f).GetNumber(), Template: f.GetSpec().GetTemplate(), Driver: f.GetSpec().GetDriver(), Tree: f.GetSpec().GetTree(),
@@ -172,16 +173,30 @@ func DeleteFile(id string) *raftpb.Change {
 // version named. The same content again is no new revision, but brings services
 // to it that have an earlier one.
 func (tx *tx) putFile(p *raftpb.PutFile) error {
+	f, err := storeFile(tx, p)
+	if err != nil {
+		return err
+	}
+	if err := spreadFiles(tx, []*clusterpb.File{f}, p.GetNoRoll()); err != nil {
+		return err
+	}
+	forgetRevisions(tx, f)
+	return nil
+}
+
+// storeFile writes the file and leaves its users as they are. The same bytes are a new
+// revision when tasks are to read them in another way, such as a template.
+func storeFile(tx *tx, p *raftpb.PutFile) (*clusterpb.File, error) {
 	kind, name := p.GetSpec().GetKind(), p.GetSpec().GetName()
 	if p.GetId() == "" || name == "" {
-		return refuse(invalid, "a %s needs an id and a name", file.Word(kind))
+		return nil, refuse(invalid, "a %s needs an id and a name", file.Word(kind))
 	}
 	if other, ok := tx.FileByName(kind, name); ok && other.GetId() != p.GetId() {
-		return refuse(alreadyExists, "a %s named %q exists already", file.Word(kind), name)
+		return nil, refuse(alreadyExists, "a %s named %q exists already", file.Word(kind), name)
 	}
 	old, exists := tx.files.get(p.GetId())
 	if err := checkVersion(file.Name(p.GetSpec()), old.GetVersion(), p.GetVersion()); err != nil {
-		return err
+		return nil, err
 	}
 	now := timestamppb.New(tx.now)
 	if !exists {
@@ -189,30 +204,38 @@ func (tx *tx) putFile(p *raftpb.PutFile) error {
 	}
 	f := shallow(old)
 	f.Version, f.UpdatedAt, f.Spec = tx.index, now, p.GetSpec()
-	if present, ok := tx.FileContent(f.GetId(), file.Present(f).GetNumber()); !ok || !bytes.Equal(present, p.GetContent()) {
+	present, ok := tx.FileContent(f.GetId(), file.Present(f).GetNumber())
+	if !ok || !bytes.Equal(present, p.GetContent()) || !proto.Equal(ResolveFile(old), ResolveFile(f)) {
 		next := file.Present(f).GetNumber() + 1
 		f.Revisions = append(slices.Clone(f.GetRevisions()), &clusterpb.FileRevision{Number: next, CreatedAt: now})
 		set(tx, &tx.contents, &clusterpb.FileContent{Id: contentID(f.GetId(), next), Content: p.GetContent()})
 	}
 	set(tx, &tx.files, f)
-	if err := spreadFile(tx, f, p.GetNoRoll()); err != nil {
-		return err
-	}
-	forgetRevisions(tx, f)
-	return nil
+	return f, nil
 }
 
-// spreadFile gives the present revision of a file to the services that have
-// another one, as an update of theirs unless that is not wanted. A job has it when
-// it runs the next time: another password is no reason to do its work again.
-func spreadFile(tx *tx, f *clusterpb.File, noRoll bool) error {
-	present := resolvedTo(f)
-	for _, svc := range slices.Collect(tx.ServicesWith(f.GetId())) {
-		if file.Has(svc.GetFiles(), f.GetId(), present.GetRevision()) {
+// spreadFiles gives the present revisions of files to the services that have other ones,
+// as one update of each unless that is not wanted. A job has them when it runs the next
+// time: another password is no reason to do its work again.
+func spreadFiles(tx *tx, changed []*clusterpb.File, noRoll bool) error {
+	var users []string
+	for _, f := range changed {
+		for svc := range tx.ServicesWith(f.GetId()) {
+			users = append(users, svc.GetId())
+		}
+	}
+	slices.Sort(users)
+	for _, serviceID := range slices.Compact(users) {
+		svc, _ := tx.services.get(serviceID)
+		files, message := slices.Clone(svc.GetFiles()), ""
+		for _, f := range changed {
+			if i, present := slices.Index(fileIDs(files), f.GetId()), ResolveFile(f); i >= 0 && files[i].GetRevision() != present.GetRevision() {
+				files[i], message = present, fmt.Sprintf("%s has a new content, revision %d", file.Name(f.GetSpec()), present.GetRevision())
+			}
+		}
+		if file.Same(files, svc.GetFiles()) {
 			continue
 		}
-		files := slices.Clone(svc.GetFiles())
-		files[slices.Index(fileIDs(files), f.GetId())] = present
 		if noRoll || spec.IsJob(svc.GetSpec()) {
 			next := shallow(svc)
 			next.Files = files
@@ -221,7 +244,7 @@ func spreadFile(tx *tx, f *clusterpb.File, noRoll bool) error {
 		}
 		err := tx.putService(&raftpb.PutService{
 			Id: svc.GetId(), Version: svc.GetVersion(), Spec: svc.GetSpec(), Images: svc.GetImages(), Restarts: svc.GetRestarts(), Files: files,
-			Message: fmt.Sprintf("%s has a new content, revision %d", file.Name(f.GetSpec()), present.GetRevision()),
+			Message: message,
 		})
 		if err != nil {
 			return err
@@ -252,17 +275,17 @@ func forgetRevisions(tx *tx, f *clusterpb.File) {
 	kept := shallow(f)
 	kept.Revisions = nil
 	for _, r := range f.GetRevisions() {
-		if used[r.GetNumber()] {
+		if used[r.GetNumber()] || isInHistory(tx, f.GetId(), r.GetNumber()) {
 			kept.Revisions = append(kept.Revisions, r)
 		} else {
-			forgetContent(tx, f, r)
+			forgetContent(tx, f.GetId(), r.GetNumber())
 		}
 	}
 	set(tx, &tx.files, kept)
 }
 
-func forgetContent(tx *tx, f *clusterpb.File, r *clusterpb.FileRevision) {
-	if c, ok := tx.contents.get(contentID(f.GetId(), r.GetNumber())); ok {
+func forgetContent(tx *tx, fileID string, revision uint64) {
+	if c, ok := tx.contents.get(contentID(fileID, revision)); ok {
 		remove(tx, &tx.contents, c)
 	}
 }
@@ -274,6 +297,17 @@ func (tx *tx) deleteFile(d *raftpb.DeleteFile) error {
 	if !ok {
 		return refuse(notFound, "file %s is gone", d.GetId())
 	}
+	if err := checkFileUnused(tx, f); err != nil {
+		return err
+	}
+	remove(tx, &tx.files, f)
+	for _, r := range f.GetRevisions() {
+		forgetContent(tx, f.GetId(), r.GetNumber())
+	}
+	return nil
+}
+
+func checkFileUnused(tx *tx, f *clusterpb.File) error {
 	for v := range tx.Volumes() {
 		if volume.HasSecret(v, f.GetId()) {
 			return refuse(precondition, "%s is in use by volume %s", file.Name(f.GetSpec()), v.GetId())
@@ -299,10 +333,6 @@ func (tx *tx) deleteFile(d *raftpb.DeleteFile) error {
 	}
 	if len(users) > 0 {
 		return refuse(precondition, "%s is needed until the rollout of %s is over, which may go back to it", file.Name(f.GetSpec()), servicesNamed(users))
-	}
-	remove(tx, &tx.files, f)
-	for _, r := range f.GetRevisions() {
-		forgetContent(tx, f, r)
 	}
 	return nil
 }

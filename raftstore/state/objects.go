@@ -16,6 +16,7 @@ type objects struct {
 	volumes  table[*clusterpb.Volume]
 	nodes    table[*clusterpb.Node]
 	services table[*clusterpb.Service]
+	stacks   table[*clusterpb.Stack]
 	tasks    table[*clusterpb.Task]
 	requests table[*raftpb.AppliedRequest]
 }
@@ -30,6 +31,7 @@ func newObjects() objects {
 		volumes:  newTable(volumeKind()),
 		nodes:    newTable(nodeKind()),
 		services: newTable(serviceKind()),
+		stacks:   newTable(stackKind()),
 		tasks:    newTable(taskKind()),
 		requests: newTable(requestKind()),
 	}
@@ -38,5 +40,5 @@ func newObjects() objects {
 // tables lists every table, in the order in which snapshots hold them: what
 // refers to another comes after it.
 func (o *objects) tables() []anyTable {
-	return []anyTable{&o.cluster, &o.secrets, &o.networks, &o.files, &o.contents, &o.volumes, &o.nodes, &o.services, &o.tasks, &o.requests}
+	return []anyTable{&o.cluster, &o.secrets, &o.networks, &o.files, &o.contents, &o.volumes, &o.nodes, &o.services, &o.stacks, &o.tasks, &o.requests}
 }

@@ -99,6 +99,7 @@ func (tx *tx) rollBack(svc *clusterpb.Service, u *raftpb.SetUpdateStatus) *clust
 		Spec: u.GetSpec(), Images: u.GetImages(), Restarts: u.GetRestarts(), Files: u.GetFiles(), Rollback: true,
 	})
 	if err == nil {
+		noteFallback(tx, svc, back)
 		return back
 	}
 	svc.Update = rollout.Strand(svc.GetUpdate(), err)

@@ -28,6 +28,7 @@ const (
 	serviceByFile // also of its history
 	serviceByCaller
 	serviceByDependency
+	serviceByStack
 	serviceGlobal
 )
 
@@ -47,6 +48,7 @@ func serviceKind() *kind[*clusterpb.Service] {
 			serviceByFile:       fileIndex,
 			serviceByCaller:     callerIndex,
 			serviceByDependency: dependencyIndex,
+			serviceByStack:      stackIndex,
 			serviceGlobal: func(s *clusterpb.Service) []string {
 				if !spec.IsGlobal(s.GetSpec()) {
 					return nil

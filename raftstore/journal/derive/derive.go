@@ -67,6 +67,8 @@ func (d *diff) compare(o object) {
 		compareBy(d, o.id, (*state.State).Node, nodeEvents)
 	case state.KindService:
 		compareBy(d, o.id, (*state.State).Service, serviceEvents)
+	case state.KindStack:
+		compareBy(d, o.id, state.Stack, stackEvents)
 	case state.KindTask:
 		compareBy(d, o.id, (*state.State).Task, taskEvents)
 	case state.KindVolume:

@@ -65,6 +65,14 @@ func TestEvents(t *testing.T) {
 		Containers: []*clusterpb.ContainerStatus{{State: clusterpb.ContainerStatus_STATE_EXITED, ExitCode: 137, OomKilled: true}},
 	}))
 	expect("create replaces task t: out of memory; destroy", task("u", "t"), state.DeleteTask("t"))
+	revise := func(version uint64, r *clusterpb.StackRevision) *raftpb.Change {
+		r.Objects = &clusterpb.ObjectSet{}
+		return state.ChangeStack(&raftpb.ChangeStack{Name: "shop", Version: version, Revisions: []*clusterpb.StackRevision{r}})
+	}
+	expect("create", revise(0, &clusterpb.StackRevision{Number: 1}))
+	expect("update map[revision:2]", revise(st.Index, &clusterpb.StackRevision{Number: 2}))
+	expect("rollback map[revision:3 to:1]", revise(st.Index, &clusterpb.StackRevision{Number: 3, RollbackTo: 1}))
+	expect("remove; destroy", state.ChangeStack(&raftpb.ChangeStack{Name: "shop", Version: st.Index, Remove: true}))
 	expect("load; pull", images(loaded, &clusterpb.NodeImage{Name: "a:2", Digest: "d"}))
 	expect("untag", images(loaded))
 	expect("delete", images())

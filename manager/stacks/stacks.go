@@ -1,0 +1,55 @@
+// Package stacks finishes what a prune or the removal of a stack began: it removes
+// networks, files and volumes once the tasks that had them have stopped. What is left to
+// do is in the stack's record, so a new leader goes on with it.
+package stacks
+
+import (
+	"iter"
+	"time"
+
+	"github.com/muster/muster/manager/control"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Controller returns the controller of stacks. Its keys are their names.
+func Controller() *control.Controller {
+	return &control.Controller{
+		Name:   "stacks",
+		Keys:   func(s *state.State) []string { return names(state.Stacks(s)) },
+		KeysOf: keysOf,
+		Plan: func(s *state.State, name string, _ time.Time) ([]*raftpb.Change, time.Duration) {
+			if due, _ := state.TrySweep(s, name); due {
+				return []*raftpb.Change{state.SweepStack(name)}, 0
+			}
+			return nil, 0
+		},
+	}
+}
+
+// keysOf: an object that is gone may have been the last of any stack. Other changes only
+// concern the stacks that wait for something, which are usually none.
+func keysOf(s *state.State, ref state.Ref) []string {
+	exists := true
+	switch ref.Kind {
+	case state.KindService:
+		_, exists = s.Service(ref.ID)
+	case state.KindNetwork:
+		_, exists = s.Network(ref.ID)
+	case state.KindFile:
+		_, exists = s.File(ref.ID)
+	default:
+	}
+	if !exists {
+		return names(state.Stacks(s))
+	}
+	return names(state.RetiringStacks(s))
+}
+
+func names(all iter.Seq[*clusterpb.Stack]) (list []string) {
+	for s := range all {
+		list = append(list, s.GetId())
+	}
+	return list
+}

@@ -1,0 +1,266 @@
+package state
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/port"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/stack"
+)
+
+const (
+	stackByContent = iota
+	stackRetiring
+)
+
+// KindStack is of the records of stacks.
+const KindStack Kind = "stack"
+
+func stackKind() *kind[*clusterpb.Stack] {
+	return &kind[*clusterpb.Stack]{
+		name: KindStack,
+		key:  (*clusterpb.Stack).GetId,
+		indexes: []func(*clusterpb.Stack) []string{
+			stackByContent: contentIndex,
+			stackRetiring: func(s *clusterpb.Stack) []string {
+				if len(s.GetRetired()) == 0 {
+					return nil
+				}
+				return []string{""}
+			},
+		},
+		item: func(s *clusterpb.Stack) *raftpb.SnapshotItem {
+			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Stack{Stack: s}}
+		},
+		object: (*raftpb.SnapshotItem).GetStack,
+	}
+}
+
+// contentIndex returns the ids of the file contents that a stack's history keeps.
+func contentIndex(s *clusterpb.Stack) (ids []string) {
+	for _, r := range s.GetRevisions() {
+		for _, f := range r.GetFiles() {
+			ids = append(ids, contentID(f.GetFileId(), f.GetRevision()))
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// stackIndex returns the name of the stack that owns the service, if one does.
+func stackIndex(s *clusterpb.Service) []string {
+	if name := stack.Of(s.GetSpec()); name != "" {
+		return []string{name}
+	}
+	return nil
+}
+
+// Stack returns the record of the stack with that name. A stack that only Docker's
+// tools have written has none.
+func Stack(s *State, name string) (*clusterpb.Stack, bool) { return s.stacks.get(name) }
+
+// Stacks yields the records of all stacks, ordered by name.
+func Stacks(s *State) iter.Seq[*clusterpb.Stack] { return s.stacks.all() }
+
+// StackNames returns the sorted names of the stacks that have a record or a service.
+func StackNames(s *State) []string {
+	names := slices.Collect(s.services.values(serviceByStack))
+	for record := range s.stacks.all() {
+		names = append(names, record.GetId())
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// StackServices returns the services of a stack, ordered by name.
+func StackServices(s *State, name string) []*clusterpb.Service {
+	return slices.SortedFunc(s.services.with(serviceByStack, name), func(a, b *clusterpb.Service) int {
+		return cmp.Compare(a.GetSpec().GetName(), b.GetSpec().GetName())
+	})
+}
+
+// ChangeStack changes a stack and its objects together. In place of an object's id,
+// the command is answered with the number of the stack's revision afterwards.
+func ChangeStack(c *raftpb.ChangeStack) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_ChangeStack{ChangeStack: c}}
+}
+
+func changeStack(tx *tx, c *raftpb.ChangeStack) error {
+	if c.GetName() == "" {
+		return refuse(invalid, "a stack needs a name")
+	}
+	now := timestamppb.New(tx.now)
+	old, exists := tx.stacks.get(c.GetName())
+	if !exists {
+		old = &clusterpb.Stack{Id: c.GetName(), CreatedAt: now}
+	}
+	if old.GetVersion() != c.GetVersion() {
+		return refuse(conflict, "stack %s was changed meanwhile", c.GetName())
+	}
+	files, err := putResources(tx, c)
+	if err != nil {
+		return err
+	}
+	if err := putServices(tx, c); err != nil {
+		return err
+	}
+	if err := spreadFiles(tx, files, false); err != nil {
+		return err
+	}
+	s := shallow(old)
+	s.Version, s.UpdatedAt, s.Retired, s.Removing = tx.index, now, c.GetRetired(), c.GetRemove()
+	for _, r := range c.GetRevisions() {
+		r = shallow(r)
+		r.CreatedAt, r.Rollouts = now, stackRollouts(tx, stack.Present(old), r)
+		s.Revisions = stack.Append(s.GetRevisions(), r)
+	}
+	if c.GetRemove() {
+		s.Revisions = nil
+	}
+	set(tx, &tx.stacks, s)
+	for _, f := range files {
+		forgetRevisions(tx, f)
+	}
+	releaseContents(tx, old)
+	sweepStack(tx, s.GetId())
+	tx.answer = strconv.FormatUint(stack.Present(s).GetNumber(), 10)
+	return nil
+}
+
+// putResources writes what services refer to, and returns the files among that.
+func putResources(tx *tx, c *raftpb.ChangeStack) (files []*clusterpb.File, err error) {
+	for _, n := range c.GetNetworks() {
+		if err := tx.createNetwork(n); err != nil {
+			return nil, err
+		}
+	}
+	for _, p := range c.GetFiles() {
+		f, err := storeFile(tx, p)
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, f)
+	}
+	for _, v := range c.GetNewVolumes() {
+		if err := createVolume(tx, v); err != nil {
+			return nil, err
+		}
+	}
+	for _, v := range c.GetVolumes() {
+		if err := updateVolume(tx, v); err != nil {
+			return nil, err
+		}
+	}
+	return files, nil
+}
+
+// putServices removes the retired services and writes the others.
+func putServices(tx *tx, c *raftpb.ChangeStack) error {
+	for _, ref := range c.GetRetired() {
+		if svc, ok := tx.services.get(ref.GetId()); ok && ref.GetKind() == stack.Service {
+			remove(tx, &tx.services, svc)
+		}
+	}
+	before := stageServices(tx, c.GetServices())
+	for _, p := range c.GetServices() {
+		if err := putStaged(tx, before[p.GetId()], p, c.GetPolicies()[p.GetId()]); err != nil {
+			why, message := split(err)
+			if name := "service " + p.GetSpec().GetName(); !strings.HasPrefix(message, name) {
+				return refuse(why, "%s: %s", name, message)
+			}
+			return err
+		}
+	}
+	return nil
+}
+
+// stageServices replaces each service by a placeholder with its next spec and ports, and
+// returns the real ones by id. So each is checked against what the others are about to
+// become: there is no order in which two services could swap ports one after the other.
+func stageServices(tx *tx, puts []*raftpb.PutService) map[string]*clusterpb.Service {
+	claimed := make(map[port.Key]bool)
+	for _, p := range puts {
+		for _, key := range publishedKeys(p.GetSpec().GetPorts()) {
+			claimed[key] = true
+		}
+	}
+	before := make(map[string]*clusterpb.Service)
+	for _, p := range puts {
+		old, _ := tx.services.get(p.GetId())
+		before[p.GetId()] = old
+		// A port that was chosen for the service must not be chosen for another.
+		kept := slices.DeleteFunc(slices.Clone(old.GetPorts()), func(had *clusterpb.Port) bool { return claimed[port.Of(had)] })
+		tx.services.put(&clusterpb.Service{
+			Id: p.GetId(), Spec: p.GetSpec(), Virtual: old.GetVirtual(), Ports: append(kept, p.GetSpec().GetPorts()...),
+		})
+	}
+	return before
+}
+
+// putStaged writes a service in place of its placeholder. old is nil for a new one, and
+// policy for one that is not autoscaled.
+func putStaged(tx *tx, old *clusterpb.Service, p *raftpb.PutService, policy *clusterpb.AutoscalePolicy) error {
+	tx.services.delete(p.GetId())
+	if old != nil {
+		if policy == nil { // or it would keep its number of replicas
+			old = shallow(old)
+			old.Autoscale = nil
+		}
+		tx.services.put(old)
+	}
+	if err := tx.putService(p); err != nil || policy == nil {
+		return err
+	}
+	return autoscaleService(tx, &raftpb.AutoscaleService{
+		Id: p.GetId(), Version: tx.index, Policy: policy, Replicas: spec.Replicas(p.GetSpec()), Reason: "its stack set other bounds",
+	})
+}
+
+// stackRollouts returns the rollouts of a new revision: those that the command has begun,
+// and those of the previous revision that no other has followed.
+func stackRollouts(tx *tx, previous, next *clusterpb.StackRevision) map[string]*clusterpb.StackRollout {
+	rollouts := make(map[string]*clusterpb.StackRollout)
+	for name, r := range previous.GetRollouts() {
+		if svc, _ := tx.ServiceByName(name); svc.GetSpecVersion() == r.GetSpecVersion() {
+			rollouts[name] = r
+		}
+	}
+	for _, c := range next.GetChanges() {
+		if svc, _ := tx.services.get(c.GetObject().GetId()); c.GetAction() == stack.Change && svc.GetSpecVersion() == tx.index {
+			rollouts[svc.GetSpec().GetName()] = &clusterpb.StackRollout{SpecVersion: tx.index}
+		}
+	}
+	return rollouts
+}
+
+// noteFallback records that the cluster has rolled back a rollout, if a stack began it.
+// The next deploy must not take that for a change by hand.
+func noteFallback(tx *tx, failed, back *clusterpb.Service) {
+	old, ok := tx.stacks.get(stack.Of(failed.GetSpec()))
+	if !ok {
+		return
+	}
+	s, name := shallow(old), failed.GetSpec().GetName()
+	s.Version, s.Revisions = tx.index, slices.Clone(old.GetRevisions())
+	for i, r := range s.GetRevisions() {
+		if r.GetRollouts()[name].GetSpecVersion() == failed.GetSpecVersion() {
+			r = shallow(r)
+			r.Rollouts = maps.Clone(r.GetRollouts())
+			r.Rollouts[name] = &clusterpb.StackRollout{SpecVersion: failed.GetSpecVersion(), Fallback: rollout.Present(back).GetNumber()}
+			s.Revisions[i] = r
+		}
+	}
+	if !slices.Equal(s.GetRevisions(), old.GetRevisions()) {
+		set(tx, &tx.stacks, s)
+	}
+}

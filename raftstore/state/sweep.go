@@ -1,0 +1,172 @@
+package state
+
+import (
+	"iter"
+	"slices"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/stack"
+	"github.com/muster/muster/proto/volume"
+)
+
+// SweepStack removes the retired objects of a stack that are no longer in use, and its
+// record if nothing is left of it.
+func SweepStack(name string) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_SweepStack{SweepStack: &raftpb.SweepStack{Name: name}}}
+}
+
+// RetiringStacks yields the stacks that have retired objects, ordered by name.
+func RetiringStacks(s *State) iter.Seq[*clusterpb.Stack] { return s.stacks.with(stackRetiring, "") }
+
+// TrySweep reports whether [SweepStack] would change anything, and why each object that
+// it would leave has to wait.
+func TrySweep(s *State, name string) (due bool, waiting []string) {
+	tx := s.begin(s.Index+1, s.Time)
+	waiting = sweepStack(tx, name)
+	return tx.changed, waiting
+}
+
+func sweepStack(tx *tx, name string) (waiting []string) {
+	old, ok := tx.stacks.get(name)
+	if !ok {
+		return nil
+	}
+	s := shallow(old)
+	s.Version, s.Retired = tx.index, nil
+	// Users come before what they use.
+	for _, of := range []clusterpb.ObjectRef_Kind{stack.Service, stack.Volume, stack.Secret, stack.Config, stack.Network} {
+		for _, ref := range old.GetRetired() {
+			if ref.GetKind() != of {
+				continue
+			}
+			if err := sweepObject(tx, s, ref); err != nil {
+				s.Retired, waiting = append(s.Retired, ref), append(waiting, err.Error())
+			}
+		}
+	}
+	switch {
+	case len(s.GetRetired()) == 0 && (s.GetRemoving() || isDismantled(tx, s)):
+		remove(tx, &tx.stacks, s)
+		releaseContents(tx, s)
+	case len(s.GetRetired()) < len(old.GetRetired()):
+		set(tx, &tx.stacks, s)
+	}
+	return waiting
+}
+
+// sweepObject removes a retired object, or returns why it has to wait. One that a service
+// names again is left alone and waits no longer. s lists those that wait so far.
+func sweepObject(tx *tx, s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
+	switch ref.GetKind() {
+	case stack.Service:
+		for t := range tx.tasks.with(taskByService, ref.GetId()) {
+			if !lifecycle.Ended(t.GetStatus().GetState()) {
+				return refuse(precondition, "the tasks of service %s have not stopped yet", ref.GetName())
+			}
+		}
+		return nil
+	case stack.Volume:
+		return sweepVolume(tx, s, ref.GetName())
+	case stack.Network:
+		return sweepNetwork(tx, s, ref)
+	default:
+		return sweepFile(tx, s, ref.GetId())
+	}
+}
+
+func sweepVolume(tx *tx, s *clusterpb.Stack, name string) error {
+	if slices.ContainsFunc(s.GetRetired(), func(ref *clusterpb.ObjectRef) bool { return ref.GetKind() == stack.Service }) {
+		return refuse(precondition, "volume %s stays until all tasks have stopped", name)
+	}
+	if !isKnown(tx, name) || len(tx.VolumeUsers()[name]) > 0 {
+		return nil
+	}
+	return removeVolume(tx, &raftpb.RemoveVolume{Name: name})
+}
+
+func sweepNetwork(tx *tx, s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
+	if _, ok := tx.networks.get(ref.GetId()); !ok || tx.services.has(serviceByNetwork, ref.GetName()) {
+		return nil
+	}
+	for svc := range tx.services.with(serviceByStack, s.GetId()) {
+		if rollout.IsOver(svc.GetUpdate().GetState()) {
+			continue
+		}
+		for _, a := range rollout.Retreat(svc).GetSpec().GetTask().GetNetworks() {
+			if a.GetNetwork() == ref.GetName() {
+				return refuse(precondition, "network %s is needed until the rollout of service %s is over, which may go back to it",
+					ref.GetName(), svc.GetSpec().GetName())
+			}
+		}
+	}
+	return tx.deleteNetwork(&raftpb.DeleteNetwork{Id: ref.GetId()})
+}
+
+// sweepFile, unlike a removal by hand, leaves the contents that a stack may roll back to.
+func sweepFile(tx *tx, s *clusterpb.Stack, fileID string) error {
+	f, ok := tx.files.get(fileID)
+	if !ok {
+		return nil
+	}
+	for range tx.ServicesWith(fileID) {
+		return nil
+	}
+	for v := range tx.Volumes() {
+		if volume.HasSecret(v, fileID) && !stack.Contains(s.GetRetired(), stack.Volume, v.GetId()) {
+			return nil
+		}
+	}
+	if err := checkFileUnused(tx, f); err != nil {
+		return err
+	}
+	remove(tx, &tx.files, f)
+	for _, r := range f.GetRevisions() {
+		if !isInHistory(tx, fileID, r.GetNumber()) {
+			forgetContent(tx, fileID, r.GetNumber())
+		}
+	}
+	return nil
+}
+
+// isDismantled reports whether a stack's objects were removed one by one, as "docker
+// stack rm" does. That leaves volumes, so it cannot be told of a stack of volumes alone.
+func isDismantled(tx *tx, s *clusterpb.Stack) bool {
+	declared := stack.Present(s).GetObjects()
+	if tx.services.has(serviceByStack, s.GetId()) || declared != nil && stack.Len(declared) == len(declared.GetVolumes()) {
+		return false
+	}
+	for n := range tx.networks.all() {
+		if stack.Of(n.GetSpec()) == s.GetId() {
+			return false
+		}
+	}
+	for f := range tx.files.all() {
+		if stack.Of(f.GetSpec()) == s.GetId() {
+			return false
+		}
+	}
+	return true
+}
+
+// isInHistory reports whether a revision of some stack has that content of a file.
+func isInHistory(tx *tx, fileID string, revision uint64) bool {
+	return tx.stacks.has(stackByContent, contentID(fileID, revision))
+}
+
+// releaseContents forgets the contents that only the former history of a stack has kept.
+func releaseContents(tx *tx, former *clusterpb.Stack) {
+	for _, r := range former.GetRevisions() {
+		for _, kept := range r.GetFiles() {
+			switch f, exists := tx.files.get(kept.GetFileId()); {
+			case isInHistory(tx, kept.GetFileId(), kept.GetRevision()):
+			case exists:
+				forgetRevisions(tx, f)
+			default:
+				forgetContent(tx, kept.GetFileId(), kept.GetRevision())
+			}
+		}
+	}
+}

@@ -37,7 +37,7 @@ func visit(m protoreflect.Message, do func(protoreflect.Message, protoreflect.Fi
 	for _, f := range waysFrom(m.Descriptor()) {
 		switch {
 		case !m.Has(f):
-		case isSecret(f):
+		case IsSecret(f):
 			stopped = do(m, f)
 		case f.IsMap():
 			m.Get(f).Map().Range(func(_ protoreflect.MapKey, v protoreflect.Value) bool {
@@ -58,7 +58,8 @@ func visit(m protoreflect.Message, do func(protoreflect.Message, protoreflect.Fi
 	return false
 }
 
-func isSecret(f protoreflect.FieldDescriptor) bool {
+// IsSecret reports whether a field is one that no reader is shown.
+func IsSecret(f protoreflect.FieldDescriptor) bool {
 	options, ok := f.Options().(*descriptorpb.FieldOptions)
 	return ok && options.GetDebugRedact()
 }
@@ -73,7 +74,7 @@ func waysFrom(d protoreflect.MessageDescriptor) []protoreflect.FieldDescriptor {
 	}
 	var list []protoreflect.FieldDescriptor
 	for i := range d.Fields().Len() {
-		if f := d.Fields().Get(i); isSecret(f) || leadsToSecret(messageOf(f), map[protoreflect.MessageDescriptor]bool{}) {
+		if f := d.Fields().Get(i); IsSecret(f) || leadsToSecret(messageOf(f), map[protoreflect.MessageDescriptor]bool{}) {
 			list = append(list, f)
 		}
 	}
@@ -89,7 +90,7 @@ func leadsToSecret(d protoreflect.MessageDescriptor, seen map[protoreflect.Messa
 	}
 	seen[d] = true
 	for i := range d.Fields().Len() {
-		if f := d.Fields().Get(i); isSecret(f) || leadsToSecret(messageOf(f), seen) {
+		if f := d.Fields().Get(i); IsSecret(f) || leadsToSecret(messageOf(f), seen) {
 			return true
 		}
 	}

@@ -26,21 +26,8 @@ import (
 func (s *Server) CreateNetwork(ctx context.Context, r *controlpb.CreateNetworkRequest) (*controlpb.CreateNetworkResponse, error) {
 	n, err := once.Write[*clusterpb.Network]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {
-			if err := spec.ValidateNetwork(r.GetSpec()); err != nil {
-				return nil, err
-			}
-			if err := carried(st, r.GetSpec()); err != nil {
-				return nil, err
-			}
-			n := &clusterpb.Network{Id: id.New(), Spec: r.GetSpec()}
-			if r.GetSpec().GetIngress() {
-				n.Id = network.Ingress
-			}
-			var err error
-			if n.Subnets, err = subnetsFor(st, n); err != nil {
-				return nil, err
-			}
-			return state.CreateNetwork(&raftpb.CreateNetwork{Id: n.GetId(), Spec: n.GetSpec(), Subnets: n.GetSubnets()}), holdsAll(st, n)
+			create, err := Creation(st, r.GetSpec())
+			return state.CreateNetwork(create), err
 		},
 		Answer: lookup.Network,
 	}.Do(ctx, s.Store)
@@ -48,6 +35,25 @@ func (s *Server) CreateNetwork(ctx context.Context, r *controlpb.CreateNetworkRe
 		return nil, err
 	}
 	return &controlpb.CreateNetworkResponse{Network: n}, nil
+}
+
+// Creation checks the spec of a new network, and chooses its id and subnets.
+func Creation(st *state.State, want *clusterpb.NetworkSpec) (*raftpb.CreateNetwork, error) {
+	if err := spec.ValidateNetwork(want); err != nil {
+		return nil, err
+	}
+	if err := carried(st, want); err != nil {
+		return nil, err
+	}
+	n := &clusterpb.Network{Id: id.New(), Spec: want}
+	if want.GetIngress() {
+		n.Id = network.Ingress
+	}
+	var err error
+	if n.Subnets, err = subnetsFor(st, n); err != nil {
+		return nil, err
+	}
+	return &raftpb.CreateNetwork{Id: n.GetId(), Spec: want, Subnets: n.GetSubnets()}, holdsAll(st, n)
 }
 
 // carried refuses packets that are too large for a node.

@@ -31,7 +31,8 @@ type Write[T any] struct {
 	// again on what is there now.
 	Pinned bool
 	// Decide returns the change to make of a state. Its error is the answer; it
-	// is not kept, so a repetition is decided anew.
+	// is not kept, so a repetition is decided anew. Without a change nothing is
+	// written, and Answer gets an empty id.
 	Decide func(*state.State) (*raftpb.Change, error)
 	// Before does what must be done outside of the state before a change that was
 	// decided may be made of it; nil when that is nothing. It is done again by each
@@ -80,7 +81,7 @@ func (w Write[T]) attempt(ctx context.Context, store Store, r state.Request) (ob
 		return done.GetObjectId(), errdefs.IsConflict(err), err
 	}
 	change, err := w.Decide(s)
-	if err != nil {
+	if err != nil || change == nil {
 		return "", false, err
 	}
 	if w.Before != nil {

@@ -2,7 +2,6 @@ package service
 
 import (
 	"context"
-	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -17,7 +16,7 @@ func (s *Server) CreateService(ctx context.Context, r *controlpb.CreateServiceRe
 	var unresolved []string
 	svc, err := s.write(ctx, true, func(st *state.State) (*raftpb.Change, error) {
 		want := proto.CloneOf(r.GetSpec())
-		if err := settle(st, nil, want); err != nil {
+		if err := Settle(st, nil, want); err != nil {
 			return nil, err
 		}
 		// Before registries are asked about a service that is refused anyhow.
@@ -34,8 +33,5 @@ func (s *Server) CreateService(ctx context.Context, r *controlpb.CreateServiceRe
 	if err != nil {
 		return nil, err
 	}
-	return &controlpb.CreateServiceResponse{
-		Service:  svc,
-		Warnings: slices.Concat(unresolved, warnings(r.GetSpec()), volumeWarnings(nil, svc), missingDependencies(s.Store.State(), r.GetSpec())),
-	}, nil
+	return &controlpb.CreateServiceResponse{Service: svc, Warnings: append(unresolved, Warnings(s.Store.State(), nil, svc)...)}, nil
 }

@@ -34,8 +34,8 @@ func missingDependencies(st *state.State, s *clusterpb.ServiceSpec) (warnings []
 	return warnings
 }
 
-// strandedDependents warns of the services that depend on one which is removed.
-func strandedDependents(st *state.State, removed string) (warnings []string) {
+// StrandedDependents warns of the services that depend on one which is removed.
+func StrandedDependents(st *state.State, removed string) (warnings []string) {
 	for _, svc := range st.Dependents(removed) {
 		warnings = append(warnings, missingDependency(svc.GetSpec().GetName(), removed))
 	}

@@ -36,10 +36,10 @@ func (s *Server) imagesFor(
 	if err := checkPlatforms(o.GetPlatforms()); err != nil {
 		return nil, err
 	}
-	images, err := s.resolve(ctx, st, old, next, o.GetResolve())
+	images, err := Resolve(ctx, s.Images, st, old, next, o.GetResolve())
 	if err != nil && o.GetAllowUnresolved() && ctx.Err() == nil {
 		*unresolved = []string{"no new digest was recorded: " + err.Error()}
-		images, err = s.resolve(ctx, st, old, next, controlpb.ResolveImages_RESOLVE_IMAGES_NEVER)
+		images, err = Resolve(ctx, s.Images, st, old, next, controlpb.ResolveImages_RESOLVE_IMAGES_NEVER)
 	}
 	if err == nil && o.GetKeepImageVolumes() {
 		err = keepImageVolumes(next, images)

@@ -15,12 +15,12 @@ type Images interface {
 	Resolve(ctx context.Context, s *state.State, ref, auth string) (*clusterpb.ResolvedImage, error)
 }
 
-// resolve finds out which content the images of next stand for, so that every
+// Resolve finds out which content the images of next stand for, so that every
 // replica runs the same however late it starts. old is the service before, nil
 // for a new one; what is not asked about stays as it is known there. An image
 // that names its digest needs no asking.
-func (s *Server) resolve(
-	ctx context.Context, st *state.State, old *clusterpb.Service, next *clusterpb.ServiceSpec, which controlpb.ResolveImages,
+func Resolve(
+	ctx context.Context, images Images, st *state.State, old *clusterpb.Service, next *clusterpb.ServiceSpec, which controlpb.ResolveImages,
 ) (resolved []*clusterpb.ResolvedImage, err error) {
 	for name, auth := range pod.Images(next.GetTask()) {
 		ref, err := image.Parse(name)
@@ -32,7 +32,7 @@ func (s *Server) resolve(
 		}
 		r := pod.Resolved(old.GetImages(), name)
 		if !ref.IsPinned() && asks(which, old, name) {
-			if r, err = s.Images.Resolve(ctx, st, name, auth); err != nil {
+			if r, err = images.Resolve(ctx, st, name, auth); err != nil {
 				return nil, err
 			}
 		}

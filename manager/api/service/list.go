@@ -30,7 +30,7 @@ func (s *Server) ListServices(_ context.Context, r *controlpb.ListServicesReques
 		if r.GetShortHistory() {
 			svc = withShortHistory(svc)
 		}
-		return s.view(st, svc)
+		return s.View(st, svc)
 	})
 	return resp, nil
 }

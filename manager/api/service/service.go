@@ -46,7 +46,8 @@ type Server struct {
 
 var _ controlpb.ServiceServiceServer = (*Server)(nil)
 
-func (s *Server) view(st *state.State, svc *clusterpb.Service) *controlpb.ServiceView {
+// View returns a service as it is shown, with the counts of its tasks.
+func (s *Server) View(st *state.State, svc *clusterpb.Service) *controlpb.ServiceView {
 	v := &controlpb.ServiceView{Service: credential.Redact(svc)}
 	v.Desired, v.Completed = s.Tally(st, svc)
 	for t := range st.TasksOf(svc.GetId()) {
@@ -76,7 +77,7 @@ func (s *Server) RemoveService(ctx context.Context, r *controlpb.RemoveServiceRe
 			if err != nil {
 				return nil, err
 			}
-			stranded = strandedDependents(st, svc.GetSpec().GetName())
+			stranded = StrandedDependents(st, svc.GetSpec().GetName())
 			return state.DeleteService(svc.GetId()), nil
 		},
 		Answer: once.ID,

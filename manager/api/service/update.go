@@ -70,21 +70,14 @@ func (s *Server) next(
 		return nil, nil, err
 	}
 	want := proto.CloneOf(r.GetSpec())
-	if err := settle(st, svc, want); err != nil {
-		return nil, nil, err
-	}
-	if want.GetName() != svc.GetSpec().GetName() {
-		return nil, nil, fmt.Errorf("service %s cannot be renamed to %q: %w", svc.GetSpec().GetName(), want.GetName(), errdefs.ErrInvalidArgument)
-	}
-	if err := spec.ValidateChange(svc.GetSpec(), want); err != nil {
+	if err := Settle(st, svc, want); err != nil {
 		return nil, nil, err
 	}
 	if err := autoscale.ValidateChange(svc, want); err != nil {
 		return nil, nil, err
 	}
 	takeLogin(want, svc, r.GetLoginFrom())
-	credential.Keep(want, svc.GetSpec())
-	logdriver.KeepCredentials(want.GetTask().GetLog(), svc.GetSpec().GetTask().GetLog())
+	KeepCredentials(want, svc.GetSpec())
 	images, err := s.imagesFor(ctx, st, svc, want, r, unresolved)
 	if err != nil {
 		return nil, nil, err
@@ -96,9 +89,9 @@ func (s *Server) next(
 	return svc, put, nil
 }
 
-// settle has the spec that a user gave name its networks as the cluster does, and
+// Settle has the spec that a user gave name its networks as the cluster does, and
 // refuses it if it could never run. svc is the service before, nil for a new one.
-func settle(st *state.State, svc *clusterpb.Service, want *clusterpb.ServiceSpec) error {
+func Settle(st *state.State, svc *clusterpb.Service, want *clusterpb.ServiceSpec) error {
 	if err := nameNetworks(st, want); err != nil {
 		return err
 	}
@@ -108,7 +101,20 @@ func settle(st *state.State, svc *clusterpb.Service, want *clusterpb.ServiceSpec
 	if err := checkDependencies(st, want); err != nil {
 		return err
 	}
-	return checkFiles(st, svc.GetFiles(), want)
+	if err := checkFiles(st, svc.GetFiles(), want); err != nil || svc == nil {
+		return err
+	}
+	if want.GetName() != svc.GetSpec().GetName() {
+		return fmt.Errorf("service %s cannot be renamed to %q: %w", svc.GetSpec().GetName(), want.GetName(), errdefs.ErrInvalidArgument)
+	}
+	return spec.ValidateChange(svc.GetSpec(), want)
+}
+
+// KeepCredentials gives next those credentials of old that it lacks and that are for the
+// same images and the same receiver of logs.
+func KeepCredentials(next, old *clusterpb.ServiceSpec) {
+	credential.Keep(next, old)
+	logdriver.KeepCredentials(next.GetTask().GetLog(), old.GetTask().GetLog())
 }
 
 // find returns a service at the version that the user has seen; 0 is any.

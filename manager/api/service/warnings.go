@@ -3,11 +3,19 @@ package service
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
 )
+
+// Warnings are what a user should know of a service that was written and is in st.
+// before is what it was, nil if it is new.
+func Warnings(st *state.State, before, svc *clusterpb.Service) []string {
+	return slices.Concat(warnings(svc.GetSpec()), volumeWarnings(before, svc), missingDependencies(st, svc.GetSpec()))
+}
 
 // warnings are what a user should know of a spec that is taken all the same.
 func warnings(s *clusterpb.ServiceSpec) []string {

@@ -3,6 +3,7 @@ package volume
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -56,6 +57,30 @@ func find(st *state.State, name string) (*controlpb.VolumeView, error) {
 		return v, nil
 	}
 	return nil, fmt.Errorf("no volume %s: %w", text.Quote(name), errdefs.ErrNotFound)
+}
+
+// Named returns the volume with that name, whether users made it or a node; nil if there is none.
+func Named(st *state.State, name string) *clusterpb.Volume {
+	v, _ := find(st, name)
+	return v.GetVolume()
+}
+
+// Names returns the sorted names of the volumes whose spec matches, in the state or on a node.
+func Names(st *state.State, matches func(*clusterpb.VolumeSpec) bool) []string {
+	names := make(map[string]bool)
+	for v := range st.Volumes() {
+		if matches(v.GetSpec()) {
+			names[v.GetSpec().GetName()] = true
+		}
+	}
+	for n := range st.Nodes() {
+		for _, v := range n.GetVolumes() {
+			if v.GetTransfer() == nil && matches(v.GetSpec()) {
+				names[v.GetSpec().GetName()] = true
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(names))
 }
 
 // show is find with the volume's users.

@@ -42,19 +42,8 @@ func (s *Server) ListVolumes(_ context.Context, r *controlpb.ListVolumesRequest)
 		return nil, err
 	}
 	st := s.Store.State()
-	names := make(map[string]bool)
-	for v := range st.Volumes() {
-		names[v.GetSpec().GetName()] = true
-	}
-	for n := range st.Nodes() {
-		for _, v := range n.GetVolumes() {
-			if v.GetTransfer() == nil {
-				names[v.GetSpec().GetName()] = true
-			}
-		}
-	}
 	resp, withUsers := &controlpb.ListVolumesResponse{}, usersOf(st)
-	resp.Volumes, resp.NextPageToken = page.Cut(p, slices.Values(slices.Sorted(maps.Keys(names))),
+	resp.Volumes, resp.NextPageToken = page.Cut(p, slices.Values(Names(st, func(*clusterpb.VolumeSpec) bool { return true })),
 		func(name string) string { return name }, func(name string) *controlpb.VolumeView { return withUsers(view(st, name)) })
 	return resp, nil
 }

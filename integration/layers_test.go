@@ -33,12 +33,12 @@ const layers = `
 	proto/cluster/v1, proto/logs/v1 < proto/*/v1 < WIRE;
 	proto/*/v1 < proto/containers/v1 < WIRE;
 	WIRE < proto/id < proto/* < proto/dependency, proto/rollout, proto/spec < proto/docker < PROTO;
-	proto/*, internal/text < proto/event < proto/docker;
+	proto/*, internal/text < proto/stack < proto/event < proto/docker;
 	WIRE, internal/text < proto/logdriver < proto/spec;
 	proto/*, internal/text < proto/configtree < proto/spec;
 	proto/spec < proto/autoscale < proto/dependency;
 	WIRE < proto/docker/dockertest;
-	proto/*, internal/text < proto/stack, proto/usage < PROTO;
+	proto/*, internal/text < proto/usage < PROTO;
 
 	# What is about no part of a cluster.
 	NOTHING < internal/thread;
@@ -76,6 +76,8 @@ const layers = `
 	manager/ca, manager/gossipkeys, manager/allocator/* < manager/founding;
 	raftstore < manager/api/once, manager/api/lookup < manager/api/* < manager/api;
 	manager/allocator/* < manager/api/*;
+	PROTO < manager/api/stack/fields;
+	manager/api/*, manager/api/stack/fields < manager/api/stack/plan < manager/api/stack < manager/api;
 	manager/*, manager/api, manager/founding, manager/orchestrator/*, manager/scheduler, dispatcher < manager;
 	manager/orchestrator/restart, manager/scheduler < manager/why/judge;
 	manager/why/judge, manager/api/lookup, dispatcher/listen < manager/why < cli/daemon/node;

@@ -19,6 +19,7 @@ import (
 	"github.com/muster/muster/manager/api/network"
 	"github.com/muster/muster/manager/api/node"
 	"github.com/muster/muster/manager/api/service"
+	"github.com/muster/muster/manager/api/stack"
 	"github.com/muster/muster/manager/api/task"
 	"github.com/muster/muster/manager/api/volume"
 	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
@@ -64,6 +65,7 @@ type API struct {
 	network *network.Server
 	node    *node.Server
 	service *service.Server
+	stack   *stack.Server
 	task    *task.Server
 	volume  *volume.Server
 
@@ -72,7 +74,7 @@ type API struct {
 
 // New returns the servers.
 func New(c Config) *API {
-	return &API{
+	a := &API{
 		cluster: &cluster.Server{Store: c.Store, Members: c.Members},
 		file:    &file.Server{Store: c.Store},
 		network: &network.Server{Store: c.Store, Node: c.Node},
@@ -85,6 +87,8 @@ func New(c Config) *API {
 
 		autoscale: &autoscale.Server{Store: c.Store, Status: c.Autoscaling},
 	}
+	a.stack = &stack.Server{Store: c.Store, Images: c.Images, Preview: c.Preview, View: a.service.View}
+	return a
 }
 
 // Register registers every noun.
@@ -95,6 +99,7 @@ func (a *API) Register(r grpc.ServiceRegistrar) {
 	controlpb.RegisterNetworkServiceServer(r, a.network)
 	controlpb.RegisterNodeServiceServer(r, a.node)
 	controlpb.RegisterServiceServiceServer(r, a.service)
+	controlpb.RegisterStackServiceServer(r, a.stack)
 	controlpb.RegisterTaskServiceServer(r, a.task)
 	controlpb.RegisterVolumeServiceServer(r, a.volume)
 }

@@ -1,0 +1,97 @@
+// Package fields compares and merges specs field by field. It works by reflection, so a
+// field that is added to a spec needs no code here.
+package fields
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/file"
+)
+
+// isStruct reports whether the values of f have fields that are compared one by one. A
+// duration is one value.
+func isStruct(f protoreflect.FieldDescriptor) bool {
+	return f.Message() != nil && !f.IsMap() && f.Message().ParentFile().Package() != "google.protobuf"
+}
+
+// entries are the elements of a map, or of a list whose elements have names.
+type entries struct {
+	keys   []string // in order
+	values map[string]protoreflect.Value
+}
+
+// entriesOf returns the elements of field f in each of the messages; nil if the field
+// counts as one value.
+func entriesOf(f protoreflect.FieldDescriptor, messages ...protoreflect.Message) (all []entries) {
+	if !f.IsMap() && !f.IsList() {
+		return nil
+	}
+	for _, m := range messages {
+		e := entries{values: make(map[string]protoreflect.Value)}
+		if f.IsMap() {
+			for key, v := range m.Get(f).Map().Range {
+				e.values[key.String()] = v
+			}
+			e.keys = slices.Sorted(maps.Keys(e.values))
+		} else {
+			for list, i := m.Get(f).List(), 0; i < list.Len(); i++ {
+				key, ok := keyOf(f, list.Get(i))
+				if !ok || e.values[key].IsValid() {
+					return nil
+				}
+				e.keys, e.values[key] = append(e.keys, key), list.Get(i)
+			}
+		}
+		all = append(all, e)
+	}
+	return all
+}
+
+// keyOf returns the name of an element of a list, if such elements have names.
+func keyOf(f protoreflect.FieldDescriptor, v protoreflect.Value) (key string, ok bool) {
+	if f.Message() == nil {
+		key, _, _ = strings.Cut(v.String(), "=")
+		return key, f.Name() == "env"
+	}
+	switch e := v.Message().Interface().(type) {
+	case *clusterpb.ContainerSpec:
+		return e.GetName(), true
+	case *clusterpb.AttachmentSpec:
+		return e.GetNetwork(), true
+	case *clusterpb.Mount:
+		return e.GetTarget(), true
+	case *clusterpb.FileReference:
+		return file.Path(e), true
+	}
+	return "", false
+}
+
+// union returns the keys of a, then those that only b has.
+func union(a, b entries) []string {
+	keys := slices.Clone(a.keys)
+	for _, key := range b.keys {
+		if !a.values[key].IsValid() {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// valueOf returns the value of a field, which is invalid if the field is not set.
+func valueOf(m protoreflect.Message, f protoreflect.FieldDescriptor) protoreflect.Value {
+	if !m.Has(f) {
+		return protoreflect.Value{}
+	}
+	return m.Get(f)
+}
+
+// descends reports whether field f of a and b is compared by its own fields. A message
+// that is not set is like an empty one, except in a oneof, where it is the choice.
+func descends(f protoreflect.FieldDescriptor, a, b protoreflect.Message) bool {
+	return isStruct(f) && !f.IsList() && (f.ContainingOneof() == nil || a.Has(f) && b.Has(f))
+}

@@ -1,0 +1,60 @@
+package plan
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/manager/api/stack/fields"
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+// reconcile returns what an object is to become. base is what was declared last, live what
+// it is, and want what is declared now. A change by hand that want agrees with is no drift.
+func reconcile[M proto.Message](p *planner, o *controlpb.PlannedObject, base, live, want M) M {
+	merged := fields.Merge(base, live, want)
+	o.Drift = fields.Diff(merged, want)
+	if len(o.GetDrift()) > 0 && p.request.GetOnDrift() == controlpb.OnDrift_ON_DRIFT_KEEP {
+		return merged
+	}
+	return proto.CloneOf(want)
+}
+
+// checkDrift refuses drift unless the request says what to do about it.
+func (p *planner) checkDrift() error {
+	if on := p.request.GetOnDrift(); on == controlpb.OnDrift_ON_DRIFT_KEEP || on == controlpb.OnDrift_ON_DRIFT_OVERWRITE {
+		return nil
+	}
+	var drifted []string
+	for _, k := range slices.SortedFunc(maps.Keys(p.objects), key.compare) {
+		if drift := p.objects[k].GetDrift(); len(drift) > 0 {
+			drifted = append(drifted, fmt.Sprintf("%s (%s)", k, fieldNames(drift)))
+		}
+	}
+	if len(drifted) == 0 {
+		return nil
+	}
+	return fmt.Errorf("stack %s was changed by hand: %s: use --on-drift overwrite to undo that, or --on-drift keep: %w",
+		p.request.GetStack(), firstOf(drifted), errdefs.ErrFailedPrecondition)
+}
+
+func fieldNames(changes []*controlpb.FieldChange) string {
+	var names []string
+	for _, c := range changes {
+		names = append(names, c.GetField())
+	}
+	return firstOf(names)
+}
+
+// firstOf lists the first few items, and says how many more there are.
+func firstOf(items []string) string {
+	const most = 3
+	if len(items) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(items[:most], ", "), len(items)-most)
+	}
+	return strings.Join(items, ", ")
+}

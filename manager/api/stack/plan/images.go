@@ -1,0 +1,85 @@
+package plan
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/muster/muster/manager/api/service"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/image"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const (
+	// maxLookups is how many images are asked about at a time.
+	maxLookups = 8
+	// lookupTimeout bounds asking about all images of a stack.
+	lookupTimeout = time.Minute
+)
+
+// resolveImages finds out which content the images of the services stand for.
+func (p *planner) resolveImages(ctx context.Context, images service.Images, services []*nextService) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, lookupTimeout, image.NoAnswer(lookupTimeout))
+	defer cancel()
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(maxLookups)
+	for _, s := range services {
+		known := s.live
+		if p.restored != nil {
+			known = &clusterpb.Service{Images: slices.Concat(p.restored.GetImages()[s.GetSpec().GetName()].GetImages(), s.live.GetImages())}
+		}
+		g.Go(func() (err error) {
+			s.images, err = service.Resolve(ctx, images, p.before, known, s.GetSpec(), p.request.GetResolve())
+			return serviceKey(s.GetSpec()).wrap(err)
+		})
+	}
+	return g.Wait()
+}
+
+// samePins reports whether both lists stand for the same contents. What else is known of an
+// image depends on whether its registry or a node answered.
+func samePins(a, b []*clusterpb.ResolvedImage) bool {
+	return slices.EqualFunc(a, b, func(x, y *clusterpb.ResolvedImage) bool { return x.GetPinned() == y.GetPinned() })
+}
+
+// CacheImages returns images that asks once about each name and login. Services that share
+// a tag then get the same content, and a request that is planned again asks no registry.
+func CacheImages(images service.Images) service.Images {
+	return &imageCache{images: images, answers: make(map[question]*answer)}
+}
+
+type imageCache struct {
+	images service.Images
+
+	mu      sync.Mutex
+	answers map[question]*answer
+}
+
+type question struct{ ref, auth string }
+
+type answer struct {
+	ready    chan struct{}
+	resolved *clusterpb.ResolvedImage
+	err      error
+}
+
+// Resolve implements [service.Images].
+func (c *imageCache) Resolve(ctx context.Context, st *state.State, ref, auth string) (*clusterpb.ResolvedImage, error) {
+	c.mu.Lock()
+	a, asked := c.answers[question{ref, auth}]
+	if !asked {
+		a = &answer{ready: make(chan struct{})}
+		c.answers[question{ref, auth}] = a
+	}
+	c.mu.Unlock()
+	if !asked {
+		a.resolved, a.err = c.images.Resolve(ctx, st, ref, auth)
+		close(a.ready)
+	}
+	<-a.ready
+	return a.resolved, a.err
+}

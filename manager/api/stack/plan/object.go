@@ -1,0 +1,100 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/stack"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// object is what the objects of all kinds have in common.
+type object interface {
+	GetId() string
+	GetVersion() uint64
+}
+
+// key is what an object is known by before it has an id.
+type key struct {
+	kind clusterpb.ObjectRef_Kind
+	name string
+}
+
+func serviceKey(s *clusterpb.ServiceSpec) key { return key{stack.Service, s.GetName()} }
+func networkKey(s *clusterpb.NetworkSpec) key { return key{stack.Network, s.GetName()} }
+func volumeKey(s *clusterpb.VolumeSpec) key   { return key{stack.Volume, s.GetName()} }
+
+func fileKey(s *clusterpb.FileSpec) key {
+	if s.GetKind() == file.Config {
+		return key{stack.Config, s.GetName()}
+	}
+	return key{stack.Secret, s.GetName()}
+}
+
+func (k key) String() string { return stack.Word(k.kind) + " " + k.name }
+
+func (k key) compare(other key) int {
+	return cmp.Or(cmp.Compare(k.kind, other.kind), cmp.Compare(k.name, other.name))
+}
+
+func (k key) ref(o object) *clusterpb.ObjectRef {
+	return &clusterpb.ObjectRef{Kind: k.kind, Name: k.name, Id: o.GetId()}
+}
+
+// wrap makes an error of a rule for single objects say which object it is about.
+func (k key) wrap(err error) error {
+	printable := k.name != "" && text.Quote(k.name) == `"`+k.name+`"` // otherwise the error is about the name
+	if err == nil || !printable || strings.HasPrefix(err.Error(), k.String()) {
+		return err
+	}
+	return fmt.Errorf("%s: %w", k, err)
+}
+
+// checkOwner refuses to declare an existing object that is not the stack's.
+func checkOwner(k key, owner, declarer string) error {
+	if owner == declarer {
+		return nil
+	}
+	whose, remedy := "stack "+text.Quote(owner), "choose another name, or refer to it as external"
+	if owner == "" {
+		whose = "no stack"
+	}
+	if k.kind == stack.Service {
+		remedy = fmt.Sprintf("choose another name, or hand it over by the label %s=%s", stack.Label, declarer)
+	}
+	return fmt.Errorf("%s exists already and belongs to %s: %s: %w", k, whose, remedy, errdefs.ErrAlreadyExists)
+}
+
+// checkVersions refuses, as a conflict, a request that is based on objects which have changed.
+func checkVersions(st *state.State, basedOn []*controlpb.ObjectVersion) error {
+	for _, seen := range basedOn {
+		var live object
+		k := key{seen.GetObject().GetKind(), seen.GetObject().GetName()}
+		switch k.kind {
+		case stack.Service:
+			live, _ = st.ServiceByName(k.name)
+		case stack.Network:
+			live, _ = st.NetworkByName(k.name)
+		case stack.Secret:
+			live, _ = st.FileByName(file.Secret, k.name)
+		case stack.Config:
+			live, _ = st.FileByName(file.Config, k.name)
+		case stack.Volume:
+			live, _ = st.Volume(k.name)
+		default:
+			return fmt.Errorf("based on %s: the kind of object is required: %w", text.Quote(k.name), errdefs.ErrInvalidArgument)
+		}
+		if live.GetVersion() != seen.GetVersion() {
+			return fmt.Errorf("%s %s is at version %d, not %d: it has changed since; plan again: %w",
+				stack.Word(k.kind), text.Quote(k.name), live.GetVersion(), seen.GetVersion(), errdefs.ErrConflict)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,83 @@
+package plan
+
+import (
+	"iter"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/stack"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// A member that is no longer declared is either retired, or stays as an orphan. An orphan
+// is part of the next revision, so that a rollback to that revision does not prune it.
+
+// prune retires an undeclared member if that is asked for and it has no user, and reports
+// whether it stays.
+func (p *planner) prune(k key, live object, asked bool, user string) (stays bool) {
+	if asked && user == "" {
+		p.change.Retired = append(p.change.Retired, p.list(k, live, stack.Remove).GetObject())
+		return false
+	}
+	if asked {
+		p.warn("%s is no longer declared, and stays because %s uses it", k, user)
+	}
+	p.list(k, live, stack.Orphan)
+	return true
+}
+
+func (p *planner) pruneServices() {
+	for _, svc := range p.members.services {
+		if k := serviceKey(svc.GetSpec()); p.objects[k] == nil && p.prune(k, svc, p.request.GetPrune(), "") {
+			p.next.Objects.Services = append(p.next.Objects.Services, serviceIn(p.base, svc))
+		}
+	}
+}
+
+// pruneResources needs the trial state with the services as they are going to be.
+func (p *planner) pruneResources() {
+	// What was retired before stays so unless it is declared again. A deploy ends a removal,
+	// and takes back that of volumes.
+	for _, ref := range p.record.GetRetired() {
+		if ref.GetKind() == stack.Service || ref.GetKind() != stack.Volume && p.objects[key{ref.GetKind(), ref.GetName()}] == nil {
+			p.change.Retired = append(p.change.Retired, ref)
+		}
+	}
+	for _, n := range p.members.networks {
+		if k := networkKey(n.GetSpec()); p.objects[k] == nil && p.prune(k, n, p.request.GetPrune(), firstUser(p.trial.ServicesIn(k.name))) {
+			p.next.Objects.Networks = append(p.next.Objects.Networks, n.GetSpec())
+		}
+	}
+	for _, f := range p.members.files {
+		k := fileKey(f.GetSpec())
+		if p.objects[k] == nil && p.prune(k, f, p.request.GetPrune() || p.request.GetPruneFiles(), fileUser(p.trial, f, nil)) {
+			recordFile(p.next, f.GetSpec(), state.ResolveFile(f))
+		}
+	}
+	for _, v := range p.members.volumes {
+		k := volumeKey(v.GetSpec())
+		if was := find(p.base.GetObjects().GetVolumes(), volumeKey, k); was != nil && p.objects[k] == nil {
+			p.list(k, v, stack.Orphan)
+			p.next.Objects.Volumes = append(p.next.Objects.Volumes, was)
+		}
+	}
+}
+
+// firstUser names the first of the services; empty if there is none.
+func firstUser(services iter.Seq[*clusterpb.Service]) string {
+	for svc := range services {
+		return serviceKey(svc.GetSpec()).String()
+	}
+	return ""
+}
+
+// fileUser names a service, or a volume that is not retired, which uses the file; empty if
+// there is none.
+func fileUser(st *state.State, f *clusterpb.File, retired []*clusterpb.ObjectRef) string {
+	for v := range st.Volumes() {
+		if volume.HasSecret(v, f.GetId()) && !stack.Contains(retired, stack.Volume, v.GetId()) {
+			return volumeKey(v.GetSpec()).String()
+		}
+	}
+	return firstUser(st.ServicesWith(f.GetId()))
+}

@@ -1,0 +1,58 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/muster/muster/manager/api/service"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Remove returns the change that removes a stack, with its volumes if that is asked for. What
+// something outside the stack uses stays, with a warning.
+func Remove(st *state.State, name string, volumes bool) (change *raftpb.ChangeStack, warnings []string, err error) {
+	record, _ := state.Stack(st, name)
+	members := MembersOf(st, name)
+	change = &raftpb.ChangeStack{Name: name, Version: record.GetVersion(), Remove: true, Retired: slices.Clone(record.GetRetired())}
+	retire := func(k key, live object, user string) {
+		if user == "" {
+			change.Retired = append(change.Retired, k.ref(live))
+		} else {
+			warnings = append(warnings, fmt.Sprintf("%s stays because %s uses it", k, user))
+		}
+	}
+	for _, svc := range members.services {
+		retire(serviceKey(svc.GetSpec()), svc, "")
+	}
+	rest, err := try(st, state.ChangeStack(change))
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, svc := range members.services {
+		warnings = append(warnings, service.StrandedDependents(rest, svc.GetSpec().GetName())...)
+	}
+	if volumes {
+		users := rest.VolumeUsers()
+		for _, v := range members.volumes {
+			retire(volumeKey(v.GetSpec()), v, firstExisting(rest, users[v.GetId()]))
+		}
+	}
+	for _, f := range members.files {
+		retire(fileKey(f.GetSpec()), f, fileUser(rest, f, change.GetRetired()))
+	}
+	for _, n := range members.networks {
+		retire(networkKey(n.GetSpec()), n, firstUser(rest.ServicesIn(n.GetSpec().GetName())))
+	}
+	return change, warnings, nil
+}
+
+// firstExisting names the first of the services that has not been removed; empty if there is none.
+func firstExisting(st *state.State, names []string) string {
+	for _, name := range names {
+		if svc, ok := st.ServiceByName(name); ok {
+			return serviceKey(svc.GetSpec()).String()
+		}
+	}
+	return ""
+}

@@ -1,0 +1,54 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/autoscale"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/stack"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Restarted returns the services of a stack that have the names; without names, all but its
+// jobs, which would do their work again.
+func Restarted(st *state.State, name string, names []string) []*clusterpb.Service {
+	return slices.DeleteFunc(state.StackServices(st, name), func(svc *clusterpb.Service) bool {
+		if len(names) == 0 {
+			return spec.IsJob(svc.GetSpec())
+		}
+		return !slices.Contains(names, svc.GetSpec().GetName())
+	})
+}
+
+// Restart returns the change that replaces the tasks of the services that [Restarted] selects.
+// It makes no revision, since nothing that is declared changes.
+func Restart(st *state.State, record *clusterpb.Stack, names []string) (*raftpb.Change, error) {
+	services := Restarted(st, record.GetId(), names)
+	for _, name := range names {
+		if find(services, serviceKey, key{stack.Service, name}) == nil {
+			return nil, fmt.Errorf("stack %s has no service %s: %w", record.GetId(), text.Quote(name), errdefs.ErrNotFound)
+		}
+	}
+	if len(services) == 0 {
+		return nil, fmt.Errorf("stack %s has no service to restart; a job runs again only if it is named: %w", record.GetId(), errdefs.ErrFailedPrecondition)
+	}
+	change := &raftpb.ChangeStack{
+		Name: record.GetId(), Version: record.GetVersion(), Retired: record.GetRetired(), Policies: make(map[string]*clusterpb.AutoscalePolicy),
+	}
+	for _, svc := range services {
+		change.Services = append(change.Services, &raftpb.PutService{
+			Id: svc.GetId(), Version: svc.GetVersion(), Spec: svc.GetSpec(), Images: svc.GetImages(), Restarts: rollout.NextRestart(svc),
+		})
+		if policy := autoscale.Policy(svc); policy != nil {
+			change.Policies[svc.GetId()] = policy
+		}
+	}
+	return state.ChangeStack(change), nil
+}

@@ -1,0 +1,42 @@
+package plan
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/manager/api/service"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/credential"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Rollback plans to apply an earlier revision of a stack again, and to prune what came later.
+// No registry is asked: images are what they were resolved to then.
+func Rollback(ctx context.Context, st *state.State, name string, to *clusterpb.StackRevision, onDrift controlpb.OnDrift) (*Plan, error) {
+	set := proto.CloneOf(to.GetObjects())
+	for _, f := range set.GetFiles() {
+		k := fileKey(f.GetSpec())
+		was, kept := fileIn(st, to, k)
+		if !kept {
+			return nil, fmt.Errorf("stack %s cannot go back to revision %d: %s was removed by hand since, and its content with it: %w",
+				name, to.GetNumber(), k, errdefs.ErrFailedPrecondition)
+		}
+		f.Content = was.GetContent()
+	}
+	for _, s := range set.GetServices() { // a login of today is likelier to work than one of then
+		live, _ := st.ServiceByName(s.GetSpec().GetName())
+		then := s.GetSpec()
+		s.Spec = credential.Redact(then)
+		service.KeepCredentials(s.GetSpec(), live.GetSpec())
+		service.KeepCredentials(s.GetSpec(), then)
+	}
+	p := newPlanner(st, &controlpb.ApplyRequest{
+		Stack: name, Objects: set, Prune: true, Resolve: controlpb.ResolveImages_RESOLVE_IMAGES_NEVER, OnDrift: onDrift,
+	})
+	p.restored, p.next.Cause, p.next.RollbackTo = to, clusterpb.StackRevision_CAUSE_ROLLBACK, to.GetNumber()
+	return p.run(ctx, nil)
+}

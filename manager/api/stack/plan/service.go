@@ -1,0 +1,204 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/manager/api/service"
+	"github.com/muster/muster/manager/api/stack/fields"
+	"github.com/muster/muster/proto/autoscale"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/credential"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/pod"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/stack"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// nextService is what a declared service is to become.
+type nextService struct {
+	*clusterpb.DeclaredService
+
+	live   *clusterpb.Service // nil for a new one
+	images []*clusterpb.ResolvedImage
+}
+
+// planServices settles the spec and the autoscaling policy of each service.
+func (p *planner) planServices(all []*clusterpb.DeclaredService) (services []*nextService, err error) {
+	for _, want := range fixedFirst(all, asksForAddresses) {
+		s, err := p.planService(want)
+		if err != nil {
+			return nil, serviceKey(want.GetSpec()).wrap(err)
+		}
+		services = append(services, s)
+	}
+	return services, nil
+}
+
+func asksForAddresses(s *clusterpb.DeclaredService) bool {
+	return slices.ContainsFunc(s.GetSpec().GetTask().GetNetworks(), func(a *clusterpb.AttachmentSpec) bool { return len(a.GetAddresses()) > 0 })
+}
+
+func (p *planner) planService(want *clusterpb.DeclaredService) (*nextService, error) {
+	k := serviceKey(want.GetSpec())
+	live, exists := p.before.ServiceByName(k.name)
+	if exists {
+		if err := checkOwner(k, stack.Of(live.GetSpec()), p.request.GetStack()); err != nil {
+			return nil, err
+		}
+	}
+	withNewFiles, _ := p.trial.Service(live.GetId())
+	if err := service.Settle(p.trial, withNewFiles, want.GetSpec()); err != nil {
+		return nil, err
+	}
+	service.KeepCredentials(want.GetSpec(), live.GetSpec())
+	p.next.Objects.Services = append(p.next.Objects.Services, want)
+
+	o, next := p.list(k, live, stack.Keep), proto.CloneOf(want)
+	if exists {
+		next = reconcileService(p, o, live, want)
+	}
+	if policy := next.GetAutoscale(); policy != nil {
+		if err := autoscale.Validate(policy, next.GetSpec()); err != nil {
+			return nil, err
+		}
+		spec.SetReplicas(next.GetSpec(), autoscale.Clamp(policy, spec.Replicas(next.GetSpec())))
+	}
+	return &nextService{DeclaredService: next, live: live}, nil
+}
+
+// reconcileService is reconcile without what is no drift: logins, the autoscaler's number of
+// replicas, and a policy that the stack has never declared.
+func reconcileService(p *planner, o *controlpb.PlannedObject, svc *clusterpb.Service, declared *clusterpb.DeclaredService) *clusterpb.DeclaredService {
+	bare := func(s *clusterpb.DeclaredService) *clusterpb.DeclaredService {
+		return proto.CloneOf(credential.Redact(s))
+	}
+	base, live, want := bare(serviceIn(p.base, svc)), bare(declareService(svc)), bare(declared)
+	if base.GetAutoscale() == nil && want.GetAutoscale() == nil {
+		want.Autoscale = live.GetAutoscale()
+	}
+	if live.GetAutoscale() != nil {
+		base.Spec.Mode = live.GetSpec().GetMode()
+	}
+	if want.GetAutoscale() != nil {
+		want.Spec.Mode = live.GetSpec().GetMode()
+	}
+	next := reconcile(p, o, base, live, want)
+	service.KeepCredentials(next.GetSpec(), declared.GetSpec())
+	service.KeepCredentials(next.GetSpec(), svc.GetSpec())
+	return next
+}
+
+// serviceIn returns what a service would be if nobody had changed it by hand since the
+// revision: what was declared, or what the cluster rolled back to.
+func serviceIn(r *clusterpb.StackRevision, svc *clusterpb.Service) *clusterpb.DeclaredService {
+	declared := find(r.GetObjects().GetServices(), serviceKey, serviceKey(svc.GetSpec()))
+	if declared == nil {
+		return &clusterpb.DeclaredService{Spec: svc.GetSpec()}
+	}
+	fallback := r.GetRollouts()[svc.GetSpec().GetName()].GetFallback()
+	for _, record := range append(slices.Clip(svc.GetHistory()), rollout.Present(svc)) {
+		if record.GetNumber() == fallback {
+			return &clusterpb.DeclaredService{Spec: record.GetSpec(), Autoscale: declared.GetAutoscale()}
+		}
+	}
+	return declared
+}
+
+// putServices writes the services that differ, prunes the others, and reports what the
+// state machine makes of that.
+func (p *planner) putServices(services []*nextService) (err error) {
+	for _, s := range services {
+		p.putService(s)
+	}
+	p.pruneServices()
+	if p.trial, err = try(p.before, state.ChangeStack(p.change)); err != nil {
+		return err
+	}
+	for svc := range p.trial.Services() {
+		if old, _ := p.before.Service(svc.GetId()); old != svc {
+			if err := p.reportService(old, svc); err != nil {
+				return serviceKey(svc.GetSpec()).wrap(err)
+			}
+		}
+	}
+	for _, ref := range p.change.GetRetired() {
+		p.warnings = append(p.warnings, service.StrandedDependents(p.trial, ref.GetName())...)
+	}
+	return nil
+}
+
+func (p *planner) putService(s *nextService) {
+	var files []*clusterpb.ResolvedFile // new revisions of the stack's own
+	for _, had := range s.live.GetFiles() {
+		if f, _ := p.trial.File(had.GetFileId()); p.objects[fileKey(f.GetSpec())] != nil && had.GetRevision() != file.Present(f).GetNumber() {
+			files = append(files, state.ResolveFile(f))
+		}
+	}
+	// The state machine gives a job new files without running it again.
+	if proto.Equal(declareService(s.live), s.DeclaredService) && samePins(s.live.GetImages(), s.images) && (len(files) == 0 || spec.IsJob(s.GetSpec())) {
+		return
+	}
+	put := &raftpb.PutService{
+		Id: cmp.Or(s.live.GetId(), id.New()), Version: s.live.GetVersion(), Spec: s.GetSpec(), Images: s.images, Restarts: s.live.GetRestarts(), Files: files,
+	}
+	if p.restored != nil {
+		put.Rollback, put.Message = true, fmt.Sprintf("rollback of stack %s to revision %d", p.request.GetStack(), p.restored.GetNumber())
+	}
+	p.change.Services = append(p.change.Services, put)
+	if s.GetAutoscale() != nil {
+		p.change.Policies[put.GetId()] = s.GetAutoscale()
+	}
+}
+
+// reportService lists a service that the trial has created or changed, which may be a user
+// of one of the stack's files and no member. It is checked again among all that is new.
+func (p *planner) reportService(old, svc *clusterpb.Service) error {
+	k := serviceKey(svc.GetSpec())
+	o := p.objects[k]
+	if o == nil {
+		o = p.list(k, old, stack.Change)
+	}
+	if old == nil {
+		o.Action, o.Object.Id = stack.Create, svc.GetId()
+	} else {
+		o.Action, o.Fields = stack.Change, serviceChanges(old, svc)
+	}
+	for _, warning := range service.Warnings(p.trial, old, svc) {
+		p.warn("%s: %s", k, strings.TrimPrefix(warning, k.String()+" "))
+	}
+	if svc.GetPausedToZero() {
+		p.warn("%s is paused, and runs no task until it is resumed", k)
+	}
+	return service.Settle(p.trial, svc, proto.CloneOf(svc.GetSpec()))
+}
+
+// serviceChanges returns the fields that change, and the images and files whose names stay
+// while their contents change.
+func serviceChanges(old, svc *clusterpb.Service) []*controlpb.FieldChange {
+	changes := fields.Diff(declareService(old), declareService(svc))
+	for _, is := range svc.GetImages() {
+		if was := pod.Resolved(old.GetImages(), is.GetImage()); was != nil && was.GetPinned() != is.GetPinned() {
+			changes = append(changes, &controlpb.FieldChange{Field: "image", From: was.GetPinned(), To: is.GetPinned()})
+		}
+	}
+	for _, is := range svc.GetFiles() {
+		for _, was := range old.GetFiles() {
+			if was.GetFileId() == is.GetFileId() && was.GetRevision() != is.GetRevision() {
+				changes = append(changes, &controlpb.FieldChange{
+					Field: file.Name(is), From: fmt.Sprint("revision ", was.GetRevision()), To: fmt.Sprint("revision ", is.GetRevision()),
+				})
+			}
+		}
+	}
+	return changes
+}

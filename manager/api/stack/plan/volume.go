@@ -1,0 +1,70 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/manager/api/stack/fields"
+	volumeapi "github.com/muster/muster/manager/api/volume"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/stack"
+	"github.com/muster/muster/proto/volume"
+)
+
+// planVolume creates a volume or changes its labels and availability. Anything else would
+// take a new volume, and lose the data.
+func (p *planner) planVolume(want *clusterpb.DeclaredVolume) error {
+	k := volumeKey(want.GetSpec())
+	p.next.Objects.Volumes = append(p.next.Objects.Volumes, want)
+	v := volumeapi.Named(p.before, k.name)
+	o := p.list(k, v, stack.Keep)
+	if v == nil || v.GetRemoved() {
+		o.Action, o.Object.Id = stack.Create, k.name
+		p.change.NewVolumes = append(p.change.NewVolumes, &raftpb.CreateVolume{Spec: want.GetSpec(), Policy: want.GetPolicy()})
+		return nil
+	}
+	if stack.Of(v.GetSpec()) == "" { // such as one that was restored from a backup
+		p.warn("%s exists already and belongs to no stack: it is used as it is", k)
+		return nil
+	}
+	if err := checkOwner(k, stack.Of(v.GetSpec()), p.request.GetStack()); err != nil {
+		return err
+	}
+	live := &clusterpb.DeclaredVolume{Spec: v.GetSpec(), Policy: v.GetPolicy()}
+	if differs := fields.Diff(fixedPart(live), fixedPart(want)); len(differs) > 0 {
+		return fmt.Errorf("%s cannot be changed (%s): give it another name, or remove it with its data: %w",
+			k, fieldNames(differs), errdefs.ErrFailedPrecondition)
+	}
+	base := cmp.Or(find(p.base.GetObjects().GetVolumes(), volumeKey, k), live)
+	next := reconcile(p, o, variablePart(base, v), variablePart(live, v), variablePart(want, v))
+	if o.Fields = fields.Diff(variablePart(live, v), next); len(o.GetFields()) > 0 {
+		o.Action = stack.Change
+		p.change.Volumes = append(p.change.Volumes, &raftpb.UpdateVolume{
+			Name: k.name, Version: v.GetVersion(), Labels: next.GetSpec().GetLabels(), Availability: next.GetPolicy().GetAvailability(),
+		})
+	}
+	return nil
+}
+
+// variablePart is what can change of volume v. An availability that is not declared is left
+// to the operator.
+func variablePart(d *clusterpb.DeclaredVolume, v *clusterpb.Volume) *clusterpb.DeclaredVolume {
+	return &clusterpb.DeclaredVolume{
+		Spec:   &clusterpb.VolumeSpec{Labels: d.GetSpec().GetLabels()},
+		Policy: &clusterpb.VolumePolicy{Availability: cmp.Or(d.GetPolicy().GetAvailability(), volume.Availability(v))},
+	}
+}
+
+// fixedPart is what cannot.
+func fixedPart(d *clusterpb.DeclaredVolume) *clusterpb.DeclaredVolume {
+	d = proto.CloneOf(d)
+	d.Spec.Labels = nil
+	if d.GetPolicy() != nil {
+		d.Policy.Availability = clusterpb.VolumePolicy_AVAILABILITY_UNSPECIFIED
+	}
+	return d
+}

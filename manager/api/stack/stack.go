@@ -1,0 +1,123 @@
+// Package stack answers what users ask of stacks: sets of objects that are declared and
+// written together. Package plan decides on the changes. See DESIGN.md.
+package stack
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/manager/api/service"
+	"github.com/muster/muster/manager/api/stack/plan"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/credential"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/page"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/stack"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Server implements StackService.
+type Server struct {
+	controlpb.UnimplementedStackServiceServer
+
+	Store  once.Store
+	Images service.Images
+	// Preview returns what the orchestrators would do to each slot of svc if it were next.
+	Preview func(st *state.State, svc, next *clusterpb.Service) []*controlpb.PlannedSlot
+	// View returns a service as it is shown.
+	View func(st *state.State, svc *clusterpb.Service) *controlpb.ServiceView
+}
+
+var _ controlpb.StackServiceServer = (*Server)(nil)
+
+// ListStacks returns every stack, a page at a time.
+func (s *Server) ListStacks(_ context.Context, r *controlpb.ListStacksRequest) (*controlpb.ListStacksResponse, error) {
+	p, err := page.Of("stacks", r)
+	if err != nil {
+		return nil, err
+	}
+	st, resp := s.Store.State(), &controlpb.ListStacksResponse{}
+	resp.Stacks, resp.NextPageToken = page.Cut(p, slices.Values(state.StackNames(st)), func(name string) string { return name },
+		func(name string) *controlpb.StackView {
+			record, _ := find(st, name)
+			return view(record, 1, s.views(st, state.StackServices(st, name)))
+		})
+	return resp, nil
+}
+
+// GetStack returns a stack with its history and its services.
+func (s *Server) GetStack(_ context.Context, r *controlpb.GetStackRequest) (*controlpb.GetStackResponse, error) {
+	st := s.Store.State()
+	record, err := find(st, r.GetStack())
+	if err != nil {
+		return nil, err
+	}
+	resp := &controlpb.GetStackResponse{Services: s.views(st, state.StackServices(st, r.GetStack()))}
+	resp.Stack = view(record, stack.MaxRevisions, resp.GetServices())
+	_, resp.Waiting = state.TrySweep(st, r.GetStack())
+	if r.GetObjects() {
+		resp.Objects = credential.Redact(plan.MembersOf(st, r.GetStack()).Declaration())
+		for _, declared := range resp.GetObjects().GetFiles() {
+			if declared.GetSpec().GetKind() == file.Config {
+				f, _ := st.FileByName(file.Config, declared.GetSpec().GetName())
+				declared.Content, _ = st.FileContent(f.GetId(), file.Present(f).GetNumber())
+			}
+		}
+	}
+	return resp, nil
+}
+
+// find returns the record of a stack. For one that is only services with its label, it makes
+// up a record at version 0.
+func find(st *state.State, name string) (*clusterpb.Stack, error) {
+	if record, ok := state.Stack(st, name); ok {
+		return record, nil
+	}
+	services := state.StackServices(st, name)
+	if len(services) == 0 {
+		return nil, fmt.Errorf("no stack %s: %w", text.Quote(name), errdefs.ErrNotFound)
+	}
+	first := slices.MinFunc(services, func(a, b *clusterpb.Service) int { return a.GetCreatedAt().AsTime().Compare(b.GetCreatedAt().AsTime()) })
+	last := slices.MaxFunc(services, func(a, b *clusterpb.Service) int { return a.GetUpdatedAt().AsTime().Compare(b.GetUpdatedAt().AsTime()) })
+	return &clusterpb.Stack{Id: name, CreatedAt: first.GetCreatedAt(), UpdatedAt: last.GetUpdatedAt()}, nil
+}
+
+// view shows a stack with that many of its newest revisions. It picks their fields one by
+// one, since their objects hold credentials.
+func view(record *clusterpb.Stack, revisions int, services []*controlpb.ServiceView) *controlpb.StackView {
+	v := &controlpb.StackView{Services: uint32(len(services)), Stack: &clusterpb.Stack{
+		Id: record.GetId(), Version: record.GetVersion(), CreatedAt: record.GetCreatedAt(), UpdatedAt: record.GetUpdatedAt(),
+		Retired: record.GetRetired(), Removing: record.GetRemoving(),
+	}}
+	for _, r := range record.GetRevisions()[max(0, len(record.GetRevisions())-revisions):] {
+		v.Stack.Revisions = append(v.Stack.Revisions, &clusterpb.StackRevision{
+			Number: r.GetNumber(), CreatedAt: r.GetCreatedAt(), Cause: r.GetCause(), RollbackTo: r.GetRollbackTo(),
+			Changes: r.GetChanges(), Rollouts: r.GetRollouts(),
+		})
+	}
+	for _, svc := range services {
+		if !spec.IsJob(svc.GetService().GetSpec()) {
+			v.Running += svc.GetRunning()
+			v.Desired += svc.GetDesired()
+		}
+	}
+	return v
+}
+
+// views shows services without their history.
+func (s *Server) views(st *state.State, services []*clusterpb.Service) (all []*controlpb.ServiceView) {
+	for _, svc := range services {
+		svc = proto.CloneOf(svc)
+		svc.History = nil
+		all = append(all, s.View(st, svc))
+	}
+	return all
+}

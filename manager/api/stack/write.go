@@ -1,0 +1,148 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"strconv"
+
+	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/manager/api/stack/plan"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/stack"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Apply makes a stack what is declared. As a plan it tells what that would do, and does nothing.
+func (s *Server) Apply(ctx context.Context, r *controlpb.ApplyRequest) (*controlpb.ApplyResponse, error) {
+	images := plan.CacheImages(s.Images)
+	report, err := s.write(ctx, r.GetStack(), r.GetPlan(), func(st *state.State) (*plan.Plan, error) {
+		return plan.Apply(ctx, st, images, r)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &controlpb.ApplyResponse{Plan: report}, nil
+}
+
+// RollbackStack applies an earlier revision again.
+func (s *Server) RollbackStack(ctx context.Context, r *controlpb.RollbackStackRequest) (*controlpb.RollbackStackResponse, error) {
+	var to *clusterpb.StackRevision // stays nil in a repetition
+	report, err := s.write(ctx, r.GetStack(), r.GetPlan(), func(st *state.State) (*plan.Plan, error) {
+		record, err := find(st, r.GetStack())
+		if err != nil {
+			return nil, err
+		}
+		if to, err = stack.Earlier(record, r.GetTo()); err != nil {
+			return nil, err
+		}
+		return plan.Rollback(ctx, st, r.GetStack(), to, r.GetOnDrift())
+	})
+	if err != nil {
+		return nil, err
+	}
+	record, _ := state.Stack(s.Store.State(), r.GetStack())
+	return &controlpb.RollbackStackResponse{Plan: report, To: cmp.Or(to.GetNumber(), stack.Revision(record, report.GetRevision()).GetRollbackTo())}, nil
+}
+
+// RestartStack replaces the tasks of a stack's services.
+func (s *Server) RestartStack(ctx context.Context, r *controlpb.RestartStackRequest) (*controlpb.RestartStackResponse, error) {
+	return once.Write[*controlpb.RestartStackResponse]{
+		Decide: func(st *state.State) (*raftpb.Change, error) {
+			record, err := find(st, r.GetStack())
+			if err != nil {
+				return nil, err
+			}
+			return plan.Restart(st, record, r.GetServices())
+		},
+		Answer: func(st *state.State, _ string) (*controlpb.RestartStackResponse, error) {
+			return &controlpb.RestartStackResponse{Services: s.views(st, plan.Restarted(st, r.GetStack(), r.GetServices()))}, nil
+		},
+	}.Do(ctx, s.Store)
+}
+
+// RemoveStack removes a stack, or what an earlier removal has left of it.
+func (s *Server) RemoveStack(ctx context.Context, r *controlpb.RemoveStackRequest) (*controlpb.RemoveStackResponse, error) {
+	resp := &controlpb.RemoveStackResponse{}
+	return once.Write[*controlpb.RemoveStackResponse]{
+		Decide: func(st *state.State) (*raftpb.Change, error) {
+			change, warnings, err := plan.Remove(st, r.GetStack(), r.GetVolumes())
+			if err == nil && len(change.GetRetired()) == 0 {
+				_, err = find(st, r.GetStack())
+			}
+			resp.Removed, resp.Warnings = change.GetRetired(), warnings
+			return state.ChangeStack(change), err
+		},
+		Answer: func(*state.State, string) (*controlpb.RemoveStackResponse, error) { return resp, nil },
+	}.Do(ctx, s.Store)
+}
+
+// write makes a plan and, unless only that is asked for, carries it out once.
+func (s *Server) write(ctx context.Context, name string, onlyPlan bool, decide func(*state.State) (*plan.Plan, error)) (*controlpb.StackPlan, error) {
+	if onlyPlan {
+		st := s.Store.State()
+		p, err := decide(st)
+		if err != nil {
+			return nil, err
+		}
+		return s.preview(st, p), nil
+	}
+	report := &controlpb.StackPlan{} // stays empty in a repetition
+	return once.Write[*controlpb.StackPlan]{
+		Decide: func(st *state.State) (*raftpb.Change, error) {
+			p, err := decide(st)
+			if err != nil {
+				return nil, err
+			}
+			report = p.Report
+			return p.Change, nil
+		},
+		Answer: func(st *state.State, revision string) (_ *controlpb.StackPlan, err error) {
+			if !report.GetUnchanged() {
+				report.Revision, err = strconv.ParseUint(revision, 10, 64)
+				record, _ := state.Stack(st, name)
+				addOutcome(report, record)
+			}
+			return report, err
+		},
+	}.Do(ctx, s.Store)
+}
+
+// preview returns the report of a plan that is not carried out, with what it would do to slots.
+func (s *Server) preview(st *state.State, p *plan.Plan) *controlpb.StackPlan {
+	for _, o := range p.Report.GetObjects() {
+		switch {
+		case o.GetAction() == stack.Create:
+			o.Object.Id = ""
+		case o.GetAction() == stack.Change && o.GetObject().GetKind() == stack.Service:
+			svc, _ := st.Service(o.GetObject().GetId())
+			next, _ := p.After.Service(o.GetObject().GetId())
+			o.Slots = s.Preview(st, svc, next)
+		}
+	}
+	return p.Report
+}
+
+// addOutcome completes a report from the revision that was written. That may have been done
+// by an earlier attempt of the request, with other ids.
+func addOutcome(report *controlpb.StackPlan, record *clusterpb.Stack) {
+	written, previous := stack.Revision(record, report.GetRevision()), stack.Revision(record, report.GetRevision()-1)
+	planned := make(map[string]*controlpb.PlannedObject)
+	for _, o := range report.GetObjects() {
+		planned[stack.Name(o.GetObject())] = o
+	}
+	for _, c := range written.GetChanges() {
+		ref := c.GetObject()
+		o := planned[stack.Name(ref)]
+		if o == nil {
+			o = &controlpb.PlannedObject{}
+			report.Objects = append(report.Objects, o)
+		}
+		o.Object, o.Action = ref, c.GetAction()
+		begun := written.GetRollouts()[ref.GetName()].GetSpecVersion()
+		if ref.GetKind() == stack.Service && begun != previous.GetRollouts()[ref.GetName()].GetSpecVersion() {
+			o.SpecVersion = begun
+		}
+	}
+}

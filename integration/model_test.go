@@ -91,7 +91,7 @@ func (m *model) step() {
 		m.drain, m.activate, m.activate, m.crash, m.powerOff, m.isolate, m.repair, m.repair, m.repair,
 		m.leaderAway, m.leaderAway, m.endTask, m.addNetwork, m.removeNetwork, m.connect,
 		m.togglePod, m.togglePod, m.unready,
-		jobs.run, jobs.pause, jobs.depend,
+		jobs.run, jobs.pause, jobs.depend, stackModel{m}.step, stackModel{m}.step,
 	}
 	what := things[m.r.IntN(len(things))]()
 	if what != "" {
@@ -332,6 +332,7 @@ func (m *model) converge() {
 		m.t.Errorf("services after rest (-want +got):\n%s", diff)
 	}
 	m.compareNodes()
+	stackModel{m}.checkSwept()
 	checkPodOrder(m.t, m.Cluster)
 }
 

@@ -48,7 +48,11 @@ func (s *Server) ListStacks(_ context.Context, r *controlpb.ListStacksRequest) (
 	resp.Stacks, resp.NextPageToken = page.Cut(p, slices.Values(state.StackNames(st)), func(name string) string { return name },
 		func(name string) *controlpb.StackView {
 			record, _ := find(st, name)
-			return view(record, 1, s.views(st, state.StackServices(st, name)))
+			var services []*controlpb.ServiceView
+			for _, svc := range state.StackServices(st, name) {
+				services = append(services, s.View(st, svc))
+			}
+			return view(record, 1, services)
 		})
 	return resp, nil
 }

@@ -28,6 +28,7 @@ var masks = []struct {
 	pattern *regexp.Regexp
 	with    string
 }{
+	{regexp.MustCompile(`(X-Docker-Container-Path-Stat: )\S+|"\d\d:\d\d"`), "$1<varies>"},
 	{regexp.MustCompile(`MSTR-1-[\w-]+`), "<token>"},
 	{regexp.MustCompile(`"(TrustRoot|CertIssuerSubject|CertIssuerPublicKey|GoVersion)": "[^"]+"`), `"$1": "<varies>"`},
 	{regexp.MustCompile(`\b([0-9a-z]{25}|[0-9a-f]{64})\b`), "<id>"},

@@ -113,7 +113,7 @@ func (w *Watch) run(ctx context.Context, i int) {
 	defer tick.Stop()
 	var hanging chan error // of a look that has not returned
 	for {
-		if hanging == nil {
+		if hanging == nil || len(hanging) > 0 { // a late answer was counted as a timeout, and is out of date
 			hanging = make(chan error, 1)
 			go look(ctx, c, hanging)
 		}

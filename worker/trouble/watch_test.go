@@ -108,3 +108,22 @@ func TestWarnings(t *testing.T) {
 		}
 	})
 }
+
+func TestOneSlowLookIsNoTrouble(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var asked atomic.Int32
+		w := New(slog.New(slog.DiscardHandler), Check{Name: "containerd", Look: func(ctx context.Context) error {
+			if asked.Add(1) == 1 {
+				time.Sleep(Timeout + time.Millisecond)
+			}
+			return ctx.Err()
+		}})
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go w.Run(ctx) //nolint:errcheck // it returns nil
+		after(Period + time.Second)
+		if got, _ := w.Now(); len(got) != 0 {
+			t.Errorf("trouble %q, though it answers", got)
+		}
+	})
+}

@@ -3,6 +3,7 @@ package compose
 import (
 	"crypto/sha256"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -36,6 +37,7 @@ func shipBind(p *project, v value) *clusterpb.FileReference {
 			v.Errorf("%s cannot be copied to the nodes: %v; %s", source, err, bindRemedy)
 			return ref
 		}
+		checkConfidential(p, v, source)
 		p.trees[ref.GetName()] = &clusterpb.DeclaredFile{
 			Spec:    &clusterpb.FileSpec{Kind: file.Config, Name: ref.GetName(), Labels: map[string]string{stack.Label: p.name}, Tree: true},
 			Content: content,
@@ -45,8 +47,8 @@ func shipBind(p *project, v value) *clusterpb.FileReference {
 	case get(readOnly, flags.Bool):
 	case readOnly.IsSet() || strings.Contains(v.Written(), ":rw"):
 		v.Errorf("%s is to be writable, but its copies on the nodes are read-only; %s", source, bindRemedy)
-	case isPlaceholder(p.Abs(source)):
-		v.Errorf("%s is empty and seems meant to be written, but its copies on the nodes are read-only; add :ro, %s", source, bindRemedy)
+	case isPlaceholder(p.Abs(source)) || holdsData(p.Abs(source), ref.GetTarget()):
+		v.Errorf("%s looks like a place for data, but its copies on the nodes are read-only; add :ro, %s", source, bindRemedy)
 	default:
 		v.Warnf("%s is copied to the nodes and mounted read-only; add :ro, or use a named volume if it is written to", source)
 	}
@@ -61,6 +63,45 @@ func isPlaceholder(path string) bool {
 	}
 	info, err := os.Stat(path)
 	return err == nil && info.Size() == 0
+}
+
+// holdsData reports whether the target is a usual place for data, or path has a database.
+func holdsData(path, target string) bool {
+	isDatabase := func(info fs.FileInfo) bool {
+		return slices.Contains([]string{".db", ".sqlite", ".sqlite3"}, filepath.Ext(info.Name()))
+	}
+	return target == "/data" || strings.HasPrefix(target, "/var/lib/") || findInTree(path, isDatabase) != ""
+}
+
+// checkConfidential looks for what should not become part of a config, which is no secret.
+func checkConfidential(p *project, v value, source string) {
+	root := p.Abs(source)
+	for _, secret := range p.Root().Get("secrets").Entries() {
+		content, err := os.Stat(p.Abs(secret.Get("file").Text()))
+		isContent := func(info fs.FileInfo) bool { return os.SameFile(info, content) }
+		if secret.Has("file") && err == nil && findInTree(root, isContent) != "" {
+			v.Errorf("%s holds the file of secret %s, which would be stored as a readable config; move that file elsewhere", source, secret.Key())
+		}
+	}
+	isPrivate := func(info fs.FileInfo) bool {
+		return info.Name() == ".env" || info.Name() == ".git" || info.Mode().IsRegular() && info.Mode().Perm()&0o044 == 0
+	}
+	if name := findInTree(root, isPrivate); name != "" {
+		v.Warnf("%s looks private, but whoever may inspect configs can read its copy; pass it as a secret, or move it", filepath.Join(source, name))
+	}
+}
+
+// findInTree returns the relative path of the first match in a tree that has been packed,
+// and so is small and readable. It is empty if there is none.
+func findInTree(root string, matches func(info fs.FileInfo) bool) (found string) {
+	root, _ = filepath.EvalSymlinks(root)
+	_ = filepath.Walk(root, func(path string, info fs.FileInfo, err error) error {
+		if err == nil && found == "" && matches(info) {
+			found, err = filepath.Rel(root, path)
+		}
+		return err
+	})
+	return found
 }
 
 // treeName names the config for a relative path, in at most 64 bytes. It depends neither on

@@ -52,12 +52,16 @@ func readDotEnv(p *project, path string, earlier types.Mapping) (map[string]stri
 	if err != nil {
 		return nil, err
 	}
-	return dotenv.ParseWithLookup(bytes.NewReader(content), func(name string) (string, bool) {
+	variables, err := dotenv.ParseWithLookup(bytes.NewReader(content), func(name string) (string, bool) {
 		if s, ok := p.LookupEnv(name); ok {
 			return s, true
 		}
 		return earlier.Resolve(name)
 	})
+	if err != nil {
+		return nil, model.EnvFileError(path, err)
+	}
+	return variables, nil
 }
 
 func setLabels(p *project, c *clusterpb.ContainerSpec, v value) {

@@ -42,6 +42,9 @@ func readContent(p *project, v value, isTree bool) (content []byte, ok bool) {
 			read = configtree.Pack
 		}
 		content, err := read(p.Abs(path.Text()))
+		if isTree && err == nil {
+			checkConfidential(p, path, path.Text())
+		}
 		return content, check(path, err)
 	}
 	// compose-go has put the value of a variable into one of these.

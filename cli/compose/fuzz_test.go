@@ -1,7 +1,7 @@
 package compose_test
 
 import (
-	"strings"
+	"regexp"
 	"testing"
 
 	"github.com/containerd/errdefs"
@@ -22,10 +22,10 @@ func FuzzLoad(f *testing.F) {
 	} {
 		f.Add(seed)
 	}
-	dir := f.TempDir()
+	dir, endless := f.TempDir(), regexp.MustCompile(`/(dev|proc|sys)`)
 	f.Fuzz(func(t *testing.T, text string) {
-		if strings.Contains(text, "..") || strings.Contains(text, "/dev") {
-			t.Skip("it may read files of this machine")
+		if endless.MatchString(text) {
+			t.Skip("it may name a file whose reading blocks")
 		}
 		s, err := compose.Load(t.Context(), fromText(dir, text))
 		if err != nil {

@@ -71,6 +71,9 @@ func (p *project) declaration(section, key string, ref value) value {
 func (p *project) labels(v value) map[string]string {
 	labels := make(map[string]string)
 	putPairs(&labels, v)
+	if owner, ok := labels[stack.Label]; ok && owner != p.name {
+		v.Errorf("%s is %q, but the stack is %s: remove the label", stack.Label, owner, p.name)
+	}
 	labels[stack.Label] = p.name
 	return labels
 }

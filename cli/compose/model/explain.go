@@ -18,7 +18,7 @@ import (
 // explain finds the place that an error of compose-go is about. Its errors have neither
 // types nor positions, so this goes by their text; at worst it names the first file.
 func (m *Model) explain(err error) {
-	f := finding{position{file: m.details.ConfigFiles[0].Filename}, err.Error()}
+	f := finding{position{file: m.details.ConfigFiles[0].Filename}, redact(err).Error()}
 	match := func(pattern string) []string { return regexp.MustCompile(pattern).FindStringSubmatch(f.text) }
 	if found := match(`(?s)^(?:validating|failed to parse) (.+?): (.*)`); found != nil {
 		f.file, f.text = found[1], found[2]
@@ -45,6 +45,24 @@ func (m *Model) explain(err error) {
 		}
 	})
 	m.fallback = []finding{f}
+}
+
+// EnvFileError reports an error in parsing an env file without its text, which quotes
+// values that may be passwords.
+func EnvFileError(path string, err error) error {
+	if found := regexp.MustCompile(`^line (\d+):`).FindStringSubmatch(err.Error()); found != nil {
+		path += ":" + found[1]
+	}
+	return fmt.Errorf("%s: must be lines of NAME=VALUE; check its quotes and variables", path)
+}
+
+// redact applies [EnvFileError] if err is about an env file that compose-go has read itself.
+func redact(err error) error {
+	if rest, ok := strings.CutPrefix(err.Error(), "failed to read "); ok && errors.Unwrap(err) != nil {
+		path, _, _ := strings.Cut(rest, ": ")
+		return EnvFileError(path, errors.Unwrap(err))
+	}
+	return err
 }
 
 // isReference reports whether the value at path names another file or service.

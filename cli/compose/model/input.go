@@ -73,7 +73,7 @@ func readVariables(o Options, projectDir string) (types.Mapping, error) {
 	environ := types.NewMapping(o.Environ)
 	fromFiles, err := dotenv.GetEnvFromFile(environ, files)
 	if err != nil {
-		return nil, command.Misusef("%w", err)
+		return nil, command.Misusef("%w", redact(err))
 	}
 	return environ.Merge(fromFiles), nil
 }

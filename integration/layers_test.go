@@ -122,6 +122,7 @@ const layers = `
 	cli/flags, cli/help, cli/render < cli/service/edit, cli/service/text < cli/service;
 	cli/logprint, cli/login, cli/noun, cli/progress < cli/service < cli;
 	cli/*, internal/quota < cli/dockerapi/rest < cli/dockerapi/* < cli/dockerapi < cli/daemon;
+	cli/dockerapi/* < cli/dockerapi/engine < cli/dockerapi;
 	NOTHING < cli/dashboard/assets, cli/dashboard/session < cli/dashboard;
 	cli/dashboard/assets, cli/eventstream, cli/logprint, cli/service/edit, cli/service/text < cli/dashboard/view < cli/dashboard < cli;
 

@@ -34,7 +34,7 @@ var masks = []struct {
 	{regexp.MustCompile(`\b([0-9a-z]{25}|[0-9a-f]{64})\b`), "<id>"},
 	{regexp.MustCompile(`(1999|2000)-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)`), "<time>"},
 	{regexp.MustCompile(`\b94[67]\d{6}(\d{9})?\b`), "<time>"},
-	{regexp.MustCompile(`("Index": |"NGoroutines": |[?&]version=|version is |at version )[1-9]\d*(, not \d+)?`), "$1<n>"},
+	{regexp.MustCompile(`("Index": |"NGoroutines": |[?&]version=|its version is |at version )[1-9]\d*(, not \d+)?`), "$1<n>"},
 }
 
 func masked(s string) string {

@@ -10,11 +10,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/api/types/system"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/dockerapi/containers"
+	"github.com/muster/muster/cli/dockerapi/images"
 	"github.com/muster/muster/cli/dockerapi/rest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -44,6 +47,9 @@ func (h handlers) info(ctx context.Context, c *rest.Call) error {
 		if err := h.addCluster(ctx, &info.Swarm); err != nil {
 			info.Swarm.Error = cmp.Or(info.Swarm.Error, "The swarm does not have a leader that answers: "+command.Text(err))
 		}
+	}
+	if err := h.addCounts(ctx, &info); err != nil {
+		info.Warnings = []string{"WARNING: containers and images are not counted: " + command.Text(err)}
 	}
 	return c.JSON(http.StatusOK, info)
 }
@@ -94,5 +100,31 @@ func (h handlers) addCluster(ctx context.Context, info *swarm.Info) error {
 	}
 	slices.SortFunc(managers, func(a, b swarm.Peer) int { return strings.Compare(a.Addr, b.Addr) })
 	info.Cluster, info.Nodes, info.Managers, info.RemoteManagers = new(docker.ClusterInfoOf(r.GetCluster())), len(nodes), len(managers), managers
+	return nil
+}
+
+// addCounts fills in how many containers and images the node has.
+func (h handlers) addCounts(ctx context.Context, info *system.Info) error {
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	held, err := images.List(ctx, h.conn)
+	if err != nil {
+		return err
+	}
+	all, err := containers.List(ctx, h.conn, false)
+	if err != nil {
+		return err
+	}
+	info.Images, info.Containers = len(held), len(all)
+	for _, c := range all {
+		switch c.State {
+		case container.StateRunning:
+			info.ContainersRunning++
+		case container.StatePaused:
+			info.ContainersPaused++
+		default:
+			info.ContainersStopped++
+		}
+	}
 	return nil
 }

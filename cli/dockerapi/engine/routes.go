@@ -28,6 +28,7 @@ func Routes(conn grpc.ClientConnInterface) []rest.Route {
 			{Pattern: "GET /version", Handle: h.version},
 			{Pattern: "GET /info", Handle: h.info},
 			{Pattern: "GET /events", Handle: h.events, Stream: true},
+			{Pattern: "GET /system/df", Handle: h.diskUsage, Stream: true}, // walks through every volume
 			{Pattern: "POST /auth", Handle: h.auth},
 			{Pattern: "GET /distribution/{name}/json", Handle: h.distribution},
 			{Pattern: "GET /plugins", Handle: listPlugins},

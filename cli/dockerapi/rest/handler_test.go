@@ -1,0 +1,125 @@
+package rest
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/jsonstream"
+
+	"github.com/muster/muster/proto/call"
+)
+
+func handlerOf(handle func(context.Context, *Call) error) Handler {
+	return Handler{Routes: []Route{{Pattern: "POST /x", Handle: handle}}, Log: slog.New(slog.DiscardHandler)}
+}
+
+func TestErrorOf(t *testing.T) {
+	for want, err := range map[string]error{
+		"400 replicas -1":            fmt.Errorf("replicas -1: %w", errdefs.ErrInvalidArgument),
+		"404 No such container: a":   Missing(errdefs.ErrNotFound, "container", "a"),
+		"404 service a not found":    Missing(errdefs.ErrNotFound, "service", "a"),
+		"409 " + nameTaken + ": web": fmt.Errorf("web: %w", errdefs.ErrAlreadyExists),
+		"500 " + stale + ": web":     fmt.Errorf("web: %w", errdefs.ErrConflict),
+		"500 no leader":              fmt.Errorf("no leader: %w", errdefs.ErrUnavailable),
+		"503 " + notInSwarm:          Missing(call.ErrNoCluster(), "service", "a"),
+		"503 " + notManager:          fmt.Errorf("list: %w", call.ErrOnWorker("m1", errdefs.ErrFailedPrecondition)),
+	} {
+		if e := ErrorOf(err); fmt.Sprint(e.Status, " ", e.Message) != want {
+			t.Errorf("%d %s, want %s", e.Status, e.Message, want)
+		}
+	}
+}
+
+func TestHowFailuresReachTheClient(t *testing.T) {
+	broken := errors.New("broken")
+	decode := func(_ context.Context, c *Call) error { return c.Decode(new(struct{})) }
+	for name, tc := range map[string]struct {
+		handle     func(context.Context, *Call) error
+		body, want string
+	}{
+		"too large": {decode, strings.Repeat(" ", maxBody+1), "413 "},
+		"a form":    {decode, "{}", `400 {"message":"unsupported Content-Type`},
+		"panic":     {func(context.Context, *Call) error { panic("bug") }, "", "500 "},
+		"too slow": {func(ctx context.Context, _ *Call) error {
+			<-ctx.Done()
+			return ctx.Err()
+		}, "", "504 "},
+		"in progress": {func(_ context.Context, c *Call) error {
+			return errors.Join(c.Progress(jsonstream.Message{Status: "a"}), broken)
+		}, "", `200 {"status":"a"}` + "\n" + `{"error":"broken","errorDetail":{"message":"broken"}}`},
+		"in output": {func(_ context.Context, c *Call) error {
+			_, stderr := c.Output(false)
+			fmt.Fprint(stderr, "a")
+			return broken
+		}, "", "200 \x02\x00\x00\x00\x00\x00\x00\x01a\x03\x00\x00\x00\x00\x00\x00\x08broken\r\n"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := httptest.NewRecorder()
+			handlerOf(tc.handle).ServeHTTP(w, httptest.NewRequest("POST", "/x", strings.NewReader(tc.body)))
+			if got := fmt.Sprint(w.Code, " ", w.Body); !strings.HasPrefix(got, tc.want) {
+				t.Errorf("%s: %q, want %q", name, got, tc.want)
+			}
+		})
+	}
+}
+
+// rawCall sends a request at once, closes the sending side after the headers of the answer,
+// and reads the rest.
+func rawCall(t *testing.T, h Handler, request string) (status int, body string, err error) {
+	t.Helper()
+	server := httptest.NewServer(h)
+	defer server.Close()
+	conn, err := net.Dial("tcp", server.Listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	fmt.Fprint(conn, "POST /x HTTP/1.1\r\nHost: docker\r\n"+request)
+	wire := bufio.NewReader(conn)
+	response, err := http.ReadResponse(wire, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	_ = conn.(*net.TCPConn).CloseWrite()
+	all, err := io.ReadAll(io.MultiReader(response.Body, wire))
+	return response.StatusCode, string(all), err
+}
+
+func TestHalfAStreamIsNotTakenForAWholeOne(t *testing.T) {
+	_, _, err := rawCall(t, handlerOf(func(_ context.Context, c *Call) error {
+		fmt.Fprint(c.Stream("application/x-tar"), "half")
+		return errors.New("broken")
+	}), "\r\n")
+	if !errors.Is(err, io.ErrUnexpectedEOF) {
+		t.Errorf("the stream ends with %v", err)
+	}
+}
+
+func TestHijackKeepsEarlyInputAndOutlivesItsEnd(t *testing.T) {
+	echo := handlerOf(func(ctx context.Context, c *Call) error {
+		stdio, err := c.Hijack(ctx, false)
+		if err != nil {
+			return err
+		}
+		input, err := io.ReadAll(stdio.In)
+		fmt.Fprintf(stdio.Out, "%s", input)
+		return errors.Join(err, ctx.Err())
+	})
+	for header, want := range map[string]int{"Upgrade: tcp\r\n": 101, "": 200} {
+		if status, body, err := rawCall(t, echo, header+"\r\nearly"); status != want || body != "\x01\x00\x00\x00\x00\x00\x00\x05early" || err != nil {
+			t.Errorf("%q: %d %q, %v", header, status, body, err)
+		}
+	}
+}

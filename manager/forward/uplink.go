@@ -4,26 +4,37 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/containerd/errdefs"
+	"golang.org/x/sync/singleflight"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
 
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/proto/call"
 )
 
+// minUse is how long a connection is kept although its manager finds no leader, so that an
+// election does not cause a handshake for each retry.
+const minUse = 3 * time.Second
+
 // Uplink takes calls from a worker's socket to a manager, over one connection that is
 // made on first use. They arrive as calls of the worker, so the managers decide what is
 // allowed.
 type Uplink struct {
-	// Reach connects to a manager. Calls on the connection return errdefs' kinds.
+	// Reach connects to a manager, or fails as Unavailable. Calls on the connection return
+	// errdefs' kinds.
 	Reach func(ctx context.Context) (*grpc.ClientConn, error)
 	// Credentials are those that a new connection shows.
 	Credentials func() *mtls.Credentials
 
+	dials singleflight.Group
+
 	mu     sync.Mutex
 	conn   *grpc.ClientConn
 	shown  *mtls.Credentials // on conn
+	made   time.Time         // when conn was
 	closed bool
 }
 
@@ -36,15 +47,18 @@ func (u *Uplink) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 		if rule, _ := call.Lookup(method); !rule.Leader || rule.Write || rule.Callers&(call.Worker|call.Reader) == 0 {
 			return rest(srv, in)
 		}
-		conn, err := u.connect(ctx)
+		shared, err, _ := u.dials.Do("", func() (any, error) { return u.connect(ctx) })
 		if err != nil {
 			return err
 		}
+		conn, _ := shared.(*grpc.ClientConn)
 		switch err := proxy(ctx, in, conn, method, "its manager stops"); {
 		case errdefs.IsPermissionDenied(err):
 			return rest(srv, in)
 		case ctx.Err() == nil && (errdefs.IsUnavailable(err) || errdefs.IsCanceled(err)):
-			u.drop(conn) // another manager may do better
+			if conn.GetState() != connectivity.Ready || u.age() >= minUse {
+				u.drop(conn) // another manager may do better
+			}
 			return errdefs.ErrUnavailable.WithMessage(err.Error())
 		default:
 			return err
@@ -67,25 +81,21 @@ func (u *Uplink) connect(ctx context.Context) (*grpc.ClientConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	conn, kept := u.keep(conn, current)
-	if !kept {
+	u.mu.Lock()
+	u.conn, u.shown, u.made = conn, current, time.Now()
+	closed := u.closed
+	u.mu.Unlock()
+	if closed {
+		u.drop(conn)
 		return nil, fmt.Errorf("this node is stopping or leaving its cluster: %w", errdefs.ErrUnavailable)
 	}
 	return conn, nil
 }
 
-// keep returns the connection to use, which is another if a concurrent call was faster.
-func (u *Uplink) keep(conn *grpc.ClientConn, shown *mtls.Credentials) (use *grpc.ClientConn, ok bool) {
+func (u *Uplink) age() time.Duration {
 	u.mu.Lock()
-	if u.conn == nil && !u.closed {
-		u.conn, u.shown = conn, shown
-	}
-	use = u.conn
-	u.mu.Unlock()
-	if use != conn {
-		_ = conn.Close()
-	}
-	return use, use != nil
+	defer u.mu.Unlock()
+	return time.Since(u.made)
 }
 
 // drop closes conn, which may be nil or closed already.

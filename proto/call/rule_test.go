@@ -73,6 +73,9 @@ func TestWhatReadersMayCall(t *testing.T) {
 			name := string(s.Methods().Get(i).Name())
 			if rule, _ := call.Lookup("/" + string(s.FullName()) + "/" + name); rule.Callers&call.Reader != 0 {
 				got = append(got, name)
+				if !rule.Leader {
+					t.Errorf("%s: only the leader checks the grant", name)
+				}
 			}
 		}
 	}

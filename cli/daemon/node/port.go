@@ -23,7 +23,13 @@ import (
 // which nodes were removed.
 func (m *member) standing(nodeID string, kind call.Callers) (call.Callers, error) {
 	if m.manager != nil {
-		return m.manager.Standing(nodeID, kind)
+		may, err := m.manager.Standing(nodeID, kind)
+		if may == call.Worker {
+			// Every method for readers goes on to the leader, whose own gate checks the
+			// grant. This manager may be behind.
+			may |= call.Reader
+		}
+		return may, err
 	}
 	if told, _ := m.gossip.last(); slices.Contains(told.GetRemovedNodes(), nodeID) {
 		return kind, call.ErrRemoved(nodeID)

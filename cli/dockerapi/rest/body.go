@@ -16,6 +16,10 @@ import (
 // maxBody bounds a JSON body, in bytes. The largest are configs, in base64.
 const maxBody = 4 << 20
 
+// maxValues bounds the values of a body, counted by its commas and opening brackets: the
+// three bytes "{}," can become a large struct.
+const maxValues = 100_000
+
 // Decode reads the JSON body into the struct that v points to; see [Unmarshal]. Without a
 // body it leaves v as it is.
 func (c *Call) Decode(v any) error {
@@ -38,6 +42,9 @@ func (c *Call) Body() ([]byte, error) {
 		return nil, Invalidf("read the body: %v", err)
 	}
 	_ = control.SetReadDeadline(time.Time{})
+	if bytes.Count(data, []byte(","))+bytes.Count(data, []byte("{"))+bytes.Count(data, []byte("[")) > maxValues {
+		return nil, Errorf(http.StatusRequestEntityTooLarge, "the body has more than %d values", maxValues)
+	}
 	contentType := c.Request.Header.Get("Content-Type")
 	if mediaType, _, _ := mime.ParseMediaType(contentType); len(data) > 0 && mediaType != jsonType {
 		return nil, Invalidf("unsupported Content-Type header (%s): must be '%s'", contentType, jsonType)

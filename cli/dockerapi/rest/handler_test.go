@@ -49,6 +49,7 @@ func TestHowFailuresReachTheClient(t *testing.T) {
 		body, want string
 	}{
 		"too large": {decode, strings.Repeat(" ", maxBody+1), "413 "},
+		"too many":  {decode, strings.Repeat("{},", maxValues), "413 "},
 		"a form":    {decode, "{}", `400 {"message":"unsupported Content-Type`},
 		"panic":     {func(context.Context, *Call) error { panic("bug") }, "", "500 "},
 		"too slow": {func(ctx context.Context, _ *Call) error {

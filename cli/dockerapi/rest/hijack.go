@@ -3,6 +3,7 @@ package rest
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net"
@@ -26,7 +27,11 @@ type Stdio struct {
 
 // Probe fails if the client has gone. Reading cannot tell that from the end of its input.
 func (s Stdio) Probe() error {
-	_, err := s.conn.Write(nil)
+	conn := s.conn
+	if secure, ok := conn.(*tls.Conn); ok {
+		conn = secure.NetConn() // TLS passes no empty write on
+	}
+	_, err := conn.Write(nil)
 	return err
 }
 

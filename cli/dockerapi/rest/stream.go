@@ -7,11 +7,15 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"time"
 
 	"github.com/moby/moby/api/pkg/stdcopy"
 	"github.com/moby/moby/api/types"
 	"github.com/moby/moby/api/types/jsonstream"
 )
+
+// stallTimeout bounds how long a client may leave a stream unread. It may be in a pager.
+const stallTimeout = time.Hour
 
 // Stream answers 200 at once and returns the body, each write of which is sent at once.
 // The request's body can still be read.
@@ -29,6 +33,8 @@ type flushing struct {
 }
 
 func (f flushing) Write(p []byte) (int, error) {
+	_ = f.control.SetWriteDeadline(time.Now().Add(stallTimeout)) // a closed connection fails the write too
+	defer func() { _ = f.control.SetWriteDeadline(time.Time{}) }()
 	n, err := f.w.Write(p)
 	if err != nil {
 		return n, err

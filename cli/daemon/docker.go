@@ -69,6 +69,6 @@ func newDockerAPI(cfg Config, sock *socket, log *slog.Logger) (dockerapi.Server,
 	if err != nil {
 		return server, fmt.Errorf("--docker-addr: %w", err)
 	}
-	server.Remote = cfg.Docker.TLS.Listener(listener)
+	server.Remote, server.TLS = listener, cfg.Docker.TLS
 	return server, nil
 }

@@ -30,8 +30,9 @@ type Server struct {
 	Dial func(ctx context.Context) (net.Conn, error)
 	// Socket must be one that only root can open.
 	Socket net.Listener
-	// Remote is from [TLS.Listener]; nil serves the socket only.
+	// Remote is served with TLS; nil serves the socket only.
 	Remote net.Listener
+	TLS    TLS
 	Log    *slog.Logger
 }
 
@@ -45,7 +46,7 @@ func (s Server) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.serve(ctx, quota.Listener(s.Socket, maxConnections, maxConnections), handler) })
 	if s.Remote != nil {
-		g.Go(func() error { return s.serve(ctx, s.Remote, identified(handler)) })
+		g.Go(func() error { return s.serve(ctx, s.TLS.listener(s.Remote), s.TLS.guard(handler)) })
 	}
 	return errors.Join(g.Wait(), conn.Close())
 }

@@ -1,0 +1,229 @@
+package integration_test
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/json"
+	"encoding/pem"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/events"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/api/types/system"
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/dockerapi"
+	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/credential"
+)
+
+// dockerGet returns the JSON values with which a node's Engine API answers 200.
+func dockerGet(ctx context.Context, t *testing.T, n *cluster.Node, path string) (next func(into any)) {
+	t.Helper()
+	client := http.Client{Transport: &http.Transport{
+		DisableKeepAlives: true,
+		DialContext:       func(context.Context, string, string) (net.Conn, error) { return cluster.DialDocker(ctx, n) },
+	}}
+	r, err := client.Get("http://docker" + path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { r.Body.Close() })
+	if r.StatusCode != http.StatusOK {
+		t.Fatalf("GET %s on %s: %s", path, n.Name, r.Status)
+	}
+	decoder := json.NewDecoder(r.Body)
+	return func(into any) {
+		t.Helper()
+		if err := decoder.Decode(into); err != nil {
+			t.Fatalf("GET %s on %s: %v", path, n.Name, err)
+		}
+	}
+}
+
+func grantRead(ctx context.Context, c *cluster.Cluster, n *cluster.Node) {
+	if out := c.Leader().Muster(ctx, "node", "update", "--label-add", "muster.access=read", n.Name); out.Status != 0 {
+		c.T().Fatal(out.Err)
+	}
+}
+
+// Each manager fails in turn, so also the leader and the one that the worker asks.
+func TestEngineAPIOutlivesManagers(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		t, w1 := c.T(), c.Nodes["w1"]
+		grantRead(ctx, c, w1)
+		nextEvent := dockerGet(ctx, t, w1, `/events?filters={"type":["container"],"event":["start"]}`)
+		for _, m := range c.Managers() {
+			c.Crash(m)
+			var nodes []swarm.Node
+			if dockerGet(ctx, t, w1, "/nodes")(&nodes); len(nodes) != 4 {
+				t.Errorf("without %s: %d nodes", m.Name, len(nodes))
+			}
+			c.Restart(m)
+			name := "after-" + m.Name
+			if out := m.Muster(ctx, "service", "create", "-d", "--name", name, "--constraint", "node.role==worker", "app:1"); out.Status != 0 {
+				t.Fatal(out.Err)
+			}
+			var e events.Message
+			if nextEvent(&e); e.Actor.Attributes["com.docker.swarm.service.name"] != name {
+				t.Errorf("want the start of %s: %+v", name, e)
+			}
+		}
+
+		last := c.Others(c.Leader())[0]
+		for _, m := range c.Others(last) {
+			c.Crash(m)
+		}
+		var info system.Info
+		asked := time.Now()
+		dockerGet(ctx, t, last, "/info")(&info)
+		if time.Since(asked) > 6*time.Second || info.Swarm.Error == "" || !info.Swarm.ControlAvailable {
+			t.Errorf("without a quorum, after %s: %+v", time.Since(asked), info.Swarm)
+		}
+	})
+}
+
+// It is the managers that limit a worker with read access, whatever its daemon does.
+func TestReadAccessGivesNothingElse(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		t, w1 := c.T(), c.Nodes["w1"]
+		login := credential.Login{Username: "me", Password: "secret"}.Header()
+		c.CreateService("web", 2, func(s *clusterpb.ServiceSpec) { s.Task.Containers[0].RegistryAuth = login })
+		c.Eventually("web serves", func() bool { return len(c.Serving("web")) == 2 })
+		grantRead(ctx, c, w1)
+		conn, err := w1.Connect(c.Leader(), issue(t, c, w1.ID, clusterpb.NodeRole_NODE_ROLE_WORKER))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		methods(func(name string, rule call.Rule) {
+			if rule.Callers&call.Worker != 0 || !rule.Leader && !rule.Target {
+				return
+			}
+			if err := invoke(ctx, conn, name); errdefs.IsPermissionDenied(err) != (rule.Callers&call.Reader == 0) {
+				t.Errorf("%s: %v", name, err)
+			}
+		})
+		list, _ := command.Services(ctx, services(conn))
+		tasks, _ := command.Tasks(ctx, controlpb.NewTaskServiceClient(conn), &controlpb.ListTasksRequest{})
+		if len(list) != 1 || len(tasks) != 2 || strings.Contains(list[0].String()+tasks[0].String(), login) {
+			t.Errorf("want the service and its tasks without the login: %v, %v", list, tasks)
+		}
+		// Values of one key are alternatives, so this asks for the manager's too.
+		out := w1.Muster(ctx, "events", "--until", "0s", "--filter", "node="+w1.ID, "--filter", "node=m1", "--format", `{{.Type}} {{index .Actor.Attributes "node.name"}}`)
+		if out.Out == "" || strings.ReplaceAll(out.Out, "task w1\n", "") != "" {
+			t.Errorf("want the events of its own tasks only: %+v", out)
+		}
+	})
+}
+
+func selfSigned(t *testing.T, name string) (tls.Certificate, []byte) {
+	t.Helper()
+	public, key, _ := ed25519.GenerateKey(nil)
+	template := &x509.Certificate{Subject: pkix.Name{CommonName: name}, NotAfter: time.Now().Add(time.Hour)}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, public, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+}
+
+func tlsFiles(t *testing.T, clientCA []byte) dockerapi.TLS {
+	t.Helper()
+	write := func(data []byte) string {
+		path := filepath.Join(t.TempDir(), "file.pem")
+		if err := os.WriteFile(path, data, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	server, serverPEM := selfSigned(t, "server")
+	key, err := x509.MarshalPKCS8PrivateKey(server.PrivateKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dockerapi.TLS{
+		CertFile: write(serverPEM),
+		KeyFile:  write(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})),
+		ClientCA: write(clientCA),
+	}
+}
+
+func TestEngineAPIOverTLSNamesItsCaller(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		t, m1, port := c.T(), c.Nodes["m1"], bufconn.Listen(1<<16)
+		known, knownPEM := selfSigned(t, "alice")
+		stranger, strangerPEM := selfSigned(t, "mallory")
+		server := dockerapi.Server{
+			Socket: bufconn.Listen(1), Remote: port, TLS: tlsFiles(t, append(knownPEM, c.State().Cluster().GetRootCa()...)),
+			Dial: func(ctx context.Context) (net.Conn, error) { return cluster.DialSocket(ctx, m1) }, Log: slog.New(slog.DiscardHandler),
+		}
+		serving, stop := context.WithCancel(ctx)
+		ended := make(chan error)
+		go func() { ended <- server.Run(serving) }()
+		defer func() {
+			stop()
+			if err := <-ended; err != nil {
+				t.Error(err)
+			}
+		}()
+		as := func(shown tls.Certificate) *http.Transport {
+			return &http.Transport{
+				DialContext: func(context.Context, string, string) (net.Conn, error) { return port.Dial() },
+				TLSClientConfig: &tls.Config{
+					InsecureSkipVerify:   true,
+					GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &shown, nil },
+				},
+			}
+		}
+		removeWorker := func(client *http.Transport) (status int) {
+			request, _ := http.NewRequest(http.MethodDelete, "https://m1/nodes/w1?force=1", nil)
+			r, err := client.RoundTrip(request)
+			if err != nil {
+				return 0
+			}
+			defer r.Body.Close()
+			return r.StatusCode
+		}
+
+		for who, shown := range map[string]tls.Certificate{"nobody": {}, "a stranger": stranger} {
+			if status := removeWorker(as(shown)); status != 0 {
+				t.Errorf("%s is answered %d", who, status)
+			}
+		}
+		if status := removeWorker(as(issue(t, c, c.Nodes["w1"].ID, clusterpb.NodeRole_NODE_ROLE_WORKER).Certificate)); status != http.StatusForbidden {
+			t.Errorf("a worker, whose CA is trusted by mistake, is answered %d", status)
+		}
+		alice := as(known)
+		if status := removeWorker(alice); status != http.StatusOK {
+			t.Fatalf("status %d", status)
+		}
+		if err := os.WriteFile(server.TLS.ClientCA, strangerPEM, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait() // for the connection to be idle
+		if status := removeWorker(alice); status != http.StatusForbidden {
+			t.Errorf("on a connection that outlasts the trust in its CA: status %d", status)
+		}
+		if out := m1.Muster(ctx, "events", "--until", "0s", "--filter", "event=remove"); !strings.Contains(out.Out, "by=cert:alice@m1") {
+			t.Errorf("events: %+v", out)
+		}
+	})
+}

@@ -158,7 +158,7 @@ func TestHandedOn(t *testing.T) {
 		"a manager for its root":          {m1, listNodes, claim(root), root, ""},
 		"a manager for a worker":          {m1, drain, claim(w2), w2, ""},
 		"a manager for a joining node":    {m1, getRootCA, claim(call.Principal{Kind: call.Anonymous}), call.Principal{Kind: call.Anonymous}, ""},
-		"for who may not":                 {m1, listNodes, claim(w2), call.Principal{}, "is for managers and the local socket, not for worker w2"},
+		"for who may not":                 {m1, listNodes, claim(w2), call.Principal{}, "is for managers, the local socket and workers with read access, not for worker w2"},
 		"for who may not, though it may":  {m1, addManager, claim(w2), call.Principal{}, "is for managers, not for worker w2"},
 		"for who was removed":             {m1, drain, claim(gone), call.Principal{}, "node gone was removed"},
 		"for the root of a removed node":  {m1, listNodes, claim(goneRoot), call.Principal{}, "node gone was removed"},

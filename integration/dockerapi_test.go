@@ -168,7 +168,11 @@ func tlsFiles(t *testing.T, clientCA []byte) dockerapi.TLS {
 
 func TestEngineAPIOverTLSNamesItsCaller(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
-		t, m1, port := c.T(), c.Nodes["m1"], bufconn.Listen(1<<16)
+		t, m1 := c.T(), c.Nodes["m1"]
+		port, err := cluster.NetworkOf(m1).Listen(":2376")
+		if err != nil {
+			t.Fatal(err)
+		}
 		known, knownPEM := selfSigned(t, "alice")
 		stranger, strangerPEM := selfSigned(t, "mallory")
 		server := dockerapi.Server{
@@ -180,13 +184,16 @@ func TestEngineAPIOverTLSNamesItsCaller(t *testing.T) {
 		go func() { ended <- server.Run(serving) }()
 		defer func() {
 			stop()
+			time.Sleep(time.Second) // for what is under way on closed connections
 			if err := <-ended; err != nil {
 				t.Error(err)
 			}
 		}()
 		as := func(shown tls.Certificate) *http.Transport {
 			return &http.Transport{
-				DialContext: func(context.Context, string, string) (net.Conn, error) { return port.Dial() },
+				DialContext: func(context.Context, string, string) (net.Conn, error) {
+					return cluster.NetworkOf(m1).Dial(ctx, port.Addr().String())
+				},
 				TLSClientConfig: &tls.Config{
 					InsecureSkipVerify:   true,
 					GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &shown, nil },

@@ -7,6 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/cli/daemon/node"
 	"github.com/muster/muster/cli/dockerapi"
 	"github.com/muster/muster/proto/credential"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -38,6 +39,9 @@ func DialDocker(ctx context.Context, n *Node) (net.Conn, error) {
 func DialSocket(ctx context.Context, n *Node) (net.Conn, error) {
 	return n.cluster.network.host(n.Name, n.addr).dial(ctx, n.Name, socketOf(n.Name))
 }
+
+// NetworkOf returns the network as another process on the machine sees it.
+func NetworkOf(n *Node) node.Network { return n.cluster.network.host(n.Name, n.addr) }
 
 type halfCloser struct{ *end }
 

@@ -9,7 +9,9 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/login"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/image"
 )
 
 func newPushCommand(env *command.Env) *cobra.Command {
@@ -49,7 +51,19 @@ func runPush(ctx context.Context, env *command.Env, r *controlpb.PushImageReques
 		return r.GetProgress(), err
 	})
 	for _, i := range pushed {
+		if notice := PushNotice(ctx, node, i); notice != "" {
+			env.Warn(notice)
+		}
 		fmt.Fprintf(env.Out, "%s@%s\n", i.GetName(), i.GetDigest())
 	}
 	return err
+}
+
+// PushNotice says that only one platform of an image was pushed; "" if all of it was.
+func PushNotice(ctx context.Context, node controlpb.ImageServiceClient, pushed *clusterpb.NodeImage) string {
+	d, err := Describe(ctx, node, pushed.GetName())
+	if err != nil || d.Digest == pushed.GetDigest() {
+		return ""
+	}
+	return fmt.Sprintf("%s was pushed for %s/%s only: this node holds no other platform", image.Familiar(pushed.GetName()), d.OS, d.Architecture)
 }

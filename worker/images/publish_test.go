@@ -99,6 +99,15 @@ func TestTagSavePush(t *testing.T) {
 			}
 		}
 	})
+	t.Run("a tag keeps the platforms that its repository has", func(t *testing.T) {
+		if err := images.Tag(ctx, s, id, source+"/both:2"); err != nil {
+			t.Fatal(err)
+		}
+		must(images.Push(ctx, s, &controlpb.PushImageRequest{Image: source + "/both:2", RegistryAuth: auth}, quiet))
+		if there := must(remote.Head(must(name.NewTag(source+"/both:2")), asAnn)); there.Digest.String() != id {
+			t.Errorf("the registry has %s, want the index %s", there.Digest, id)
+		}
+	})
 	t.Run("save", func(t *testing.T) {
 		var saved bytes.Buffer
 		if err := images.Save(ctx, s, []string{id, "nothing"}, &saved); !errdefs.IsNotFound(err) || saved.Len() > 0 {

@@ -42,20 +42,35 @@ func Push(ctx context.Context, s *Store, r *controlpb.PushImageRequest, progress
 	if err != nil {
 		return nil, err
 	}
+	release, err := hold(ctx, s, found)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
 	defer s.notify()
 	for _, record := range found {
 		manifest, err := push(ctx, s.cfg, record, login, progress)
 		if err != nil {
 			return nil, err
 		}
-		// From now on the registry says what the tag stands for, as after a pull.
-		delete(record.Labels, loadedLabel)
-		if _, err := s.records().Update(ctx, record, "labels."+loadedLabel); err != nil && !errdefs.IsNotFound(err) {
+		if err := notePushed(ctx, s.records(), record); err != nil && !errdefs.IsNotFound(err) {
 			return nil, fmt.Errorf("image %q: note that it was pushed: %w", image.Familiar(record.Name), err)
 		}
 		pushed = append(pushed, &clusterpb.NodeImage{Name: record.Name, Digest: manifest.Digest.String(), SizeBytes: manifest.Size})
 	}
 	return pushed, nil
+}
+
+// notePushed lets the registry say what a tag stands for, as after a pull, unless the tag
+// was moved during the upload.
+func notePushed(ctx context.Context, rs records, pushed images.Image) error {
+	now, err := rs.Get(ctx, pushed.Name)
+	if err != nil || now.Target.Digest != pushed.Target.Digest {
+		return err
+	}
+	delete(now.Labels, loadedLabel)
+	_, err = rs.Update(ctx, now, "labels."+loadedLabel)
+	return err
 }
 
 func toPush(ctx context.Context, rs records, r *controlpb.PushImageRequest) ([]images.Image, error) {
@@ -89,11 +104,7 @@ func push(ctx context.Context, cfg Config, record images.Image, login credential
 		progress(Progress{Stage: "pushing", Done: min(done.Add(int64(n)), total), Total: total})
 	}}
 	ref, _ := image.Parse(record.Name) // it was found by a reference
-	pusher, err := registryOf(ctx, cfg.CertsDir, ref, login).Pusher(ctx, ref.Pin(manifest.Digest).String())
-	if err == nil {
-		err = remotes.PushContent(ctx, pusher, manifest, source, semaphore.NewWeighted(maxUploads), platforms.All, nil)
-	}
-	if err == nil {
+	if manifest, err = upload(ctx, registryOf(ctx, cfg.CertsDir, ref, login), source, ref, record.Target, manifest); err == nil {
 		return manifest, nil
 	}
 	if silent, ok := errors.AsType[image.NoAnswer](context.Cause(ctx)); ok {
@@ -103,6 +114,28 @@ func push(ctx context.Context, cfg Config, record images.Image, login credential
 		err = fmt.Errorf(`registry %[1]s denies the push; check the name, and run "docker login %[1]s": %w`, ref.Registry(), errdefs.ErrPermissionDenied)
 	}
 	return manifest, fmt.Errorf("image %q: %w", ref.Familiar(), err)
+}
+
+// upload returns what the tag then stands for: the whole image if the repository has
+// that already, so that a tag keeps its other platforms, and otherwise this node's manifest.
+func upload(ctx context.Context, registry remotes.Resolver, source content.Provider, tag image.Ref, whole, own ocispec.Descriptor) (ocispec.Descriptor, error) {
+	if images.IsIndexType(whole.MediaType) {
+		_, _, err := registry.Resolve(ctx, tag.Pin(whole.Digest).Exact())
+		if err == nil {
+			own = whole
+		} else if !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(refusal(tag, err)) { // a new repository may be either
+			return own, err
+		}
+	}
+	pusher, err := registry.Pusher(ctx, tag.Pin(own.Digest).String())
+	if err != nil {
+		return own, err
+	}
+	if images.IsIndexType(own.MediaType) {
+		_, err = remotes.PushHandler(pusher, source)(ctx, own)
+		return own, err
+	}
+	return own, remotes.PushContent(ctx, pusher, own, source, semaphore.NewWeighted(maxUploads), platforms.All, nil)
 }
 
 // platformManifest returns an image's manifest for this node's platform, and the size of

@@ -8,6 +8,7 @@ import (
 
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/images/archive"
+	"github.com/containerd/containerd/v2/core/leases"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
 
@@ -35,6 +36,11 @@ func Save(ctx context.Context, s *Store, names []string, w io.Writer) error {
 			}
 		}
 	}
+	release, err := hold(ctx, s, all)
+	if err != nil {
+		return err
+	}
+	defer release()
 	cs := s.cfg.Client.ContentStore()
 	for _, record := range all { // or else the export would skip what is missing of this platform too
 		if _, _, err := platformManifest(ctx, cs, record); err != nil {
@@ -51,4 +57,22 @@ func toSave(ctx context.Context, rs records, name string) ([]images.Image, error
 		}
 	}
 	return rs.match(ctx, name)
+}
+
+// hold keeps the content of images until release is called, even if they are removed.
+func hold(ctx context.Context, s *Store, list []images.Image) (release func(), err error) {
+	ctx, done, err := s.cfg.Client.WithLease(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("lease images: %w", err)
+	}
+	release = func() { _ = done(context.WithoutCancel(ctx)) } // it also expires by itself
+	lease, _ := leases.FromContext(ctx)
+	for _, record := range list {
+		resource := leases.Resource{Type: "content", ID: record.Target.Digest.String()}
+		if err := s.cfg.Client.LeasesService().AddResource(ctx, leases.Lease{ID: lease}, resource); err != nil {
+			release()
+			return nil, fmt.Errorf("lease images: %w", err)
+		}
+	}
+	return release, nil
 }

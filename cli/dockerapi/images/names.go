@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/containerd/errdefs"
 	dockerimage "github.com/moby/moby/api/types/image"
 
 	"github.com/muster/muster/cli/command"
@@ -74,7 +73,7 @@ func (a api) prune(ctx context.Context, c *rest.Call) error {
 		case err == nil:
 			report.ImagesDeleted = append(report.ImagesDeleted, deletions(r)...)
 			report.SpaceReclaimed += uint64(i.Size)
-		case !errdefs.IsFailedPrecondition(err) && !errdefs.IsNotFound(err):
+		case !prune.Overtaken(err):
 			return err
 		}
 	}

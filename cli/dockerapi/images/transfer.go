@@ -60,9 +60,14 @@ func (a api) push(ctx context.Context, c *rest.Call) error {
 	return relay(c, progressOf(stream.Recv), bar, func(i *clusterpb.NodeImage) []jsonstream.Message {
 		pushed, _ := image.Parse(i.GetName())
 		result, _ := json.Marshal(map[string]any{"Tag": pushed.Tag, "Digest": i.GetDigest(), "Size": i.GetSizeBytes()}) // cannot fail
-		return []jsonstream.Message{
-			{Status: fmt.Sprintf("%s: digest: %s size: %d", pushed.Tag, i.GetDigest(), i.GetSizeBytes())}, {Aux: new(json.RawMessage(result))},
+		var notices []jsonstream.Message
+		if notice := imagecmd.PushNotice(ctx, a.node, i); notice != "" {
+			notices = append(notices, jsonstream.Message{Status: notice})
 		}
+		return append(notices,
+			jsonstream.Message{Status: fmt.Sprintf("%s: digest: %s size: %d", pushed.Tag, i.GetDigest(), i.GetSizeBytes())},
+			jsonstream.Message{Aux: new(json.RawMessage(result))},
+		)
 	})
 }
 

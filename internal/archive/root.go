@@ -125,10 +125,24 @@ func (r Root) Pack(w io.Writer, path, name string, follow bool) error {
 		if first := out.earlierName(e); first != "" {
 			h.Typeflag, h.Linkname, h.Size = tar.TypeLink, first, 0
 		}
+		if name == "." {
+			anchor(h)
+		}
 		return out.put(h, e)
 	})
 	if err != nil {
 		return err
 	}
 	return out.tar.Close()
+}
+
+// anchor begins the names in h with "./", as tar(1) does for the content of a directory.
+// "docker cp" renames that directory by replacing the dot.
+func anchor(h *tar.Header) {
+	if h.Name != "." && h.Name != "./" {
+		h.Name = "./" + h.Name
+	}
+	if h.Typeflag == tar.TypeLink {
+		h.Linkname = "./" + h.Linkname
+	}
 }

@@ -61,7 +61,8 @@ func (a api) readArchive(ctx context.Context, c *rest.Call, v view) error {
 }
 
 // writeArchive never lets a file and a directory replace each other, whatever
-// noOverwriteDirNonDir says. Files belong to root unless copyUIDGID is set.
+// noOverwriteDirNonDir says. Files keep the owners that the archive names, which is what
+// Docker does by default and what it documents for copyUIDGID.
 func (a api) writeArchive(ctx context.Context, c *rest.Call, v view) error {
 	if err := a.statPath(ctx, c, v); err != nil {
 		return err
@@ -75,7 +76,7 @@ func (a api) writeArchive(ctx context.Context, c *rest.Call, v view) error {
 	if err != nil {
 		return err
 	}
-	err = stream.Send(&insidepb.WriteArchiveRequest{ContainerId: v.id(), Path: c.Query.Get("path"), KeepOwners: c.Bool("copyUIDGID")})
+	err = stream.Send(&insidepb.WriteArchiveRequest{ContainerId: v.id(), Path: c.Query.Get("path"), KeepOwners: true})
 	if err == nil {
 		err = chunk.Copy(func(data []byte) error { return stream.Send(&insidepb.WriteArchiveRequest{Data: data}) }, archive)
 	}

@@ -39,7 +39,7 @@ func (a api) kill(ctx context.Context, c *rest.Call, v view) error {
 		return err
 	}
 	if signal == syscall.SIGKILL {
-		err = terminate(ctx, a, v, name, killTimeout)
+		err = a.terminate(ctx, v, name, killTimeout)
 	} else {
 		_, err = a.inside.KillContainer(ctx, &insidepb.KillContainerRequest{ContainerId: v.id(), Signal: name})
 	}
@@ -57,9 +57,9 @@ func (a api) stop(ctx context.Context, c *rest.Call, v view) error {
 	}
 	// A client that goes away must not leave the container half stopped.
 	ctx = context.WithoutCancel(ctx)
-	err = terminate(ctx, a, v, cmp.Or(c.Query.Get("signal"), v.spec().GetStopSignal(), "TERM"), grace)
+	err = a.terminate(ctx, v, cmp.Or(c.Query.Get("signal"), v.spec().GetStopSignal(), "TERM"), grace)
 	if errdefs.IsDeadlineExceeded(err) {
-		err = terminate(ctx, a, v, "KILL", killTimeout)
+		err = a.terminate(ctx, v, "KILL", killTimeout)
 	}
 	return noContent(c, err)
 }
@@ -77,10 +77,11 @@ func gracePeriod(c *rest.Call, v view) (time.Duration, error) {
 }
 
 // terminate sends a signal and waits for the container's end. DeadlineExceeded if it runs on.
-func terminate(ctx context.Context, a api, v view, signal string, patience time.Duration) error {
+func (a api) terminate(ctx context.Context, v view, signal string, patience time.Duration) error {
 	_, err := a.inside.KillContainer(ctx, &insidepb.KillContainerRequest{ContainerId: v.id(), Signal: signal})
-	if err == nil && v.state() == container.StatePaused { // a frozen process takes no signal
-		_, err = a.inside.PauseTask(ctx, &insidepb.PauseTaskRequest{TaskId: pod.TaskID(v.id())})
+	if err == nil && v.state() == container.StatePaused {
+		// A frozen process takes no signal. Thawing fails if SIGKILL has ended it all the same.
+		_, _ = a.inside.PauseTask(ctx, &insidepb.PauseTaskRequest{TaskId: pod.TaskID(v.id()), Paused: false})
 	}
 	if err == nil || errdefs.IsFailedPrecondition(err) { // it may be ending already
 		ctx, cancel := context.WithTimeout(ctx, patience)

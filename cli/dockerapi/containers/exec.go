@@ -94,7 +94,7 @@ func (a api) startExec(ctx context.Context, c *rest.Call) error {
 	if !r.Detach {
 		// Before the command starts: docker-py loses output that arrives with the headers.
 		if client, err = c.Hijack(ctx, r.Tty); err != nil {
-			e.finish(0, err)
+			e.fail(err)
 			return err
 		}
 		wanted = e.streams
@@ -106,7 +106,7 @@ func (a api) startExec(ctx context.Context, c *rest.Call) error {
 	}, wanted)
 	if err != nil {
 		hangUp()
-		e.finish(0, err)
+		e.fail(err)
 		return reportNotStarted(client, err)
 	}
 	e.sessionID = s.id
@@ -122,7 +122,8 @@ func (a api) startExec(ctx context.Context, c *rest.Call) error {
 		return nil
 	}
 	// Clients that ask for no upgrade often close at once and then poll for the exit status.
-	if err = s.serve(ctx, client, ended); err != nil && c.Request.Header.Get("Upgrade") != "" {
+	// Their command runs on, unless it would wait for input.
+	if err = s.serve(ctx, client, ended); err != nil && (e.stdin || c.Request.Header.Get("Upgrade") != "") {
 		hangUp()
 	}
 	return err
@@ -144,15 +145,15 @@ func (a api) resizeExec(ctx context.Context, c *rest.Call) error {
 	if err = cmp.Or(err, sizeErr); err != nil {
 		return err
 	}
-	if e.exitCode.Load() != nil {
-		return nil // docker resizes after even the shortest command, and complains if that fails
-	}
 	select {
 	case <-e.opened:
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-time.After(startTimeout):
 		return rest.Errorf(http.StatusConflict, "exec %s has not started", e.id)
+	}
+	if e.exitCode.Load() != nil {
+		return nil // docker resizes after even the shortest command, and complains if that fails
 	}
 	_, err = a.inside.ResizeSession(call.To(ctx, e.nodeID), &insidepb.ResizeSessionRequest{SessionId: e.sessionID, Size: size})
 	return err

@@ -29,7 +29,7 @@ type exec struct {
 	streams
 
 	claimed atomic.Bool
-	// opened is closed once sessionID is set.
+	// opened is closed once sessionID is set, or the start has failed.
 	opened    chan struct{}
 	sessionID string
 	exitCode  atomic.Pointer[int]
@@ -47,6 +47,12 @@ func (e *exec) finish(code int, err error) {
 		code = exitUnknown
 	}
 	e.exitCode.Store(&code)
+}
+
+// fail records that the command did not start.
+func (e *exec) fail(err error) {
+	e.finish(0, err)
+	close(e.opened)
 }
 
 // registry remembers execs. Clients never delete one, so when it is full it forgets the

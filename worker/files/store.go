@@ -144,12 +144,11 @@ func write(path string, content []byte, ref *clusterpb.FileReference) error {
 
 // Make makes the files of a task as its container is to see them, and returns how
 // they are bound into it, where nobody can write to them. Fetch was called before,
-// and the templates of t's own spec are filled in. others are the container's other
-// mounts, which may be inside a config tree.
-func (s *Store) Make(t *clusterpb.Task, node template.Node, others []specs.Mount) (mounts []specs.Mount, err error) {
+// and the templates of t's own spec are filled in.
+func (s *Store) Make(t *clusterpb.Task, node template.Node) (mounts []specs.Mount, err error) {
 	refs := pod.Main(t.GetSpec()).GetFiles()
 	for n, ref := range refs {
-		if err := s.make(t, node, n, others); err != nil {
+		if err := s.make(t, node, n); err != nil {
 			return nil, fmt.Errorf("make %s %s: %w", file.Word(ref.GetKind()), ref.GetName(), err)
 		}
 		mounts = append(mounts, specs.Mount{
@@ -161,11 +160,11 @@ func (s *Store) Make(t *clusterpb.Task, node template.Node, others []specs.Mount
 	return mounts, nil
 }
 
-func (s *Store) make(t *clusterpb.Task, node template.Node, n int, others []specs.Mount) error {
+func (s *Store) make(t *clusterpb.Task, node template.Node, n int) error {
 	ref := pod.Main(t.GetSpec()).GetFiles()[n]
 	resolved := file.Resolved(t.GetFiles(), ref)
 	if resolved.GetTree() {
-		return unpack(s.link(t.GetId(), n), s.at(t.GetId(), n), ref, others)
+		return unpack(s.link(t.GetId(), n), s.at(t.GetId(), n), ref)
 	}
 	plain := !resolved.GetTemplate()
 	if plain && ref.GetUid() == 0 && ref.GetGid() == 0 && file.Mode(ref) == file.DefaultMode {

@@ -75,7 +75,7 @@ func give(t *testing.T, s *files.Store, of *clusterpb.Task) map[string]string {
 	if err := s.Fetch(t.Context(), of); err != nil {
 		t.Fatal(err)
 	}
-	mounts, err := s.Make(of, template.Node{Hostname: "alpha"}, nil)
+	mounts, err := s.Make(of, template.Node{Hostname: "alpha"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,11 +6,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
-
-	"github.com/opencontainers/runtime-spec/specs-go"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/configtree"
@@ -36,21 +33,13 @@ func TestTree(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	_, err := s.Make(task, template.Node{}, []specs.Mount{{Type: "tmpfs", Destination: "/app/out/planted"}})
-	if planted, _ := os.ReadDir(outside); len(planted) > 0 || err == nil || !strings.Contains(err.Error(), "/app/out/planted") {
-		t.Errorf("a mount point behind a link made %v: %v", planted, err)
-	}
-
 	for range 2 { // a daemon that was killed in between does it again
-		mounts, err := s.Make(task, template.Node{}, []specs.Mount{
-			{Type: "bind", Source: outside, Destination: "/app/lib/modules"},
-			{Type: "bind", Source: source + "/app.js", Destination: "/app/local.js"},
-		})
+		mounts, err := s.Make(task, template.Node{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		for name, want := range map[string]string{
-			".": "dr-xr-xr-x 33", "app.js": "-r--r--r-- 33", "out": "Lrwxrwxrwx 33", "lib/modules": "dr-xr-xr-x 0", "local.js": "-rw------- 0",
+			".": "dr-xr-xr-x 33", "app.js": "-r--r--r-- 33", "out": "Lrwxrwxrwx 33",
 		} {
 			info, err := os.Lstat(filepath.Join(mounts[0].Source, name))
 			if err != nil {

@@ -197,7 +197,7 @@ func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, img *images.Imag
 	if err != nil {
 		return nil, err
 	}
-	secrets, err := x.cfg.Files.Make(t, x.node, slices.Concat(files, mounts))
+	secrets, err := x.cfg.Files.Make(t, x.node)
 	if err != nil {
 		return nil, err
 	}

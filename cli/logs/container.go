@@ -66,7 +66,7 @@ func runContainer(ctx context.Context, env *command.Env, opts *containerOptions)
 	if err := s.checkContainer("container", container); err != nil {
 		return err
 	}
-	s.service, s.tasks = nil, latestAttempts(s.tasks, opts.previous, opts.part.GetFollow())
+	s.services, s.tasks = nil, latestAttempts(s.tasks, opts.previous, opts.part.GetFollow())
 	switch {
 	case len(s.tasks) == 0 && opts.previous:
 		return fmt.Errorf("no task of %s has run and ended: %w", name, errdefs.ErrNotFound)

@@ -1,4 +1,5 @@
-// Package logs has the commands that show what tasks print: "logs" and "service logs".
+// Package logs has the commands that show what tasks print: "logs", "service logs"
+// and "stack logs".
 package logs
 
 import (
@@ -14,7 +15,7 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// options are what both commands have.
+// options are what all of the commands have.
 type options struct {
 	logprint.Options
 	target string

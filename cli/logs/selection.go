@@ -18,13 +18,13 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// selection is whose logs are shown: a service with its present and future tasks or,
-// without a service, just the tasks.
+// selection is whose logs are shown: services with their present and future tasks or,
+// without services, just the tasks.
 type selection struct {
-	conn    grpc.ClientConnInterface
-	service *clusterpb.Service
-	tasks   []*clusterpb.Task
-	names   task.Names
+	conn     grpc.ClientConnInterface
+	services []*clusterpb.Service
+	tasks    []*clusterpb.Task
+	names    task.Names
 }
 
 // find selects the service, or else the task, with that name or id.
@@ -46,12 +46,24 @@ func find(ctx context.Context, env *command.Env, name string) (*selection, error
 	if err != nil {
 		return nil, err
 	}
-	s.service = r.GetService()
-	s.tasks, err = command.Tasks(ctx, controlpb.NewTaskServiceClient(conn), &controlpb.ListTasksRequest{ServiceIds: []string{s.service.GetId()}})
+	return selectServices(ctx, conn, r.GetService())
+}
+
+// selectServices selects one or more services.
+func selectServices(ctx context.Context, conn grpc.ClientConnInterface, services ...*clusterpb.Service) (s *selection, err error) {
+	s = &selection{conn: conn, services: services}
+	s.tasks, err = command.Tasks(ctx, controlpb.NewTaskServiceClient(conn), &controlpb.ListTasksRequest{ServiceIds: s.serviceIDs()})
 	if err != nil {
 		return nil, fmt.Errorf("list tasks: %w", err)
 	}
 	return s, nil
+}
+
+func (s *selection) serviceIDs() (ids []string) {
+	for _, svc := range s.services {
+		ids = append(ids, svc.GetId())
+	}
+	return ids
 }
 
 func (s *selection) getTask(ctx context.Context, id string) (*clusterpb.Task, error) {
@@ -65,7 +77,7 @@ func (s *selection) resolve(ctx context.Context) (err error) {
 	return err
 }
 
-// checkContainer refuses a container that neither the service nor a task has. what
+// checkContainer refuses a container that neither a service nor a task has. what
 // says how the user gave it.
 func (s *selection) checkContainer(what, name string) error {
 	names := make(map[string]bool)
@@ -74,7 +86,9 @@ func (s *selection) checkContainer(what, name string) error {
 			names[pod.ContainerName(c)] = true
 		}
 	}
-	add(s.service.GetSpec().GetTask())
+	for _, svc := range s.services {
+		add(svc.GetSpec().GetTask())
+	}
 	for _, t := range s.tasks {
 		add(t.GetSpec())
 	}
@@ -91,10 +105,8 @@ func (s *selection) show(ctx context.Context, env *command.Env, opts *options) e
 		known[t.GetId()] = t
 	}
 	opts.part.Details = opts.Details
-	request := &controlpb.SubscribeLogsRequest{Options: &opts.part}
-	if s.service != nil {
-		request.ServiceIds = []string{s.service.GetId()}
-	} else {
+	request := &controlpb.SubscribeLogsRequest{Options: &opts.part, ServiceIds: s.serviceIDs()}
+	if len(s.services) == 0 {
 		request.TaskIds = slices.Sorted(maps.Keys(known))
 	}
 	printer := &logprint.Printer{Out: env.Out, Err: env.Err, Options: opts.Options, Names: s.names, Tasks: known, Lookup: s.getTask}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/flags"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
 type serviceOptions struct {
@@ -16,15 +17,39 @@ type serviceOptions struct {
 
 // NewServiceCommand returns "service logs".
 func NewServiceCommand(env *command.Env) *cobra.Command {
-	var opts serviceOptions
 	cmd := &cobra.Command{
 		Use:   "logs [OPTIONS] SERVICE|TASK",
 		Short: "Show the output of a service or task",
 		Args:  command.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			opts.target = args[0]
-			return runService(cmd.Context(), env, &opts)
-		},
+	}
+	return serviceCommand(env, cmd, func(ctx context.Context, args []string) (*selection, error) { return find(ctx, env, args[0]) })
+}
+
+// ServicesCommand completes cmd, which has its names, texts and at least one argument,
+// to one that is "service logs" for the one or more services that which finds.
+func ServicesCommand(env *command.Env, cmd *cobra.Command, which func(ctx context.Context, args []string) ([]*clusterpb.Service, error)) *cobra.Command {
+	return serviceCommand(env, cmd, func(ctx context.Context, args []string) (*selection, error) {
+		services, err := which(ctx, args)
+		if err != nil {
+			return nil, err
+		}
+		conn, err := env.Control()
+		if err != nil {
+			return nil, err
+		}
+		return selectServices(ctx, conn, services...)
+	})
+}
+
+func serviceCommand(env *command.Env, cmd *cobra.Command, which func(ctx context.Context, args []string) (*selection, error)) *cobra.Command {
+	var opts serviceOptions
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		s, err := which(cmd.Context(), args)
+		if err != nil {
+			return err
+		}
+		opts.target = args[0]
+		return runService(cmd.Context(), env, s, &opts)
 	}
 	fs := cmd.Flags()
 	opts.define(env, fs)
@@ -37,11 +62,7 @@ func NewServiceCommand(env *command.Env) *cobra.Command {
 	return cmd
 }
 
-func runService(ctx context.Context, env *command.Env, opts *serviceOptions) error {
-	s, err := find(ctx, env, opts.target)
-	if err != nil {
-		return err
-	}
+func runService(ctx context.Context, env *command.Env, s *selection, opts *serviceOptions) error {
 	if err := s.checkContainer("--container", opts.part.GetContainer()); err != nil {
 		return err
 	}

@@ -35,6 +35,11 @@ type Env struct {
 
 	// LookupEnv reads a variable of the process's environment.
 	LookupEnv func(string) (string, bool)
+	// Environ has all of its variables, as NAME=VALUE.
+	Environ []string
+	// Dir is where relative paths of compose files start; the process's working
+	// directory when empty.
+	Dir string
 	// Now is the clock ages are counted from.
 	Now func() time.Time
 	// Version of this program.
@@ -84,7 +89,7 @@ func (e *Env) Confirmed(question string) bool {
 // NewEnv returns the environment of a process with these streams. Close the
 // returned function's connection when the command is done.
 func NewEnv(in io.Reader, out, err *os.File, version string) (env *Env, closeConn func() error) {
-	env = &Env{In: in, Out: out, Err: err, LookupEnv: os.LookupEnv, Now: time.Now, Version: version}
+	env = &Env{In: in, Out: out, Err: err, LookupEnv: os.LookupEnv, Environ: os.Environ(), Now: time.Now, Version: version}
 	if fd := int(out.Fd()); term.IsTerminal(fd) {
 		env.Width, _, _ = term.GetSize(fd)
 	}

@@ -48,6 +48,9 @@ type Config struct {
 
 // Cluster is a running cluster.
 type Cluster struct {
+	// WorkDir is where commands find compose files.
+	WorkDir string
+
 	// Nodes by name: m1…, w1… and i1….
 	Nodes map[string]*Node
 	// Tokens are what others join by.

@@ -36,6 +36,7 @@ func (n *Node) MusterWith(ctx context.Context, input string, args ...string) Out
 		return outside.dial(ctx, n.Name, socketOf(n.Name))
 	}
 	env.LookupEnv = func(string) (string, bool) { return "", false }
+	env.Environ, env.Dir = nil, c.WorkDir
 	var stdout, stderr bytes.Buffer
 	env.Out, env.Err, env.Screen = &stdout, &stderr, nil
 	status := cli.Run(ctx, env, args)

@@ -34,6 +34,9 @@
 //	```console real     not run, as it needs real machines; that muster has these
 //	                    commands and flags, and make these targets, is checked
 //
+// A block that begins with "```LANGUAGE file=PATH" is written to that file for the
+// "stack" commands after it.
+//
 // A command stands behind "$ " or "# ", and reads what a "printf TEXT |" before it
 // writes; "> FILE" keeps its output for a later "< FILE".
 // Two spaces and "#" begin a comment; "exit status N" in it says that the

@@ -2,6 +2,7 @@ package scripts
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -27,10 +28,12 @@ import (
 // onRealMachines marks a block of a page that is not run; see the package's comment.
 const onRealMachines = "real"
 
-// block is what one console block of a page shows.
+// block is what one block of a page shows: commands, or a file.
 type block struct {
 	on       string // a machine, or onRealMachines
 	commands []example
+
+	file, content string
 }
 
 // example is one command of a block.
@@ -72,9 +75,14 @@ func TestExamples(t *testing.T) {
 					n.Runtime.Script("import:1.0", executortest.Behaviour{ExitAfter: time.Second})
 				}
 				cluster.SetUsage(c, "storefront", cluster.Usage{Cores: 0.5, MemoryBytes: 64 << 20, Received: 2000, Sent: 50000})
+				c.WorkDir = c.T().TempDir()
 				r := &reader{ctx: ctx, cluster: c, files: make(map[string]string)}
 				for _, b := range blocks {
-					r.try(c.T(), b)
+					if b.file != "" {
+						b.write(c.T(), c.WorkDir)
+					} else {
+						r.try(c.T(), b)
+					}
 				}
 			})
 		})
@@ -84,18 +92,23 @@ func TestExamples(t *testing.T) {
 // exitStatus is how a comment behind a command says that it fails.
 var exitStatus = regexp.MustCompile(`exit status (\d+)`)
 
-// readBlocks returns the console blocks of a page. Commands anywhere else would
+// readBlocks returns the commands and files of a page. Commands anywhere else would
 // be tried by nobody.
 func readBlocks(t *testing.T, page, text string) (blocks []block) {
 	t.Helper()
-	in, console := false, false
+	in, console, inFile := false, false, false
 	for i, line := range strings.Split(text, "\n") {
 		at := fmt.Sprintf("%s:%d", page, i+1)
 		fence, isFence := strings.CutPrefix(line, "```")
 		shown, isCommand := cutPrompt(line)
 		switch words := strings.Fields(fence); {
 		case isFence && in:
-			in, console = false, false
+			in, console, inFile = false, false, false
+		case isFence && len(words) == 2 && strings.HasPrefix(words[1], "file="):
+			in, inFile = true, true
+			blocks = append(blocks, block{file: strings.TrimPrefix(words[1], "file=")})
+		case inFile:
+			blocks[len(blocks)-1].content += line + "\n"
 		case isFence:
 			in, console = true, len(words) > 0 && words[0] == "console"
 			if console {
@@ -134,6 +147,15 @@ func newExample(at, line string) example {
 		e.status, _ = strconv.Atoi(m[1])
 	}
 	return e
+}
+
+// write makes the file of a block in dir.
+func (b block) write(t *testing.T, dir string) {
+	t.Helper()
+	path := filepath.Join(dir, b.file)
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(b.content), 0o644)); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // check looks whether the commands of a block exist, with their flags.

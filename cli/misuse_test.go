@@ -180,7 +180,7 @@ var misuses = map[string]string{
 	"servicex":                         `did you mean "service"`,
 	"--no-such-flag info":              "unknown flag: --no-such-flag",
 	"run -d -p 80:80 nginx":            `unknown command "muster run"`,
-	"stack deploy -c x y":              `unknown command "muster stack"`,
+	"context use -c x y":               `unknown command "muster context"`,
 	"service nope -x":                  `unknown command "muster service nope"`,
 	"pull nginx":                       `unknown command "muster pull", did you mean "muster image pull"?`,
 	"scale -d web=1":                   `unknown command "muster scale", did you mean "muster service scale"?`,
@@ -194,7 +194,7 @@ var misuses = map[string]string{
 	"image ls --a":                     `unknown flag: --a; see`,
 	"-D node ls":                       `unknown shorthand flag: 'D' in -D: it is Docker's`,
 	"--context x node ls":              `unknown flag: --context: it is Docker's`,
-	"ps":                               `did you mean "muster node ps" or "muster service ps"?`,
+	"ps":                               `did you mean "muster node ps" or "muster service ps" or "muster stack ps"?`,
 }
 
 func TestArgumentsAreText(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	"github.com/muster/muster/cli/network"
 	"github.com/muster/muster/cli/node"
 	"github.com/muster/muster/cli/service"
+	"github.com/muster/muster/cli/stack"
 	"github.com/muster/muster/cli/stats"
 	"github.com/muster/muster/cli/swarm"
 	"github.com/muster/muster/cli/system"
@@ -33,7 +34,7 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 		swarm.New(env), node.New(env), service.New(env), network.New(env), file.NewSecret(env), file.NewConfig(env), volume.New(env), image.New(env),
 		logs.NewCommand(env), taskcmd.NewCommand(env), taskcmd.NewWaitCommand(env), newInspectCommand(env),
 		system.New(env), system.NewEventsCommand(env), system.NewInfoCommand(env), newVersionCommand(env),
-		stats.New(env),
+		stack.New(env), stats.New(env),
 		dashboard.NewCommand(env),
 	)
 	root.AddCommand(inside.Commands(env)...)

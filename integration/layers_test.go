@@ -123,6 +123,7 @@ const layers = `
 	cli/logprint, cli/login, cli/noun, cli/progress < cli/service < cli;
 	cli/*, internal/quota < cli/dockerapi/rest < cli/dockerapi/* < cli/dockerapi < cli/daemon;
 	cli/dockerapi/* < cli/dockerapi/engine < cli/dockerapi;
+	cli/compose, cli/service < cli/stack < cli;
 	NOTHING < cli/dashboard/assets, cli/dashboard/session < cli/dashboard;
 	cli/dashboard/assets, cli/eventstream, cli/logprint, cli/service/edit, cli/service/text < cli/dashboard/view < cli/dashboard < cli;
 

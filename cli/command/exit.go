@@ -17,6 +17,7 @@ const (
 	ExitPaused      = 4   // the update or rollback failed and is paused
 	ExitTimeout     = 5   // not converged in the time given
 	ExitBroken      = 6   // "why" found something wrong
+	ExitDiffers     = 7   // "stack diff --exit-code" found a difference
 	ExitInterrupted = 130 // 128 + SIGINT, as shells have it
 )
 

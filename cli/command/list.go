@@ -41,6 +41,14 @@ func StateETag(ctx context.Context, client controlpb.ServiceServiceClient) (stri
 	return r.GetStateEtag(), err
 }
 
+// Stacks lists all stacks, ordered by name.
+func Stacks(ctx context.Context, client controlpb.StackServiceClient) ([]*controlpb.StackView, error) {
+	return page.All(func(token string) ([]*controlpb.StackView, string, error) {
+		r, err := client.ListStacks(ctx, &controlpb.ListStacksRequest{PageToken: token})
+		return r.GetStacks(), r.GetNextPageToken(), err
+	})
+}
+
 // Tasks lists all tasks that request, which names no page, asks for.
 func Tasks(ctx context.Context, client controlpb.TaskServiceClient, request *controlpb.ListTasksRequest) ([]*clusterpb.Task, error) {
 	return page.Collect(EachTask(ctx, client, request))

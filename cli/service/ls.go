@@ -21,6 +21,16 @@ import (
 )
 
 func newListCommand(env *command.Env) *cobra.Command {
+	return List(env).Command(env, &cobra.Command{
+		Use:     "ls [OPTIONS]",
+		Aliases: []string{"list"},
+		Short:   "List services",
+		Args:    command.NoArgs,
+	})
+}
+
+// List has the columns and filters of "service ls", and finds all services.
+func List(env *command.Env) noun.List[controlpb.ServiceServiceClient, *controlpb.ServiceView] {
 	return noun.List[controlpb.ServiceServiceClient, *controlpb.ServiceView]{
 		Connect: command.Client(env, controlpb.NewServiceServiceClient),
 		Table:   listTable,
@@ -28,12 +38,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 		Find:    list,
 		Compare: func(a, b *controlpb.ServiceView) int { return cmp.Compare(name(a), name(b)) },
 		Rows:    noun.Each(func(v *controlpb.ServiceView) render.Row { return listRow(env, v) }),
-	}.Command(env, &cobra.Command{
-		Use:     "ls [OPTIONS]",
-		Aliases: []string{"list"},
-		Short:   "List services",
-		Args:    command.NoArgs,
-	})
+	}
 }
 
 func list(ctx context.Context, services controlpb.ServiceServiceClient, _ []string, _ render.Filters) ([]*controlpb.ServiceView, error) {

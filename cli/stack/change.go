@@ -1,0 +1,68 @@
+package stack
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/progress"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/stack"
+)
+
+// changeOptions are the flags of the commands that make a revision of a stack.
+type changeOptions struct {
+	progress.Wait
+	plan    bool
+	onDrift controlpb.OnDrift
+
+	rollback bool // the command is "rollback"
+}
+
+func (o *changeOptions) addFlags(cmd *cobra.Command) {
+	addWaitFlags(cmd.Flags(), &o.Wait)
+	flags.On(cmd.Flags(), &o.plan, "plan", "", "show which objects, fields and slots would change, and change nothing")
+	choice(cmd, &o.onDrift, "on-drift", "what to do about changes made by hand since the last deploy: refuse, overwrite or keep",
+		[]string{"refuse", "overwrite", "keep"}, controlpb.OnDrift_ON_DRIFT_REFUSE, controlpb.OnDrift_ON_DRIFT_OVERWRITE, controlpb.OnDrift_ON_DRIFT_KEEP)
+}
+
+func (o *changeOptions) check() error {
+	if o.plan && o.Wait != (progress.Wait{}) {
+		return command.Misusef("--plan changes nothing and waits for nothing: leave out --detach, --quiet and --timeout")
+	}
+	return nil
+}
+
+// conclude shows the managers' answer and, unless it is only a plan, waits for it.
+func (o *changeOptions) conclude(ctx context.Context, env *command.Env, name string, plan *controlpb.StackPlan) error {
+	warn(env, plan.GetWarnings())
+	if o.plan {
+		writePlan(env.Out, name, plan)
+		return nil
+	}
+	writeApplied(env.Out, name, plan)
+	if o.Detach {
+		return nil
+	}
+	services, err := servicesAt(ctx, env, name, plan.GetRevision())
+	if err != nil {
+		return err
+	}
+	if err := await(ctx, env, name, targets(plan, services, o.rollback), o.Wait); err != nil {
+		return err
+	}
+	_, err = servicesAt(ctx, env, name, plan.GetRevision()) // what converged may be somebody else's deploy
+	return err
+}
+
+// servicesAt returns the services of a stack, unless it has moved on from revision.
+func servicesAt(ctx context.Context, env *command.Env, name string, revision uint64) ([]*controlpb.ServiceView, error) {
+	r, err := getStack(ctx, env, name)
+	if now := stack.Present(r.GetStack().GetStack()).GetNumber(); now > revision {
+		return nil, fmt.Errorf("stack %s: revision %d was superseded by revision %d while waiting for it", name, revision, now)
+	}
+	return r.GetServices(), err
+}

@@ -1,0 +1,29 @@
+package stack
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/compose"
+	"github.com/muster/muster/cli/flags"
+)
+
+func newConfigCommand(env *command.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "config [OPTIONS]",
+		Short: "Show compose files merged and interpolated",
+		Args:  command.NoArgs,
+	}
+	opts := composeFlags(env, cmd.Flags())
+	flags.On(cmd.Flags(), &opts.SkipInterpolation, "skip-interpolation", "", "only merge, and leave variables as they are written")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		merged, warnings, err := compose.Config(cmd.Context(), *opts)
+		if err != nil {
+			return err
+		}
+		warn(env, warnings)
+		_, err = env.Out.Write(merged)
+		return err
+	}
+	return cmd
+}

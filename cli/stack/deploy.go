@@ -1,0 +1,37 @@
+package stack
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+func newDeployCommand(env *command.Env) *cobra.Command {
+	var (
+		from source
+		opts changeOptions
+	)
+	cmd := &cobra.Command{
+		Use:     "deploy [OPTIONS] STACK",
+		Aliases: []string{"up"},
+		Short:   "Create or update a stack from compose files",
+		Long: "Create or update a stack from compose files, and wait until its services have converged. " +
+			"The cluster accepts all of the changes or none. " + exitHelp,
+		Args:              command.ExactArgs(1),
+		ValidArgsFunction: command.Complete(env, 1, stackNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := opts.check(); err != nil {
+				return err
+			}
+			plan, err := from.apply(cmd.Context(), env, &controlpb.ApplyRequest{Stack: args[0], Plan: opts.plan, OnDrift: opts.onDrift})
+			if err != nil {
+				return err
+			}
+			return opts.conclude(cmd.Context(), env, args[0], plan)
+		},
+	}
+	from.addFlags(env, cmd)
+	opts.addFlags(cmd)
+	return cmd
+}

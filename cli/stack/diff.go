@@ -1,0 +1,46 @@
+package stack
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/stack"
+)
+
+func newDiffCommand(env *command.Env) *cobra.Command {
+	var (
+		from     source
+		exitCode bool
+	)
+	cmd := &cobra.Command{
+		Use:               "diff [OPTIONS] STACK",
+		Short:             "Compare a stack with compose files",
+		Long:              "Show what must change for a stack to match compose files, including what was changed by hand. Nothing is changed.",
+		Args:              command.ExactArgs(1),
+		ValidArgsFunction: command.Complete(env, 1, stackNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			plan, err := from.apply(cmd.Context(), env, &controlpb.ApplyRequest{Stack: args[0], Plan: true, OnDrift: controlpb.OnDrift_ON_DRIFT_OVERWRITE})
+			if err != nil {
+				return err
+			}
+			warn(env, plan.GetWarnings())
+			writePlan(env.Out, args[0], plan)
+			if exitCode && slices.ContainsFunc(plan.GetObjects(), isWritten) {
+				return command.Exit(command.ExitDiffers)
+			}
+			return nil
+		},
+	}
+	from.addFlags(env, cmd)
+	flags.On(cmd.Flags(), &exitCode, "exit-code", "", fmt.Sprintf("exit with status %d if anything would change", command.ExitDiffers))
+	return cmd
+}
+
+func isWritten(p *controlpb.PlannedObject) bool {
+	return p.GetAction() != stack.Keep && p.GetAction() != stack.Orphan
+}

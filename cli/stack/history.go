@@ -1,0 +1,92 @@
+package stack
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/cli/render"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/stack"
+)
+
+// maxChanges is how many characters of a revision's changes a table shows.
+const maxChanges = 60
+
+func newHistoryCommand(env *command.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:               "history [OPTIONS] STACK",
+		Short:             "List the revisions of a stack, newest first",
+		Args:              command.ExactArgs(1),
+		ValidArgsFunction: command.Complete(env, 1, stackNames),
+	}
+	var noTrunc bool
+	flags.On(cmd.Flags(), &noTrunc, "no-trunc", "", "do not shorten output")
+	return noun.List[controlpb.StackServiceClient, *clusterpb.StackRevision]{
+		Connect: command.Client(env, controlpb.NewStackServiceClient),
+		Table:   historyTable,
+		Find: func(ctx context.Context, stacks controlpb.StackServiceClient, args []string, _ render.Filters) ([]*clusterpb.StackRevision, error) {
+			r, err := stacks.GetStack(ctx, &controlpb.GetStackRequest{Stack: args[0]})
+			return r.GetStack().GetStack().GetRevisions(), err
+		},
+		Rows: func(list []*clusterpb.StackRevision) []render.Row { return historyRows(list, noTrunc, env.Now()) },
+	}.Command(env, cmd)
+}
+
+func historyTable() render.Table {
+	return render.Table{
+		{Field: "Number", Header: "NUMBER", Cell: `{{.Number}}{{if eq (print .Current) "true"}} *{{end}}`},
+		{Field: "Created", Header: "CREATED"},
+		{Field: "Cause", Header: "CAUSE"},
+		{Field: "Changes", Header: "CHANGES"},
+		{Field: "RolledBack", Header: "ROLLED BACK"},
+		{Field: "CreatedAt", Header: "CREATED AT", Hidden: true},
+		{Field: "Current", Header: "CURRENT", Hidden: true},
+	}
+}
+
+// historyRows are the lines of revisions, which are the oldest first.
+func historyRows(list []*clusterpb.StackRevision, noTrunc bool, now time.Time) (rows []render.Row) {
+	width := maxChanges
+	if noTrunc {
+		width = 0
+	}
+	for i, r := range slices.Backward(list) {
+		cause := strings.ToLower(strings.TrimPrefix(r.GetCause().String(), "CAUSE_"))
+		if to := r.GetRollbackTo(); to != 0 {
+			cause += fmt.Sprintf(" to %d", to)
+		}
+		rows = append(rows, render.Row{
+			"Number":     strconv.FormatUint(r.GetNumber(), 10),
+			"Current":    i == len(list)-1,
+			"Created":    render.Ago(r.GetCreatedAt(), now),
+			"CreatedAt":  r.GetCreatedAt().AsTime().Format(time.RFC3339),
+			"Cause":      cause,
+			"Changes":    render.Ellipsis(changes(r), width),
+			"RolledBack": strings.Join(stack.RolledBack(r), " "),
+		})
+	}
+	return rows
+}
+
+// changes names what a revision changed, with the signs of a plan.
+func changes(r *clusterpb.StackRevision) string {
+	var names []string
+	for _, a := range actions {
+		for _, c := range r.GetChanges() {
+			if c.GetAction() == a.action {
+				names = append(names, a.sign+c.GetObject().GetName())
+			}
+		}
+	}
+	return strings.Join(names, " ")
+}

@@ -1,0 +1,24 @@
+package stack
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/logs"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+func newLogsCommand(env *command.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:               "logs [OPTIONS] STACK [SERVICE...]",
+		Short:             "Show the output of a stack's services",
+		Long:              "Show the output of the named services, or of all that the stack has now, in order of time.",
+		Args:              command.MinArgs(1),
+		ValidArgsFunction: completeMembers(env),
+	}
+	return logs.ServicesCommand(env, cmd, func(ctx context.Context, args []string) ([]*clusterpb.Service, error) {
+		return members(ctx, env, args[0], args[1:])
+	})
+}

@@ -1,0 +1,58 @@
+package stack
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/cli/render"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/stack"
+)
+
+func newListCommand(env *command.Env) *cobra.Command {
+	return noun.List[controlpb.StackServiceClient, *controlpb.StackView]{
+		Connect: command.Client(env, controlpb.NewStackServiceClient),
+		Table:   listTable,
+		Find: func(ctx context.Context, stacks controlpb.StackServiceClient, _ []string, _ render.Filters) ([]*controlpb.StackView, error) {
+			return command.Stacks(ctx, stacks)
+		},
+		Rows: noun.Each(func(v *controlpb.StackView) render.Row { return listRow(v, env.Now()) }),
+	}.Command(env, &cobra.Command{
+		Use:     "ls [OPTIONS]",
+		Aliases: []string{"list"},
+		Short:   "List stacks",
+		Args:    command.NoArgs,
+	})
+}
+
+func listTable() render.Table {
+	return render.Table{
+		{Field: "Name", Header: "NAME"},
+		{Field: "Services", Header: "SERVICES"},
+		{Field: "Replicas", Header: "REPLICAS"},
+		{Field: "Revision", Header: "REVISION"},
+		{Field: "Updated", Header: "UPDATED"},
+	}
+}
+
+func listRow(v *controlpb.StackView, now time.Time) render.Row {
+	s, revision := v.GetStack(), "" // Docker's tools make none
+	if s.GetRemoving() {
+		revision = "removing"
+	} else if present := stack.Present(s); present != nil {
+		revision = strconv.FormatUint(present.GetNumber(), 10)
+	}
+	return render.Row{
+		"Name":     s.GetId(),
+		"Services": strconv.FormatUint(uint64(v.GetServices()), 10),
+		"Replicas": fmt.Sprintf("%d/%d", v.GetRunning(), v.GetDesired()),
+		"Revision": revision,
+		"Updated":  render.Ago(s.GetUpdatedAt(), now),
+	}
+}

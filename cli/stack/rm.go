@@ -1,0 +1,110 @@
+package stack
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/noun"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/stack"
+)
+
+const (
+	// removeTimeout is far more than tasks take to drain and stop by default.
+	removeTimeout = 15 * time.Minute
+	// removePoll is how often a stack that is being removed is looked at.
+	removePoll = 200 * time.Millisecond
+	// removeQuiet is how long a removal is waited for without saying why.
+	removeQuiet = 2 * time.Second
+)
+
+type removeOptions struct {
+	detach, volumes bool
+	timeout         time.Duration
+}
+
+func newRemoveCommand(env *command.Env) *cobra.Command {
+	opts := removeOptions{timeout: removeTimeout}
+	cmd := &cobra.Command{
+		Use:     "rm [OPTIONS] STACK [STACK...]",
+		Aliases: []string{"remove", "down"},
+		Short:   "Remove stacks",
+		Long: `Remove the services, networks, secrets and configs of stacks, and wait until they are gone.
+
+Exit status:
+    0  gone; with --detach, accepted
+    1  failed
+    5  not gone in time; the removal goes on in the background
+  130  interrupted; the removal goes on in the background`,
+		Args:              command.MinArgs(1),
+		ValidArgsFunction: command.Complete(env, 0, stackNames),
+		RunE:              func(cmd *cobra.Command, args []string) error { return runRemove(cmd.Context(), env, args, opts) },
+	}
+	fs := cmd.Flags()
+	flags.On(fs, &opts.detach, "detach", "d", "return immediately, without waiting until all is gone")
+	flags.On(fs, &opts.volumes, "volumes", "", "remove the volumes too, with their data")
+	flags.Default(flags.Var(fs, "timeout", "", "wait at most this long; 0 is no limit", flags.Limit, flags.Into(&opts.timeout)), removeTimeout.String())
+	return cmd
+}
+
+func runRemove(ctx context.Context, env *command.Env, names []string, opts removeOptions) error {
+	stacks, err := connect(env)
+	if err != nil {
+		return err
+	}
+	var removing []string
+	err = noun.ForEach(names, func(name string) error {
+		r, err := stacks.RemoveStack(ctx, &controlpb.RemoveStackRequest{Stack: name, Volumes: opts.volumes})
+		if err != nil {
+			return err
+		}
+		for _, object := range r.GetRemoved() {
+			line(env.Out, "- %s", stack.Name(object))
+		}
+		warn(env, r.GetWarnings())
+		removing = append(removing, name)
+		return nil
+	})
+	if opts.detach {
+		return err
+	}
+	began := time.Now()
+	return errors.Join(err, noun.ForEach(removing, func(name string) error { return awaitRemoval(ctx, env, name, began, opts.timeout) }))
+}
+
+// awaitRemoval waits until a stack is gone, and says what holds it up.
+func awaitRemoval(ctx context.Context, env *command.Env, name string, began time.Time, timeout time.Duration) error {
+	for told := ""; ; {
+		r, err := getStack(ctx, env, name)
+		why := cmp.Or(append(r.GetWaiting(), "its tasks are stopping")...)
+		switch waited := time.Since(began); {
+		case errdefs.IsNotFound(err):
+			line(env.Out, "Stack %s is removed.", name)
+			return nil
+		case ctx.Err() != nil:
+			return &command.StatusError{Status: command.ExitInterrupted, Err: fmt.Errorf("interrupted: the removal of stack %s goes on in the background", name)}
+		case err != nil:
+			return fmt.Errorf("the removal of stack %s goes on in the background, but cannot be followed: %w", name, err)
+		case !r.GetStack().GetStack().GetRemoving():
+			return fmt.Errorf("stack %s was deployed again while waiting for its removal", name)
+		case timeout > 0 && waited >= timeout:
+			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf(
+				"stack %s is not gone after %s: %s; the removal goes on in the background", name, timeout, why)}
+		case waited >= removeQuiet && why != told:
+			told = why
+			line(env.Err, "%s: waiting: %s", name, why)
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(removePoll):
+		}
+	}
+}

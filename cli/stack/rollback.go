@@ -1,0 +1,48 @@
+package stack
+
+import (
+	"context"
+	"math"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+func newRollbackCommand(env *command.Env) *cobra.Command {
+	var to int64
+	opts := changeOptions{rollback: true}
+	cmd := &cobra.Command{
+		Use:   "rollback [OPTIONS] STACK",
+		Short: "Go back to an earlier revision of a stack",
+		Long: "Go back to an earlier revision of a stack, with the images, secrets and configs that it had, and wait until its services have converged. " +
+			"Services that came later are removed; data in volumes stays as it is. " + exitHelp,
+		Args:              command.ExactArgs(1),
+		ValidArgsFunction: command.Complete(env, 1, stackNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return runRollback(cmd.Context(), env, args[0], uint64(to), opts)
+		},
+	}
+	flags.Var(cmd.Flags(), "to", "", `number of the revision in "stack history" (default the last one before this that did not fail)`,
+		flags.Int(1, math.MaxInt64), flags.Into(&to))
+	opts.addFlags(cmd)
+	return cmd
+}
+
+func runRollback(ctx context.Context, env *command.Env, name string, to uint64, opts changeOptions) error {
+	if err := opts.check(); err != nil {
+		return err
+	}
+	stacks, err := connect(env)
+	if err != nil {
+		return err
+	}
+	r, err := stacks.RollbackStack(ctx, &controlpb.RollbackStackRequest{Stack: name, To: to, Plan: opts.plan, OnDrift: opts.onDrift})
+	if err != nil {
+		return err
+	}
+	line(env.Out, "Back to revision %d:", r.GetTo())
+	return opts.conclude(ctx, env, name, r.GetPlan())
+}

@@ -1,0 +1,136 @@
+package stack
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/compose"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/login"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/configtree"
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+// composeFlags defines the flags that say which compose files are read, and how.
+func composeFlags(env *command.Env, fs *pflag.FlagSet) *compose.Options {
+	opts := &compose.Options{Dir: env.Dir, Stdin: env.In, Environ: env.Environ}
+	paths := flags.Kind[[]string]{Name: "file", Parse: func(s string) ([]string, error) {
+		list := strings.Split(s, ",") // as Docker does
+		if slices.Contains(list, "") {
+			return nil, errors.New(`must be a path, or "-" for standard input`)
+		}
+		return list, nil
+	}}
+	files := flags.Var(fs, "compose-file", "c", `compose file, or "-" for standard input; later files override earlier ones`, paths,
+		func(list []string) { opts.Files = append(opts.Files, list...) })
+	flags.Repeatable(files)
+	flags.Default(files, "compose.yaml")
+	variables := flags.Var(fs, "env-file", "", "file of variables to interpolate", flags.Name, flags.Append(&opts.EnvFiles))
+	flags.Repeatable(variables)
+	flags.Default(variables, ".env")
+	flags.Repeatable(flags.Var(fs, "profile", "", "include the services of a profile", flags.Name, flags.Append(&opts.Profiles)))
+	return opts
+}
+
+// choice defines a flag that takes one of some words, each for the value at its index.
+// The first is the default.
+func choice[T any](cmd *cobra.Command, into *T, name, usage string, words []string, values ...T) {
+	byWord := make(map[string]T)
+	for i, word := range words {
+		byWord[word] = values[i]
+	}
+	*into = values[0]
+	flags.Default(flags.Var(cmd.Flags(), name, "", usage, flags.OneOf(words, byWord), flags.Into(into)), words[0])
+	command.CompleteFlag(cmd, name, words...)
+}
+
+// source has the flags from which "deploy" and "diff" make their request.
+type source struct {
+	files        *compose.Options
+	prune        bool
+	registryAuth bool
+	resolve      controlpb.ResolveImages
+}
+
+func (s *source) addFlags(env *command.Env, cmd *cobra.Command) {
+	fs := cmd.Flags()
+	s.files = composeFlags(env, fs)
+	flags.On(fs, &s.prune, "prune", "", "remove the services and networks that are no longer in the files; such secrets and configs go even without it, once unused")
+	flags.On(fs, &s.registryAuth, "with-registry-auth", "", "pass the registry logins of this client on to the nodes")
+	choice(cmd, &s.files.BindHost, "bind", `where relative bind mounts come from: "config" sends the files to the nodes, "host" expects them there`,
+		[]string{"config", "host"}, false, true)
+	choice(cmd, &s.resolve, "resolve-image", "when to look up the digests of images: always, changed or never", []string{"always", "changed", "never"},
+		controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS, controlpb.ResolveImages_RESOLVE_IMAGES_CHANGED, controlpb.ResolveImages_RESOLVE_IMAGES_NEVER)
+}
+
+// apply completes request from the files and the flags, and sends it.
+func (s *source) apply(ctx context.Context, env *command.Env, request *controlpb.ApplyRequest) (*controlpb.StackPlan, error) {
+	s.files.Name = request.GetStack()
+	loaded, err := compose.Load(ctx, *s.files)
+	if err != nil {
+		return nil, err
+	}
+	warn(env, loaded.Warnings)
+	for _, f := range loaded.Objects.GetFiles() {
+		if links := escapingLinks(f); len(links) > 0 {
+			env.Warn(fmt.Sprintf("config %s has links to files outside it, which are not sent to the nodes: %s", f.GetSpec().GetName(), abridge(links)))
+		}
+	}
+	if s.registryAuth {
+		for _, svc := range loaded.Objects.GetServices() {
+			if err := login.Add(ctx, env.Getenv, svc.GetSpec(), env.Warn); err != nil {
+				return nil, err
+			}
+		}
+	}
+	stacks, err := connect(env)
+	if err != nil {
+		return nil, err
+	}
+	request.Objects, request.Resolve, request.Prune, request.PruneFiles = loaded.Objects, s.resolve, s.prune, true
+	r, err := stacks.Apply(ctx, request)
+	if err != nil {
+		return nil, explainBuild(err, loaded.Built)
+	}
+	return r.GetPlan(), nil
+}
+
+// escapingLinks returns the quoted paths of the relative links that leave a config tree.
+func escapingLinks(f *clusterpb.DeclaredFile) (links []string) {
+	if !f.GetSpec().GetTree() {
+		return nil
+	}
+	entries, _ := configtree.Parse(f.GetContent()) // the managers say what is wrong with it
+	for _, e := range entries {
+		if e.Type != os.ModeSymlink {
+			continue
+		}
+		if to := string(e.Content); !filepath.IsAbs(to) && !filepath.IsLocal(filepath.Join(filepath.Dir(e.Path), to)) {
+			links = append(links, strconv.Quote(e.Path))
+		}
+	}
+	return links
+}
+
+// explainBuild says that nothing is built if err is about the image of a service
+// with a build section. built has those images by service.
+func explainBuild(err error, built map[string]string) error {
+	for _, image := range slices.Sorted(maps.Values(built)) {
+		if strings.Contains(err.Error(), fmt.Sprintf("image %q", image)) {
+			return fmt.Errorf(`muster does not build images: %w`, err)
+		}
+	}
+	return err
+}

@@ -1,0 +1,91 @@
+package stack
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+// New returns the stack command.
+func New(env *command.Env) *cobra.Command {
+	return command.Group("stack", "Manage stacks: the services of compose files",
+		newConfigCommand(env),
+		newDeployCommand(env),
+		newDiffCommand(env),
+		newExportCommand(env),
+		newHistoryCommand(env),
+		newLogsCommand(env),
+		newListCommand(env),
+		newTasksCommand(env),
+		newRestartCommand(env),
+		newRemoveCommand(env),
+		newRollbackCommand(env),
+		newServicesCommand(env),
+	)
+}
+
+func connect(env *command.Env) (controlpb.StackServiceClient, error) {
+	return command.Client(env, controlpb.NewStackServiceClient)()
+}
+
+func getStack(ctx context.Context, env *command.Env, name string) (*controlpb.GetStackResponse, error) {
+	stacks, err := connect(env)
+	if err != nil {
+		return nil, err
+	}
+	return stacks.GetStack(ctx, &controlpb.GetStackRequest{Stack: name})
+}
+
+// members returns the services of a stack that are named, with or without the stack's
+// prefix; all of them if none is.
+func members(ctx context.Context, env *command.Env, name string, named []string) (chosen []*clusterpb.Service, err error) {
+	r, err := getStack(ctx, env, name)
+	if err != nil {
+		return nil, err
+	}
+	var (
+		all   []*clusterpb.Service
+		short []string
+	)
+	for _, v := range r.GetServices() {
+		all, short = append(all, v.GetService()), append(short, shortName(name, v.GetService()))
+	}
+	switch {
+	case len(all) == 0:
+		return nil, fmt.Errorf("stack %s has no services: %w", name, errdefs.ErrFailedPrecondition)
+	case len(named) == 0:
+		return all, nil
+	}
+	for _, want := range named {
+		i := slices.Index(short, want)
+		if i < 0 {
+			i = slices.Index(short, strings.TrimPrefix(want, name+"_"))
+		}
+		if i < 0 {
+			return nil, command.Misusef("stack %s has no service %q: it has %s", name, want, strings.Join(short, ", "))
+		}
+		if !slices.Contains(chosen, all[i]) {
+			chosen = append(chosen, all[i])
+		}
+	}
+	return chosen, nil
+}
+
+// shortName is what the compose file of a stack calls a service.
+func shortName(name string, svc *clusterpb.Service) string {
+	return strings.TrimPrefix(svc.GetSpec().GetName(), name+"_")
+}
+
+func warn(env *command.Env, warnings []string) {
+	for _, w := range warnings {
+		env.Warn(command.Printable(w))
+	}
+}

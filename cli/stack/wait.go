@@ -1,0 +1,86 @@
+package stack
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/pflag"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/progress"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/job"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/stack"
+)
+
+// exitHelp documents the statuses of the commands that wait for services.
+const exitHelp = "If several services fail, the lowest of their statuses counts.\n\n" + command.ExitHelp
+
+func addWaitFlags(fs *pflag.FlagSet, wait *progress.Wait) {
+	wait.AddFlags(fs)
+	fs.Lookup("detach").Usage = "return immediately, without waiting for the services to converge"
+}
+
+// await follows services of a stack until they have converged or failed.
+func await(ctx context.Context, env *command.Env, name string, list []progress.Target, wait progress.Wait) error {
+	err := progress.FollowAll(ctx, env, list, wait)
+	if errors.Is(err, context.Canceled) {
+		return &command.StatusError{Status: command.ExitInterrupted, Err: fmt.Errorf(
+			`interrupted: stack %s keeps converging in the background; see "muster stack services %s"`, name, name)}
+	}
+	return err
+}
+
+// targets returns what to wait for, given the services after a plan was applied. It
+// includes unchanged services that are not up, so that repeating a deploy that failed
+// does not report success. rollback tells that the plan is that of a rollback.
+func targets(plan *controlpb.StackPlan, services []*controlpb.ServiceView, rollback bool) (list []progress.Target) {
+	planned := make(map[string]*controlpb.PlannedObject)
+	for _, p := range plan.GetObjects() {
+		if p.GetObject().GetKind() == stack.Service {
+			planned[p.GetObject().GetName()] = p
+		}
+	}
+	for _, v := range services {
+		p := planned[v.GetService().GetSpec().GetName()]
+		changed := p.GetAction() == stack.Create || p.GetAction() == stack.Change
+		if changed || p.GetAction() != stack.Orphan && !isUp(v) {
+			t := target(v.GetService(), p.GetSpecVersion() != 0)
+			t.Goal.Rollback = rollback
+			list = append(list, t)
+		}
+	}
+	return list
+}
+
+// target is the wait for one service. rolled tells that the command began a rollout.
+func target(svc *clusterpb.Service, rolled bool) progress.Target {
+	goal := progress.Goal{Version: svc.GetVersion(), Rollout: svc.GetUpdate().GetVersion(), Run: awaitedRun(svc).GetNumber()}
+	if !rolled && rollout.IsOver(svc.GetUpdate().GetState()) {
+		goal.Before = svc // how that one ended does not count
+	}
+	return progress.Target{Service: svc, Goal: goal}
+}
+
+// awaitedRun is the run of a job that must complete, or nil. Scheduled runs are no
+// part of a deploy.
+func awaitedRun(svc *clusterpb.Service) *clusterpb.JobRun {
+	if svc.GetPausedToZero() || job.IsScheduled(svc.GetSpec()) {
+		return nil
+	}
+	return job.Current(svc.GetJob())
+}
+
+// isUp reports whether there is nothing to wait for in a service.
+func isUp(v *controlpb.ServiceView) bool {
+	svc := v.GetService()
+	if spec.IsJob(svc.GetSpec()) {
+		run := awaitedRun(svc)
+		return run == nil || run.GetState() == job.Completed
+	}
+	return v.GetRunning() >= v.GetDesired() && rollout.IsOver(svc.GetUpdate().GetState())
+}

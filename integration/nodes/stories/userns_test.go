@@ -23,11 +23,7 @@ func TestUserNamespaces(t *testing.T) {
 	f := fleet.Make(nodes.Build(t, nodes.Config{Nodes: 1}), t, 1)
 	n := f.Nodes[0]
 	f.Load(pack.Busybox("busybox:latest"), n)
-	for dir := n.RunDir(); strings.HasPrefix(dir, os.TempDir()+"/"); dir = filepath.Dir(dir) { // as /run/muster is
-		if err := os.Chmod(dir, 0o711); err != nil {
-			t.Fatal(err)
-		}
-	}
+	openRunDir(t, n)
 	bare, dir := n.Inventory(), t.TempDir()
 	key := filepath.Join(dir, "key")
 	if err := os.WriteFile(key, []byte("sesame"), 0o600); err != nil {
@@ -61,4 +57,14 @@ exec httpd -f -p 80`
 		}
 		return nil
 	})
+}
+
+// openRunDir lets the users of a user namespace pass through a node's run directory.
+func openRunDir(t *testing.T, n *nodes.Node) {
+	t.Helper()
+	for dir := n.RunDir(); strings.HasPrefix(dir, os.TempDir()+"/"); dir = filepath.Dir(dir) { // as /run/muster is
+		if err := os.Chmod(dir, 0o711); err != nil {
+			t.Fatal(err)
+		}
+	}
 }

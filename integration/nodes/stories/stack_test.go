@@ -1,0 +1,159 @@
+package stories
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/pack"
+)
+
+// tutorial is a compose file that was written for one machine.
+const tutorial = `version: "3"
+services:
+  reverse_proxy:
+    image: nginx:latest
+    ports: ["80:80"]
+    volumes: ["./nginx_config:/etc/nginx/conf.d"]
+    networks: [app_network]
+  web_server:
+    build: {context: ./web, dockerfile: Dockerfile}
+    ports: ["8080:80"]
+    networks: [app_network]
+  api_server:
+    build: {context: ./api, dockerfile: Dockerfile}
+    ports: ["5000:5000"]
+    networks: [app_network]
+networks:
+  app_network:
+    driver: bridge
+`
+
+// quickRollouts spares the test the monitor period of each rollout.
+const quickRollouts = `services:
+  reverse_proxy:
+    deploy: {update_config: {monitor: 1ms}}
+`
+
+const proxyConf = `server {
+  location / { proxy_pass http://web_server/; }
+  location /api/ { proxy_pass http://api_server:5000/; }
+  location = /edition { return 200 %s; }
+}`
+
+// confined has a directory and a single file, for a user other than root in a user
+// namespace.
+const confined = `services:
+  probe:
+    image: nginx:latest
+    userns_mode: auto
+    user: "1000"
+    command: /probe.sh
+    volumes: ["./probe.sh:/probe.sh", "./nginx_config:/conf"]
+    deploy: {mode: replicated-job, restart_policy: {condition: none}}
+`
+
+const probeScript = `#!/bin/sh -ex
+test "$(stat -c %u:%a /conf/default.conf)" = 0:444
+busybox grep ' /conf tmpfs ro,' /proc/mounts
+cat /conf/default.conf
+`
+
+// stockNginx takes its servers from /etc/nginx/conf.d, as the official image does.
+func stockNginx() pack.Image {
+	image := pack.Nginx("nginx:latest")
+	for i, f := range image.Files {
+		if head, _, ok := strings.Cut(f.Content, "  server {"); ok {
+			image.Files[i].Content = head + "  include /etc/nginx/conf.d/*.conf;\n}\n"
+		}
+	}
+	return image
+}
+
+// onePage is an image that answers with text on a port.
+func onePage(name, port, text string) pack.Image {
+	image := pack.Busybox(name)
+	image.Files = append(image.Files, pack.File{Path: "/index.html", Content: text})
+	image.Config.Cmd, image.Config.StopSignal = []string{"httpd", "-f", "-p", port, "-h", "/"}, "SIGKILL"
+	return image
+}
+
+// TestStack deploys a compose file as it is, changes the directory that nginx has from
+// it, goes back without the files, and removes all of it.
+func TestStack(t *testing.T) {
+	t.Parallel()
+	c := fleet.Start(t, 2, 1)
+	manager, dir := c.Nodes[0], t.TempDir()
+	write := func(name, content string) string {
+		path := filepath.Join(dir, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(content), 0o700)); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	serves := func(edition string) {
+		t.Helper()
+		for _, n := range c.Nodes {
+			for at, want := range map[string]string{"80/": "web", "80/api/": "api", "80/edition": edition, "8080/": "web", "5000/": "api"} {
+				c.Eventually("the page at "+at, fleet.Converge, func() error {
+					if got, err := c.Clients[0].Get(fmt.Sprintf("http://%s:%s", n.Addr, at)); got != want {
+						return errors.Join(err, fmt.Errorf("%s answers %q, want %q", n.Name, got, want))
+					}
+					return nil
+				})
+			}
+		}
+	}
+	c.Load(stockNginx())
+	c.Load(onePage("app-web_server:latest", "80", "web"), manager)
+	c.Load(onePage("app-api_server:latest", "5000", "api"), manager)
+	var bare []nodes.Inventory
+	for _, n := range c.Nodes {
+		openRunDir(t, n)
+		bare = append(bare, n.Inventory())
+	}
+
+	file := write("docker-compose.yml", tutorial)
+	write("nginx_config/default.conf", fmt.Sprintf(proxyConf, "first"))
+	manager.MustMuster("stack", "deploy", "--timeout", "2m", "-c", file, "app")
+	serves("first")
+	backends := c.PIDs("httpd")
+
+	write("probe.sh", probeScript)
+	manager.MustMuster("stack", "deploy", "--timeout", "2m", "-c", write("confined.yml", confined), "confined")
+
+	write("nginx_config/default.conf", fmt.Sprintf(proxyConf, "second"))
+	manager.MustMuster("stack", "deploy", "--timeout", "2m", "-c", file, "-c", write("quick.yml", quickRollouts), "app")
+	serves("second")
+
+	if err := os.RemoveAll(dir); err != nil {
+		t.Fatal(err)
+	}
+	manager.MustMuster("stack", "rollback", "--detach", "app")
+	serves("first")
+	if now := c.PIDs("httpd"); !maps.EqualFunc(now, backends, slices.Equal) {
+		t.Errorf("the services that did not change had processes %v and have %v", backends, now)
+	}
+
+	manager.MustMuster("stack", "rm", "--timeout", "2m", "app", "confined")
+	for _, kind := range []string{"stack", "service", "network", "config"} {
+		if left := manager.MustMuster(kind, "ls", "--format", "{{.Name}}"); strings.Contains(left, "app") || strings.Contains(left, "confined") {
+			t.Errorf("%s ls still has %s", kind, left)
+		}
+	}
+	for i, n := range c.Nodes {
+		c.Eventually("nothing to be left", fleet.Converge, func() error {
+			if left := n.Inventory().Minus(bare[i]).OfTasks(); len(left) > 0 {
+				return fmt.Errorf("%s still has:\n%s", n.Name, left)
+			}
+			return nil
+		})
+	}
+}

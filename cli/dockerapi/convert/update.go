@@ -54,6 +54,9 @@ func UpdateService(old *clusterpb.Service, s ServiceSpec, minor int) (*controlpb
 		request.Platforms = platforms(s)
 	}
 	request.Spec = mergeSpec(old.GetSpec(), read, sent)
+	if opensPort(request.GetSpec().GetPorts(), old.GetSpec().GetPorts()) {
+		r.warn("EndpointSpec.Ports", `a new port is open to everybody, unlike some that the service had; "muster service update" restricts it`)
+	}
 	return request, r.warnings, nil
 }
 
@@ -99,6 +102,7 @@ func mergeSpec(old, read, sent *clusterpb.ServiceSpec) *clusterpb.ServiceSpec {
 	out := proto.CloneOf(old)
 	main := pod.Main(out.GetTask())
 	merge(main.ProtoReflect(), pod.Main(read.GetTask()).ProtoReflect(), pod.Main(sent.GetTask()).ProtoReflect())
+	keepMounts(main, pod.Main(read.GetTask()), pod.Main(old.GetTask()))
 	read.Task.Containers, sent.Task.Containers = nil, nil
 	merge(out.ProtoReflect(), read.ProtoReflect(), sent.ProtoReflect())
 
@@ -108,30 +112,42 @@ func mergeSpec(old, read, sent *clusterpb.ServiceSpec) *clusterpb.ServiceSpec {
 	// A list that changed was replaced as a whole.
 	keepPortAccess(out.GetPorts(), old.GetPorts())
 	keepAddresses(out.GetTask().GetNetworks(), old.GetTask().GetNetworks())
-	keepPodMounts(main, pod.Main(old.GetTask()))
 	return out
 }
 
-// keepPortAccess carries over who may call each port, also when one of its two
-// numbers has changed: an edit must not open a port to everybody.
+// keepPortAccess carries over who may call each port. A new or renumbered port inherits
+// from a restricted one with which it shares a number: the client cannot see the
+// restriction, and its edit must not open the target to everybody.
 func keepPortAccess(next, old []*clusterpb.Port) {
-	next, old = slices.Clone(next), slices.Clone(old)
-	for _, same := range []func(a, b *clusterpb.Port) bool{
-		func(a, b *clusterpb.Port) bool {
-			return a.GetPublished() == b.GetPublished() && a.GetTarget() == b.GetTarget()
-		},
-		func(a, b *clusterpb.Port) bool { return a.GetTarget() == b.GetTarget() },
-		func(a, b *clusterpb.Port) bool { return a.GetPublished() == b.GetPublished() && a.GetPublished() != 0 },
-	} {
-		next = slices.DeleteFunc(next, func(p *clusterpb.Port) (matched bool) {
-			i := slices.IndexFunc(old, func(o *clusterpb.Port) bool { return o.GetProtocol() == p.GetProtocol() && same(o, p) })
-			if i >= 0 {
-				p.HostIp, p.Allow = old[i].GetHostIp(), old[i].GetAllow()
-				old = slices.Delete(old, i, i+1)
-			}
-			return i >= 0
-		})
+	if slices.ContainsFunc(next, isRestricted) {
+		return // the list was not replaced
 	}
+	for _, p := range next {
+		i := indexOfPort(old, p)
+		if i < 0 {
+			i = slices.IndexFunc(old, func(o *clusterpb.Port) bool {
+				return isRestricted(o) && o.GetProtocol() == p.GetProtocol() &&
+					(o.GetTarget() == p.GetTarget() || o.GetPublished() == p.GetPublished() && p.GetPublished() != 0)
+			})
+		}
+		if i >= 0 {
+			p.HostIp, p.Allow = old[i].GetHostIp(), old[i].GetAllow()
+		}
+	}
+}
+
+// opensPort reports whether a service with restricted ports gets an unrestricted one.
+func opensPort(next, old []*clusterpb.Port) bool {
+	return slices.ContainsFunc(old, isRestricted) &&
+		slices.ContainsFunc(next, func(p *clusterpb.Port) bool { return !isRestricted(p) && indexOfPort(old, p) < 0 })
+}
+
+func isRestricted(p *clusterpb.Port) bool { return p.GetHostIp() != "" || len(p.GetAllow()) > 0 }
+
+func indexOfPort(list []*clusterpb.Port, p *clusterpb.Port) int {
+	return slices.IndexFunc(list, func(o *clusterpb.Port) bool {
+		return o.GetProtocol() == p.GetProtocol() && o.GetTarget() == p.GetTarget() && o.GetPublished() == p.GetPublished()
+	})
 }
 
 func keepAddresses(next, old []*clusterpb.AttachmentSpec) {
@@ -144,11 +160,25 @@ func keepAddresses(next, old []*clusterpb.AttachmentSpec) {
 	}
 }
 
-func keepPodMounts(next, old *clusterpb.ContainerSpec) {
+// keepMounts puts back what the client could not read: the mounts of a pod, and the
+// subpaths of volumes if its API version has none.
+func keepMounts(next, read, old *clusterpb.ContainerSpec) {
 	for _, m := range old.GetMounts() {
-		sameTarget := func(other *clusterpb.Mount) bool { return other.GetTarget() == m.GetTarget() }
-		if m.GetPod() != nil && !slices.ContainsFunc(next.GetMounts(), sameTarget) {
+		is, was := mountAt(next, m.GetTarget()), mountAt(read, m.GetTarget())
+		switch v := is.GetVolume(); {
+		case is == nil && was == nil:
 			next.Mounts = append(next.Mounts, m)
+		case v != nil && v.GetVolume().GetName() == m.GetVolume().GetVolume().GetName() && v.GetSubpath() == was.GetVolume().GetSubpath():
+			v.Subpath = m.GetVolume().GetSubpath()
 		}
 	}
+}
+
+func mountAt(c *clusterpb.ContainerSpec, target string) *clusterpb.Mount {
+	for _, m := range c.GetMounts() {
+		if m.GetTarget() == target {
+			return m
+		}
+	}
+	return nil
 }

@@ -186,3 +186,27 @@ func TestServiceReadsAsItWasSent(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+func TestUpdateKeepsSubpathsWhenAnOldClientChangesMounts(t *testing.T) {
+	old := beyondDocker()
+	sent := read(t, old, false)
+	m := &sent.TaskTemplate.ContainerSpec.Mounts[0]
+	m.VolumeOptions.Subpath, m.ReadOnly = "", true
+	for minor, want := range map[int]string{44: "a", latest: ""} {
+		got := pod.Main(update(t, old, sent, minor).GetSpec().GetTask()).GetMounts()[0]
+		if got.GetVolume().GetSubpath() != want || !got.GetReadOnly() {
+			t.Errorf("API 1.%d: %v, want it read-only with subpath %q", minor, got, want)
+		}
+	}
+}
+
+func TestNewPortIsRestrictedOrWarnedOf(t *testing.T) {
+	for target, restricted := range map[uint32]bool{80: true, 81: false} {
+		sent := read(t, beyondDocker(), false)
+		sent.EndpointSpec.Ports = append(sent.EndpointSpec.Ports, swarm.PortConfig{TargetPort: target, PublishedPort: 9000})
+		r, warnings, err := UpdateService(beyondDocker(), sent, latest)
+		if err != nil || isRestricted(r.GetSpec().GetPorts()[2]) != restricted || (len(warnings) == 0) != restricted {
+			t.Errorf("target %d: %v, warnings %q, %v", target, r.GetSpec().GetPorts(), warnings, err)
+		}
+	}
+}

@@ -14,6 +14,8 @@ const (
 	cacheBytes = 4 << 20
 	// entryBytes is what an entry is charged beside its key and its answer.
 	entryBytes = 128
+	// maxListings is how many lists are made at a time, each with a page and a recording.
+	maxListings = 8
 )
 
 // cached returns a handler that answers from the cache for as long as nothing in the
@@ -27,8 +29,17 @@ func (a *api) cached(list func(context.Context, *rest.Call, io.Writer) error) fu
 			return err
 		}
 		key, w := c.Request.URL.RequestURI(), c.JSONWriter()
-		if answer, ok := a.lists.get(etag, key); ok {
-			_, err := w.Write(answer)
+		a.lists.advance(etag)
+		known, ok := a.lists.get(etag, key)
+		if !ok {
+			if err := a.listings.Acquire(ctx, 1); err != nil {
+				return err
+			}
+			defer a.listings.Release(1)
+			known, ok = a.lists.get(etag, key) // another request may have made it meanwhile
+		}
+		if ok {
+			_, err := w.Write(known)
 			return err
 		}
 		var answer recording
@@ -51,15 +62,20 @@ type cache struct {
 	bytes   int
 }
 
-// get also drops the answers of another state.
-func (c *cache) get(etag, key string) (answer []byte, ok bool) {
+// advance drops the answers of another state.
+func (c *cache) advance(etag string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if etag != c.etag {
 		c.etag, c.answers, c.bytes = etag, make(map[string][]byte), 0
 	}
+}
+
+func (c *cache) get(etag, key string) (answer []byte, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	answer, ok = c.answers[key]
-	return answer, ok
+	return answer, ok && etag == c.etag
 }
 
 // put starts anew when the cache is full. A leader that gives no etag gets no caching.

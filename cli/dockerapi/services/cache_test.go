@@ -6,6 +6,7 @@ func TestCacheHoldsOneStateWithinItsBound(t *testing.T) {
 	var c cache
 	want := func(etag, key string, held bool) {
 		t.Helper()
+		c.advance(etag)
 		if _, ok := c.get(etag, key); ok != held || c.bytes > cacheBytes {
 			t.Errorf("%s at %q: held %v, want %v; %d bytes", key, etag, ok, held, c.bytes)
 		}

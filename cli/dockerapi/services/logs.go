@@ -35,7 +35,7 @@ func (a *api) copyLogs(ctx context.Context, c *rest.Call, spec *clusterpb.TaskSp
 	if request.Options, err = c.LogOptions(); err != nil {
 		return err
 	}
-	sink := &logSink{write: c.LogWriter(pod.Main(spec).GetTty())}
+	sink := &logSink{write: c.LogWriter(pod.Main(spec).GetTty()), follow: request.GetOptions().GetFollow()}
 	err = logs.Copy(ctx, controlpb.NewLogServiceClient(a.conn), &logprint.Printer{Sink: sink, Lookup: a.task}, request)
 	if err == nil && sink.warning != "" {
 		return fmt.Errorf("warning: incomplete log stream: %s", sink.warning)
@@ -46,7 +46,9 @@ func (a *api) copyLogs(ctx context.Context, c *rest.Call, spec *clusterpb.TaskSp
 // logSink writes the lines of tasks in Docker's format.
 type logSink struct {
 	write   func(*logspb.LogMessage) error
-	warning string
+	follow  bool
+	last    *logspb.LogMessage
+	warning string // the first that was not written
 }
 
 // Message adds the details from which Docker's CLI makes the prefix of a line.
@@ -58,8 +60,23 @@ func (s *logSink) Message(m *logspb.LogMessage) error {
 	if m.GetContainer() != "" {
 		m.Attrs["container"] = m.GetContainer()
 	}
-	return s.write(m)
+	s.last = m
+	return cmp.Or(s.write(m), s.warnFollower())
 }
 
-// Warning keeps the first one for the end: the format has room only for a last error.
-func (s *logSink) Warning(text string) { s.warning = cmp.Or(s.warning, text) }
+// Warning keeps text for the end of the stream, where the format has room for an error.
+func (s *logSink) Warning(text string) {
+	s.warning = cmp.Or(s.warning, text)
+	_ = s.warnFollower() // the next message fails too
+}
+
+// warnFollower writes the warning into a stream that has no end. Docker's CLI takes only
+// lines of tasks, so it goes with the details of the last one.
+func (s *logSink) warnFollower() error {
+	if !s.follow || s.warning == "" || s.last == nil {
+		return nil
+	}
+	line := fmt.Appendf(nil, "muster: warning: %s\n", s.warning)
+	s.warning = ""
+	return s.write(&logspb.LogMessage{Stream: logspb.LogMessage_STREAM_STDERR, At: s.last.GetAt(), Attrs: s.last.GetAttrs(), Data: line})
+}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/moby/moby/api/types/swarm"
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
@@ -24,11 +25,15 @@ type api struct {
 	services controlpb.ServiceServiceClient
 	tasks    controlpb.TaskServiceClient
 	lists    cache
+	listings *semaphore.Weighted
 }
 
 // Routes returns the operations on services and tasks.
 func Routes(conn grpc.ClientConnInterface) []rest.Route {
-	a := &api{conn: conn, services: controlpb.NewServiceServiceClient(conn), tasks: controlpb.NewTaskServiceClient(conn)}
+	a := &api{
+		conn: conn, services: controlpb.NewServiceServiceClient(conn), tasks: controlpb.NewTaskServiceClient(conn),
+		listings: semaphore.NewWeighted(maxListings),
+	}
 	return []rest.Route{
 		{Pattern: "GET /services", Handle: a.cached(a.list)},
 		{Pattern: "POST /services/create", Handle: a.create},

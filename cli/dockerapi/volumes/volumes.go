@@ -22,15 +22,17 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
+	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
 type api struct {
 	volumes controlpb.VolumeServiceClient
+	local   nodepb.LocalServiceClient
 }
 
 // Routes returns the operations on volumes.
 func Routes(conn grpc.ClientConnInterface) []rest.Route {
-	a := api{controlpb.NewVolumeServiceClient(conn)}
+	a := api{controlpb.NewVolumeServiceClient(conn), nodepb.NewLocalServiceClient(conn)}
 	return []rest.Route{
 		{Pattern: "GET /volumes", Handle: a.list},
 		{Pattern: "GET /volumes/{name}", Handle: a.inspect},
@@ -123,7 +125,7 @@ func (a api) awaitRemoval(ctx context.Context, name string) {
 }
 
 // prune needs the filter all=true to remove anything, since anonymous volumes go with
-// their tasks. Docker implies it before API 1.42, but only for one node's volumes.
+// their tasks.
 func (a api) prune(ctx context.Context, c *rest.Call) error {
 	f, err := c.Filters("all", "label", "label!")
 	if err != nil {
@@ -137,7 +139,7 @@ func (a api) prune(ctx context.Context, c *rest.Call) error {
 	if !slices.Contains(f["all"], "true") && !slices.Contains(f["all"], "1") {
 		return c.JSON(http.StatusOK, report)
 	}
-	all, err := command.Volumes(ctx, a.volumes)
+	all, err := a.ownVolumes(ctx)
 	if err != nil {
 		return err
 	}
@@ -154,4 +156,19 @@ func (a api) prune(ctx context.Context, c *rest.Call) error {
 		}
 	}
 	return c.JSON(http.StatusOK, report)
+}
+
+// ownVolumes returns the volumes of which no other node has a copy; none on a worker.
+// Docker's users expect a prune to touch the data of one node only.
+func (a api) ownVolumes(ctx context.Context) ([]*controlpb.VolumeView, error) {
+	self, err := a.local.GetStatus(ctx, &nodepb.GetStatusRequest{})
+	if err != nil {
+		return nil, err
+	}
+	all, err := command.Volumes(ctx, a.volumes)
+	if err != nil && !rest.IsNoManager(err) {
+		return nil, err
+	}
+	elsewhere := func(h *controlpb.VolumeHolder) bool { return h.GetNodeId() != self.GetNodeId() }
+	return slices.DeleteFunc(all, func(v *controlpb.VolumeView) bool { return slices.ContainsFunc(v.GetHolders(), elsewhere) }), nil
 }

@@ -51,7 +51,7 @@ func shopResources(s *state.State) (n int) {
 
 // TestStackSurvivesLosingTheLeader: the leader dies as it commits a deploy, then a removal.
 func TestStackSurvivesLosingTheLeader(t *testing.T) {
-	cluster.Run(t, cluster.Config{Managers: 3}, func(ctx context.Context, c *cluster.Cluster) {
+	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		stacks := controlpb.NewStackServiceClient(c.Control())
 		record := func(s *state.State) *clusterpb.Stack {
 			r, _ := state.Stack(s, "shop")

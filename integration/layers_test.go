@@ -33,7 +33,7 @@ const layers = `
 	proto/cluster/v1, proto/logs/v1 < proto/*/v1 < WIRE;
 	proto/*/v1 < proto/containers/v1 < WIRE;
 	WIRE < proto/id < proto/* < proto/dependency, proto/rollout, proto/spec < proto/docker < PROTO;
-	proto/*, internal/text < proto/stack < proto/event < proto/docker;
+	proto/rollout, internal/text < proto/stack < proto/event < proto/docker;
 	WIRE, internal/text < proto/logdriver < proto/spec;
 	proto/*, internal/text < proto/configtree < proto/spec;
 	proto/spec < proto/autoscale < proto/dependency;

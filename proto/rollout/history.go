@@ -99,6 +99,15 @@ func isWhole(r *clusterpb.SpecRecord) bool {
 	return is == noOutcome || is == wentThrough || is == wentBack
 }
 
+// FellShort reports whether the rollout to specVersion is paused, or ended without having
+// reached all slots. It is false for one that the service does not remember.
+func FellShort(svc *clusterpb.Service, specVersion uint64) bool {
+	if svc.GetSpecVersion() == specVersion {
+		return IsPaused(svc.GetUpdate().GetState())
+	}
+	return slices.ContainsFunc(svc.GetHistory(), func(r *clusterpb.SpecRecord) bool { return r.GetSpecVersion() == specVersion && !isWhole(r) })
+}
+
 // trim drops the oldest record that is too many, but never the one that leads
 // back from specVersion: whoever scales a service ten times while an update runs,
 // or tries ten specs that fail, must still be able to go back to what worked.

@@ -7,6 +7,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/rollout"
 )
 
 // MaxRevisions is how many revisions a stack keeps, the present one included.
@@ -23,8 +24,8 @@ func Present(s *clusterpb.Stack) *clusterpb.StackRevision {
 // RolledBack returns the sorted names of the services whose rollout to the revision
 // failed, so that the cluster rolled them back.
 func RolledBack(r *clusterpb.StackRevision) (names []string) {
-	for name, rollout := range r.GetRollouts() {
-		if rollout.GetFallback() != 0 {
+	for name, begun := range r.GetRollouts() {
+		if begun.GetFallback() != 0 {
 			names = append(names, name)
 		}
 	}
@@ -32,13 +33,26 @@ func RolledBack(r *clusterpb.StackRevision) (names []string) {
 	return names
 }
 
+// ServiceByName looks up a service, which knows how its rollouts ended.
+type ServiceByName func(name string) (*clusterpb.Service, bool)
+
+// hasFailed reports whether a rollout to the revision was rolled back, paused or interrupted.
+func hasFailed(r *clusterpb.StackRevision, byName ServiceByName) bool {
+	for name, begun := range r.GetRollouts() {
+		if svc, _ := byName(name); begun.GetFallback() != 0 || rollout.FellShort(svc, begun.GetSpecVersion()) {
+			return true
+		}
+	}
+	return false
+}
+
 // Append returns a copy of history with next added. The oldest revision makes room,
 // unless it is the last one that worked.
-func Append(history []*clusterpb.StackRevision, next *clusterpb.StackRevision) []*clusterpb.StackRevision {
+func Append(history []*clusterpb.StackRevision, next *clusterpb.StackRevision, byName ServiceByName) []*clusterpb.StackRevision {
 	kept := slices.Clone(history)
 	switch {
 	case len(kept) < MaxRevisions:
-	case kept[0] == lastGood(kept):
+	case kept[0] == lastGood(kept, byName):
 		kept = slices.Delete(kept, 1, 2)
 	default:
 		kept = slices.Delete(kept, 0, 1)
@@ -47,9 +61,9 @@ func Append(history []*clusterpb.StackRevision, next *clusterpb.StackRevision) [
 }
 
 // lastGood returns the newest revision in which no rollout failed, else the newest.
-func lastGood(history []*clusterpb.StackRevision) *clusterpb.StackRevision {
+func lastGood(history []*clusterpb.StackRevision, byName ServiceByName) *clusterpb.StackRevision {
 	for _, r := range slices.Backward(history) {
-		if len(RolledBack(r)) == 0 {
+		if !hasFailed(r, byName) {
 			return r
 		}
 	}
@@ -72,7 +86,7 @@ func Revision(s *clusterpb.Stack, number uint64) *clusterpb.StackRevision {
 //
 // It is errdefs.ErrNotFound for a number that is not kept, and ErrFailedPrecondition
 // when there is nothing to go back to.
-func Earlier(s *clusterpb.Stack, number uint64) (*clusterpb.StackRevision, error) {
+func Earlier(s *clusterpb.Stack, number uint64, byName ServiceByName) (*clusterpb.StackRevision, error) {
 	if r := Revision(s, number); r != nil {
 		return r, nil
 	}
@@ -87,5 +101,5 @@ func Earlier(s *clusterpb.Stack, number uint64) (*clusterpb.StackRevision, error
 		return nil, fmt.Errorf("stack %s was just rolled back: name the revision to go to (--to %d to %d): %w",
 			s.GetId(), history[0].GetNumber(), present.GetNumber()-1, errdefs.ErrFailedPrecondition)
 	}
-	return lastGood(history[:len(history)-1]), nil
+	return lastGood(history[:len(history)-1], byName), nil
 }

@@ -122,7 +122,7 @@ func changeStack(tx *tx, c *raftpb.ChangeStack) error {
 	for _, r := range c.GetRevisions() {
 		r = shallow(r)
 		r.CreatedAt, r.Rollouts = now, stackRollouts(tx, stack.Present(old), r)
-		s.Revisions = stack.Append(s.GetRevisions(), r)
+		s.Revisions = stack.Append(s.GetRevisions(), r, tx.ServiceByName)
 	}
 	if c.GetRemove() {
 		s.Revisions = nil

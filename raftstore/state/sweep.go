@@ -78,10 +78,14 @@ func sweepObject(tx *tx, s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
 }
 
 func sweepVolume(tx *tx, s *clusterpb.Stack, name string) error {
+	// Once it was removed by hand, a later volume of that name is another one.
+	if v, _ := tx.Volume(name); v.GetRemoved() || !isKnown(tx, name) {
+		return nil
+	}
 	if slices.ContainsFunc(s.GetRetired(), func(ref *clusterpb.ObjectRef) bool { return ref.GetKind() == stack.Service }) {
 		return refuse(precondition, "volume %s stays until all tasks have stopped", name)
 	}
-	if !isKnown(tx, name) || len(tx.VolumeUsers()[name]) > 0 {
+	if len(tx.VolumeUsers()[name]) > 0 {
 		return nil
 	}
 	return removeVolume(tx, &raftpb.RemoveVolume{Name: name})

@@ -9,9 +9,9 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// takeLogin gives the main container of next the registry login of one of the service's
+// TakeLogin gives the main container of next the registry login of one of the service's
 // specs, unless it has its own. A login never goes to another registry.
-func takeLogin(next *clusterpb.ServiceSpec, svc *clusterpb.Service, from controlpb.UpdateServiceRequest_LoginFrom) {
+func TakeLogin(next *clusterpb.ServiceSpec, svc *clusterpb.Service, from controlpb.UpdateServiceRequest_LoginFrom) {
 	var source *clusterpb.ServiceSpec
 	switch history := svc.GetHistory(); {
 	case from == controlpb.UpdateServiceRequest_LOGIN_FROM_SPEC:

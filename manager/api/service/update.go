@@ -76,7 +76,7 @@ func (s *Server) next(
 	if err := autoscale.ValidateChange(svc, want); err != nil {
 		return nil, nil, err
 	}
-	takeLogin(want, svc, r.GetLoginFrom())
+	TakeLogin(want, svc, r.GetLoginFrom())
 	KeepCredentials(want, svc.GetSpec())
 	images, err := s.imagesFor(ctx, st, svc, want, r, unresolved)
 	if err != nil {

@@ -152,6 +152,8 @@ func TestDrift(t *testing.T) {
 	f.store.Commit(state.PutFile(&raftpb.PutFile{Id: key.GetId(), Version: key.GetVersion(), Spec: key.GetSpec(), Content: []byte("rotated")}))
 	f.apply("keep key drift:content", keep)
 	f.refuse(errdefs.IsFailedPrecondition, "stack shop was changed by hand: secret key (content)")
+	f.set.Files[0].Content = []byte("other")
+	f.refuse(errdefs.IsFailedPrecondition, "secret key has one new content by hand", keep)
 	f.set.Files[0].Content = []byte("rotated")
 	f.apply("")
 	f.set.Files[0].Content = []byte("three")
@@ -251,6 +253,8 @@ func TestCredentials(t *testing.T) {
 
 	mainOf(f.web).RegistryAuth = ""
 	equal(t, "unchanged without the login", f.apply("").GetUnchanged(), true)
+	mainOf(f.web).Image = "v2" // of the same registry
+	f.apply("change web [task.image]")
 	// An image that is kept may be of another registry, which must not get the login.
 	f.store.Commit(f.edit("web", func(s *serviceSpec) { mainOf(s).Image, mainOf(s).RegistryAuth = "other", "" }))
 	mainOf(f.web).RegistryAuth = login

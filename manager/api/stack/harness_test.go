@@ -97,7 +97,7 @@ func useResources(s *serviceSpec) {
 	s.Task.Networks = storetest.Networks("net")
 	mainOf(s).Files = []*clusterpb.FileReference{{Kind: file.Secret, Name: "key"}, {Kind: file.Config, Name: "conf"}}
 	mainOf(s).Mounts = []*clusterpb.Mount{{Target: "/data", Source: &clusterpb.Mount_Volume{
-		Volume: &clusterpb.VolumeMount{Volume: &clusterpb.VolumeSpec{Name: "data"}},
+		Volume: &clusterpb.VolumeMount{Volume: &clusterpb.VolumeSpec{Name: "data", Labels: ownedBy("shop")}},
 	}}}
 }
 

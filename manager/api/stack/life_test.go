@@ -73,6 +73,24 @@ func TestHistoryIsBounded(t *testing.T) {
 	equal(t, "the secret", content, "0")
 }
 
+func TestRollbackSkipsRolloutsThatDidNotComplete(t *testing.T) {
+	f := deployed(t)
+	for i := range stack.MaxRevisions + 2 {
+		mainOf(f.web).Image = fmt.Sprint("broken", i)
+		f.apply("change web [task.image]")
+	}
+	f.rollback(0, "to 1: change web [task.image]")
+}
+
+func TestFileThatWasNeverDeclaredNeedsPrune(t *testing.T) {
+	f := deployed(t)
+	f.store.Commit(state.PutFile(&raftpb.PutFile{Id: "n", Spec: &clusterpb.FileSpec{Kind: file.Secret, Name: "next", Labels: ownedBy("shop")}, Content: []byte("x")}))
+	f.declare("new")
+	f.apply("orphan next, create new", pruneFiles)
+	f.rollback(0, "to 1: orphan next, remove new")
+	f.apply("remove next, create new", prune)
+}
+
 func TestTakeover(t *testing.T) {
 	f := newFixture(t)
 	pinned, _ := f.registry.Resolve(t.Context(), nil, "v1", "")
@@ -140,6 +158,19 @@ func TestRemove(t *testing.T) {
 		f.apply("create net, create db, create web")
 		f.store.Commit(state.DeleteTask("t"))
 		f.sweep(everything)
+	})
+	t.Run("spares a volume that has become external", func(t *testing.T) {
+		f := deployed(t)
+		f.set.Volumes, mainOf(f.web).Mounts[0].GetVolume().Volume.Labels = nil, nil
+		f.apply("orphan data, change web [task.mounts./data.volume.volume.labels." + stack.Label + "]")
+		equal(t, "removal", remove(f, true), "5 1 <nil>")
+		f.sweep("volume")
+	})
+	t.Run("spares a later volume of the same name", func(t *testing.T) {
+		f := running(t)
+		equal(t, "removal", remove(f, true), "6 0 <nil>")
+		f.store.Commit(state.RemoveVolume("data"), state.SweepStack("shop"), state.CreateVolume(&clusterpb.VolumeSpec{Name: "data"}, nil), state.DeleteTask("t"))
+		f.sweep("volume")
 	})
 	t.Run("leaves what others use", func(t *testing.T) {
 		f := deployed(t)

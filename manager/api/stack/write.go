@@ -34,7 +34,7 @@ func (s *Server) RollbackStack(ctx context.Context, r *controlpb.RollbackStackRe
 		if err != nil {
 			return nil, err
 		}
-		if to, err = stack.Earlier(record, r.GetTo()); err != nil {
+		if to, err = stack.Earlier(record, r.GetTo(), st.ServiceByName); err != nil {
 			return nil, err
 		}
 		return plan.Rollback(ctx, st, r.GetStack(), to, r.GetOnDrift())

@@ -3,6 +3,9 @@ package plan
 import (
 	"bytes"
 	"cmp"
+	"fmt"
+
+	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/manager/api/stack/fields"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -27,6 +30,11 @@ func (p *planner) planFile(want *clusterpb.DeclaredFile) (err error) {
 		live.Content, _ = p.before.FileContent(f.GetId(), file.Present(f).GetNumber())
 		base, _ := fileIn(p.before, p.base, k)
 		next = reconcile(p, o, cmp.Or(base, live), live, want)
+		if !bytes.Equal(next.GetContent(), want.GetContent()) && !bytes.Equal(base.GetContent(), want.GetContent()) {
+			// The revision could not refer to the declared content, which would be stored nowhere.
+			return fmt.Errorf("%s has one new content by hand and another in the declaration: declare the one that it has, or use --on-drift overwrite: %w",
+				k, errdefs.ErrFailedPrecondition)
+		}
 		if o.Fields = fields.Diff(live, next); len(o.GetFields()) > 0 {
 			o.Action = stack.Change
 		}

@@ -51,14 +51,9 @@ func MembersOf(st *state.State, name string) Members {
 // of files. It shares their specs. Of volumes it has those that a mount names as they are
 // called, which leaves out the ones made from a template.
 func (m Members) Declaration() *clusterpb.ObjectSet {
-	set, mounted := &clusterpb.ObjectSet{}, make(map[string]bool)
+	set, mounted := &clusterpb.ObjectSet{}, m.mounted()
 	for _, svc := range m.services {
 		set.Services = append(set.Services, declareService(svc))
-		for _, c := range svc.GetSpec().GetTask().GetContainers() {
-			for _, mount := range c.GetMounts() {
-				mounted[mount.GetVolume().GetVolume().GetName()] = true
-			}
-		}
 	}
 	for _, n := range m.networks {
 		set.Networks = append(set.Networks, n.GetSpec())
@@ -67,11 +62,25 @@ func (m Members) Declaration() *clusterpb.ObjectSet {
 		set.Files = append(set.Files, &clusterpb.DeclaredFile{Spec: f.GetSpec()})
 	}
 	for _, v := range m.volumes {
-		if mounted[v.GetId()] {
+		if mounted[v.GetId()] != nil {
 			set.Volumes = append(set.Volumes, &clusterpb.DeclaredVolume{Spec: v.GetSpec(), Policy: v.GetPolicy()})
 		}
 	}
 	return set
+}
+
+// mounted returns the volumes as the mounts of the services describe them, by name.
+func (m Members) mounted() map[string]*clusterpb.VolumeSpec {
+	specs := make(map[string]*clusterpb.VolumeSpec)
+	for _, svc := range m.services {
+		for _, c := range svc.GetSpec().GetTask().GetContainers() {
+			for _, mount := range c.GetMounts() {
+				v := mount.GetVolume().GetVolume()
+				specs[v.GetName()] = v
+			}
+		}
+	}
+	return specs
 }
 
 func declareService(svc *clusterpb.Service) *clusterpb.DeclaredService {

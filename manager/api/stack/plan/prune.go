@@ -49,9 +49,8 @@ func (p *planner) pruneResources() {
 		}
 	}
 	for _, f := range p.members.files {
-		k := fileKey(f.GetSpec())
-		if p.objects[k] == nil && p.prune(k, f, p.request.GetPrune() || p.request.GetPruneFiles(), fileUser(p.trial, f, nil)) {
-			recordFile(p.next, f.GetSpec(), state.ResolveFile(f))
+		if p.objects[fileKey(f.GetSpec())] == nil {
+			p.pruneFile(f)
 		}
 	}
 	for _, v := range p.members.volumes {
@@ -60,6 +59,16 @@ func (p *planner) pruneResources() {
 			p.list(k, v, stack.Orphan)
 			p.next.Objects.Volumes = append(p.next.Objects.Volumes, was)
 		}
+	}
+}
+
+// pruneFile is careful with a file that the stack has never declared or used, such as one made
+// for a coming rotation: no revision could bring it back, so only a deploy with prune removes it.
+func (p *planner) pruneFile(f *clusterpb.File) {
+	known, user := revisionIn(p.base, f.GetSpec()).GetFileId() == f.GetId(), fileUser(p.trial, f, nil)
+	asked := p.request.GetPrune() && (known || p.restored == nil) || p.request.GetPruneFiles() && known
+	if p.prune(fileKey(f.GetSpec()), f, asked, user) && (known || user != "") {
+		recordFile(p.next, f.GetSpec(), state.ResolveFile(f))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/muster/muster/manager/api/service"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -33,8 +34,12 @@ func Remove(st *state.State, name string, volumes bool) (change *raftpb.ChangeSt
 		warnings = append(warnings, service.StrandedDependents(rest, svc.GetSpec().GetName())...)
 	}
 	if volumes {
-		users := rest.VolumeUsers()
+		users, mounted := rest.VolumeUsers(), members.mounted()
 		for _, v := range members.volumes {
+			if as := mounted[v.GetId()]; as != nil && stack.Of(as) != name {
+				warnings = append(warnings, fmt.Sprintf("volume %s stays because it is mounted as external, without the stack's label", v.GetId()))
+				continue
+			}
 			retire(volumeKey(v.GetSpec()), v, firstExisting(rest, users[v.GetId()]))
 		}
 	}

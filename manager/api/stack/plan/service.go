@@ -61,6 +61,9 @@ func (p *planner) planService(want *clusterpb.DeclaredService) (*nextService, er
 		return nil, err
 	}
 	service.KeepCredentials(want.GetSpec(), live.GetSpec())
+	if exists {
+		service.TakeLogin(want.GetSpec(), live, controlpb.UpdateServiceRequest_LOGIN_FROM_SPEC)
+	}
 	p.next.Objects.Services = append(p.next.Objects.Services, want)
 
 	o, next := p.list(k, live, stack.Keep), proto.CloneOf(want)

@@ -1,6 +1,25 @@
 package noun
 
-import "math/rand/v2"
+import (
+	"context"
+	"math/rand/v2"
+
+	"github.com/containerd/errdefs"
+
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+// CreateService creates a service. If its name is a [RandomName] and taken, it tries others.
+func CreateService(
+	ctx context.Context, services controlpb.ServiceServiceClient, request *controlpb.CreateServiceRequest, randomName bool,
+) (*controlpb.CreateServiceResponse, error) {
+	response, err := services.CreateService(ctx, request)
+	for tries := 0; randomName && errdefs.IsAlreadyExists(err) && tries < 10; tries++ {
+		request.Spec.Name = RandomName()
+		response, err = services.CreateService(ctx, request)
+	}
+	return response, err
+}
 
 // RandomName returns a name for a service that was given none, such as
 // "calm-heron". It is a DNS label.

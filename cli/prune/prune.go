@@ -33,3 +33,11 @@ func Filter(f render.Filters, now time.Time) (fits func(labels map[string]string
 // Overtaken reports whether a removal failed because somebody else has removed the object
 // since it was listed, or uses it by now. Pruning goes on after that.
 func Overtaken(err error) bool { return errdefs.IsNotFound(err) || errdefs.IsFailedPrecondition(err) }
+
+// Bool reads a filter that is a switch. It returns fallback if the filter is not given.
+func Bool(f render.Filters, key string, fallback bool) (bool, error) {
+	if len(f[key]) == 0 {
+		return fallback, nil
+	}
+	return f.Match(key, "true") || f.Match(key, "1"), f.Check(key, "true", "false", "1", "0")
+}

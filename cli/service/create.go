@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
@@ -73,11 +72,7 @@ func runCreate(ctx context.Context, env *command.Env, opts createOptions) error 
 	}
 	services := controlpb.NewServiceServiceClient(conn)
 	request := &controlpb.CreateServiceRequest{Spec: s, Resolve: resolveImages(true, opts.noResolve), KeepImageVolumes: opts.keepVolumes}
-	response, err := services.CreateService(ctx, request)
-	for tries := 0; opts.name == "" && errdefs.IsAlreadyExists(err) && tries < 10; tries++ {
-		s.Name = noun.RandomName() // the last one was taken
-		response, err = services.CreateService(ctx, request)
-	}
+	response, err := noun.CreateService(ctx, services, request, opts.name == "")
 	if err != nil {
 		return err
 	}

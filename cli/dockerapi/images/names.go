@@ -52,10 +52,10 @@ func (a api) prune(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	fits, err := prune.Filter(filters, time.Now())
-	if err = cmp.Or(err, filters.Check("dangling", "true", "false", "1", "0")); err != nil {
+	keepTagged, errDangling := prune.Bool(filters, "dangling", true)
+	if err := cmp.Or(err, errDangling); err != nil {
 		return err
 	}
-	keepTagged := filters.Match("dangling", "true") || filters.Match("dangling", "1")
 	all, err := command.Images(ctx, a.node)
 	if err != nil {
 		return err

@@ -32,11 +32,7 @@ func (a *api) create(ctx context.Context, c *rest.Call) error {
 	if spec.Name == "" {
 		request.Spec.Name = noun.RandomName()
 	}
-	r, err := a.services.CreateService(ctx, request)
-	for tries := 0; spec.Name == "" && errdefs.IsAlreadyExists(err) && tries < 10; tries++ {
-		request.Spec.Name = noun.RandomName()
-		r, err = a.services.CreateService(ctx, request)
-	}
+	r, err := noun.CreateService(ctx, a.services, request, spec.Name == "")
 	if err != nil {
 		return err
 	}

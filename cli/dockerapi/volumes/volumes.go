@@ -132,11 +132,12 @@ func (a api) prune(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	fits, err := prune.Filter(f, time.Now())
-	if err := cmp.Or(err, f.Check("all", "true", "false", "1", "0")); err != nil {
+	named, errAll := prune.Bool(f, "all", false)
+	if err := cmp.Or(err, errAll); err != nil {
 		return err
 	}
 	report := volume.PruneReport{VolumesDeleted: []string{}}
-	if !slices.Contains(f["all"], "true") && !slices.Contains(f["all"], "1") {
+	if !named {
 		return c.JSON(http.StatusOK, report)
 	}
 	all, err := a.ownVolumes(ctx)

@@ -64,6 +64,7 @@ var optional = map[string]string{
 	"ListStatsRequest.window":               "the last two samples",
 	"MoveNodeRequest.remote_addr":           "a manager that the node knows",
 	"PullImageRequest.registry_auth":        "no login",
+	"PushImageRequest.registry_auth":        "no login",
 	"ListItemsRequest.kinds":                "every kind",
 	"ListItemsRequest.node_id":              "every node",
 	"ReportEventsRequest.notes":             "only a count of dropped ones",

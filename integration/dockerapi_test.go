@@ -102,13 +102,13 @@ func TestEngineAPIOutlivesManagers(t *testing.T) {
 
 // It is the managers that limit a worker with read access, whatever its daemon does.
 func TestReadAccessGivesNothingElse(t *testing.T) {
-	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+	cluster.Run(t, cluster.Config{Managers: 2, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		t, w1 := c.T(), c.Nodes["w1"]
 		login := credential.Login{Username: "me", Password: "secret"}.Header()
-		c.CreateService("web", 2, func(s *clusterpb.ServiceSpec) { s.Task.Containers[0].RegistryAuth = login })
-		c.Eventually("web serves", func() bool { return len(c.Serving("web")) == 2 })
+		c.CreateService("web", 3, func(s *clusterpb.ServiceSpec) { s.Task.Containers[0].RegistryAuth = login })
+		c.Eventually("web serves", func() bool { return len(c.Serving("web")) == 3 })
 		grantRead(ctx, c, w1)
-		conn, err := w1.Connect(c.Leader(), issue(t, c, w1.ID, clusterpb.NodeRole_NODE_ROLE_WORKER))
+		conn, err := w1.Connect(c.Others(c.Leader())[0], issue(t, c, w1.ID, clusterpb.NodeRole_NODE_ROLE_WORKER))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -123,13 +123,17 @@ func TestReadAccessGivesNothingElse(t *testing.T) {
 		})
 		list, _ := command.Services(ctx, services(conn))
 		tasks, _ := command.Tasks(ctx, controlpb.NewTaskServiceClient(conn), &controlpb.ListTasksRequest{})
-		if len(list) != 1 || len(tasks) != 2 || strings.Contains(list[0].String()+tasks[0].String(), login) {
+		if len(list) != 1 || len(tasks) != 3 || strings.Contains(list[0].String()+tasks[0].String(), login) {
 			t.Errorf("want the service and its tasks without the login: %v, %v", list, tasks)
 		}
 		// Values of one key are alternatives, so this asks for the manager's too.
 		out := w1.Muster(ctx, "events", "--until", "0s", "--filter", "node="+w1.ID, "--filter", "node=m1", "--format", `{{.Type}} {{index .Actor.Attributes "node.name"}}`)
 		if out.Out == "" || strings.ReplaceAll(out.Out, "task w1\n", "") != "" {
 			t.Errorf("want the events of its own tasks only: %+v", out)
+		}
+		c.Leader().Muster(ctx, "node", "update", "--label-rm", "muster.access", "w1")
+		if _, err := command.Services(ctx, services(conn)); !errdefs.IsPermissionDenied(err) {
+			t.Errorf("on a connection that outlasts the grant: %v", err)
 		}
 	})
 }

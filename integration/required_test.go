@@ -56,6 +56,7 @@ var optional = map[string]string{
 	"ExamineRequest.container_id":           "no last lines",
 	"ExplainServiceRequest.node":            "every node",
 	"FindImageRequest.registry_auth":        "no login",
+	"ResolveImageRequest.registry_auth":     "no login",
 	"FindImageUsersRequest.digest":          "the content stays under another name",
 	"InitClusterRequest.spec":               "the defaults",
 	"InitClusterRequest.default_addr_pools": "10.128.0.0/9, and a prefix of IPv6 that is the cluster's own",

@@ -23,6 +23,9 @@ RUNTIME := bin/containerd bin/containerd-shim-runc-v2 bin/runc bin/muster-init
 # The packages whose tests run real nodes. They run last and one after the other.
 REAL := ^$(MODULE)/integration/\(pack\|nodes\|demo\)\b
 
+# Compiler, linker, linters and race detector spend much of their time collecting garbage. Real nodes keep the default.
+bin/muster $(RUNTIME) proto-check lint race bulk: export GOGC ?= 400
+
 .PHONY: help
 help: ## List the targets.
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -104,8 +107,8 @@ fmt: $(TOOLS)/golangci-lint ## Format the Go code.
 # go vet is one of the linters; the test targets do not run it again.
 .PHONY: lint
 lint: $(TOOLS)/golangci-lint $(TOOLS)/deadcode ## Check the Go code: vet, linters, format, dead code.
-	GOGC=400 $(TOOLS)/golangci-lint run --allow-parallel-runners ./...
-	@dead=$$(GOGC=400 $(TOOLS)/deadcode -test ./...); [ -z "$$dead" ] || { echo "$$dead"; echo "lint: nothing uses these" >&2; exit 1; }
+	$(TOOLS)/golangci-lint run --allow-parallel-runners ./...
+	@dead=$$($(TOOLS)/deadcode -test ./...); [ -z "$$dead" ] || { echo "$$dead"; echo "lint: nothing uses these" >&2; exit 1; }
 
 .PHONY: figures
 figures: ## Print how large files, functions, types and packages are, and how much of it is tests.

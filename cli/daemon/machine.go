@@ -3,7 +3,9 @@ package daemon
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/netip"
+	"os"
 	"path/filepath"
 
 	"github.com/muster/muster/cli/daemon/node"
@@ -29,14 +31,15 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		TaskDir: r.cfg.netnsDir(), Applied: applied, Wake: r.wake, Log: r.log.With("part", "ingress"),
 		Encryption: wireguard.Config{Key: r.key, Name: wireguardName(r.cfg), Serve: r.encryption.serve},
 	})
-	names := newNames(r.cfg, named, r.log.With("part", "names"))
+	names, logs := newNames(r.cfg, named, r.log.With("part", "names")), newShipper(r.cfg, r.log)
 	first, err := initProgram(r.cfg)
 	if err != nil {
 		return nil, err
 	}
-	kept := volumes.New(filepath.Join(r.cfg.StateDir, "volumes"))
-	kept.Fetch = r.fetch
-	logs := newShipper(r.cfg, r.log)
+	kept, err := r.volumeStore()
+	if err != nil {
+		return nil, err
+	}
 	cfg := containerd.Config{
 		Client:       r.client,
 		StateDir:     r.cfg.StateDir,
@@ -109,4 +112,16 @@ func (r *runtime) describe(ctx context.Context, given describe.Given) (*clusterp
 func (r *runtime) release(ctx context.Context, x *containerd.Executor, logs *logship.Shipper) error {
 	logs.Drain(ctx)
 	return errors.Join(x.RemoveCgroups(), r.stopIdleChildren(ctx), r.encryption.stop(ctx))
+}
+
+// volumeStore makes its directory before there is a volume, because global services
+// such as Portainer's agent bind it on every node.
+func (r *runtime) volumeStore() (*volumes.Store, error) {
+	dir := filepath.Join(r.cfg.StateDir, "volumes")
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, fmt.Errorf("make directory of volumes: %w", err)
+	}
+	store := volumes.New(dir)
+	store.Fetch = r.fetch
+	return store, nil
 }

@@ -73,6 +73,7 @@ setup: ## Install the system packages that building, running and the demo need.
 .PHONY: setup-tests
 setup-tests: setup ## Install those that only tests and benchmarks need.
 	@tools/setup --tests
+	@tools/setup-clients
 
 .PHONY: clean
 clean: ## Remove everything that was built.

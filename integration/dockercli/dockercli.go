@@ -14,12 +14,12 @@ import (
 )
 
 // timeout bounds one run: docker waits for ever for a service that does not converge.
-const timeout = 2 * time.Minute
+const timeout = 5 * time.Minute
 
 // Client is the environment that a client runs in. It has none of the user's
 // logins, contexts or proxies.
 type Client struct {
-	// Dir is the home and working directory.
+	// Dir is the home and working directory, and where logins are kept.
 	Dir string
 	// Env is the whole environment.
 	Env []string
@@ -33,7 +33,9 @@ func New(t testing.TB, socket string) Client {
 		t.Skip("needs the docker command; no Docker engine has to run")
 	}
 	dir := t.TempDir()
-	return Client{Dir: dir, Env: []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "LC_ALL=C.UTF-8", "DOCKER_HOST=unix://" + socket}}
+	return Client{Dir: dir, Env: []string{
+		"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "DOCKER_CONFIG=" + dir, "LC_ALL=C.UTF-8", "DOCKER_HOST=unix://" + socket,
+	}}
 }
 
 // With returns a copy with more variables, each KEY=VALUE.

@@ -72,7 +72,7 @@ func (f *Fleet) AwaitReady(n int) {
 
 // Task is what "service ps" says of a task.
 type Task struct {
-	ID, Name, Node, DesiredState, CurrentState, Error string
+	ID, Name, Image, Node, DesiredState, CurrentState, Error string
 }
 
 // Running returns the service's tasks that run and should, as a node tells.

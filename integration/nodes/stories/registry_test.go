@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/authn"
 	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/registry"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
@@ -35,7 +36,7 @@ func TestRegistry(t *testing.T) {
 	first, host := c.Nodes[0], c.Clients[0]
 	at := host.Addr.String() + ":5000"
 	serveRegistry(t, host, at)
-	push(t, host, at+"/team/nginx:latest")
+	push(t, host, packed(t, pack.Nginx("nginx:latest")), at+"/team/nginx:latest")
 	hosts(t, certs, at, at, "")
 	hosts(t, certs, "mirrored.example", at, "")
 	logins := t.TempDir()
@@ -102,10 +103,9 @@ func serveRegistry(t *testing.T, host *nodes.Client, addr string) {
 	})
 }
 
-// push gives the registry an nginx image.
-func push(t *testing.T, host *nodes.Client, ref string) {
+func packed(t *testing.T, definition pack.Image) v1.Image {
 	t.Helper()
-	path, err := pack.Debian(t.Context(), pack.DefaultCache(), pack.Nginx("nginx:latest"))
+	path, err := pack.Debian(t.Context(), pack.DefaultCache(), definition)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,6 +113,12 @@ func push(t *testing.T, host *nodes.Client, ref string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return image
+}
+
+// push gives the registry an image under a name.
+func push(t *testing.T, host *nodes.Client, image v1.Image, ref string) {
+	t.Helper()
 	tag, err := name.NewTag(ref, name.Insecure)
 	if err != nil {
 		t.Fatal(err)
@@ -129,6 +135,11 @@ func push(t *testing.T, host *nodes.Client, ref string) {
 func hosts(t *testing.T, dir, of, addr, more string) {
 	t.Helper()
 	text := fmt.Sprintf("[host.\"http://%s\"]\n  capabilities = [\"pull\", \"resolve\"]\n%s", addr, more)
+	writeHosts(t, dir, of, text)
+}
+
+func writeHosts(t *testing.T, dir, of, text string) {
+	t.Helper()
 	if err := os.MkdirAll(filepath.Join(dir, of), 0o755); err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,195 @@
+package stories
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/checkout"
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/proto/id"
+)
+
+// clientsStory is a cluster with the service web, which tools watch.
+type clientsStory struct {
+	dockerRack
+	fleet *fleet.Fleet
+}
+
+// A view is the replicas of web that a tool sees, each as "HOSTNAME VERSION". An
+// error may pass, as when a task has just stopped; what must never happen fails the test.
+type view func(t *testing.T) ([]string, error)
+
+// TestDockerClients: tools that are set up as docs/clients.md says follow a rolling
+// update, and the SDKs for Go and Python manage services.
+func TestDockerClients(t *testing.T) {
+	t.Parallel()
+	s := clientsStory{dockerRack: newDockerRack(t)}
+	s.fleet = fleet.Make(s.Rack, t, 1)
+	login(t, s.client.Dir, s.registry)
+	runScript(t, s.client, `
+		docker network create -d overlay proxy
+		docker service create -q --name web --with-registry-auth --replicas 2 --network proxy --update-monitor 100ms \
+			--label prometheus=true --label traefik.enable=true --label 'traefik.http.routers.web.rule=PathPrefix("/")' \
+			--label traefik.http.services.web.loadbalancer.server.port=80 $REGISTRY/app:1`)
+	for _, n := range s.Nodes { // one path for the directories of all nodes, see deploy
+		if err := os.Symlink(n.Dir, filepath.Join(s.client.Dir, n.Name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.deploy(t, "portainer", "")
+	views := map[string]view{"Traefik's requests": s.replayTraefik, "Portainer's requests": s.replayPortainer, "visualizer's requests": s.replayVisualizer}
+	for name, sees := range map[string]view{"traefik": s.askTraefik, "prometheus": s.askPrometheus} {
+		t.Run("deploy "+name, func(t *testing.T) {
+			s.deploy(t, name, installed(t, name))
+			views[name] = sees
+		})
+	}
+	s.fleet.AwaitRunning("portainer_agent", 2)
+
+	t.Run("Python", func(t *testing.T) {
+		needsPython(t, "docker")
+		s.client.Run(t, python, dockerTestdata("sdk.py"))
+	})
+	t.Run("Go", s.goClient)
+	t.Run("Portainer's agents find themselves and each other", s.replayAgents)
+	t.Run("before the update", func(t *testing.T) { s.awaitViews(t, views, "1", "1") })
+	t.Run("halfway", func(t *testing.T) {
+		s.client.Must(t, "service", "update", "-d", "--update-delay", "1h", "--with-registry-auth", "--image", s.registry+"/app:2", "web")
+		s.awaitViews(t, views, "1", "2")
+	})
+	t.Run("after it, and a restart of the daemon whose socket they have mounted", func(t *testing.T) {
+		s.Nodes[0].Stop()
+		s.Nodes[0].Start()
+		s.fleet.AwaitReady(2)
+		s.client.Must(t, "service", "update", "-d", "--update-delay", "0s", "web")
+		s.awaitViews(t, views, "2", "2")
+	})
+	t.Run("shepherd follows a tag", s.replayShepherd)
+}
+
+// installed finds a program where tools/setup-clients puts it, or else in PATH.
+func installed(t *testing.T, program string) string {
+	t.Helper()
+	for _, name := range []string{filepath.Join(checkout.Dir(), ".cache", program, "bin", program), program} {
+		if path, err := exec.LookPath(name); err == nil {
+			return path
+		}
+	}
+	t.Skipf("needs %s: run make setup-tests", program)
+	return ""
+}
+
+// deploy deploys a recipe. Tests cannot pull its images, so the machine's program of
+// the same name runs in their place, with the machine's libraries. Without a
+// program, the services only sleep.
+func (s clientsStory) deploy(t *testing.T, name, program string) {
+	t.Helper()
+	standIn := "image: " + s.registry + "/app:1\n    entrypoint: [sh, -c, sleep 1d]"
+	volumes := "    volumes:\n"
+	if program != "" {
+		standIn = "image: " + s.registry + "/app:1\n    entrypoint: [/program]"
+		volumes += "      - /usr:/usr:ro\n      - " + program + ":/program:ro\n"
+	}
+	own := filepath.Join(s.client.Dir, "{{.Node.Hostname}}")
+	here := strings.NewReplacer("15s", "500ms", "/run/muster", own+"/run", "/var/lib/muster", own+"/state", "    volumes:\n", volumes)
+	for _, file := range []string{name + ".yml", "discovery.yml"} {
+		text := regexp.MustCompile(`image: .*`).ReplaceAllLiteralString(here.Replace(document(t, "clients/"+file)), standIn)
+		if err := os.WriteFile(filepath.Join(s.client.Dir, file), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.client.Must(t, "stack", "deploy", "--with-registry-auth", "-c", name+".yml", name)
+}
+
+// awaitViews waits until the replicas have these versions and every tool sees just
+// them. The tools are asked all the while, so they also meet the states in between.
+func (s clientsStory) awaitViews(t *testing.T, views map[string]view, versions ...string) {
+	t.Helper()
+	pending := maps.Clone(views)
+	nodes.Eventually(t, fmt.Sprint("all to see the versions ", versions), fleet.Converge, func() error {
+		want, have := s.replicas()
+		var wrong error
+		for name, sees := range pending {
+			got, err := sees(t)
+			slices.Sort(got)
+			if err == nil && slices.Equal(got, want) && slices.Equal(have, versions) {
+				delete(pending, name)
+				continue
+			}
+			wrong = errors.Join(wrong, fmt.Errorf("%s: sees %q while %q run", name, got, want), err)
+		}
+		if wrong != nil {
+			time.Sleep(200 * time.Millisecond) // a round is many requests
+		}
+		return wrong
+	})
+}
+
+// replicas is the view of muster's own client, and the versions in it; both sorted.
+func (s clientsStory) replicas() (seen, versions []string) {
+	for _, task := range s.fleet.Running(s.Nodes[0], "web") {
+		seen, versions = append(seen, id.Short(task.ID)+" "+appVersion(task.Image)), append(versions, appVersion(task.Image))
+	}
+	slices.Sort(seen)
+	slices.Sort(versions)
+	return seen, versions
+}
+
+// appVersion is the tag of a reference to the image app.
+func appVersion(ref string) string {
+	_, tag, _ := strings.Cut(ref, "/app:")
+	tag, _, _ = strings.Cut(tag, "@")
+	return tag
+}
+
+// askTraefik sends enough requests for its round robin to reach every server it knows.
+func (s clientsStory) askTraefik(*testing.T) (seen []string, _ error) {
+	for range 6 {
+		answer, err := s.Clients[0].Get("http://" + s.Nodes[1].Addr.String())
+		if err != nil {
+			return seen, err
+		}
+		if !slices.Contains(seen, answer) {
+			seen = append(seen, answer)
+		}
+	}
+	return seen, nil
+}
+
+// askPrometheus returns what it scraped by the role tasks, provided that the roles
+// services and nodes have found their targets too.
+func (s clientsStory) askPrometheus(*testing.T) (seen []string, _ error) {
+	query := fmt.Sprintf(`app_version{job="tasks",service="web",node=~"node[12]"}
+		and on() app_version{job="services",service="web"}
+		and on() up{job="nodes",node="node1",role="manager",instance="%s:9100"}
+		and on() up{job="nodes",node="node2",role="worker",instance="%s:9100"}`, s.Nodes[0].Addr, s.Nodes[1].Addr)
+	body, err := s.Clients[0].Get(fmt.Sprintf("http://%s:9090/api/v1/query?query=%s", s.Nodes[0].Addr, url.QueryEscape(query)))
+	if err != nil {
+		return nil, err
+	}
+	var answer struct {
+		Data struct {
+			Result []struct {
+				Metric struct{ Task string }
+				Value  [2]any
+			}
+		}
+	}
+	err = json.Unmarshal([]byte(body), &answer)
+	for _, r := range answer.Data.Result {
+		seen = append(seen, fmt.Sprint(id.Short(r.Metric.Task), " ", r.Value[1]))
+	}
+	return seen, err
+}

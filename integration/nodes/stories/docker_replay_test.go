@@ -1,0 +1,199 @@
+package stories
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/proto/id"
+)
+
+// The functions of this file stand in for tools that tests cannot install. Each makes
+// the requests of the source file that it names, and checks what is read there.
+
+const serviceNameLabel = "com.docker.swarm.service.name"
+
+// replayTraefik follows pkg/provider/docker/pswarm.go of traefik/traefik, and calls
+// the addresses that it finds.
+func (s clientsStory) replayTraefik(t *testing.T) (seen []string, _ error) {
+	t.Helper()
+	ctx, api := t.Context(), mobyClient(t, dockerSocket(s.Nodes[0]))
+	services := try(api.ServiceList(ctx, client.ServiceListOptions{})).must(t).Items
+	try(api.ServerVersion(ctx, client.ServerVersionOptions{})).must(t)
+	networks := try(api.NetworkList(ctx, client.NetworkListOptions{Filters: client.Filters{}.Add("scope", "swarm")})).must(t).Items
+	proxy := theOne(t, networks, func(n network.Summary) bool { return n.Name == "proxy" })
+	web := theOne(t, services, func(s swarm.Service) bool { return s.Spec.Labels["traefik.enable"] == "true" })
+	virtual := theOne(t, web.Endpoint.VirtualIPs, func(v swarm.EndpointVirtualIP) bool { return v.NetworkID == proxy.ID })
+	if e := web.Spec.EndpointSpec; e == nil || e.Mode != swarm.ResolutionModeVIP {
+		t.Fatalf("with the endpoint %+v Traefik ignores the virtual address", e)
+	}
+	filters := client.Filters{}.Add("service", web.ID).Add("desired-state", "running")
+	for _, task := range try(api.TaskList(ctx, client.TaskListOptions{Filters: filters})).must(t).Items {
+		if task.Status.State != swarm.TaskStateRunning {
+			continue
+		}
+		// Unless it is told a network, Traefik takes any of a task's.
+		if len(task.NetworksAttachments) != 1 || task.NetworksAttachments[0].Network.ID != proxy.ID || task.Slot == 0 {
+			t.Fatalf("slot %d is in %+v, want proxy alone", task.Slot, task.NetworksAttachments)
+		}
+		addr := try(api.NodeInspect(ctx, task.NodeID, client.NodeInspectOptions{})).must(t).Node.Status.Addr
+		inside := nodes.NamespaceOfTask(theOne(t, s.Nodes, func(n *nodes.Node) bool { return n.Addr.String() == addr }), task.ID)
+		if _, err := inside.Get("http://" + virtual.Addr.Addr().String()); err != nil {
+			return seen, err
+		}
+		answer, err := inside.Get("http://" + task.NetworksAttachments[0].Addresses[0].Addr().String())
+		if err != nil {
+			return seen, err
+		}
+		seen = append(seen, answer)
+	}
+	return seen, nil
+}
+
+// agentOn returns the id of the task of Portainer's agent on the node, and a client of
+// the socket that is mounted into it.
+func (s clientsStory) agentOn(t *testing.T, n *nodes.Node) (string, *client.Client) {
+	t.Helper()
+	filters := client.Filters{}.Add("service", "portainer_agent").Add("node", n.Name)
+	tasks := try(mobyClient(t, dockerSocket(s.Nodes[0])).TaskList(t.Context(), client.TaskListOptions{Filters: filters})).must(t).Items
+	task := theOne(t, tasks, func(task swarm.Task) bool { return task.Status.State == swarm.TaskStateRunning })
+	return task.ID, mobyClient(t, fmt.Sprintf("/proc/%d/root/var/run/docker.sock", task.Status.ContainerStatus.PID))
+}
+
+// replayAgents follows docker/docker.go of portainer/agent, on each node.
+func (s clientsStory) replayAgents(t *testing.T) {
+	ctx := t.Context()
+	for i, n := range s.Nodes {
+		task, api := s.agentOn(t, n)
+		info := try(api.Info(ctx, client.InfoOptions{})).must(t).Info
+		if info.Name != n.Name || info.Swarm.NodeID == "" || info.Swarm.ControlAvailable != (i == 0) {
+			t.Fatalf("%s calls itself %s, %+v", n.Name, info.Name, info.Swarm)
+		}
+		if i == 0 && !try(api.NodeInspect(ctx, info.Swarm.NodeID, client.NodeInspectOptions{})).must(t).Node.ManagerStatus.Leader {
+			t.Error("the only manager does not lead")
+		}
+		hostname := strings.TrimSpace(runScript(t, s.client, "muster exec "+task+" hostname"))
+		self := try(api.ContainerInspect(ctx, hostname, client.ContainerInspectOptions{})).must(t).Container
+		var advertised []string
+		for _, endpoint := range self.NetworkSettings.Networks {
+			if in := try(api.NetworkInspect(ctx, endpoint.NetworkID, client.NetworkInspectOptions{})).must(t).Network; !in.Ingress && in.Scope == "swarm" {
+				advertised = append(advertised, endpoint.IPAddress.String())
+			}
+		}
+		if len(advertised) != 1 {
+			t.Fatalf("the agent on %s would advertise one of %v", n.Name, advertised)
+		}
+		for _, name := range []string{self.Config.Labels[serviceNameLabel], "agent"} {
+			runScript(t, s.client, fmt.Sprintf("eventually prints '*Address: %s,*' muster exec portainer_portainer.1 nslookup -type=a tasks.%s.", advertised[0], name))
+		}
+	}
+}
+
+// replayPortainer follows pkg/snapshot/docker.go of portainer/portainer. The agents
+// pass its requests to a manager, or to every node and merge the answers.
+func (s clientsStory) replayPortainer(t *testing.T) (seen []string, _ error) {
+	t.Helper()
+	ctx := t.Context()
+	_, manager := s.agentOn(t, s.Nodes[0])
+	info := try(manager.Info(ctx, client.InfoOptions{})).must(t).Info
+	theOne(t, try(manager.ServiceList(ctx, client.ServiceListOptions{})).must(t).Items, func(s swarm.Service) bool {
+		return s.Spec.Labels["com.docker.stack.namespace"] == "portainer" && s.Spec.Mode.Global != nil
+	})
+	self := theOne(t, try(manager.NodeList(ctx, client.NodeListOptions{})).must(t).Items, func(n swarm.Node) bool { return n.ID == info.Swarm.NodeID })
+	version := try(manager.ServerVersion(ctx, client.ServerVersionOptions{})).must(t).Version
+	if has := self.Description.Resources; info.NCPU == 0 || has.NanoCPUs != int64(info.NCPU)*1e9 || has.MemoryBytes != info.MemTotal || version != info.ServerVersion {
+		t.Fatalf("the node has %+v and version %s, but its info is %+v", has, version, info)
+	}
+	for _, n := range s.Nodes {
+		_, api := s.agentOn(t, n)
+		try(api.VolumeList(ctx, client.VolumeListOptions{})).must(t)
+		theOne(t, try(api.NetworkList(ctx, client.NetworkListOptions{})).must(t).Items, func(n network.Summary) bool { return n.Name == "portainer_default" })
+		if len(try(api.ImageList(ctx, client.ImageListOptions{})).must(t).Items) == 0 {
+			t.Fatalf("%s lists no image", n.Name)
+		}
+		for _, c := range try(api.ContainerList(ctx, client.ContainerListOptions{All: true})).must(t).Items {
+			if c.State != container.StateRunning || c.Labels[serviceNameLabel] != "web" {
+				continue
+			}
+			details, err := api.ContainerInspect(ctx, c.ID, client.ContainerInspectOptions{})
+			if errdefs.IsNotFound(err) && strings.Contains(err.Error(), "No such container") {
+				continue
+			}
+			config := try(details, err).must(t).Container.Config
+			seen = append(seen, config.Hostname+" "+appVersion(config.Image))
+		}
+	}
+	return seen, nil
+}
+
+// replayVisualizer follows src/data-provider.js of dockersamples/docker-swarm-visualizer.
+func (s clientsStory) replayVisualizer(t *testing.T) (seen []string, _ error) {
+	t.Helper()
+	machines := listUnversioned[swarm.Node](t, s.Nodes[0], "/nodes")
+	services := listUnversioned[swarm.Service](t, s.Nodes[0], "/services")
+	for _, task := range listUnversioned[swarm.Task](t, s.Nodes[0], "/tasks") {
+		if task.DesiredState != swarm.TaskStateRunning {
+			continue
+		}
+		service := theOne(t, services, func(s swarm.Service) bool { return s.ID == task.ServiceID })
+		if service.Spec.Name != "web" {
+			continue
+		}
+		if task.Status.State != swarm.TaskStateRunning {
+			return seen, fmt.Errorf("task %s is %s", task.ID, task.Status.State)
+		}
+		on := theOne(t, machines, func(n swarm.Node) bool { return n.ID == task.NodeID })
+		d := on.Description
+		shown := []string{d.Hostname, d.Platform.OS, d.Platform.Architecture, string(on.Spec.Role), string(on.Status.State), task.Status.ContainerStatus.ContainerID}
+		if slices.Contains(shown, "") || d.Resources.MemoryBytes == 0 || task.UpdatedAt.Before(service.CreatedAt) {
+			t.Fatalf("something is missing in %+v on %+v", task, on)
+		}
+		seen = append(seen, id.Short(task.ID)+" "+appVersion(task.Spec.ContainerSpec.Image))
+	}
+	return seen, nil
+}
+
+func listUnversioned[T any](t *testing.T, n *nodes.Node, path string) (list []T) {
+	t.Helper()
+	resp, err := (&http.Client{Transport: socketTransport(dockerSocket(n))}).Get("http://docker" + path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if err := json.NewDecoder(resp.Body).Decode(&list); err != nil {
+		t.Fatalf("GET %s: %s: %v", path, resp.Status, err)
+	}
+	return list
+}
+
+// replayShepherd follows the script of containrrr/shepherd, which updates each service
+// to its own tag and compares the image with the previous one.
+func (s clientsStory) replayShepherd(t *testing.T) {
+	const round = `
+		expr "$(docker version -f '{{.Server.Version}}')" '>' 17.05 >&2
+		image() { docker service inspect $name -f "{{.$1.TaskTemplate.ContainerSpec.Image}}"; }
+		name=$(docker service ls --quiet --filter label=shepherd --format '{{.Name}}')
+		docker service update $name --detach=false --with-registry-auth --image=$(image Spec | cut -d@ -f1) >&2
+		previous=$(image PreviousSpec)
+		if [ $previous = $(image Spec) ]; then printf 'still '; else printf 'updated to '; fi
+		muster exec sheep.1 sh -c 'printf $VERSION'`
+	latest := s.registry + "/app:latest"
+	push(t, s.Clients[0], appImage(t, "1"), latest)
+	s.client.Must(t, "service", "create", "-q", "--name", "sheep", "--label", "shepherd", "--update-monitor", "100ms", "--with-registry-auth", latest)
+	for _, step := range []struct{ pushed, want string }{{"1", "still 1"}, {"2", "updated to 2"}, {"2", "still 2"}} {
+		push(t, s.Clients[0], appImage(t, step.pushed), latest)
+		if got := runScript(t, s.client, round); got != step.want {
+			t.Fatalf("shepherd says %q, want %q", got, step.want)
+		}
+	}
+}

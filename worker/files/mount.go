@@ -17,7 +17,8 @@ func (s *Store) mount() error {
 	if there, err := s.mounted(); there || err != nil {
 		return err
 	}
-	const flags = unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC
+	// Not noexec: the mount of a script in a user namespace would inherit it.
+	const flags = unix.MS_NOSUID | unix.MS_NODEV
 	err := unix.Mount("tmpfs", s.dir, "tmpfs", flags, "mode=0700,noswap")
 	if errors.Is(err, unix.EINVAL) { // before Linux 6.4
 		err = unix.Mount("tmpfs", s.dir, "tmpfs", flags, "mode=0700")

@@ -93,7 +93,7 @@ func TestStack(t *testing.T) {
 	manager, dir := c.Nodes[0], t.TempDir()
 	write := func(name, content string) string {
 		path := filepath.Join(dir, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(content), 0o700)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(content), 0o644)); err != nil {
 			t.Fatal(err)
 		}
 		return path
@@ -126,7 +126,9 @@ func TestStack(t *testing.T) {
 	serves("first")
 	backends := c.PIDs("httpd")
 
-	write("probe.sh", probeScript)
+	if err := os.Chmod(write("probe.sh", probeScript), 0o755); err != nil {
+		t.Fatal(err)
+	}
 	manager.MustMuster("stack", "deploy", "--timeout", "2m", "-c", write("confined.yml", confined), "confined")
 
 	write("nginx_config/default.conf", fmt.Sprintf(proxyConf, "second"))

@@ -1,6 +1,7 @@
 package stories
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -26,9 +27,13 @@ func TestAnsible(t *testing.T) {
 	t.Parallel()
 	needs.Programs(t, "ansible-playbook")
 	needsPython(t, "docker, jsondiff")
+	collections := filepath.Join(checkout.Dir(), ".cache/ansible")
+	if _, err := os.Stat(collections); err != nil {
+		t.Skip("needs Ansible's collection community.docker: run make setup-tests")
+	}
 	rack := newDockerRack(t)
 	rack.Start()
-	ansible := rack.client.With("ANSIBLE_COLLECTIONS_PATH=" + filepath.Join(checkout.Dir(), ".cache/ansible"))
+	ansible := rack.client.With("ANSIBLE_COLLECTIONS_PATH="+collections, "ANSIBLE_COLLECTIONS_SCAN_SYS_PATH=false")
 	login(t, ansible.Dir, rack.registry)
 	play := func(tags, recap string) {
 		out := ansible.Run(t, "ansible-playbook", "--diff", "--tags", tags, "--inventory", dockerTestdata("inventory.yml"),

@@ -108,6 +108,10 @@ func valueText(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
 		return ""
 	case protoreflect.Message:
 		return messageText(value)
+	case uint32:
+		if f.Name() == "mode" { // permission bits
+			return fmt.Sprintf("%#o", value)
+		}
 	case protoreflect.EnumNumber:
 		if known := f.Enum().Values().ByNumber(value); known != nil {
 			prefix := strings.TrimSuffix(string(f.Enum().Values().Get(0).Name()), "UNSPECIFIED")

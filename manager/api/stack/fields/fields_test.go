@@ -34,6 +34,7 @@ func TestDiff(t *testing.T) {
 		{container(`env:["A=1","A=2"]`), container(`env:"A=2"`), `task.env: [A=1 A=2] -> [A=2]`},
 		{container(`registry_auth:"a"`), container(`registry_auth:"b"`), `task.registry_auth: (hidden) -> (hidden)`},
 		{``, `task{log{credentials{key:"k" value:"v"}}}`, `task.log.credentials:  -> (hidden)`},
+		{container(`files{target:"/a" mode:0444}`), container(`files{target:"/a" mode:0400}`), `task.files./a.mode: 0444 -> 0400`},
 		{container(`mounts{target:"/a" tmpfs{}}`), container(`mounts{target:"/a" pod{}}`), `task.mounts./a.tmpfs: {} -> ; task.mounts./a.pod:  -> {}`},
 	} {
 		var lines []string

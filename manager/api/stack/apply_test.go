@@ -197,6 +197,17 @@ func TestAutomaticRollbackIsNoDrift(t *testing.T) {
 	f.refuse(errdefs.IsFailedPrecondition, "stack shop was changed by hand: service db (task.image)")
 }
 
+func TestKeptDriftOutlastsAnAutomaticRollback(t *testing.T) {
+	f := deployed(t)
+	f.store.Commit(f.edit("web", func(s *serviceSpec) { spec.SetReplicas(s, 5) }))
+	mainOf(f.web).Image = "bad"
+	f.apply("change web [task.image] drift:replicas", keep)
+	f.fail("web")
+	mainOf(f.web).Image = "v2"
+	f.refuse(errdefs.IsFailedPrecondition, "stack shop was changed by hand: service web (replicas)")
+	f.apply("change web [task.image] drift:replicas", keep)
+}
+
 func TestVolumes(t *testing.T) {
 	f := deployed(t)
 	v, _ := f.store.State().Volume("data")

@@ -102,16 +102,20 @@ func reconcileService(p *planner, o *controlpb.PlannedObject, svc *clusterpb.Ser
 }
 
 // serviceIn returns what a service would be if nobody had changed it by hand since the
-// revision: what was declared, or what the cluster rolled back to.
+// revision: what was declared, except for the fields that the cluster rolled back.
 func serviceIn(r *clusterpb.StackRevision, svc *clusterpb.Service) *clusterpb.DeclaredService {
 	declared := find(r.GetObjects().GetServices(), serviceKey, serviceKey(svc.GetSpec()))
 	if declared == nil {
 		return &clusterpb.DeclaredService{Spec: svc.GetSpec()}
 	}
 	fallback := r.GetRollouts()[svc.GetSpec().GetName()].GetFallback()
+	failed := declared.GetSpec() // unless the history has it, with the changes by hand that were kept
 	for _, record := range append(slices.Clip(svc.GetHistory()), rollout.Present(svc)) {
-		if record.GetNumber() == fallback {
-			return &clusterpb.DeclaredService{Spec: record.GetSpec(), Autoscale: declared.GetAutoscale()}
+		switch record.GetNumber() {
+		case fallback - 1:
+			failed = record.GetSpec()
+		case fallback:
+			return &clusterpb.DeclaredService{Spec: fields.Merge(failed, record.GetSpec(), declared.GetSpec()), Autoscale: declared.GetAutoscale()}
 		}
 	}
 	return declared

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -134,9 +135,10 @@ func brief(h *clusterpb.HealthStatus) *clusterpb.HealthStatus {
 	return &clusterpb.HealthStatus{State: h.GetState(), FailingStreak: h.GetFailingStreak(), Log: []*clusterpb.HealthResult{last}}
 }
 
+// lastOutput returns what the last check printed, on one line: it ends up in tables.
 func lastOutput(h *clusterpb.HealthStatus) string {
 	if n := len(h.GetLog()); n > 0 {
-		return h.GetLog()[n-1].GetOutput()
+		return strings.Join(strings.Fields(h.GetLog()[n-1].GetOutput()), " ")
 	}
 	return ""
 }

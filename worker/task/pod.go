@@ -3,7 +3,6 @@ package task
 import (
 	"cmp"
 	"errors"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -49,7 +48,7 @@ func obstacle(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (message string, f
 	for i, c := range t.GetContainers() {
 		if own := pod.StatusAt(s, i); !pod.Ready(c, own) {
 			message = "not ready"
-			if output := strings.TrimSpace(lastOutput(own.GetReadiness())); output != "" {
+			if output := lastOutput(own.GetReadiness()); output != "" {
 				message += ": " + output
 			}
 			return blame(t, i, errors.New(message)).Error(), true

@@ -66,10 +66,14 @@ func (n *node) check(v model.Value) {
 	}
 }
 
-// hint names the keys that could be meant: of many, those that begin alike.
+// hint names the keys that could be meant: the same key one level further in, or else those
+// of this level; of many, those that begin alike.
 func (n *node) hint(unknown string) string {
 	const few, alike = 12, 2
 	known := slices.Sorted(maps.Keys(n.children))
+	if parents := slices.DeleteFunc(slices.Clone(known), func(key string) bool { return n.children[key].children[unknown] == nil }); len(parents) > 0 {
+		return "did you mean to put it under " + strings.Join(parents, " or ") + "?"
+	}
 	if len(known) > few {
 		known = slices.DeleteFunc(known, func(key string) bool { return len(unknown) < alike || !strings.HasPrefix(key, unknown[:alike]) })
 	}

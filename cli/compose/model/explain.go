@@ -44,7 +44,16 @@ func (m *Model) explain(err error) {
 			}
 		}
 	})
+	f.text = reword(f.text)
 	m.fallback = []finding{f}
+}
+
+// reword puts compose-go's messages for common mistakes in the terms of YAML instead of Go's.
+func reword(message string) string {
+	return strings.NewReplacer(
+		"must be a array", "must be a list",
+		"]: unexpected type map[string]interface {}", `]: must be a string: in a list write NAME=VALUE, not "NAME: VALUE"`,
+	).Replace(message)
 }
 
 // EnvFileError reports an error in parsing an env file without its text, which quotes

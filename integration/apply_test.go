@@ -63,7 +63,7 @@ func TestStackSurvivesLosingTheLeader(t *testing.T) {
 			first := make(chan error)
 			go func() { first <- write(ctx, controlpb.NewStackServiceClient(c.On(leader))) }()
 			cluster.CrashWhen(leader, func(s *state.State) bool { return record(s).GetVersion() != before })
-			<-first // whether the answer got out or not, the client may send the request again
+			t.Logf("the first attempt returned %v", <-first) // whether the answer got out or not, the client may send the request again
 			if err := write(ctx, stacks); err != nil {
 				t.Fatal(err)
 			}

@@ -46,7 +46,7 @@ const layers = `
 	NOTHING < internal/chunk < worker/*, manager/api/*, cli/command;
 	NOTHING < internal/boltfile < raftstore, worker/*;
 	NOTHING < internal/histogram < raftstore, ingress/dns;
-	NOTHING < internal/quota < cli/dashboard, dispatcher/listen, ingress/gossip, manager/secretdriver;
+	NOTHING < internal/quota < cli/dashboard, dispatcher/listen, ingress/gossip, manager/*;
 	NOTHING < internal/repeat < raftstore, dispatcher/listen, cli/daemon/metrics;
 	NOTHING < internal/sharded < dispatcher/*, ingress;
 	NOTHING < internal/text < proto/schedule, proto/template < proto/spec;

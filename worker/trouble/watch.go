@@ -15,6 +15,8 @@ const (
 	Period = 5 * time.Second
 	// Timeout bounds one look.
 	Timeout = 3 * time.Second
+	// grace lets a look that has timed out return its own error, which says more.
+	grace = 500 * time.Millisecond
 	// patience is how many looks in a row must find trouble before it is told:
 	// what has passed by the next look was none.
 	patience = 2
@@ -117,7 +119,7 @@ func (w *Watch) run(ctx context.Context, i int) {
 			hanging = make(chan error, 1)
 			go look(ctx, c, hanging)
 		}
-		timeout := time.NewTimer(Timeout)
+		timeout := time.NewTimer(Timeout + grace)
 		select {
 		case err := <-hanging:
 			hanging = nil

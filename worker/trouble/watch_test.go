@@ -114,7 +114,7 @@ func TestOneSlowLookIsNoTrouble(t *testing.T) {
 		var asked atomic.Int32
 		w := New(slog.New(slog.DiscardHandler), Check{Name: "containerd", Look: func(ctx context.Context) error {
 			if asked.Add(1) == 1 {
-				time.Sleep(Timeout + time.Millisecond)
+				time.Sleep(Timeout + 2*grace)
 			}
 			return ctx.Err()
 		}})

@@ -160,11 +160,15 @@ func TestRemove(t *testing.T) {
 		f.sweep(everything)
 	})
 	t.Run("spares a volume that has become external", func(t *testing.T) {
-		f := deployed(t)
-		f.set.Volumes, mainOf(f.web).Mounts[0].GetVolume().Volume.Labels = nil, nil
-		f.apply("orphan data, change web [task.mounts./data.volume.volume.labels." + stack.Label + "]")
-		equal(t, "removal", remove(f, true), "5 1 <nil>")
-		f.sweep("volume")
+		for _, volumes := range []bool{false, true} {
+			f := deployed(t)
+			f.set.Volumes, mainOf(f.web).Mounts[0].GetVolume().Volume.Labels = nil, nil
+			f.apply("orphan data, change web [task.mounts./data.volume.volume.labels." + stack.Label + "]")
+			equal(t, "removal", remove(f, volumes), "5 1 <nil>")
+			f.sweep("volume")
+			equal(t, "again", remove(f, true), `0 0 no stack "shop": not found`)
+			f.sweep("volume")
+		}
 	})
 	t.Run("spares a later volume of the same name", func(t *testing.T) {
 		f := running(t)

@@ -2,9 +2,11 @@ package plan
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/muster/muster/manager/api/service"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/raftstore/state"
@@ -33,13 +35,12 @@ func Remove(st *state.State, name string, volumes bool) (change *raftpb.ChangeSt
 	for _, svc := range members.services {
 		warnings = append(warnings, service.StrandedDependents(rest, svc.GetSpec().GetName())...)
 	}
-	if volumes {
-		users, mounted := rest.VolumeUsers(), members.mounted()
-		for _, v := range members.volumes {
-			if as := mounted[v.GetId()]; as != nil && stack.Of(as) != name {
-				warnings = append(warnings, fmt.Sprintf("volume %s stays because it is mounted as external, without the stack's label", v.GetId()))
-				continue
-			}
+	users, mounted := rest.VolumeUsers(), members.mounted()
+	for _, v := range members.volumes {
+		if as := mounted[v.GetId()]; as != nil && stack.Of(as) != name {
+			change.Volumes = append(change.Volumes, disown(v))
+			warnings = append(warnings, fmt.Sprintf("volume %s is mounted as external: it stays, and no longer belongs to the stack", v.GetId()))
+		} else if volumes {
 			retire(volumeKey(v.GetSpec()), v, firstExisting(rest, users[v.GetId()]))
 		}
 	}
@@ -50,6 +51,14 @@ func Remove(st *state.State, name string, volumes bool) (change *raftpb.ChangeSt
 		retire(networkKey(n.GetSpec()), n, firstUser(rest.ServicesIn(n.GetSpec().GetName())))
 	}
 	return change, warnings, nil
+}
+
+// disown takes the stack's label off a volume. Only the services say that it is external, so
+// once they are gone another removal would take it for the stack's own.
+func disown(v *clusterpb.Volume) *raftpb.UpdateVolume {
+	labels := maps.Clone(v.GetSpec().GetLabels())
+	delete(labels, stack.Label)
+	return &raftpb.UpdateVolume{Name: v.GetId(), Version: v.GetVersion(), Labels: labels, Availability: v.GetPolicy().GetAvailability()}
 }
 
 // firstExisting names the first of the services that has not been removed; empty if there is none.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -171,11 +172,15 @@ func DeleteFile(id string) *raftpb.Change {
 
 // putFile creates the file at version 0, or replaces spec and content at the
 // version named. The same content again is no new revision, but brings services
-// to it that have an earlier one.
+// to it that have an earlier one, unless the write is one of other labels.
 func (tx *tx) putFile(p *raftpb.PutFile) error {
+	old, _ := tx.files.get(p.GetId())
 	f, err := storeFile(tx, p)
 	if err != nil {
 		return err
+	}
+	if file.Present(f).GetNumber() == file.Present(old).GetNumber() && !maps.Equal(f.GetSpec().GetLabels(), old.GetSpec().GetLabels()) {
+		return nil
 	}
 	if err := spreadFiles(tx, []*clusterpb.File{f}, p.GetNoRoll()); err != nil {
 		return err

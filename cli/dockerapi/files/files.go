@@ -3,6 +3,7 @@ package files
 
 import (
 	"context"
+	"maps"
 	"net/http"
 
 	"github.com/containerd/errdefs"
@@ -128,6 +129,10 @@ func (a api) update(ctx context.Context, c *rest.Call) error {
 	}
 	if request.Version, err = c.ObjectVersion(); err != nil {
 		return err
+	}
+	// Without data or other labels there is nothing to write, and no service is to be updated.
+	if was := old.GetFile().GetFile(); len(spec.Data) == 0 && request.GetVersion() == was.GetVersion() && maps.Equal(spec.Labels, was.GetSpec().GetLabels()) {
+		return c.Status(http.StatusOK)
 	}
 	if _, err := a.files.UpdateFile(ctx, request); err != nil {
 		return err

@@ -50,6 +50,11 @@ func ShowService(s *clusterpb.Service, networks Networks, defaults bool) swarm.S
 	if u := s.GetUpdate(); !rollout.IsOver(u.GetState()) || u.GetVersion() >= s.GetVersion() {
 		out.UpdateStatus = ours.UpdateStatus
 	}
+	// A pause outlasts a scale. Were it hidden, the CLI would wait forever for every task
+	// to be up to date. So it fails with this message, which must not blame the scale.
+	if u := s.GetUpdate(); rollout.IsPaused(u.GetState()) && u.GetVersion() < s.GetVersion() {
+		out.UpdateStatus.Message = "the last change was applied, but an earlier rollout is still paused: " + u.GetMessage()
+	}
 	return out
 }
 

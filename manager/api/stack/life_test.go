@@ -108,6 +108,14 @@ func TestTakeover(t *testing.T) {
 	equal(t, "the secret", content, "old")
 }
 
+func TestDefaultModeIsNoDifference(t *testing.T) {
+	f := deployed(t)
+	f.store.Commit(f.edit("web", func(s *serviceSpec) { mainOf(s).Files[0].Mode = new(uint32(file.DefaultMode)) }))
+	f.apply("")
+	mainOf(f.web).Files[0].Mode = new(uint32(0o400))
+	f.apply("change web [task.files./run/secrets/key.mode]")
+}
+
 func TestRestart(t *testing.T) {
 	f := deployed(t)
 	f.declare("job").Mode = &clusterpb.ServiceSpec_GlobalJob{GlobalJob: &clusterpb.GlobalJobMode{}}

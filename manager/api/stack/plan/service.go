@@ -95,10 +95,24 @@ func reconcileService(p *planner, o *controlpb.PlannedObject, svc *clusterpb.Ser
 	if want.GetAutoscale() != nil {
 		want.Spec.Mode = live.GetSpec().GetMode()
 	}
+	spellModesLike(base.GetSpec(), live.GetSpec())
+	spellModesLike(want.GetSpec(), live.GetSpec())
 	next := reconcile(p, o, base, live, want)
 	service.KeepCredentials(next.GetSpec(), declared.GetSpec())
 	service.KeepCredentials(next.GetSpec(), svc.GetSpec())
 	return next
+}
+
+// spellModesLike writes the modes of files in s as live does, where they mean the same.
+// Docker's clients spell out the default, and a compose file need not.
+func spellModesLike(s, live *clusterpb.ServiceSpec) {
+	for _, ref := range pod.Main(s.GetTask()).GetFiles() {
+		for _, had := range pod.Main(live.GetTask()).GetFiles() {
+			if file.Path(ref) == file.Path(had) && file.Mode(ref) == file.Mode(had) {
+				ref.Mode = had.Mode
+			}
+		}
+	}
 }
 
 // serviceIn returns what a service would be if nobody had changed it by hand since the

@@ -53,6 +53,13 @@ func TestPruneWaitsForTheRollout(t *testing.T) {
 	}
 }
 
+func TestMemberUsedAsExternalIsNoOrphan(t *testing.T) {
+	f := deployed(t)
+	f.set.Networks, f.set.Files = nil, nil
+	equal(t, "warnings", len(f.apply("", prune).GetWarnings()), 0)
+	f.sweep(everything)
+}
+
 func TestHistoryIsBounded(t *testing.T) {
 	f := newFixture(t)
 	f.set = &clusterpb.ObjectSet{Files: f.set.GetFiles()}

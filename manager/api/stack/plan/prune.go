@@ -15,6 +15,10 @@ import (
 // prune retires an undeclared member if that is asked for and it has no user, and reports
 // whether it stays.
 func (p *planner) prune(k key, live object, asked bool, user string) (stays bool) {
+	if k.kind != stack.Service && p.isExternal(k, live) {
+		p.list(k, live, stack.Keep)
+		return true
+	}
 	if asked && user == "" {
 		p.change.Retired = append(p.change.Retired, p.list(k, live, stack.Remove).GetObject())
 		return false
@@ -24,6 +28,21 @@ func (p *planner) prune(k key, live object, asked bool, user string) (stays bool
 	}
 	p.list(k, live, stack.Orphan)
 	return true
+}
+
+// isExternal reports whether a declared service names an undeclared network or file. An
+// exported stack has its secrets that way.
+func (p *planner) isExternal(k key, live object) bool {
+	users := p.trial.ServicesWith(live.GetId())
+	if k.kind == stack.Network {
+		users = p.trial.ServicesIn(k.name)
+	}
+	for svc := range users {
+		if stack.Of(svc.GetSpec()) == p.request.GetStack() && p.objects[serviceKey(svc.GetSpec())].GetAction() != stack.Orphan {
+			return true
+		}
+	}
+	return false
 }
 
 func (p *planner) pruneServices() {

@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/stack"
 )
@@ -61,6 +62,7 @@ func runRemove(ctx context.Context, env *command.Env, names []string, opts remov
 		return err
 	}
 	var removing []string
+	removed := make(map[string][]*clusterpb.ObjectRef)
 	err = noun.ForEach(names, func(name string) error {
 		r, err := stacks.RemoveStack(ctx, &controlpb.RemoveStackRequest{Stack: name, Volumes: opts.volumes})
 		if err != nil {
@@ -70,30 +72,36 @@ func runRemove(ctx context.Context, env *command.Env, names []string, opts remov
 			line(env.Out, "- %s", stack.Name(object))
 		}
 		warn(env, r.GetWarnings())
-		removing = append(removing, name)
+		removing, removed[name] = append(removing, name), r.GetRemoved()
 		return nil
 	})
 	if opts.detach {
 		return err
 	}
 	began := time.Now()
-	return errors.Join(err, noun.ForEach(removing, func(name string) error { return awaitRemoval(ctx, env, name, began, opts.timeout) }))
+	return errors.Join(err, noun.ForEach(removing, func(name string) error {
+		return awaitRemoval(ctx, env, name, removed[name], began, opts.timeout)
+	}))
 }
 
-// awaitRemoval waits until a stack is gone, and says what holds it up.
-func awaitRemoval(ctx context.Context, env *command.Env, name string, began time.Time, timeout time.Duration) error {
+// awaitRemoval waits until a stack and the objects removed with it are gone, and says what holds it up.
+func awaitRemoval(ctx context.Context, env *command.Env, name string, removed []*clusterpb.ObjectRef, began time.Time, timeout time.Duration) error {
 	for told := ""; ; {
 		r, err := getStack(ctx, env, name)
 		why := cmp.Or(append(r.GetWaiting(), "its tasks are stopping")...)
+		gone := errdefs.IsNotFound(err)
+		if gone {
+			why, err = pendingVolume(ctx, env, removed)
+		}
 		switch waited := time.Since(began); {
-		case errdefs.IsNotFound(err):
+		case err == nil && why == "":
 			line(env.Out, "Stack %s is removed.", name)
 			return nil
 		case ctx.Err() != nil:
 			return &command.StatusError{Status: command.ExitInterrupted, Err: fmt.Errorf("interrupted: the removal of stack %s goes on in the background", name)}
 		case err != nil:
 			return fmt.Errorf("the removal of stack %s goes on in the background, but cannot be followed: %w", name, err)
-		case !r.GetStack().GetStack().GetRemoving():
+		case !gone && !r.GetStack().GetStack().GetRemoving():
 			return fmt.Errorf("stack %s was deployed again while waiting for its removal", name)
 		case timeout > 0 && waited >= timeout:
 			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf(
@@ -107,4 +115,34 @@ func awaitRemoval(ctx context.Context, env *command.Env, name string, began time
 		case <-time.After(removePoll):
 		}
 	}
+}
+
+// pendingVolume says which of the removed volumes a node has yet to delete; empty if there is
+// none. Nodes that are down are not waited for: it warns of them once no other is left.
+func pendingVolume(ctx context.Context, env *command.Env, removed []*clusterpb.ObjectRef) (string, error) {
+	volumes, err := command.Client(env, controlpb.NewVolumeServiceClient)()
+	if err != nil {
+		return "", err
+	}
+	var warnings []string
+	for _, ref := range removed {
+		if ref.GetKind() != stack.Volume {
+			continue
+		}
+		r, err := volumes.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: ref.GetName()})
+		if err != nil && !errdefs.IsNotFound(err) {
+			return "", err
+		}
+		if !r.GetVolume().GetVolume().GetRemoved() { // gone, or in use again
+			continue
+		}
+		for _, h := range r.GetVolume().GetHolders() {
+			if !h.GetDown() {
+				return fmt.Sprintf("node %s has not deleted volume %s yet", h.GetHostname(), ref.GetName()), nil
+			}
+			warnings = append(warnings, fmt.Sprintf("what node %s has of volume %s goes when it is back", h.GetHostname(), ref.GetName()))
+		}
+	}
+	warn(env, warnings)
+	return "", nil
 }

@@ -2,8 +2,11 @@ package rest
 
 import (
 	"bytes"
+	"cmp"
+	"encoding"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"mime"
@@ -60,10 +63,39 @@ func Unmarshal(data []byte, v any) error {
 	if err == nil {
 		err = checkFields(data, reflect.TypeOf(v).Elem())
 	}
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		// The path has the names of embedded Go structs, so only its end is the client's.
+		field := wrong.Field[strings.LastIndex(wrong.Field, ".")+1:]
+		return Invalidf("invalid JSON: %s: expected %s, got %s", cmp.Or(field, "the body"), expected(wrong.Type), wrong.Value)
+	}
 	if err != nil {
 		return Invalidf("invalid JSON: %s", strings.TrimPrefix(err.Error(), "json: "))
 	}
 	return nil
+}
+
+// expected says what JSON a value of type t is written as.
+func expected(t reflect.Type) string {
+	switch v := reflect.Zero(t); {
+	case t.Kind() == reflect.Pointer:
+		return expected(t.Elem())
+	case t.Kind() == reflect.String, reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextUnmarshaler]()):
+		return "a string"
+	case t == reflect.TypeFor[[]byte]():
+		return "a string in base64"
+	case t.Kind() == reflect.Bool:
+		return "true or false"
+	case v.CanInt():
+		return fmt.Sprintf("a %d-bit integer", t.Bits())
+	case v.CanUint():
+		return fmt.Sprintf("an unsigned %d-bit integer", t.Bits())
+	case v.CanFloat():
+		return "a number"
+	case t.Kind() == reflect.Slice, t.Kind() == reflect.Array:
+		return "an array"
+	default:
+		return "an object"
+	}
 }
 
 // checkFields decodes what is not empty in data once more, strictly.

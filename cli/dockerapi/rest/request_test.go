@@ -66,9 +66,12 @@ var bodies = map[string]string{ // and what is wrong with them
 	`{"Name":"web","version":12}`:                                            "",
 	`null`:                                                                   "",
 	`{"TaskTemplate":{"Networks":[{"Targets":"x"}]}}`:                        `unknown field "Targets"`,
-	`{"Name":1}`: "ServiceSpec",
+	`{"Name":1}`: "JSON: Name: expected a string, got number",
 	`{} {}`:      "after top-level value",
-	`[]`:         "cannot unmarshal array",
+	`[]`:         "the body: expected an object, got array",
+
+	`{"Mode":{"Replicated":{"Replicas":-1}}}`: "Replicas: expected an unsigned 64-bit integer, got number -1",
+	`{"TaskTemplate":{"Networks":{}}}`:        "Networks: expected an array, got object",
 }
 
 func TestUnmarshalRefusesWhatItWouldIgnore(t *testing.T) {

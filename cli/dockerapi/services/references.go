@@ -38,6 +38,9 @@ func (a *api) readSpec(ctx context.Context, c *rest.Call) (s convert.ServiceSpec
 
 func (a *api) nameNetworks(ctx context.Context, list []swarm.NetworkAttachmentConfig) error {
 	for i, attachment := range list {
+		if attachment.Target == "" {
+			return rest.Invalidf("Networks[%d].Target is missing: give the name or id of a network", i)
+		}
 		r, err := controlpb.NewNetworkServiceClient(a.conn).GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: attachment.Target})
 		if err != nil {
 			return rest.Missing(err, "network", attachment.Target)

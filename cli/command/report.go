@@ -55,7 +55,7 @@ func Text(err error) string {
 }
 
 // missing is a sentence that tells that something is not there.
-var missing = regexp.MustCompile(`(^|: )no [a-z ]+ ("[^"]*"|\S+): not found$`)
+var missing = regexp.MustCompile(`((^|: )no [a-z ]+ ("[^"]*"|\S+)| has no .+): not found$`)
 
 // FlagError turns an error of the flag parser into a misuse that names the
 // flag, the value and what is allowed.

@@ -109,7 +109,7 @@ func validateFiles(list []*clusterpb.FileReference) error {
 		}
 		for _, other := range list[:i] {
 			if there := file.Path(other); within(at, there) || within(there, at) {
-				return invalid("%s and %s: %s and %s cannot both be files", file.Name(other), name, there, at)
+				return invalid("%s and %s: %s and %s overlap: neither may be at or inside the other", file.Name(other), name, there, at)
 			}
 		}
 	}

@@ -64,7 +64,7 @@ func TestMounts(t *testing.T) {
 		"over /proc":              {[]*clusterpb.Mount{bindAt("/proc", "/srv")}, `mount target "/proc": nothing can be put among what the kernel has there`},
 		"in /proc":                {[]*clusterpb.Mount{bindAt("/x/../proc/self/mem", "/srv")}, "nothing can be put among"},
 		"two at one path":         {[]*clusterpb.Mount{volumeAt("/a", "data"), tmpfsAt("/a/", 0, 0)}, "two mounts at /a: a path can have one"},
-		"at a secret":             {[]*clusterpb.Mount{volumeAt("/run/secrets/key", "data")}, "mount at /run/secrets/key: secret key is a file there"},
+		"at a secret":             {[]*clusterpb.Mount{volumeAt("/run/secrets/key", "data")}, "mount at /run/secrets/key: secret key is at /run/secrets/key, and nothing can be mounted on or inside it"},
 		"no type":                 {[]*clusterpb.Mount{{Target: "/a"}}, "mount at /a: it has no type: use volume, bind, tmpfs, image or pod"},
 		"a path for a volume":     {[]*clusterpb.Mount{volumeAt("/a", "/srv")}, `mount at /a: volume name "/srv": for a path of the node use a mount of type bind`},
 		"a volume's name":         {[]*clusterpb.Mount{volumeAt("/a", "../x")}, `volume name "../x": use 1 to 255 letters`},

@@ -1,6 +1,7 @@
 package integration_test
 
 import (
+	"bufio"
 	"context"
 	"crypto/ed25519"
 	"crypto/rand"
@@ -9,6 +10,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/json"
 	"encoding/pem"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -20,6 +22,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/api/types/system"
@@ -32,10 +35,11 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/credential"
+	"github.com/muster/muster/proto/stack"
 )
 
-// dockerGet returns the JSON values with which a node's Engine API answers 200.
-func dockerGet(ctx context.Context, t *testing.T, n *cluster.Node, path string) (next func(into any)) {
+// dockerBody returns the body with which a node's Engine API answers 200.
+func dockerBody(ctx context.Context, t *testing.T, n *cluster.Node, path string) io.Reader {
 	t.Helper()
 	client := http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
@@ -49,7 +53,13 @@ func dockerGet(ctx context.Context, t *testing.T, n *cluster.Node, path string) 
 	if r.StatusCode != http.StatusOK {
 		t.Fatalf("GET %s on %s: %s", path, n.Name, r.Status)
 	}
-	decoder := json.NewDecoder(r.Body)
+	return r.Body
+}
+
+// dockerGet returns the JSON values of such a body.
+func dockerGet(ctx context.Context, t *testing.T, n *cluster.Node, path string) (next func(into any)) {
+	t.Helper()
+	decoder := json.NewDecoder(dockerBody(ctx, t, n, path))
 	return func(into any) {
 		t.Helper()
 		if err := decoder.Decode(into); err != nil {
@@ -96,6 +106,47 @@ func TestEngineAPIOutlivesManagers(t *testing.T) {
 		dockerGet(ctx, t, last, "/info")(&info)
 		if time.Since(asked) > 6*time.Second || info.Swarm.Error == "" || !info.Swarm.ControlAvailable {
 			t.Errorf("without a quorum, after %s: %+v", time.Since(asked), info.Swarm)
+		}
+	})
+}
+
+// Each stream delivers what happens after it was opened, while it is still open.
+func TestLogsAndStatsAreFollowed(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
+		t, m1 := c.T(), c.Nodes["m1"]
+		for _, name := range []string{"web", "db"} {
+			c.CreateService(name, 1, func(s *clusterpb.ServiceSpec) { s.Labels = map[string]string{stack.Label: "shop"} })
+			c.Eventually(name+" serves", func() bool { return len(c.Serving(name)) == 1 })
+		}
+		following, interrupt := context.WithCancel(ctx)
+		defer interrupt()
+		stackLogs := make(chan cluster.Output, 1)
+		go func() { stackLogs <- m1.Muster(following, "stack", "logs", "-f", "shop") }()
+
+		var first, second container.StatsResponse
+		nextSample := dockerGet(ctx, t, m1, "/containers/"+c.Serving("web")[0].GetId()+"/stats")
+		nextSample(&first)
+		cluster.SetUsage(c, "web", cluster.Usage{MemoryBytes: 1 << 20})
+		if nextSample(&second); !second.PreRead.Equal(first.Read) || second.Read.Sub(first.Read) < time.Second || second.MemoryStats.Usage != 1<<20 {
+			t.Errorf("after %+v came %+v", first, second)
+		}
+
+		lines := bufio.NewReader(dockerBody(ctx, t, m1, "/services/web/logs?stdout=1&follow=1"))
+		expectLine := func(of string) {
+			if line, err := lines.ReadString('\n'); !strings.HasSuffix(line, "hello from m1\n") {
+				t.Fatalf("the line of %s: %q, %v", of, line, err)
+			}
+		}
+		expectLine("the first task")
+		if out := m1.Muster(ctx, "service", "scale", "web=2", "db=2"); out.Status != 0 {
+			t.Fatal(out.Err)
+		}
+		expectLine("a later task")
+
+		time.Sleep(5 * time.Second) // the command's output can be read only once it has ended
+		interrupt()
+		if out := <-stackLogs; strings.Count(out.Out, "hello from m1") != 4 {
+			t.Errorf("stack logs -f: want a line of each of four tasks: %+v", out)
 		}
 	})
 }

@@ -164,8 +164,6 @@ func executed(path, content string) (lines []string) {
 	return lines
 }
 
-var testFunc = regexp.MustCompile(`^func (Test\w+)`)
-
 // shownBy returns a link to the first place that uses the flag of a command.
 func (p *parity) shownBy(command, name, short string) string {
 	flag := regexp.MustCompile(`--` + name + `([^-\w]|$)`)
@@ -176,10 +174,12 @@ func (p *parity) shownBy(command, name, short string) string {
 	for _, s := range p.tests {
 		test := ""
 		for _, line := range s.lines {
-			if m := testFunc.FindStringSubmatch(line); m != nil {
-				test = m[1]
+			if strings.HasPrefix(line, "func Test") {
+				test, _, _ = strings.Cut(strings.TrimPrefix(line, "func "), "(")
 			}
-			if !flag.MatchString(line) || !p.runs(s, line, words) {
+			// The expression is too slow for every line.
+			likely := strings.Contains(line, "--"+name) || short != "" && strings.Contains(line, "-"+short)
+			if !likely || !flag.MatchString(line) || !p.runs(s, line, words) {
 				continue
 			}
 			if test == "" {

@@ -24,8 +24,17 @@ type skipper interface {
 	Skipf(format string, args ...any)
 }
 
-// pollEvery is how often Eventually looks.
-const pollEvery = 20 * time.Millisecond
+// The pauses between two looks, at first and at most.
+const pollEvery, pollAtLeastEvery = 20 * time.Millisecond, 300 * time.Millisecond
+
+// pause grows with the wait: most looks start a client, which takes the cores from
+// what is waited for. A benchmark measures the wait, and keeps looking often.
+func pause(t T, waited time.Duration) time.Duration {
+	if _, measures := t.(interface{ ReportMetric(float64, string) }); measures {
+		return pollEvery
+	}
+	return min(max(waited/4, pollEvery), pollAtLeastEvery)
+}
 
 // Eventually calls f until it returns nil and fails the test when that took
 // longer than timeout, with what was waited for and f's last error.
@@ -40,7 +49,7 @@ func Eventually(t T, what string, timeout time.Duration, f func() error) {
 		if time.Since(start) > timeout {
 			t.Fatalf("waited %s for %s: %v", timeout, what, err)
 		}
-		time.Sleep(pollEvery)
+		time.Sleep(pause(t, time.Since(start)))
 	}
 }
 

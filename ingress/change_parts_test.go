@@ -160,9 +160,9 @@ func TestEverythingDependsOnIt(t *testing.T) {
 // TestEqualParts: no field of a port or a service is left out of the comparison.
 func TestEqualParts(t *testing.T) {
 	eachField(t, Port.equal, Port{
-		Protocol: 6, Published: 1, HostMode: true, Endpoints: []Endpoint{{}}, At: netip.MustParsePrefix("::/0"), Allow: []netip.Prefix{{}},
+		Protocol: 6, Published: 1, HostMode: true, Endpoints: []Endpoint{{}}, At: netip.MustParsePrefix("::/0"), Allow: []netip.Prefix{{}}, OnDemand: "web",
 	})
-	eachField(t, Service.equal, Service{Network: "x", Virtual: []netip.Addr{{}}, Endpoints: []netip.Addr{{}}})
+	eachField(t, Service.equal, Service{Network: "x", Virtual: []netip.Addr{{}}, Endpoints: []netip.Addr{{}}, OnDemand: "web"})
 }
 
 // eachField compares full, of which each field is set, with itself without one.

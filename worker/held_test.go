@@ -242,9 +242,9 @@ func TestWantServices(t *testing.T) {
 		tasks map[string]task.Snapshot
 		want  string
 	}{
-		"serving":      {map[string]task.Snapshot{"t1": {Task: &clusterpb.Task{}, Serving: true}}, "[{x1 [10.1.0.9 fd01::9] [10.1.0.1 fd01::1 10.1.0.2 fd01::2]}]"},
-		"stopping":     {map[string]task.Snapshot{"t1": {Task: &clusterpb.Task{}}}, "[{x1 [10.1.0.9 fd01::9] [10.1.0.2 fd01::2]}]"},
-		"unknown here": {nil, "[{x1 [10.1.0.9 fd01::9] [10.1.0.2 fd01::2]}]"},
+		"serving":      {map[string]task.Snapshot{"t1": {Task: &clusterpb.Task{}, Serving: true}}, "[{x1 [10.1.0.9 fd01::9] [10.1.0.1 fd01::1 10.1.0.2 fd01::2] }]"},
+		"stopping":     {map[string]task.Snapshot{"t1": {Task: &clusterpb.Task{}}}, "[{x1 [10.1.0.9 fd01::9] [10.1.0.2 fd01::2] }]"},
+		"unknown here": {nil, "[{x1 [10.1.0.9 fd01::9] [10.1.0.2 fd01::2] }]"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -129,7 +129,7 @@ unit: ## Run the unit tests that need nothing but Go: no root, no package, no co
 # Tests of sheer size, or of hours on the fake clock, take ten times as long with the race detector, which sees the same
 # code in their smaller neighbours. Seeded tests run with it on one seed, and without it on several.
 LARGE := RolloutOfTheMostSlots|ListManyTasks|FollowManyTasks|OddImages|LoadWhatToolsWrite|LogIsBoundedInBytes|KeysHaveTheirEffect|ProjectsRoundTrip
-LONG := CertificatesAreRenewed|BlueGreen|BlueGreenThatFails|FailedUpdatePauses
+LONG := CertificatesAreRenewed|BlueGreen|BlueGreenThatFails|FailedUpdatePauses|ResumeAfterALongPause
 SEEDED := Model|AcknowledgedWritesAreKept|EveryRestartCounts|[A-Za-z]+SurvivesKillingTheLeader
 BULK := Test($(LARGE)|$(LONG)|$(SEEDED))
 

@@ -6,9 +6,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/logprint"
 	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/cli/prune"
 	"github.com/muster/muster/cli/render"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
@@ -27,29 +26,17 @@ func Filters(now func() time.Time) []noun.Filter[*controlpb.LocalImage] {
 		}},
 		{Key: "since"},
 		{Key: "until", Check: func(f render.Filters) error {
-			_, err := untils(f, now())
+			_, err := prune.Until(f, now())
 			return err
 		}},
 	}
-}
-
-// untils reads the times of until.
-func untils(f render.Filters, now time.Time) (list []time.Time, err error) {
-	for _, v := range f["until"] {
-		t, err := logprint.ParseTime(v, now)
-		if err != nil {
-			return nil, command.Misusef("--filter %q: until %w", "until="+v, err)
-		}
-		list = append(list, t)
-	}
-	return list, nil
 }
 
 // bounds says when images were built that before, since and until let through:
 // all values of a key count, as in Docker. An image that does not say when it
 // was built is the oldest.
 func bounds(f render.Filters, all []*controlpb.LocalImage, now time.Time) (within func(*controlpb.LocalImage) bool, err error) {
-	before, err := untils(f, now)
+	before, err := prune.Until(f, now)
 	if err != nil {
 		return nil, err
 	}

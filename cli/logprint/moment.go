@@ -5,8 +5,19 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
 )
+
+// TimeKind is the kind of flag that [ParseTime] reads, by the clock of env.
+func TimeKind(env *command.Env) flags.Kind[*timestamppb.Timestamp] {
+	return flags.Kind[*timestamppb.Timestamp]{Name: "time", Parse: func(s string) (*timestamppb.Timestamp, error) {
+		t, err := ParseTime(s, env.Now())
+		return timestamppb.New(t), err
+	}}
+}
 
 // ParseTime reads --since and --until: seconds since 1970, a duration before
 // now, or a time as RFC 3339, which may leave out its end: the seconds, the

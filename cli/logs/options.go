@@ -6,7 +6,6 @@ import (
 	"strconv"
 
 	"github.com/spf13/pflag"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/flags"
@@ -27,10 +26,7 @@ func (o *options) define(env *command.Env, fs *pflag.FlagSet) {
 	flags.On(fs, &o.part.Follow, "follow", "f", "keep showing new lines as they come")
 	flags.On(fs, &o.Timestamps, "timestamps", "t", "show the time of each line")
 	flags.Default(flags.Var(fs, "tail", "n", `number of lines to show from the end of each task's log, or "all"`, tailKind(), flags.Into(&o.part.Tail)), "all")
-	moment := flags.Kind[*timestamppb.Timestamp]{Name: "time", Parse: func(s string) (*timestamppb.Timestamp, error) {
-		t, err := logprint.ParseTime(s, env.Now())
-		return timestamppb.New(t), err
-	}}
+	moment := logprint.TimeKind(env)
 	flags.Var(fs, "since", "", "show lines after a time (2026-01-02T15:04:05Z) or of the last while (42m)", moment, flags.Into(&o.part.Since))
 	flags.Var(fs, "until", "", "show lines before a time (2026-01-02T15:04:05Z) or before a while ago (42m)", moment, flags.Into(&o.part.Until))
 	pattern := flags.Kind[string]{Name: "regexp", Parse: func(s string) (string, error) {

@@ -15,19 +15,27 @@ import (
 // Filter returns what tells whether an object is meant: it has every label, has no
 // label!, and is older than until.
 func Filter(f render.Filters, now time.Time) (fits func(labels map[string]string, created time.Time) bool, err error) {
-	var until []time.Time
-	for _, v := range f["until"] {
-		t, err := logprint.ParseTime(v, now)
-		if err != nil {
-			return nil, command.Misusef("--filter %q: until %w", "until="+v, err)
-		}
-		until = append(until, t)
+	until, err := Until(f, now)
+	if err != nil {
+		return nil, err
 	}
 	return func(labels map[string]string, created time.Time) bool {
 		has := func(label string) bool { return render.Filters{"label": {label}}.MatchLabels("label", labels) }
 		younger := func(t time.Time) bool { return !created.Before(t) }
 		return f.MatchLabels("label", labels) && !slices.ContainsFunc(f["label!"], has) && !slices.ContainsFunc(until, younger)
 	}, nil
+}
+
+// Until reads the times of the filter until.
+func Until(f render.Filters, now time.Time) (list []time.Time, err error) {
+	for _, v := range f["until"] {
+		t, err := logprint.ParseTime(v, now)
+		if err != nil {
+			return nil, command.Misusef("--filter %q: until %w", "until="+v, err)
+		}
+		list = append(list, t)
+	}
+	return list, nil
 }
 
 // Overtaken reports whether a removal failed because somebody else has removed the object

@@ -7,7 +7,6 @@ import (
 	"math"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/eventstream"
@@ -30,10 +29,7 @@ func NewEventsCommand(env *command.Env) *cobra.Command {
 	}
 	var format string
 	request, fs := new(eventspb.WatchEventsRequest), cmd.Flags()
-	moment := flags.Kind[*timestamppb.Timestamp]{Name: "time", Parse: func(s string) (*timestamppb.Timestamp, error) {
-		t, err := logprint.ParseTime(s, env.Now())
-		return timestamppb.New(t), err
-	}}
+	moment := logprint.TimeKind(env)
 	position := flags.Kind[*eventspb.Position]{Name: "position", Parse: event.ParsePosition}
 	flags.Var(fs, "since", "", "start at a time (2026-01-02T15:04:05Z) or a while ago (42m)", moment, flags.Into(&request.Since))
 	flags.Var(fs, "until", "", "stop at a time (2026-01-02T15:04:05Z) or a while ago (42m)", moment, flags.Into(&request.Until))

@@ -29,7 +29,7 @@ import (
 const layers = `
 	# The contract: what is said on a wire, then the rules about it.
 	proto/call/v1 < proto/events/v1 < proto/*/v1;
-	proto/call/v1 < proto/logs/v1;
+	proto/call/v1 < proto/cluster/v1, proto/logs/v1;
 	proto/cluster/v1, proto/logs/v1 < proto/*/v1 < WIRE;
 	proto/*/v1 < proto/containers/v1 < WIRE;
 	WIRE < proto/id < proto/* < proto/dependency, proto/rollout, proto/spec < proto/docker < PROTO;

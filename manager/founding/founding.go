@@ -9,6 +9,7 @@ import (
 	"github.com/muster/muster/manager/ca"
 	"github.com/muster/muster/manager/gossipkeys"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/jointoken"
 	"github.com/muster/muster/proto/network"
@@ -95,6 +96,7 @@ func New(r Request) (*Founding, error) {
 		Credentials: credentials,
 		Cluster: &raftpb.CreateCluster{
 			Id:            clusterID,
+			Format:        format.Newest,
 			Spec:          clusterSpec,
 			RootCa:        rootCert,
 			RootCaKey:     rootKey,

@@ -53,6 +53,7 @@ func (tx *tx) createCluster(c *raftpb.CreateCluster) error {
 		RootCa:       c.GetRootCa(),
 		DataPathPort: c.GetDataPathPort(),
 		AddrPools:    c.GetAddrPools(),
+		Format:       c.GetFormat(),
 	})
 	set(tx, &tx.secrets, &clusterpb.ClusterSecrets{
 		Version:       tx.index,

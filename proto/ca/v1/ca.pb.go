@@ -107,6 +107,8 @@ func (x *GetRootCAResponse) GetRootPem() []byte {
 type IssueNodeCertificateRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	CsrPem []byte                 `protobuf:"bytes,1,opt,name=csr_pem,json=csrPem,proto3" json:"csr_pem,omitempty"`
+	// max_format is the newest state format that the caller reads; 0 means 1.
+	MaxFormat uint32 `protobuf:"varint,100,opt,name=max_format,json=maxFormat,proto3" json:"max_format,omitempty"`
 	// token is the secret part of the join token; empty to renew.
 	Token         string `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -148,6 +150,13 @@ func (x *IssueNodeCertificateRequest) GetCsrPem() []byte {
 		return x.CsrPem
 	}
 	return nil
+}
+
+func (x *IssueNodeCertificateRequest) GetMaxFormat() uint32 {
+	if x != nil {
+		return x.MaxFormat
+	}
+	return 0
 }
 
 func (x *IssueNodeCertificateRequest) GetToken() string {
@@ -251,9 +260,11 @@ const file_ca_v1_ca_proto_rawDesc = "" +
 	"\x0eca/v1/ca.proto\x12\x05ca.v1\x1a\x12call/v1/call.proto\x1a\x15cluster/v1/node.proto\"\x12\n" +
 	"\x10GetRootCARequest\".\n" +
 	"\x11GetRootCAResponse\x12\x19\n" +
-	"\broot_pem\x18\x01 \x01(\fR\arootPem\"R\n" +
+	"\broot_pem\x18\x01 \x01(\fR\arootPem\"q\n" +
 	"\x1bIssueNodeCertificateRequest\x12\x1d\n" +
-	"\acsr_pem\x18\x01 \x01(\fB\x04\xe0\xf3\x18\x01R\x06csrPem\x12\x14\n" +
+	"\acsr_pem\x18\x01 \x01(\fB\x04\xe0\xf3\x18\x01R\x06csrPem\x12\x1d\n" +
+	"\n" +
+	"max_format\x18d \x01(\rR\tmaxFormat\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\"\xde\x01\n" +
 	"\x1cIssueNodeCertificateResponse\x12'\n" +
 	"\x0fcertificate_pem\x18\x01 \x01(\fR\x0ecertificatePem\x12\x19\n" +

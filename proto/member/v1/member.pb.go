@@ -27,7 +27,9 @@ const (
 type AddManagerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// addr is HOST:PORT of the caller's control port.
-	Addr          string `protobuf:"bytes,1,opt,name=addr,proto3" json:"addr,omitempty"`
+	Addr string `protobuf:"bytes,1,opt,name=addr,proto3" json:"addr,omitempty"`
+	// max_format is the newest state format that the caller reads; 0 means 1.
+	MaxFormat     uint32 `protobuf:"varint,100,opt,name=max_format,json=maxFormat,proto3" json:"max_format,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -67,6 +69,13 @@ func (x *AddManagerRequest) GetAddr() string {
 		return x.Addr
 	}
 	return ""
+}
+
+func (x *AddManagerRequest) GetMaxFormat() uint32 {
+	if x != nil {
+		return x.MaxFormat
+	}
+	return 0
 }
 
 type AddManagerResponse struct {
@@ -342,9 +351,11 @@ var File_member_v1_member_proto protoreflect.FileDescriptor
 
 const file_member_v1_member_proto_rawDesc = "" +
 	"\n" +
-	"\x16member/v1/member.proto\x12\tmember.v1\x1a\x12call/v1/call.proto\x1a\x15cluster/v1/node.proto\"-\n" +
+	"\x16member/v1/member.proto\x12\tmember.v1\x1a\x12call/v1/call.proto\x1a\x15cluster/v1/node.proto\"L\n" +
 	"\x11AddManagerRequest\x12\x18\n" +
-	"\x04addr\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04addr\"\x14\n" +
+	"\x04addr\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04addr\x12\x1d\n" +
+	"\n" +
+	"max_format\x18d \x01(\rR\tmaxFormat\"\x14\n" +
 	"\x12AddManagerResponse\"Y\n" +
 	"\x10IntroduceRequest\x12E\n" +
 	"\favailability\x18\x01 \x01(\x0e2!.cluster.v1.NodeSpec.AvailabilityR\favailability\"\x13\n" +

@@ -11,6 +11,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
+	_ "github.com/muster/muster/proto/call/v1"
 	v11 "github.com/muster/muster/proto/cluster/v1"
 	v1 "github.com/muster/muster/proto/events/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
@@ -119,6 +120,7 @@ type Change struct {
 	//
 	//	*Change_CreateCluster
 	//	*Change_PutClusterSpec
+	//	*Change_RaiseFormat
 	//	*Change_RotateJoinSecret
 	//	*Change_RotateGossipKeys
 	//	*Change_PutNode
@@ -206,6 +208,15 @@ func (x *Change) GetPutClusterSpec() *PutClusterSpec {
 	if x != nil {
 		if x, ok := x.Kind.(*Change_PutClusterSpec); ok {
 			return x.PutClusterSpec
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetRaiseFormat() *RaiseFormat {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_RaiseFormat); ok {
+			return x.RaiseFormat
 		}
 	}
 	return nil
@@ -511,6 +522,10 @@ type Change_PutClusterSpec struct {
 	PutClusterSpec *PutClusterSpec `protobuf:"bytes,2,opt,name=put_cluster_spec,json=putClusterSpec,proto3,oneof"`
 }
 
+type Change_RaiseFormat struct {
+	RaiseFormat *RaiseFormat `protobuf:"bytes,100,opt,name=raise_format,json=raiseFormat,proto3,oneof"`
+}
+
 type Change_RotateJoinSecret struct {
 	RotateJoinSecret *RotateJoinSecret `protobuf:"bytes,3,opt,name=rotate_join_secret,json=rotateJoinSecret,proto3,oneof"`
 }
@@ -644,6 +659,8 @@ func (*Change_CreateCluster) isChange_Kind() {}
 
 func (*Change_PutClusterSpec) isChange_Kind() {}
 
+func (*Change_RaiseFormat) isChange_Kind() {}
+
 func (*Change_RotateJoinSecret) isChange_Kind() {}
 
 func (*Change_RotateGossipKeys) isChange_Kind() {}
@@ -721,6 +738,8 @@ type CreateCluster struct {
 	ManagerSecret string                 `protobuf:"bytes,7,opt,name=manager_secret,json=managerSecret,proto3" json:"manager_secret,omitempty"`
 	GossipKeys    [][]byte               `protobuf:"bytes,8,rep,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`
 	AddrPools     []*v11.AddrPool        `protobuf:"bytes,9,rep,name=addr_pools,json=addrPools,proto3" json:"addr_pools,omitempty"`
+	// format is the state format that the cluster starts with.
+	Format        uint32 `protobuf:"varint,100,opt,name=format,proto3" json:"format,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -818,6 +837,69 @@ func (x *CreateCluster) GetAddrPools() []*v11.AddrPool {
 	return nil
 }
 
+func (x *CreateCluster) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+// RaiseFormat moves the cluster to a newer state format. Skipped when the cluster
+// has it already.
+type RaiseFormat struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Format uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
+	// readers are the ids of the nodes that are known to read it. A conflict when a
+	// manager is not among them.
+	Readers       []string `protobuf:"bytes,2,rep,name=readers,proto3" json:"readers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RaiseFormat) Reset() {
+	*x = RaiseFormat{}
+	mi := &file_raft_v1_command_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RaiseFormat) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RaiseFormat) ProtoMessage() {}
+
+func (x *RaiseFormat) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RaiseFormat.ProtoReflect.Descriptor instead.
+func (*RaiseFormat) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *RaiseFormat) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *RaiseFormat) GetReaders() []string {
+	if x != nil {
+		return x.Readers
+	}
+	return nil
+}
+
 // PutClusterSpec replaces the cluster's spec at the version named.
 type PutClusterSpec struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -829,7 +911,7 @@ type PutClusterSpec struct {
 
 func (x *PutClusterSpec) Reset() {
 	*x = PutClusterSpec{}
-	mi := &file_raft_v1_command_proto_msgTypes[3]
+	mi := &file_raft_v1_command_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -841,7 +923,7 @@ func (x *PutClusterSpec) String() string {
 func (*PutClusterSpec) ProtoMessage() {}
 
 func (x *PutClusterSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[3]
+	mi := &file_raft_v1_command_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -854,7 +936,7 @@ func (x *PutClusterSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutClusterSpec.ProtoReflect.Descriptor instead.
 func (*PutClusterSpec) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{3}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PutClusterSpec) GetVersion() uint64 {
@@ -882,7 +964,7 @@ type RotateJoinSecret struct {
 
 func (x *RotateJoinSecret) Reset() {
 	*x = RotateJoinSecret{}
-	mi := &file_raft_v1_command_proto_msgTypes[4]
+	mi := &file_raft_v1_command_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -894,7 +976,7 @@ func (x *RotateJoinSecret) String() string {
 func (*RotateJoinSecret) ProtoMessage() {}
 
 func (x *RotateJoinSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[4]
+	mi := &file_raft_v1_command_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -907,7 +989,7 @@ func (x *RotateJoinSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateJoinSecret.ProtoReflect.Descriptor instead.
 func (*RotateJoinSecret) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{4}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RotateJoinSecret) GetRole() v11.NodeRole {
@@ -936,7 +1018,7 @@ type RotateGossipKeys struct {
 
 func (x *RotateGossipKeys) Reset() {
 	*x = RotateGossipKeys{}
-	mi := &file_raft_v1_command_proto_msgTypes[5]
+	mi := &file_raft_v1_command_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -948,7 +1030,7 @@ func (x *RotateGossipKeys) String() string {
 func (*RotateGossipKeys) ProtoMessage() {}
 
 func (x *RotateGossipKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[5]
+	mi := &file_raft_v1_command_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -961,7 +1043,7 @@ func (x *RotateGossipKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateGossipKeys.ProtoReflect.Descriptor instead.
 func (*RotateGossipKeys) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{5}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RotateGossipKeys) GetVersion() uint64 {
@@ -993,7 +1075,7 @@ type CreateNetwork struct {
 
 func (x *CreateNetwork) Reset() {
 	*x = CreateNetwork{}
-	mi := &file_raft_v1_command_proto_msgTypes[6]
+	mi := &file_raft_v1_command_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1005,7 +1087,7 @@ func (x *CreateNetwork) String() string {
 func (*CreateNetwork) ProtoMessage() {}
 
 func (x *CreateNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[6]
+	mi := &file_raft_v1_command_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1018,7 +1100,7 @@ func (x *CreateNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetwork.ProtoReflect.Descriptor instead.
 func (*CreateNetwork) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{6}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CreateNetwork) GetId() string {
@@ -1053,7 +1135,7 @@ type DeleteNetwork struct {
 
 func (x *DeleteNetwork) Reset() {
 	*x = DeleteNetwork{}
-	mi := &file_raft_v1_command_proto_msgTypes[7]
+	mi := &file_raft_v1_command_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1065,7 +1147,7 @@ func (x *DeleteNetwork) String() string {
 func (*DeleteNetwork) ProtoMessage() {}
 
 func (x *DeleteNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[7]
+	mi := &file_raft_v1_command_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1078,7 +1160,7 @@ func (x *DeleteNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNetwork.ProtoReflect.Descriptor instead.
 func (*DeleteNetwork) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{7}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DeleteNetwork) GetId() string {
@@ -1106,7 +1188,7 @@ type PutFile struct {
 
 func (x *PutFile) Reset() {
 	*x = PutFile{}
-	mi := &file_raft_v1_command_proto_msgTypes[8]
+	mi := &file_raft_v1_command_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1118,7 +1200,7 @@ func (x *PutFile) String() string {
 func (*PutFile) ProtoMessage() {}
 
 func (x *PutFile) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[8]
+	mi := &file_raft_v1_command_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1131,7 +1213,7 @@ func (x *PutFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutFile.ProtoReflect.Descriptor instead.
 func (*PutFile) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{8}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PutFile) GetId() string {
@@ -1180,7 +1262,7 @@ type DeleteFile struct {
 
 func (x *DeleteFile) Reset() {
 	*x = DeleteFile{}
-	mi := &file_raft_v1_command_proto_msgTypes[9]
+	mi := &file_raft_v1_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1192,7 +1274,7 @@ func (x *DeleteFile) String() string {
 func (*DeleteFile) ProtoMessage() {}
 
 func (x *DeleteFile) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[9]
+	mi := &file_raft_v1_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1205,7 +1287,7 @@ func (x *DeleteFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteFile.ProtoReflect.Descriptor instead.
 func (*DeleteFile) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{9}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DeleteFile) GetId() string {
@@ -1226,7 +1308,7 @@ type CreateVolume struct {
 
 func (x *CreateVolume) Reset() {
 	*x = CreateVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[10]
+	mi := &file_raft_v1_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1238,7 +1320,7 @@ func (x *CreateVolume) String() string {
 func (*CreateVolume) ProtoMessage() {}
 
 func (x *CreateVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[10]
+	mi := &file_raft_v1_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1251,7 +1333,7 @@ func (x *CreateVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolume.ProtoReflect.Descriptor instead.
 func (*CreateVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{10}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CreateVolume) GetSpec() *v11.VolumeSpec {
@@ -1282,7 +1364,7 @@ type UpdateVolume struct {
 
 func (x *UpdateVolume) Reset() {
 	*x = UpdateVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[11]
+	mi := &file_raft_v1_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1294,7 +1376,7 @@ func (x *UpdateVolume) String() string {
 func (*UpdateVolume) ProtoMessage() {}
 
 func (x *UpdateVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[11]
+	mi := &file_raft_v1_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1307,7 +1389,7 @@ func (x *UpdateVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVolume.ProtoReflect.Descriptor instead.
 func (*UpdateVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{11}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *UpdateVolume) GetName() string {
@@ -1350,7 +1432,7 @@ type StartVolumeMove struct {
 
 func (x *StartVolumeMove) Reset() {
 	*x = StartVolumeMove{}
-	mi := &file_raft_v1_command_proto_msgTypes[12]
+	mi := &file_raft_v1_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1362,7 +1444,7 @@ func (x *StartVolumeMove) String() string {
 func (*StartVolumeMove) ProtoMessage() {}
 
 func (x *StartVolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[12]
+	mi := &file_raft_v1_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1375,7 +1457,7 @@ func (x *StartVolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartVolumeMove.ProtoReflect.Descriptor instead.
 func (*StartVolumeMove) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{12}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *StartVolumeMove) GetNames() []string {
@@ -1405,7 +1487,7 @@ type AdvanceVolumeMove struct {
 
 func (x *AdvanceVolumeMove) Reset() {
 	*x = AdvanceVolumeMove{}
-	mi := &file_raft_v1_command_proto_msgTypes[13]
+	mi := &file_raft_v1_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1417,7 +1499,7 @@ func (x *AdvanceVolumeMove) String() string {
 func (*AdvanceVolumeMove) ProtoMessage() {}
 
 func (x *AdvanceVolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[13]
+	mi := &file_raft_v1_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1430,7 +1512,7 @@ func (x *AdvanceVolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceVolumeMove.ProtoReflect.Descriptor instead.
 func (*AdvanceVolumeMove) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{13}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *AdvanceVolumeMove) GetId() string {
@@ -1472,7 +1554,7 @@ type RemoveVolume struct {
 
 func (x *RemoveVolume) Reset() {
 	*x = RemoveVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[14]
+	mi := &file_raft_v1_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1484,7 +1566,7 @@ func (x *RemoveVolume) String() string {
 func (*RemoveVolume) ProtoMessage() {}
 
 func (x *RemoveVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[14]
+	mi := &file_raft_v1_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1497,7 +1579,7 @@ func (x *RemoveVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolume.ProtoReflect.Descriptor instead.
 func (*RemoveVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{14}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RemoveVolume) GetName() string {
@@ -1522,7 +1604,7 @@ type PutNode struct {
 
 func (x *PutNode) Reset() {
 	*x = PutNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[15]
+	mi := &file_raft_v1_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1534,7 +1616,7 @@ func (x *PutNode) String() string {
 func (*PutNode) ProtoMessage() {}
 
 func (x *PutNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[15]
+	mi := &file_raft_v1_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1547,7 +1629,7 @@ func (x *PutNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutNode.ProtoReflect.Descriptor instead.
 func (*PutNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{15}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PutNode) GetId() string {
@@ -1602,7 +1684,7 @@ type ObserveNode struct {
 
 func (x *ObserveNode) Reset() {
 	*x = ObserveNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[16]
+	mi := &file_raft_v1_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1614,7 +1696,7 @@ func (x *ObserveNode) String() string {
 func (*ObserveNode) ProtoMessage() {}
 
 func (x *ObserveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[16]
+	mi := &file_raft_v1_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1627,7 +1709,7 @@ func (x *ObserveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveNode.ProtoReflect.Descriptor instead.
 func (*ObserveNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{16}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ObserveNode) GetId() string {
@@ -1689,7 +1771,7 @@ type NodeAddresses struct {
 
 func (x *NodeAddresses) Reset() {
 	*x = NodeAddresses{}
-	mi := &file_raft_v1_command_proto_msgTypes[17]
+	mi := &file_raft_v1_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1701,7 +1783,7 @@ func (x *NodeAddresses) String() string {
 func (*NodeAddresses) ProtoMessage() {}
 
 func (x *NodeAddresses) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[17]
+	mi := &file_raft_v1_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1714,7 +1796,7 @@ func (x *NodeAddresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeAddresses.ProtoReflect.Descriptor instead.
 func (*NodeAddresses) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{17}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *NodeAddresses) GetAddresses() []string {
@@ -1734,7 +1816,7 @@ type NodeImages struct {
 
 func (x *NodeImages) Reset() {
 	*x = NodeImages{}
-	mi := &file_raft_v1_command_proto_msgTypes[18]
+	mi := &file_raft_v1_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1746,7 +1828,7 @@ func (x *NodeImages) String() string {
 func (*NodeImages) ProtoMessage() {}
 
 func (x *NodeImages) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[18]
+	mi := &file_raft_v1_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1759,7 +1841,7 @@ func (x *NodeImages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeImages.ProtoReflect.Descriptor instead.
 func (*NodeImages) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{18}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *NodeImages) GetImages() []*v11.NodeImage {
@@ -1779,7 +1861,7 @@ type NodeVolumes struct {
 
 func (x *NodeVolumes) Reset() {
 	*x = NodeVolumes{}
-	mi := &file_raft_v1_command_proto_msgTypes[19]
+	mi := &file_raft_v1_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1791,7 +1873,7 @@ func (x *NodeVolumes) String() string {
 func (*NodeVolumes) ProtoMessage() {}
 
 func (x *NodeVolumes) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[19]
+	mi := &file_raft_v1_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1804,7 +1886,7 @@ func (x *NodeVolumes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVolumes.ProtoReflect.Descriptor instead.
 func (*NodeVolumes) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{19}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *NodeVolumes) GetVolumes() []*v11.NodeVolume {
@@ -1826,7 +1908,7 @@ type DeleteNode struct {
 
 func (x *DeleteNode) Reset() {
 	*x = DeleteNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[20]
+	mi := &file_raft_v1_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1838,7 +1920,7 @@ func (x *DeleteNode) String() string {
 func (*DeleteNode) ProtoMessage() {}
 
 func (x *DeleteNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[20]
+	mi := &file_raft_v1_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1851,7 +1933,7 @@ func (x *DeleteNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNode.ProtoReflect.Descriptor instead.
 func (*DeleteNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{20}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DeleteNode) GetId() string {
@@ -1896,7 +1978,7 @@ type PutService struct {
 
 func (x *PutService) Reset() {
 	*x = PutService{}
-	mi := &file_raft_v1_command_proto_msgTypes[21]
+	mi := &file_raft_v1_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1908,7 +1990,7 @@ func (x *PutService) String() string {
 func (*PutService) ProtoMessage() {}
 
 func (x *PutService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[21]
+	mi := &file_raft_v1_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1921,7 +2003,7 @@ func (x *PutService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutService.ProtoReflect.Descriptor instead.
 func (*PutService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{21}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PutService) GetId() string {
@@ -2000,7 +2082,7 @@ type DeleteService struct {
 
 func (x *DeleteService) Reset() {
 	*x = DeleteService{}
-	mi := &file_raft_v1_command_proto_msgTypes[22]
+	mi := &file_raft_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2012,7 +2094,7 @@ func (x *DeleteService) String() string {
 func (*DeleteService) ProtoMessage() {}
 
 func (x *DeleteService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[22]
+	mi := &file_raft_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2025,7 +2107,7 @@ func (x *DeleteService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteService.ProtoReflect.Descriptor instead.
 func (*DeleteService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{22}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeleteService) GetId() string {
@@ -2054,7 +2136,7 @@ type PauseService struct {
 
 func (x *PauseService) Reset() {
 	*x = PauseService{}
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2066,7 +2148,7 @@ func (x *PauseService) String() string {
 func (*PauseService) ProtoMessage() {}
 
 func (x *PauseService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2079,7 +2161,7 @@ func (x *PauseService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseService.ProtoReflect.Descriptor instead.
 func (*PauseService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PauseService) GetId() string {
@@ -2119,7 +2201,7 @@ type AutoscaleService struct {
 
 func (x *AutoscaleService) Reset() {
 	*x = AutoscaleService{}
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2131,7 +2213,7 @@ func (x *AutoscaleService) String() string {
 func (*AutoscaleService) ProtoMessage() {}
 
 func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2144,7 +2226,7 @@ func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AutoscaleService.ProtoReflect.Descriptor instead.
 func (*AutoscaleService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AutoscaleService) GetId() string {
@@ -2194,7 +2276,7 @@ type SetJobStatus struct {
 
 func (x *SetJobStatus) Reset() {
 	*x = SetJobStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2206,7 +2288,7 @@ func (x *SetJobStatus) String() string {
 func (*SetJobStatus) ProtoMessage() {}
 
 func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2219,7 +2301,7 @@ func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetJobStatus.ProtoReflect.Descriptor instead.
 func (*SetJobStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SetJobStatus) GetServiceId() string {
@@ -2263,7 +2345,7 @@ type SetUpdateStatus struct {
 
 func (x *SetUpdateStatus) Reset() {
 	*x = SetUpdateStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2275,7 +2357,7 @@ func (x *SetUpdateStatus) String() string {
 func (*SetUpdateStatus) ProtoMessage() {}
 
 func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2288,7 +2370,7 @@ func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUpdateStatus.ProtoReflect.Descriptor instead.
 func (*SetUpdateStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SetUpdateStatus) GetServiceId() string {
@@ -2359,7 +2441,7 @@ type SetRebalanceStatus struct {
 
 func (x *SetRebalanceStatus) Reset() {
 	*x = SetRebalanceStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2371,7 +2453,7 @@ func (x *SetRebalanceStatus) String() string {
 func (*SetRebalanceStatus) ProtoMessage() {}
 
 func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2384,7 +2466,7 @@ func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalanceStatus.ProtoReflect.Descriptor instead.
 func (*SetRebalanceStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SetRebalanceStatus) GetServiceId() string {
@@ -2427,7 +2509,7 @@ type ChangeStack struct {
 
 func (x *ChangeStack) Reset() {
 	*x = ChangeStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2439,7 +2521,7 @@ func (x *ChangeStack) String() string {
 func (*ChangeStack) ProtoMessage() {}
 
 func (x *ChangeStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2452,7 +2534,7 @@ func (x *ChangeStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStack.ProtoReflect.Descriptor instead.
 func (*ChangeStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ChangeStack) GetName() string {
@@ -2543,7 +2625,7 @@ type SweepStack struct {
 
 func (x *SweepStack) Reset() {
 	*x = SweepStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2555,7 +2637,7 @@ func (x *SweepStack) String() string {
 func (*SweepStack) ProtoMessage() {}
 
 func (x *SweepStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2568,7 +2650,7 @@ func (x *SweepStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SweepStack.ProtoReflect.Descriptor instead.
 func (*SweepStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SweepStack) GetName() string {
@@ -2588,7 +2670,7 @@ type CreateTask struct {
 
 func (x *CreateTask) Reset() {
 	*x = CreateTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2600,7 +2682,7 @@ func (x *CreateTask) String() string {
 func (*CreateTask) ProtoMessage() {}
 
 func (x *CreateTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2613,7 +2695,7 @@ func (x *CreateTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTask.ProtoReflect.Descriptor instead.
 func (*CreateTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CreateTask) GetTask() *v11.Task {
@@ -2639,7 +2721,7 @@ type AssignTask struct {
 
 func (x *AssignTask) Reset() {
 	*x = AssignTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2651,7 +2733,7 @@ func (x *AssignTask) String() string {
 func (*AssignTask) ProtoMessage() {}
 
 func (x *AssignTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2664,7 +2746,7 @@ func (x *AssignTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignTask.ProtoReflect.Descriptor instead.
 func (*AssignTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AssignTask) GetId() string {
@@ -2709,7 +2791,7 @@ type ConnectTask struct {
 
 func (x *ConnectTask) Reset() {
 	*x = ConnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2721,7 +2803,7 @@ func (x *ConnectTask) String() string {
 func (*ConnectTask) ProtoMessage() {}
 
 func (x *ConnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2734,7 +2816,7 @@ func (x *ConnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectTask.ProtoReflect.Descriptor instead.
 func (*ConnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ConnectTask) GetId() string {
@@ -2776,7 +2858,7 @@ type DisconnectTask struct {
 
 func (x *DisconnectTask) Reset() {
 	*x = DisconnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2788,7 +2870,7 @@ func (x *DisconnectTask) String() string {
 func (*DisconnectTask) ProtoMessage() {}
 
 func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2801,7 +2883,7 @@ func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectTask.ProtoReflect.Descriptor instead.
 func (*DisconnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DisconnectTask) GetId() string {
@@ -2833,7 +2915,7 @@ type SetDesired struct {
 
 func (x *SetDesired) Reset() {
 	*x = SetDesired{}
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2845,7 +2927,7 @@ func (x *SetDesired) String() string {
 func (*SetDesired) ProtoMessage() {}
 
 func (x *SetDesired) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2858,7 +2940,7 @@ func (x *SetDesired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDesired.ProtoReflect.Descriptor instead.
 func (*SetDesired) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SetDesired) GetId() string {
@@ -2901,7 +2983,7 @@ type ObserveTask struct {
 
 func (x *ObserveTask) Reset() {
 	*x = ObserveTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[35]
+	mi := &file_raft_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2913,7 +2995,7 @@ func (x *ObserveTask) String() string {
 func (*ObserveTask) ProtoMessage() {}
 
 func (x *ObserveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[35]
+	mi := &file_raft_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2926,7 +3008,7 @@ func (x *ObserveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveTask.ProtoReflect.Descriptor instead.
 func (*ObserveTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ObserveTask) GetId() string {
@@ -2953,7 +3035,7 @@ type DeleteTask struct {
 
 func (x *DeleteTask) Reset() {
 	*x = DeleteTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[36]
+	mi := &file_raft_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2965,7 +3047,7 @@ func (x *DeleteTask) String() string {
 func (*DeleteTask) ProtoMessage() {}
 
 func (x *DeleteTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[36]
+	mi := &file_raft_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2978,7 +3060,7 @@ func (x *DeleteTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTask.ProtoReflect.Descriptor instead.
 func (*DeleteTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DeleteTask) GetId() string {
@@ -2998,7 +3080,7 @@ type SetClock struct {
 
 func (x *SetClock) Reset() {
 	*x = SetClock{}
-	mi := &file_raft_v1_command_proto_msgTypes[37]
+	mi := &file_raft_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3010,7 +3092,7 @@ func (x *SetClock) String() string {
 func (*SetClock) ProtoMessage() {}
 
 func (x *SetClock) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[37]
+	mi := &file_raft_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3023,14 +3105,14 @@ func (x *SetClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClock.ProtoReflect.Descriptor instead.
 func (*SetClock) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 var File_raft_v1_command_proto protoreflect.FileDescriptor
 
 const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x1acluster/v1/autoscale.proto\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xda\x01\n" +
+	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xda\x01\n" +
 	"\aCommand\x12;\n" +
 	"\vproposed_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"proposedAt\x12)\n" +
@@ -3039,10 +3121,11 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12\x1d\n" +
 	"\n" +
 	"request_of\x18\x04 \x01(\tR\trequestOf\x12)\n" +
-	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\"\xc6\x10\n" +
+	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\"\x87\x11\n" +
 	"\x06Change\x12?\n" +
 	"\x0ecreate_cluster\x18\x01 \x01(\v2\x16.raft.v1.CreateClusterH\x00R\rcreateCluster\x12C\n" +
-	"\x10put_cluster_spec\x18\x02 \x01(\v2\x17.raft.v1.PutClusterSpecH\x00R\x0eputClusterSpec\x12I\n" +
+	"\x10put_cluster_spec\x18\x02 \x01(\v2\x17.raft.v1.PutClusterSpecH\x00R\x0eputClusterSpec\x12?\n" +
+	"\fraise_format\x18d \x01(\v2\x14.raft.v1.RaiseFormatB\x04\xe0\xf9\x18\x02H\x00R\vraiseFormat\x12I\n" +
 	"\x12rotate_join_secret\x18\x03 \x01(\v2\x19.raft.v1.RotateJoinSecretH\x00R\x10rotateJoinSecret\x12I\n" +
 	"\x12rotate_gossip_keys\x18\x04 \x01(\v2\x19.raft.v1.RotateGossipKeysH\x00R\x10rotateGossipKeys\x12-\n" +
 	"\bput_node\x18\x05 \x01(\v2\x10.raft.v1.PutNodeH\x00R\aputNode\x129\n" +
@@ -3084,7 +3167,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\vsweep_stack\x18\x1d \x01(\v2\x13.raft.v1.SweepStackH\x00R\n" +
 	"sweepStack\x12%\n" +
 	"\x04note\x18( \x01(\v2\x0f.events.v1.NoteH\x00R\x04noteB\x06\n" +
-	"\x04kind\"\xe1\x02\n" +
+	"\x04kind\"\xff\x02\n" +
 	"\rCreateCluster\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12+\n" +
 	"\x04spec\x18\x02 \x01(\v2\x17.cluster.v1.ClusterSpecR\x04spec\x12\x17\n" +
@@ -3096,7 +3179,11 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\vgossip_keys\x18\b \x03(\fB\x03\x80\x01\x01R\n" +
 	"gossipKeys\x123\n" +
 	"\n" +
-	"addr_pools\x18\t \x03(\v2\x14.cluster.v1.AddrPoolR\taddrPools\"W\n" +
+	"addr_pools\x18\t \x03(\v2\x14.cluster.v1.AddrPoolR\taddrPools\x12\x1c\n" +
+	"\x06format\x18d \x01(\rB\x04\xe0\xf9\x18\x02R\x06format\"?\n" +
+	"\vRaiseFormat\x12\x16\n" +
+	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
+	"\areaders\x18\x02 \x03(\tR\areaders\"W\n" +
 	"\x0ePutClusterSpec\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12+\n" +
 	"\x04spec\x18\x02 \x01(\v2\x17.cluster.v1.ClusterSpecR\x04spec\"Y\n" +
@@ -3280,175 +3367,177 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 	file_raft_v1_command_proto_goTypes  = []any{
 		(*Command)(nil),                  // 0: raft.v1.Command
 		(*Change)(nil),                   // 1: raft.v1.Change
 		(*CreateCluster)(nil),            // 2: raft.v1.CreateCluster
-		(*PutClusterSpec)(nil),           // 3: raft.v1.PutClusterSpec
-		(*RotateJoinSecret)(nil),         // 4: raft.v1.RotateJoinSecret
-		(*RotateGossipKeys)(nil),         // 5: raft.v1.RotateGossipKeys
-		(*CreateNetwork)(nil),            // 6: raft.v1.CreateNetwork
-		(*DeleteNetwork)(nil),            // 7: raft.v1.DeleteNetwork
-		(*PutFile)(nil),                  // 8: raft.v1.PutFile
-		(*DeleteFile)(nil),               // 9: raft.v1.DeleteFile
-		(*CreateVolume)(nil),             // 10: raft.v1.CreateVolume
-		(*UpdateVolume)(nil),             // 11: raft.v1.UpdateVolume
-		(*StartVolumeMove)(nil),          // 12: raft.v1.StartVolumeMove
-		(*AdvanceVolumeMove)(nil),        // 13: raft.v1.AdvanceVolumeMove
-		(*RemoveVolume)(nil),             // 14: raft.v1.RemoveVolume
-		(*PutNode)(nil),                  // 15: raft.v1.PutNode
-		(*ObserveNode)(nil),              // 16: raft.v1.ObserveNode
-		(*NodeAddresses)(nil),            // 17: raft.v1.NodeAddresses
-		(*NodeImages)(nil),               // 18: raft.v1.NodeImages
-		(*NodeVolumes)(nil),              // 19: raft.v1.NodeVolumes
-		(*DeleteNode)(nil),               // 20: raft.v1.DeleteNode
-		(*PutService)(nil),               // 21: raft.v1.PutService
-		(*DeleteService)(nil),            // 22: raft.v1.DeleteService
-		(*PauseService)(nil),             // 23: raft.v1.PauseService
-		(*AutoscaleService)(nil),         // 24: raft.v1.AutoscaleService
-		(*SetJobStatus)(nil),             // 25: raft.v1.SetJobStatus
-		(*SetUpdateStatus)(nil),          // 26: raft.v1.SetUpdateStatus
-		(*SetRebalanceStatus)(nil),       // 27: raft.v1.SetRebalanceStatus
-		(*ChangeStack)(nil),              // 28: raft.v1.ChangeStack
-		(*SweepStack)(nil),               // 29: raft.v1.SweepStack
-		(*CreateTask)(nil),               // 30: raft.v1.CreateTask
-		(*AssignTask)(nil),               // 31: raft.v1.AssignTask
-		(*ConnectTask)(nil),              // 32: raft.v1.ConnectTask
-		(*DisconnectTask)(nil),           // 33: raft.v1.DisconnectTask
-		(*SetDesired)(nil),               // 34: raft.v1.SetDesired
-		(*ObserveTask)(nil),              // 35: raft.v1.ObserveTask
-		(*DeleteTask)(nil),               // 36: raft.v1.DeleteTask
-		(*SetClock)(nil),                 // 37: raft.v1.SetClock
-		nil,                              // 38: raft.v1.UpdateVolume.LabelsEntry
-		nil,                              // 39: raft.v1.ChangeStack.PoliciesEntry
-		(*timestamppb.Timestamp)(nil),    // 40: google.protobuf.Timestamp
-		(*v1.Origin)(nil),                // 41: events.v1.Origin
-		(*v1.Note)(nil),                  // 42: events.v1.Note
-		(*v11.ClusterSpec)(nil),          // 43: cluster.v1.ClusterSpec
-		(*v11.AddrPool)(nil),             // 44: cluster.v1.AddrPool
-		v11.NodeRole(0),                  // 45: cluster.v1.NodeRole
-		(*v11.NetworkSpec)(nil),          // 46: cluster.v1.NetworkSpec
-		(*v11.FileSpec)(nil),             // 47: cluster.v1.FileSpec
-		(*v11.VolumeSpec)(nil),           // 48: cluster.v1.VolumeSpec
-		(*v11.VolumePolicy)(nil),         // 49: cluster.v1.VolumePolicy
-		v11.VolumePolicy_Availability(0), // 50: cluster.v1.VolumePolicy.Availability
-		(*v11.VolumeMove)(nil),           // 51: cluster.v1.VolumeMove
-		v11.VolumeMove_Phase(0),          // 52: cluster.v1.VolumeMove.Phase
-		(*v11.NodeSpec)(nil),             // 53: cluster.v1.NodeSpec
-		(*v11.NodeDescription)(nil),      // 54: cluster.v1.NodeDescription
-		(*v11.NodeStatus)(nil),           // 55: cluster.v1.NodeStatus
-		(*v11.NodeImage)(nil),            // 56: cluster.v1.NodeImage
-		(*v11.NodeVolume)(nil),           // 57: cluster.v1.NodeVolume
-		(*v11.ServiceSpec)(nil),          // 58: cluster.v1.ServiceSpec
-		(*v11.Port)(nil),                 // 59: cluster.v1.Port
-		(*v11.ResolvedImage)(nil),        // 60: cluster.v1.ResolvedImage
-		(*v11.ResolvedFile)(nil),         // 61: cluster.v1.ResolvedFile
-		(*v11.AutoscalePolicy)(nil),      // 62: cluster.v1.AutoscalePolicy
-		(*v11.JobStatus)(nil),            // 63: cluster.v1.JobStatus
-		(*v11.UpdateStatus)(nil),         // 64: cluster.v1.UpdateStatus
-		(*v11.RebalanceStatus)(nil),      // 65: cluster.v1.RebalanceStatus
-		(*v11.StackRevision)(nil),        // 66: cluster.v1.StackRevision
-		(*v11.ObjectRef)(nil),            // 67: cluster.v1.ObjectRef
-		(*v11.Task)(nil),                 // 68: cluster.v1.Task
-		(*v11.Attachment)(nil),           // 69: cluster.v1.Attachment
-		(*v11.GenericResource)(nil),      // 70: cluster.v1.GenericResource
-		v11.TaskState(0),                 // 71: cluster.v1.TaskState
-		(*v11.TaskStatus)(nil),           // 72: cluster.v1.TaskStatus
+		(*RaiseFormat)(nil),              // 3: raft.v1.RaiseFormat
+		(*PutClusterSpec)(nil),           // 4: raft.v1.PutClusterSpec
+		(*RotateJoinSecret)(nil),         // 5: raft.v1.RotateJoinSecret
+		(*RotateGossipKeys)(nil),         // 6: raft.v1.RotateGossipKeys
+		(*CreateNetwork)(nil),            // 7: raft.v1.CreateNetwork
+		(*DeleteNetwork)(nil),            // 8: raft.v1.DeleteNetwork
+		(*PutFile)(nil),                  // 9: raft.v1.PutFile
+		(*DeleteFile)(nil),               // 10: raft.v1.DeleteFile
+		(*CreateVolume)(nil),             // 11: raft.v1.CreateVolume
+		(*UpdateVolume)(nil),             // 12: raft.v1.UpdateVolume
+		(*StartVolumeMove)(nil),          // 13: raft.v1.StartVolumeMove
+		(*AdvanceVolumeMove)(nil),        // 14: raft.v1.AdvanceVolumeMove
+		(*RemoveVolume)(nil),             // 15: raft.v1.RemoveVolume
+		(*PutNode)(nil),                  // 16: raft.v1.PutNode
+		(*ObserveNode)(nil),              // 17: raft.v1.ObserveNode
+		(*NodeAddresses)(nil),            // 18: raft.v1.NodeAddresses
+		(*NodeImages)(nil),               // 19: raft.v1.NodeImages
+		(*NodeVolumes)(nil),              // 20: raft.v1.NodeVolumes
+		(*DeleteNode)(nil),               // 21: raft.v1.DeleteNode
+		(*PutService)(nil),               // 22: raft.v1.PutService
+		(*DeleteService)(nil),            // 23: raft.v1.DeleteService
+		(*PauseService)(nil),             // 24: raft.v1.PauseService
+		(*AutoscaleService)(nil),         // 25: raft.v1.AutoscaleService
+		(*SetJobStatus)(nil),             // 26: raft.v1.SetJobStatus
+		(*SetUpdateStatus)(nil),          // 27: raft.v1.SetUpdateStatus
+		(*SetRebalanceStatus)(nil),       // 28: raft.v1.SetRebalanceStatus
+		(*ChangeStack)(nil),              // 29: raft.v1.ChangeStack
+		(*SweepStack)(nil),               // 30: raft.v1.SweepStack
+		(*CreateTask)(nil),               // 31: raft.v1.CreateTask
+		(*AssignTask)(nil),               // 32: raft.v1.AssignTask
+		(*ConnectTask)(nil),              // 33: raft.v1.ConnectTask
+		(*DisconnectTask)(nil),           // 34: raft.v1.DisconnectTask
+		(*SetDesired)(nil),               // 35: raft.v1.SetDesired
+		(*ObserveTask)(nil),              // 36: raft.v1.ObserveTask
+		(*DeleteTask)(nil),               // 37: raft.v1.DeleteTask
+		(*SetClock)(nil),                 // 38: raft.v1.SetClock
+		nil,                              // 39: raft.v1.UpdateVolume.LabelsEntry
+		nil,                              // 40: raft.v1.ChangeStack.PoliciesEntry
+		(*timestamppb.Timestamp)(nil),    // 41: google.protobuf.Timestamp
+		(*v1.Origin)(nil),                // 42: events.v1.Origin
+		(*v1.Note)(nil),                  // 43: events.v1.Note
+		(*v11.ClusterSpec)(nil),          // 44: cluster.v1.ClusterSpec
+		(*v11.AddrPool)(nil),             // 45: cluster.v1.AddrPool
+		v11.NodeRole(0),                  // 46: cluster.v1.NodeRole
+		(*v11.NetworkSpec)(nil),          // 47: cluster.v1.NetworkSpec
+		(*v11.FileSpec)(nil),             // 48: cluster.v1.FileSpec
+		(*v11.VolumeSpec)(nil),           // 49: cluster.v1.VolumeSpec
+		(*v11.VolumePolicy)(nil),         // 50: cluster.v1.VolumePolicy
+		v11.VolumePolicy_Availability(0), // 51: cluster.v1.VolumePolicy.Availability
+		(*v11.VolumeMove)(nil),           // 52: cluster.v1.VolumeMove
+		v11.VolumeMove_Phase(0),          // 53: cluster.v1.VolumeMove.Phase
+		(*v11.NodeSpec)(nil),             // 54: cluster.v1.NodeSpec
+		(*v11.NodeDescription)(nil),      // 55: cluster.v1.NodeDescription
+		(*v11.NodeStatus)(nil),           // 56: cluster.v1.NodeStatus
+		(*v11.NodeImage)(nil),            // 57: cluster.v1.NodeImage
+		(*v11.NodeVolume)(nil),           // 58: cluster.v1.NodeVolume
+		(*v11.ServiceSpec)(nil),          // 59: cluster.v1.ServiceSpec
+		(*v11.Port)(nil),                 // 60: cluster.v1.Port
+		(*v11.ResolvedImage)(nil),        // 61: cluster.v1.ResolvedImage
+		(*v11.ResolvedFile)(nil),         // 62: cluster.v1.ResolvedFile
+		(*v11.AutoscalePolicy)(nil),      // 63: cluster.v1.AutoscalePolicy
+		(*v11.JobStatus)(nil),            // 64: cluster.v1.JobStatus
+		(*v11.UpdateStatus)(nil),         // 65: cluster.v1.UpdateStatus
+		(*v11.RebalanceStatus)(nil),      // 66: cluster.v1.RebalanceStatus
+		(*v11.StackRevision)(nil),        // 67: cluster.v1.StackRevision
+		(*v11.ObjectRef)(nil),            // 68: cluster.v1.ObjectRef
+		(*v11.Task)(nil),                 // 69: cluster.v1.Task
+		(*v11.Attachment)(nil),           // 70: cluster.v1.Attachment
+		(*v11.GenericResource)(nil),      // 71: cluster.v1.GenericResource
+		v11.TaskState(0),                 // 72: cluster.v1.TaskState
+		(*v11.TaskStatus)(nil),           // 73: cluster.v1.TaskStatus
 	}
 )
 
 var file_raft_v1_command_proto_depIdxs = []int32{
-	40, // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
+	41, // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
 	1,  // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
-	41, // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
+	42, // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
 	2,  // 3: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
-	3,  // 4: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
-	4,  // 5: raft.v1.Change.rotate_join_secret:type_name -> raft.v1.RotateJoinSecret
-	5,  // 6: raft.v1.Change.rotate_gossip_keys:type_name -> raft.v1.RotateGossipKeys
-	15, // 7: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
-	16, // 8: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
-	20, // 9: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
-	21, // 10: raft.v1.Change.put_service:type_name -> raft.v1.PutService
-	22, // 11: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
-	26, // 12: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
-	27, // 13: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
-	25, // 14: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
-	23, // 15: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
-	24, // 16: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
-	30, // 17: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
-	31, // 18: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
-	34, // 19: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
-	35, // 20: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
-	36, // 21: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
-	6,  // 22: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
-	37, // 23: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
-	7,  // 24: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
-	8,  // 25: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
-	9,  // 26: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
-	32, // 27: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
-	33, // 28: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
-	10, // 29: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
-	14, // 30: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
-	11, // 31: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
-	12, // 32: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
-	13, // 33: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
-	28, // 34: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
-	29, // 35: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
-	42, // 36: raft.v1.Change.note:type_name -> events.v1.Note
-	43, // 37: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	44, // 38: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	43, // 39: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	45, // 40: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	46, // 41: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	47, // 42: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	48, // 43: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	49, // 44: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	38, // 45: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	50, // 46: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	51, // 47: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	52, // 48: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	52, // 49: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	53, // 50: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	45, // 51: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	54, // 52: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	55, // 53: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	18, // 54: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	17, // 55: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	19, // 56: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	56, // 57: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	57, // 58: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	40, // 59: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	58, // 60: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	59, // 61: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	60, // 62: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	61, // 63: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	62, // 64: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
-	63, // 65: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	64, // 66: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	58, // 67: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	60, // 68: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	61, // 69: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	65, // 70: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	66, // 71: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
-	67, // 72: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
-	6,  // 73: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
-	8,  // 74: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
-	10, // 75: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
-	11, // 76: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
-	21, // 77: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
-	39, // 78: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
-	68, // 79: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	69, // 80: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	70, // 81: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	71, // 82: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	72, // 83: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	62, // 84: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
-	85, // [85:85] is the sub-list for method output_type
-	85, // [85:85] is the sub-list for method input_type
-	85, // [85:85] is the sub-list for extension type_name
-	85, // [85:85] is the sub-list for extension extendee
-	0,  // [0:85] is the sub-list for field type_name
+	4,  // 4: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
+	3,  // 5: raft.v1.Change.raise_format:type_name -> raft.v1.RaiseFormat
+	5,  // 6: raft.v1.Change.rotate_join_secret:type_name -> raft.v1.RotateJoinSecret
+	6,  // 7: raft.v1.Change.rotate_gossip_keys:type_name -> raft.v1.RotateGossipKeys
+	16, // 8: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
+	17, // 9: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
+	21, // 10: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
+	22, // 11: raft.v1.Change.put_service:type_name -> raft.v1.PutService
+	23, // 12: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
+	27, // 13: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
+	28, // 14: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
+	26, // 15: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
+	24, // 16: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
+	25, // 17: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
+	31, // 18: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
+	32, // 19: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
+	35, // 20: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
+	36, // 21: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
+	37, // 22: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
+	7,  // 23: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
+	38, // 24: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
+	8,  // 25: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
+	9,  // 26: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
+	10, // 27: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
+	33, // 28: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
+	34, // 29: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
+	11, // 30: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
+	15, // 31: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
+	12, // 32: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
+	13, // 33: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
+	14, // 34: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
+	29, // 35: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
+	30, // 36: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
+	43, // 37: raft.v1.Change.note:type_name -> events.v1.Note
+	44, // 38: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	45, // 39: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	44, // 40: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	46, // 41: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	47, // 42: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	48, // 43: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	49, // 44: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	50, // 45: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	39, // 46: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	51, // 47: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	52, // 48: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	53, // 49: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	53, // 50: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	54, // 51: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	46, // 52: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	55, // 53: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	56, // 54: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	19, // 55: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	18, // 56: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	20, // 57: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	57, // 58: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	58, // 59: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	41, // 60: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	59, // 61: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	60, // 62: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	61, // 63: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	62, // 64: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	63, // 65: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
+	64, // 66: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	65, // 67: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	59, // 68: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	61, // 69: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	62, // 70: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	66, // 71: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	67, // 72: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
+	68, // 73: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
+	7,  // 74: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
+	9,  // 75: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
+	11, // 76: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
+	12, // 77: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
+	22, // 78: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
+	40, // 79: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
+	69, // 80: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	70, // 81: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	71, // 82: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	72, // 83: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	73, // 84: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	63, // 85: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
+	86, // [86:86] is the sub-list for method output_type
+	86, // [86:86] is the sub-list for method input_type
+	86, // [86:86] is the sub-list for extension type_name
+	86, // [86:86] is the sub-list for extension extendee
+	0,  // [0:86] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -3459,6 +3548,7 @@ func file_raft_v1_command_proto_init() {
 	file_raft_v1_command_proto_msgTypes[1].OneofWrappers = []any{
 		(*Change_CreateCluster)(nil),
 		(*Change_PutClusterSpec)(nil),
+		(*Change_RaiseFormat)(nil),
 		(*Change_RotateJoinSecret)(nil),
 		(*Change_RotateGossipKeys)(nil),
 		(*Change_PutNode)(nil),
@@ -3498,7 +3588,7 @@ func file_raft_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_command_proto_rawDesc), len(file_raft_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

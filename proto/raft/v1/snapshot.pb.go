@@ -28,7 +28,7 @@ const (
 // SnapshotHeader opens a snapshot: length-delimited SnapshotItems follow.
 type SnapshotHeader struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// format is 1; a reader refuses one it does not know.
+	// format is the cluster's state format; a reader refuses one it does not know.
 	Format uint32 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
 	// index of the last command in it.
 	Index uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`

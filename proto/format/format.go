@@ -1,0 +1,33 @@
+package format
+
+import (
+	"fmt"
+
+	"github.com/containerd/errdefs"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// The state formats.
+const (
+	// First is the format of clusters that name none.
+	First uint32 = 1
+	// Second adds role changes, CA rotation, encryption at rest, backups and users.
+	Second uint32 = 2
+	// Newest is the newest format that this program reads. New clusters start with it.
+	Newest = Second
+)
+
+// Of returns the state format of a cluster; First for nil.
+func Of(c *clusterpb.Cluster) uint32 { return max(c.GetFormat(), First) }
+
+// Require returns an error of kind FailedPrecondition if the cluster's format is older
+// than needed. feature is the subject of the message, such as "autolock".
+func Require(c *clusterpb.Cluster, needed uint32, feature string) error {
+	if Of(c) >= needed {
+		return nil
+	}
+	return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
+		`%s needs state format %d, but the cluster has format %d: upgrade all nodes, then run "muster swarm upgrade --finalize"`,
+		feature, needed, Of(c)))
+}

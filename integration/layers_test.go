@@ -133,6 +133,8 @@ const layers = `
 	# Metrics: the parts count, and only these packages know Prometheus.
 	internal/histogram < internal/metric < manager/metrics, cli/daemon/metrics;
 	manager/control < manager/metrics < manager;
+	ingress, proto/spec < cli/daemon/address < cli/daemon/node;
+	dispatcher/agent, dispatcher/listen, manager/* < cli/daemon/connect < cli/daemon/node;
 	dispatcher/mtls, ingress/dns, internal/quota < cli/daemon/metrics < cli/daemon/node;
 
 	# What tests alone use.

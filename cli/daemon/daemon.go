@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/muster/muster/cli/daemon/address"
 	"github.com/muster/muster/cli/daemon/metrics"
 	"github.com/muster/muster/cli/daemon/node"
 	"github.com/muster/muster/ingress/gossip"
@@ -111,7 +112,7 @@ type tcp struct{}
 var _ node.Network = tcp{}
 
 // Host implements node.Network.
-func (tcp) Host() (node.Host, error) { return node.ThisHost() }
+func (tcp) Host() (address.Host, error) { return address.ThisHost() }
 
 // Listen implements node.Network.
 func (tcp) Listen(addr string) (net.Listener, error) { return net.Listen("tcp", addr) } //nolint:noctx // it waits for nothing

@@ -37,7 +37,7 @@ var _ net.Conn = (*end)(nil)
 // peer is a machine, and the address it has in a connection.
 type peer struct {
 	name string
-	addr address
+	addr netAddr
 }
 
 // packet is what one call of Write sent. Writers do not wait for it to arrive:
@@ -52,7 +52,7 @@ type packet struct {
 // pair returns a new connection of a host to a port.
 func (n *network) pair(from *host, to *listener) (client, server *end, err error) {
 	up, down := make(chan packet, window), make(chan packet, window)
-	a, b := peer{from.name, address(from.addr.String() + ":50000")}, peer{to.host.name, to.addr}
+	a, b := peer{from.name, netAddr(from.addr.String() + ":50000")}, peer{to.host.name, to.addr}
 	client, server = newEnd(from, a, b, down, up), newEnd(to.host, b, a, up, down)
 	client.over, server.over = server.gone, client.gone
 	n.mu.Lock()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/cli/daemon/address"
 	"github.com/muster/muster/cli/daemon/node"
 	"github.com/muster/muster/ingress"
 )
@@ -130,9 +131,9 @@ func (n *network) near(name string) []ingress.Nearby {
 }
 
 // Host implements node.Network.
-func (h *host) Host() (node.Host, error) {
+func (h *host) Host() (address.Host, error) {
 	prefix := netip.PrefixFrom(h.addr, 24)
-	return node.Host{
+	return address.Host{
 		Interfaces: map[string][]netip.Addr{"eth0": {h.addr}},
 		Near:       append(h.network.near(h.name), ingress.Nearby{Prefix: prefix.Masked(), Device: "eth0", Own: true}),
 	}, nil
@@ -156,7 +157,7 @@ func socketOf(name string) string { return name + "/muster.sock" }
 // listener is where a daemon listens.
 type listener struct {
 	host   *host
-	addr   address
+	addr   netAddr
 	conns  chan net.Conn
 	closed chan struct{}
 	close  func()
@@ -175,7 +176,7 @@ func (n *network) listen(h *host, addr string) (*listener, error) {
 	}
 	closed := make(chan struct{})
 	p := &listener{
-		host: h, addr: address(addr), conns: make(chan net.Conn), closed: closed,
+		host: h, addr: netAddr(addr), conns: make(chan net.Conn), closed: closed,
 		close: sync.OnceFunc(func() { close(closed) }),
 	}
 	n.ports[addr] = p
@@ -207,13 +208,13 @@ func (p *listener) Close() error {
 // Addr implements net.Listener.
 func (p *listener) Addr() net.Addr { return p.addr }
 
-type address string
+type netAddr string
 
 // Network implements net.Addr.
-func (address) Network() string { return "tcp" }
+func (netAddr) Network() string { return "tcp" }
 
 // String implements net.Addr.
-func (a address) String() string { return string(a) }
+func (a netAddr) String() string { return string(a) }
 
 // Dial implements node.Network.
 func (h *host) Dial(ctx context.Context, addr string) (net.Conn, error) {

@@ -2,26 +2,18 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/muster/muster/manager/forward"
+
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
-	"github.com/muster/muster/dispatcher/agent"
-	"github.com/muster/muster/dispatcher/mtls"
-	"github.com/muster/muster/manager/forward"
-)
-
-const (
-	// askPause is how long to wait before the next manager is asked.
-	askPause = 200 * time.Millisecond
-	// connectTimeout bounds connecting: a machine that is gone does not refuse,
-	// and another manager may answer.
-	connectTimeout = 2 * time.Second
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/file"
 )
 
 // managers are the control addresses of the managers known now.
@@ -32,7 +24,7 @@ func (m *member) managers() []string { return m.gossip.managers() }
 // are not this node if there are any: what it is for must not depend on this
 // node.
 func (m *member) ask(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error {
-	return m.connect.askAny(ctx, m.others, call)
+	return m.connect.AskAny(ctx, m.others, call)
 }
 
 // newUplink returns the way from a worker's socket to the managers. Each new connection
@@ -42,7 +34,7 @@ func newUplink(m *member) *forward.Uplink {
 	return &forward.Uplink{Credentials: m.holder.Current, Reach: func(ctx context.Context) (*grpc.ClientConn, error) {
 		addrs := m.others()
 		first := (turn.Add(1) - 1) % uint64(len(addrs))
-		conn, _, err := m.connect.reach(ctx, slices.Concat(addrs[first:], addrs[:first]))
+		conn, _, err := m.connect.Reach(ctx, slices.Concat(addrs[first:], addrs[:first]))
 		return conn, err
 	}}
 }
@@ -57,93 +49,46 @@ func (m *member) others() []string {
 	return others
 }
 
-// askAny makes a call to the managers known at the time, one after the other and
-// over again while none can answer, until ctx is done: then it tells why none
-// could. There must be one.
-func (c connector) askAny(ctx context.Context, managers func() []string, call func(context.Context, *grpc.ClientConn) error) error {
-	var why error
-	for i := 0; ; i++ {
-		addrs := managers()
-		i %= len(addrs)
-		err := c.ask(ctx, append(slices.Clone(addrs[i:]), addrs[:i]...), call)
-		switch {
-		case err == nil:
-			return nil
-		case ctx.Err() != nil && why != nil:
-			return why
-		case !errdefs.IsUnavailable(err):
-			return err
-		}
-		if why = err; !pause(ctx) {
-			return why
-		}
-	}
-}
+// inventoryTimeout bounds asking the managers: a user waits, or a task, which is
+// tried again.
+const inventoryTimeout = 5 * time.Second
 
-// pause waits before the next attempt; false when ctx is done.
-func pause(ctx context.Context) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(askPause):
-		return true
+// ImageUsers asks the managers why an image of this node has to stay. In no
+// cluster nothing needs it. Unavailable means that no manager could say.
+func ImageUsers(ctx context.Context, n *Node, r *dispatchpb.FindImageUsersRequest) (users *dispatchpb.FindImageUsersResponse, err error) {
+	m := n.member.Load()
+	if m == nil {
+		return nil, nil //nolint:nilnil // the zero message says that nothing needs it
 	}
-}
-
-// ask makes a call to the first manager that is reached. Unavailable means that
-// none was, or that it had no leader to ask or took so long that another one
-// should be asked.
-func (c connector) ask(ctx context.Context, managers []string, call func(context.Context, *grpc.ClientConn) error) error {
-	conn, addr, err := c.reach(ctx, managers)
-	if err != nil {
+	err = askInventory(ctx, m, inventoryTimeout, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {
+		users, err = c.FindImageUsers(ctx, r)
 		return err
+	})
+	return users, err
+}
+
+// FetchFile asks the managers for what is in a secret or config that a task of
+// this node has. Unavailable means that none could answer yet.
+func FetchFile(ctx context.Context, n *Node, r *dispatchpb.FetchFileRequest) (got *dispatchpb.FetchFileResponse, err error) {
+	m := n.member.Load()
+	if m == nil {
+		return nil, fmt.Errorf("this node is in no cluster yet: %w", errdefs.ErrUnavailable)
 	}
-	waiting, cancel := share(ctx)
+	limit := inventoryTimeout
+	if r.GetTaskId() != "" {
+		limit += 2 * file.DriverTimeout // one manager gets half of the time
+	}
+	err = askInventory(ctx, m, limit, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {
+		got, err = c.FetchFile(ctx, r)
+		return err
+	})
+	return got, err
+}
+
+func askInventory(ctx context.Context, m *member, limit time.Duration, call func(context.Context, dispatchpb.InventoryServiceClient) error) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no answer within %s: %w", limit, errdefs.ErrUnavailable))
 	defer cancel()
-	err = call(waiting, conn)
-	if errdefs.IsDeadlineExceeded(err) && ctx.Err() == nil {
-		err = fmt.Errorf("manager at %s: no answer in half of the time that was left: %w", addr, errdefs.ErrUnavailable)
-	}
-	return errors.Join(err, conn.Close())
-}
-
-// share is what one manager may take of the time that is left: a half, so that
-// there is time to ask another one.
-func share(ctx context.Context) (context.Context, context.CancelFunc) {
-	end, ok := ctx.Deadline()
-	if !ok {
-		return ctx, func() {}
-	}
-	return context.WithTimeout(ctx, time.Until(end)/2)
-}
-
-// reach connects to the managers beside each other and returns the first that
-// is there, or why the one asked first is not.
-func (c connector) reach(ctx context.Context, managers []string) (conn *grpc.ClientConn, addr string, err error) {
-	for a := range agent.Beside(ctx, managers, c.connected, func(conn *grpc.ClientConn) { _ = conn.Close() }) {
-		if a.Err == nil {
-			return a.Conn, a.Addr, nil
-		}
-		if err == nil || a.Addr == managers[0] {
-			err = a.Err
-		}
-	}
-	if err == nil {
-		err = fmt.Errorf("no manager was reached: %w: %w", context.Cause(ctx), errdefs.ErrUnavailable)
-	}
-	return nil, "", err
-}
-
-// connected returns the connection to the manager at addr once it is made or has
-// failed; the first call tells why it failed.
-func (c connector) connected(ctx context.Context, addr string) (*grpc.ClientConn, error) {
-	conn, err := c.to(addr, mtls.AnyManager())
-	if err != nil {
-		return nil, err
-	}
-	if !forward.Connect(ctx, conn, connectTimeout) {
-		silent := fmt.Errorf("manager at %s: no answer within %s: %w", addr, connectTimeout, errdefs.ErrUnavailable)
-		return nil, errors.Join(silent, conn.Close())
-	}
-	return conn, nil
+	return m.ask(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+		return call(ctx, dispatchpb.NewInventoryServiceClient(conn))
+	})
 }

@@ -5,8 +5,10 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"path/filepath"
 
+	"github.com/muster/muster/worker/examine"
+
+	"github.com/muster/muster/cli/daemon/address"
 	"github.com/muster/muster/cli/daemon/metrics"
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/dns"
@@ -73,7 +75,7 @@ type Config struct {
 // Network is how a node reaches others and is reached: TCP.
 type Network interface {
 	// Host tells which addresses and networks this node has.
-	Host() (Host, error)
+	Host() (address.Host, error)
 	// Listen opens a port, HOST:PORT; without a host on all addresses.
 	Listen(addr string) (net.Listener, error)
 	// Dial connects to a port of this node or of another, HOST:PORT.
@@ -110,19 +112,6 @@ type Plane interface {
 	Remove(ctx context.Context) error
 }
 
-// Trace finds out what becomes of connections of a node's tasks; [ingress.Trace] is
-// one. A protocol is its number in an IP header.
-type Trace interface {
-	// Connect tries a connection from within a task, and returns why there is none.
-	Connect(ctx context.Context, taskID string, protocol uint8, to netip.AddrPort) error
-	// Listening returns on which addresses a task listens on a port; the unspecified
-	// one stands for all.
-	Listening(ctx context.Context, taskID string, protocol uint8, port uint16) ([]netip.Addr, error)
-	// Ways lists what is wrong with the tunnels to some nodes, and what drops what
-	// this one forwards.
-	Ways(ctx context.Context, nodeIDs []string) []string
-}
-
 // Names is the resolver of a node's tasks.
 type Names interface {
 	worker.Names
@@ -134,9 +123,9 @@ type Names interface {
 }
 
 var (
-	_ Plane  = (*ingress.Plane)(nil)
-	_ Trace  = ingress.Trace{}
-	_ Gossip = (*gossip.Gossip)(nil)
+	_ Plane         = (*ingress.Plane)(nil)
+	_ examine.Trace = ingress.Trace{}
+	_ Gossip        = (*gossip.Gossip)(nil)
 )
 
 // Machine is what a member runs on: the kernel and the containers of a node.
@@ -147,7 +136,7 @@ type Machine struct {
 	// Inside lets users into those tasks.
 	Inside executor.Inside
 	// Trace finds out what becomes of connections of its tasks.
-	Trace Trace
+	Trace examine.Trace
 	// Traffic tells how much addresses of its tasks are called, as [traffic.Meter.Measure] does.
 	Traffic func(ctx context.Context, addrs []netip.Addr) (map[netip.Addr]traffic.Traffic, error)
 	// Names is what tasks look up names by; nil when they cannot.
@@ -175,19 +164,4 @@ type Machine struct {
 	// Release frees what only containers need, once none is left because the
 	// node has left its cluster.
 	Release func(ctx context.Context) error
-}
-
-func (c *Config) identityDir() string { return filepath.Join(c.StateDir, "identity") }
-func (c *Config) raftDir() string     { return filepath.Join(c.StateDir, "raft") }
-func (c *Config) workerDir() string   { return filepath.Join(c.StateDir, "worker") }
-
-// raft is how this node's member of the replicated store is set up, but for
-// its way to the others.
-func (c *Config) raft(nodeID string) raftstore.Config {
-	r := c.Raft
-	r.ID, r.Dir, r.Memory, r.Log = nodeID, c.raftDir(), c.Memory, c.Log.With("part", "raft")
-	if c.Memory != nil {
-		r.Dir = ""
-	}
-	return r
 }

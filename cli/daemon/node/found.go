@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"github.com/muster/muster/cli/daemon/address"
 	"github.com/muster/muster/manager/founding"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
@@ -24,11 +25,11 @@ func (n *Node) found(ctx context.Context, r *nodepb.InitClusterRequest) (*nodepb
 	if err != nil {
 		return nil, err
 	}
-	s, err := addresses(h, r.GetAdvertiseAddr(), r.GetListenAddr(), r.GetDataPathAddr())
+	s, err := h.Resolve(r.GetAdvertiseAddr(), r.GetListenAddr(), r.GetDataPathAddr())
 	if err != nil {
 		return nil, err
 	}
-	own, routed := h.inUse()
+	own, routed := h.InUse()
 	f, err := founding.New(founding.Request{
 		Spec: r.GetSpec(), AddrPools: r.GetDefaultAddrPools(), SubnetBits: r.GetDefaultAddrPoolMaskLength(), DataPathPort: r.GetDataPathPort(),
 		EncryptDataPath: r.GetEncryptDataPath(),
@@ -44,7 +45,7 @@ func (n *Node) found(ctx context.Context, r *nodepb.InitClusterRequest) (*nodepb
 }
 
 // initResponse tells how others join.
-func initResponse(s settings, nodeID string, rootCA []byte, secrets founding.Secrets) (*nodepb.InitClusterResponse, error) {
+func initResponse(s address.Settings, nodeID string, rootCA []byte, secrets founding.Secrets) (*nodepb.InitClusterResponse, error) {
 	worker, manager, err := founding.Tokens(rootCA, secrets)
 	if err != nil {
 		return nil, err

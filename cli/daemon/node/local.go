@@ -34,25 +34,33 @@ func (n *Node) ServeLocal(ctx context.Context, l net.Listener, s Answers) error 
 	case <-ctx.Done():
 		return l.Close()
 	}
-	opts := append(rpcerror.ServerOptions(), mtls.Gate{Peer: n.localPrincipal}.ServerOptions()...)
+	opts := append(rpcerror.ServerOptions(), mtls.Gate{Peer: socket{n}.principal}.ServerOptions()...)
 	server := grpc.NewServer(append(opts,
 		grpc.Creds(listen.ServerCredentials()),
 		grpc.ForceServerCodecV2(forward.Codec()),
-		grpc.UnknownServiceHandler(n.toCluster),
+		grpc.UnknownServiceHandler(socket{n}.toCluster),
 		grpc.MaxRecvMsgSize(call.MaxMessage),
 	)...)
 	nodepb.RegisterLocalServiceServer(server, s)
 	controlpb.RegisterImageServiceServer(server, s)
-	return serve(ctx, server, listen.Local(l))
+	return listen.Serve(ctx, server, listen.Local(l))
 }
 
-// localPrincipal is who calls over the socket: this node's root, or a user it acts for.
-func (n *Node) localPrincipal(ctx context.Context) (call.Principal, error) {
+// socket is the side of a node that the clients of its machine call.
+type socket struct{ *Node }
+
+// principal is who calls over the socket: this node's root, or a user it acts for.
+func (n socket) principal(ctx context.Context) (call.Principal, error) {
 	p, err := mtls.PeerPrincipal(ctx)
 	if err != nil {
 		return p, err
 	}
-	if m := n.member.Load(); m != nil {
+	// Every call passes here: none is to find the node in no cluster while it restarts.
+	m, err := n.member.Await(ctx)
+	if err != nil {
+		return p, err
+	}
+	if m != nil {
 		id := m.identity()
 		p.NodeID, p.ClusterID = id.NodeID, id.ClusterID
 	}
@@ -61,8 +69,11 @@ func (n *Node) localPrincipal(ctx context.Context) (call.Principal, error) {
 }
 
 // toCluster hands what a user asks of the cluster to whoever answers it.
-func (n *Node) toCluster(srv any, stream grpc.ServerStream) error {
-	m := n.member.Load()
+func (n socket) toCluster(srv any, stream grpc.ServerStream) error {
+	m, err := n.member.Await(stream.Context())
+	if err != nil {
+		return err
+	}
 	if m == nil {
 		return call.ErrNoCluster()
 	}

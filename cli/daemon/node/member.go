@@ -13,6 +13,8 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/cli/daemon/address"
+	"github.com/muster/muster/cli/daemon/connect"
 	"github.com/muster/muster/cli/daemon/metrics"
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
@@ -37,9 +39,9 @@ const leadTimeout = 30 * time.Second
 type member struct {
 	node     *Node
 	log      *slog.Logger
-	settings settings
+	settings address.Settings
 	holder   *mtls.Holder
-	connect  connector
+	connect  connect.Connector
 
 	store   *raftstore.Store // nil on workers
 	manager *manager.Manager // nil on workers
@@ -63,16 +65,16 @@ type member struct {
 // given. It returns once the node takes part: a manager that founds the cluster
 // leads it, one that joins has a vote. ctx bounds only the start: the member
 // runs until stop is called.
-func (n *Node) startMember(ctx context.Context, s settings, credentials *mtls.Credentials, f *founding.Founding) (*member, error) {
+func (n *Node) startMember(ctx context.Context, s address.Settings, credentials *mtls.Credentials, f *founding.Founding) (*member, error) {
 	m := &member{node: n, log: n.log, settings: s, holder: &mtls.Holder{}, ended: make(chan error, 1)}
 	m.holder.Set(credentials)
-	m.connect = connector{n.cfg.Network, m.holder.Current}
-	n.peers.use(m.holder.Current)
+	m.connect = connect.Connector{Dial: n.cfg.Network.Dial, Credentials: m.holder.Current}
+	n.peers.Use(m.holder.Current)
 	port, err := n.cfg.Network.Listen(s.Listen.String())
 	if err != nil {
-		return nil, explainListen(s, err)
+		return nil, s.ExplainListen(err)
 	}
-	m.listener = listen.New(port, m.entrance().TLS(), m.log.With("part", "port"))
+	m.listener = listen.New(port, controlPort{m}.entrance().TLS(), m.log.With("part", "port"))
 	run, err := m.assemble(ctx)
 	if err != nil {
 		return nil, errors.Join(err, port.Close())
@@ -108,7 +110,7 @@ func (m *member) assemble(ctx context.Context) (run func(context.Context) error,
 	if err != nil {
 		return nil, errors.Join(err, m.closeStore(ctx))
 	}
-	if m.targets, err = forward.NewInside(func(s grpc.ServiceRegistrar) { registerTargets(s, m) }, m.standing); err != nil {
+	if m.targets, err = forward.NewInside(func(s grpc.ServiceRegistrar) { registerTargets(s, m) }, (controlPort{m}).standing); err != nil {
 		return nil, errors.Join(err, db.Close(), m.closeStore(ctx))
 	}
 	return func(ctx context.Context) error {
@@ -121,15 +123,15 @@ func (m *member) assemble(ctx context.Context) (run func(context.Context) error,
 // assembleManager makes the control plane of a node that votes.
 func (m *member) assembleManager(ctx context.Context) error {
 	cfg := m.node.cfg.raft(m.identity().NodeID)
-	cfg.Stream = transport.New(m.listener.For(listen.ProtocolRaft), m.settings.Advertise.String(), m.connect.raft)
+	cfg.Stream = transport.New(m.listener.For(listen.ProtocolRaft), m.settings.Advertise.String(), m.connect.Raft)
 	var err error
 	if m.store, err = raftstore.Open(ctx, cfg); err != nil {
 		return err
 	}
 	m.manager, err = manager.New(manager.Config{
 		Store:   m.store,
-		Dial:    m.connect.forwarding,
-		Node:    m.connect.node,
+		Dial:    m.connect.Forwarding,
+		Node:    m.connect.Node,
 		Connect: m.node.cfg.Network.Dial,
 		Images:  m.node.cfg.Images,
 		Gossip:  m.gossip.view,
@@ -176,14 +178,14 @@ func (m *member) run(ctx context.Context) error {
 	base, _ := errgroup.WithContext(inner)
 	g, gctx := errgroup.WithContext(ctx)
 	// Before the listener runs, which reads whom to serve.
-	calls, server := m.listener.For(listen.ProtocolGRPC), m.server(ofNodes()) //nolint:contextcheck // each call has its own
-	asked, strangers := m.listener.ForStrangers(), m.server(ofStrangers())    //nolint:contextcheck // each call has its own
+	calls, server := m.listener.For(listen.ProtocolGRPC), controlPort{m}.server(ofNodes()) //nolint:contextcheck // each call has its own
+	asked, strangers := m.listener.ForStrangers(), controlPort{m}.server(ofStrangers())    //nolint:contextcheck // each call has its own
 	base.Go(func() error { return m.listener.Run(inner) })
 	if m.manager != nil {
-		base.Go(func() error { return m.listener.Watch(inner, m.entrance().Stands) })
+		base.Go(func() error { return m.listener.Watch(inner, controlPort{m}.entrance().Stands) })
 	}
-	base.Go(func() error { return serve(inner, server, calls) })
-	base.Go(func() error { return serve(inner, strangers, asked) })
+	base.Go(func() error { return listen.Serve(inner, server, calls) })
+	base.Go(func() error { return listen.Serve(inner, strangers, asked) })
 	g.Go(func() error { return m.targets.Run(gctx) })
 	g.Go(func() error { return m.inside.Run(gctx) })
 	g.Go(func() error { return m.machine.Run(gctx) })
@@ -209,7 +211,7 @@ func (m *member) run(ctx context.Context) error {
 	}
 	err := g.Wait()
 	stop()
-	return errors.Join(err, base.Wait(), m.node.peers.close())
+	return errors.Join(err, base.Wait(), m.node.peers.Close())
 }
 
 // stop ends all parts and waits for them. Containers run on.
@@ -253,7 +255,7 @@ const voteTimeout = 45 * time.Second
 func (m *member) askForVote(ctx context.Context, managers func() []string) error {
 	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
 	defer cancel()
-	err := m.connect.askAny(ctx, managers, func(_ context.Context, conn *grpc.ClientConn) error {
+	err := m.connect.AskAny(ctx, managers, func(_ context.Context, conn *grpc.ClientConn) error {
 		// In all of the time: the log may be long. Keepalive finds who is silent.
 		_, err := memberpb.NewMemberServiceClient(conn).AddManager(ctx, &memberpb.AddManagerRequest{Addr: m.settings.Advertise.String()})
 		return err

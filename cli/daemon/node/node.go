@@ -5,12 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
-	"path/filepath"
-	"sync/atomic"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/cli/daemon/address"
+	"github.com/muster/muster/cli/daemon/connect"
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/manager/founding"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -21,11 +20,11 @@ import (
 type Node struct {
 	cfg   Config
 	log   *slog.Logger
-	peers *peers
+	peers *connect.Peers
 
 	// changing holds a token while the node founds, joins or leaves a cluster.
 	changing chan struct{}
-	member   atomic.Pointer[member] // nil while in no cluster
+	member   membership // nil while in no cluster
 	// resumed is closed once the node is the member that it was. No command is
 	// answered before: it would be told that the node is in no cluster.
 	resumed chan struct{}
@@ -36,7 +35,7 @@ type Node struct {
 // New returns a node that does nothing until it is run.
 func New(cfg Config) *Node {
 	return &Node{
-		cfg: cfg, log: cfg.Log, peers: &peers{network: cfg.Network},
+		cfg: cfg, log: cfg.Log, peers: &connect.Peers{Dial: cfg.Network.Dial},
 		changing: make(chan struct{}, 1), resumed: make(chan struct{}), failed: make(chan error, 1),
 	}
 }
@@ -72,7 +71,7 @@ func (n *Node) Evacuate(ctx context.Context) error {
 }
 
 // Peer returns a client of the node at addr, for content that it holds.
-func (n *Node) Peer(addr string) (nodepb.PeerServiceClient, error) { return n.peers.node(addr) }
+func (n *Node) Peer(addr string) (nodepb.PeerServiceClient, error) { return n.peers.Node(addr) }
 
 // Resumed is closed once the node is the member that it was, if it was one.
 func (n *Node) Resumed() <-chan struct{} { return n.resumed }
@@ -106,16 +105,16 @@ func (n *Node) resume(ctx context.Context) error {
 	defer end()
 	credentials, err := mtls.Load(n.cfg.identityDir())
 	if errdefs.IsNotFound(err) {
-		if err := n.mustHaveLostNothing(); err != nil {
+		if err := n.cfg.mustHaveLostNothing(); err != nil {
 			return err
 		}
 		// What a founding or joining that broke off has left is of no use.
-		return n.wipe()
+		return n.cfg.wipe()
 	}
 	if err != nil {
 		return err
 	}
-	s, err := loadSettings(n.cfg.StateDir)
+	s, err := address.Load(n.cfg.StateDir)
 	if err != nil {
 		return err
 	}
@@ -127,23 +126,10 @@ func (n *Node) resume(ctx context.Context) error {
 	return nil
 }
 
-// mustHaveLostNothing refuses to wipe the state of a manager whose identity
-// alone is gone: it may be the only copy.
-func (n *Node) mustHaveLostNothing() error {
-	settings := filepath.Join(n.cfg.StateDir, settingsFile)
-	for _, path := range []string{settings, n.cfg.raftDir()} {
-		if _, err := os.Stat(path); err != nil {
-			return nil //nolint:nilerr // no manager was here
-		}
-	}
-	return fmt.Errorf("%s is missing, but %s holds the state of a manager: restore it, or remove %s to start again without that state: %w",
-		n.cfg.identityDir(), n.cfg.raftDir(), settings, errdefs.ErrDataLoss)
-}
-
 // become makes the node a member with new credentials. The credentials are
 // saved last: a node without them is none. On an error nothing is left.
-func (n *Node) become(ctx context.Context, s settings, credentials *mtls.Credentials, f *founding.Founding) (err error) {
-	if err := n.wipe(); err != nil {
+func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls.Credentials, f *founding.Founding) (err error) {
+	if err := n.cfg.wipe(); err != nil {
 		return err
 	}
 	var m *member
@@ -154,13 +140,13 @@ func (n *Node) become(ctx context.Context, s settings, credentials *mtls.Credent
 		if m != nil {
 			err = errors.Join(err, m.stop())
 		}
-		err = errors.Join(err, n.wipe())
+		err = errors.Join(err, n.cfg.wipe())
 	}()
 	// The member outlives the request that begins it.
 	if m, err = n.startMember(context.WithoutCancel(ctx), s, credentials, f); err != nil {
 		return err
 	}
-	if err := s.save(n.cfg.StateDir); err != nil {
+	if err := s.Save(n.cfg.StateDir); err != nil {
 		return err
 	}
 	if err := credentials.Save(n.cfg.identityDir()); err != nil {
@@ -178,15 +164,4 @@ func (n *Node) mustBeAlone() error {
 			m.identity().ClusterID, errdefs.ErrFailedPrecondition)
 	}
 	return nil
-}
-
-// wipe removes all that a node has as a member. The credentials go first.
-func (n *Node) wipe() error {
-	store := n.cfg.raft("")
-	return errors.Join(
-		mtls.Remove(n.cfg.identityDir()),
-		removeSettings(n.cfg.StateDir),
-		store.Wipe(),
-		os.RemoveAll(n.cfg.workerDir()),
-	)
 }

@@ -19,9 +19,12 @@ import (
 	"github.com/muster/muster/worker/volumes"
 )
 
+// controlPort is the side of a member that other machines call.
+type controlPort struct{ *member }
+
 // standing tells what a node is by now. Workers know by what managers told them
 // which nodes were removed.
-func (m *member) standing(nodeID string, kind call.Callers) (call.Callers, error) {
+func (m controlPort) standing(nodeID string, kind call.Callers) (call.Callers, error) {
 	if m.manager != nil {
 		may, err := m.manager.Standing(nodeID, kind)
 		if may == call.Worker {
@@ -38,7 +41,7 @@ func (m *member) standing(nodeID string, kind call.Callers) (call.Callers, error
 }
 
 // standingFor is standing, for a protocol.
-func (m *member) standingFor(protocol string) mtls.Standing {
+func (m controlPort) standingFor(protocol string) mtls.Standing {
 	if protocol == listen.ProtocolRaft && m.manager != nil {
 		return m.manager.RaftStanding
 	}
@@ -47,7 +50,7 @@ func (m *member) standingFor(protocol string) mtls.Standing {
 
 // entrance is how the control port proves who this node is and finds out who
 // calls.
-func (m *member) entrance() mtls.Server {
+func (m controlPort) entrance() mtls.Server {
 	protocols := map[string]call.Callers{listen.ProtocolGRPC: call.Anyone}
 	if m.isManager() {
 		protocols[listen.ProtocolRaft] = call.Manager
@@ -87,14 +90,14 @@ func ofStrangers() []grpc.ServerOption {
 
 // server is the gRPC side of the control port, for peers of which little or much
 // is taken.
-func (m *member) server(limits []grpc.ServerOption) *grpc.Server {
+func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
 	opts := append(rpcerror.ServerOptions(), mtls.Gate{Standing: m.standing}.ServerOptions()...)
 	opts = append(opts, limits...)
 	opts = append(opts,
 		grpc.Creds(listen.ServerCredentials()),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 		grpc.ForceServerCodecV2(forward.Codec()),
-		grpc.UnknownServiceHandler(route(m, errdefs.ErrNotImplemented)), // by which a joining node knows a worker
+		grpc.UnknownServiceHandler(route(m.member, errdefs.ErrNotImplemented)), // by which a joining node knows a worker
 	)
 	s := grpc.NewServer(opts...)
 	nodepb.RegisterPeerServiceServer(s, m.node.cfg.Content)

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/containerd/errdefs"
@@ -20,23 +19,15 @@ func (n *Node) forceNewCluster(ctx context.Context) (*nodepb.InitClusterResponse
 	if m == nil || m.store == nil {
 		return nil, fmt.Errorf("--force-new-cluster continues from the state of a manager, which this node is not: %w", errdefs.ErrFailedPrecondition)
 	}
-	s, credentials := m.settings, m.holder.Current()
-	n.member.Store(nil)
-	if err := m.stop(); err != nil {
-		return nil, err
-	}
-	// Nobody is talked to: the transport only lends its address.
-	_, alone := raft.NewInmemTransport(raft.ServerAddress(s.Advertise.String()))
-	store := n.cfg.raft(credentials.Identity.NodeID)
-	store.Transport = alone
-	err := raftstore.ForceNewCluster(ctx, store)
-	// Whether that worked or not, the node goes on as what it is now.
-	again, startErr := n.startMember(context.WithoutCancel(ctx), s, credentials, nil)
-	if startErr != nil {
-		n.failed <- startErr
-		return nil, errors.Join(err, startErr)
-	}
-	n.member.Store(again)
+	again, err := n.restart(ctx, m, func(ctx context.Context) (*member, error) {
+		// Nobody is talked to: the transport only lends its address.
+		store := n.cfg.raft(m.identity().NodeID)
+		_, store.Transport = raft.NewInmemTransport(raft.ServerAddress(m.settings.Advertise.String()))
+		if err := raftstore.ForceNewCluster(ctx, store); err != nil {
+			return nil, err
+		}
+		return n.startMember(ctx, m.settings, m.holder.Current(), nil)
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -44,5 +35,5 @@ func (n *Node) forceNewCluster(ctx context.Context) (*nodepb.InitClusterResponse
 		return nil, err
 	}
 	st := again.store.State()
-	return initResponse(s, credentials.Identity.NodeID, st.Cluster().GetRootCa(), st.Secrets())
+	return initResponse(m.settings, m.identity().NodeID, st.Cluster().GetRootCa(), st.Secrets())
 }

@@ -4,6 +4,11 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"time"
+
+	"github.com/muster/muster/manager/why"
+	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/worker/examine"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
@@ -29,7 +34,7 @@ func registerTargets(s grpc.ServiceRegistrar, m *member) {
 	insidepb.RegisterInsideServiceServer(s, m.inside)
 	containerspb.RegisterContainerServiceServer(s, containerServer(m))
 	statspb.RegisterStatsServiceServer(s, m.stats)
-	nodepb.RegisterTraceServiceServer(s, tracing{machine: m.machine})
+	nodepb.RegisterTraceServiceServer(s, examine.Tracer{Trace: m.machine.Trace, Names: m.machine.Names})
 	registerWhy(s, m)
 }
 
@@ -37,7 +42,7 @@ func registerTargets(s grpc.ServiceRegistrar, m *member) {
 // themselves: those for a certain node, and those for the leader. A worker
 // refuses what is not for itself with an error of that kind.
 func route(m *member, kind error) grpc.StreamHandler {
-	relay := forward.Relay{Self: m.identity().NodeID, Inside: m.targets.Conn, Dial: m.connect.relaying}
+	relay := forward.Relay{Self: m.identity().NodeID, Inside: m.targets.Conn, Dial: m.connect.Relaying}
 	if m.manager == nil {
 		refusal := func() error { return call.ErrOnWorker(list(m.managers()), kind) }
 		relay.Find = func(string) (*clusterpb.Node, error) { return nil, refusal() }
@@ -98,6 +103,33 @@ func containerServer(m *member) *containers.Server {
 					return
 				}
 			}
+		},
+	}
+}
+
+// registerWhy registers what answers the "why" commands.
+func registerWhy(s grpc.ServiceRegistrar, m *member) {
+	nodes := why.Nodes{
+		Self: m.identity().NodeID, Local: examiner(m), Client: m.connect.Node, Dial: m.node.cfg.Network.Dial, Credentials: m.holder.Current,
+	}
+	whypb.RegisterExamineServiceServer(s, nodes.Local)
+	if m.store != nil {
+		whypb.RegisterWhyServiceServer(s, &why.Manager{Store: m.store, Nodes: nodes})
+	} else {
+		whypb.RegisterWhyServiceServer(s, &why.Worker{Name: m.node.cfg.Name, Nodes: nodes, Managers: m.managers})
+	}
+}
+
+// examiner finds out what is wrong with this node.
+func examiner(m *member) *examine.Server {
+	return &examine.Server{
+		Plane: m.machine.Plane, Names: m.machine.Names, Logs: m.machine.Logs, Failures: m.machine.Troubles.Failures,
+		Expires: func() time.Time { return m.holder.Current().NotAfter() },
+		LeaderIndex: func() uint64 {
+			if m.store == nil || !m.store.IsLeader() {
+				return 0
+			}
+			return m.store.State().Index
 		},
 	}
 }

@@ -26,11 +26,11 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 		Plane:    m.machine.Plane,
 		Names:    m.machine.Names,
 		Images:   m.machine.Images,
-		Volumes:  volumes.NewAgent(m.machine.Volumes, m.identity().NodeID, m.connect.node, m.log.With("part", "volumes")),
+		Volumes:  volumes.NewAgent(m.machine.Volumes, m.identity().NodeID, m.connect.Node, m.log.With("part", "volumes")),
 		Logs:     m.machine.Logs,
 		Managers: m.settings.Managers,
 		Dial: func(_ context.Context, addr string) (*grpc.ClientConn, error) {
-			return m.connect.to(addr, mtls.AnyManager())
+			return m.connect.To(addr, mtls.AnyManager())
 		},
 		Own: []port.Key{
 			port.TCP(uint32(m.settings.Listen.Port())), port.TCP(uint32(m.settings.Advertise.Port())),

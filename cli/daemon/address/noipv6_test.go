@@ -1,4 +1,4 @@
-package node
+package address
 
 import (
 	"context"
@@ -18,7 +18,7 @@ func TestHostWithoutIPv6(t *testing.T) {
 		return
 	}
 	h := Host{Interfaces: map[string][]netip.Addr{"eth0": {netip.MustParseAddr("127.0.0.1")}}}
-	s, err := addresses(h, "127.0.0.1:1", "", "")
+	s, err := h.Resolve("127.0.0.1:1", "", "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +31,7 @@ func TestHostWithoutIPv6(t *testing.T) {
 	l.Close()
 
 	g, err := gossip.New(gossip.Config{
-		ID: "n", Label: "cluster", Keys: [][]byte{make([]byte, 32)}, BindAddr: s.listenHost(), BindPort: free, Advertise: "127.0.0.1",
+		ID: "n", Label: "cluster", Keys: [][]byte{make([]byte, 32)}, BindAddr: s.ListenHost(), BindPort: free, Advertise: "127.0.0.1",
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -44,7 +44,7 @@ func TestHostWithoutIPv6(t *testing.T) {
 
 	s.Listen = netip.MustParseAddrPort("[fd00::1]:2377")
 	_, err = net.Listen("tcp", s.Listen.String())
-	if err == nil || !strings.Contains(explainListen(s, err).Error(), "[fd00::1]:2377: this host has no IPv6") {
+	if err == nil || !strings.Contains(s.ExplainListen(err).Error(), "[fd00::1]:2377: this host has no IPv6") {
 		t.Errorf("an address of IPv6: %v", err)
 	}
 }

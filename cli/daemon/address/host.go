@@ -1,4 +1,4 @@
-package node
+package address
 
 import (
 	"fmt"
@@ -44,8 +44,8 @@ func ThisHost() (Host, error) {
 	return h, err
 }
 
-// inUse are the networks that the host is in, and those that it has routes to.
-func (h Host) inUse() (own, routed []netip.Prefix) {
+// InUse are the networks that the host is in, and those that it has routes to.
+func (h Host) InUse() (own, routed []netip.Prefix) {
 	for _, n := range h.Near {
 		if n.Own {
 			own = append(own, n.Prefix)
@@ -56,13 +56,9 @@ func (h Host) inUse() (own, routed []netip.Prefix) {
 	return own, routed
 }
 
-// mustBeApart refuses a cluster whose tasks have addresses of these subnets when
+// MustBeApart refuses a cluster whose tasks have addresses of these subnets when
 // the host reaches some of them by itself.
-func mustBeApart(network Network, subnets []string) error {
-	h, err := network.Host()
-	if err != nil {
-		return err
-	}
+func (h Host) MustBeApart(subnets []string) error {
 	var tasks []netip.Prefix
 	for _, s := range subnets {
 		if p, err := netip.ParsePrefix(s); err == nil {
@@ -184,8 +180,8 @@ func reachable(a netip.Addr) bool {
 	return !a.IsLoopback() && !a.IsLinkLocalUnicast() && !a.IsUnspecified() && !a.IsMulticast()
 }
 
-// addresses resolves what init and join are told about addresses.
-func addresses(h Host, advertise, listen, dataPath string) (s settings, err error) {
+// Resolve resolves what init and join are told about addresses.
+func (h Host) Resolve(advertise, listen, dataPath string) (s Settings, err error) {
 	if s.Listen, err = h.listening(listen); err != nil {
 		return s, fmt.Errorf("--listen-addr: %w", err)
 	}
@@ -219,4 +215,15 @@ func (h Host) tunnelEnd(advertised netip.Addr, dataPath string) (netip.Addr, err
 		return addr, fmt.Errorf("--data-path-addr %s is on no interface of this host: %w", addr, errdefs.ErrInvalidArgument)
 	}
 	return addr, nil
+}
+
+// WithPort completes HOST[:PORT] of a manager.
+func WithPort(remote string) string {
+	if addr, err := netip.ParseAddr(remote); err == nil {
+		return netip.AddrPortFrom(addr, spec.DefaultControlPort).String()
+	}
+	if _, _, err := net.SplitHostPort(remote); err != nil {
+		return net.JoinHostPort(remote, strconv.Itoa(spec.DefaultControlPort))
+	}
+	return remote
 }

@@ -1,4 +1,4 @@
-package node
+package connect
 
 import (
 	"context"
@@ -11,7 +11,6 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
-	"github.com/muster/muster/dispatcher/mtls/mtlstest"
 	"github.com/muster/muster/proto/call"
 	memberpb "github.com/muster/muster/proto/member/v1"
 )
@@ -62,9 +61,7 @@ func TestLeavingByWhatManagersAnswer(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				manager := &leaving{drain: tt.drain, leave: tt.leave}
 				c, _ := askingOf(t, func(r grpc.ServiceRegistrar) { memberpb.RegisterMemberServiceServer(r, manager) }, first)
-				m := &member{connect: c, settings: settings{Managers: []string{first}}, holder: mtlstest.Holding(c.credentials())}
-				m.gossip = newGossiper(m)
-				err := (&Node{}).askToLeave(t.Context(), m, false)
+				err := c.Leave(t.Context(), func() []string { return []string{first} }, done, false)
 				if left := err == nil; left != (tt.kind == nil) || !left && !tt.kind(err) {
 					t.Errorf("error %v", err)
 				}

@@ -1,4 +1,4 @@
-package node
+package listen
 
 import (
 	"context"
@@ -15,8 +15,8 @@ const (
 	serveGrace = 2 * time.Second
 )
 
-// serve runs a server until ctx is done, then lets the calls under way end.
-func serve(ctx context.Context, s *grpc.Server, l net.Listener) error {
+// Serve runs a server until ctx is done, then lets the calls under way end.
+func Serve(ctx context.Context, s *grpc.Server, l net.Listener) error {
 	failed := make(chan error, 1)
 	go func() { failed <- s.Serve(l) }()
 	select {

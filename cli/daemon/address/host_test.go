@@ -1,4 +1,4 @@
-package node
+package address
 
 import (
 	"fmt"
@@ -74,7 +74,7 @@ func TestMemberAddresses(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			s, err := addresses(h, tt.advertise, tt.listen, tt.dataPath)
+			s, err := h.Resolve(tt.advertise, tt.listen, tt.dataPath)
 			if tt.err != "" {
 				if err == nil || !strings.HasPrefix(err.Error(), tt.err) {
 					t.Errorf("error %v, want %s", err, tt.err)

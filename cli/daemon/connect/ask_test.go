@@ -1,4 +1,4 @@
-package node
+package connect
 
 import (
 	"context"
@@ -25,7 +25,6 @@ import (
 // managersAt is a network in which some managers answer, and the others are
 // silent: what is frozen takes connections, and what is gone does not refuse.
 type managersAt struct {
-	Network
 	answer map[string]*bufconn.Listener
 	dialed *sync.Map // the addresses
 }
@@ -40,13 +39,13 @@ func (n managersAt) Dial(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 // asking returns what asks the managers, of which those given answer.
-func asking(t *testing.T, answer ...string) (connector, managersAt) {
+func asking(t *testing.T, answer ...string) (Connector, managersAt) {
 	t.Helper()
 	return askingOf(t, func(grpc.ServiceRegistrar) {}, answer...)
 }
 
 // askingOf is asking, of managers that serve what is registered.
-func askingOf(t *testing.T, register func(grpc.ServiceRegistrar), answer ...string) (connector, managersAt) {
+func askingOf(t *testing.T, register func(grpc.ServiceRegistrar), answer ...string) (Connector, managersAt) {
 	t.Helper()
 	ca := mtlstest.New(t, "c1")
 	n := managersAt{answer: make(map[string]*bufconn.Listener), dialed: new(sync.Map)}
@@ -67,7 +66,7 @@ func askingOf(t *testing.T, register func(grpc.ServiceRegistrar), answer ...stri
 		n.answer[addr] = l
 	}
 	own := ca.Issue("n1", mtlstest.Worker)
-	return connector{n, func() *mtls.Credentials { return own }}, n
+	return Connector{n.Dial, func() *mtls.Credentials { return own }}, n
 }
 
 // target is the address that a connection is to.
@@ -80,7 +79,7 @@ func TestAskTellsWhichManagerWasSilent(t *testing.T) {
 		c, n := asking(t)
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
-		err := c.askAny(ctx, func() []string { return []string{first, second} }, func(context.Context, *grpc.ClientConn) error {
+		err := c.AskAny(ctx, func() []string { return []string{first, second} }, func(context.Context, *grpc.ClientConn) error {
 			t.Error("a manager that does not answer is called")
 			return nil
 		})
@@ -102,10 +101,10 @@ func TestAskPassesBySilentManagers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := asking(t, third)
 		began := time.Now()
-		ctx, cancel := context.WithTimeout(t.Context(), inventoryTimeout)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		var asked []string
-		err := c.askAny(ctx, func() []string { return []string{first, second, third} }, func(_ context.Context, conn *grpc.ClientConn) error {
+		err := c.AskAny(ctx, func() []string { return []string{first, second, third} }, func(_ context.Context, conn *grpc.ClientConn) error {
 			asked = append(asked, target(conn))
 			if s := conn.GetState(); s != connectivity.Ready {
 				t.Errorf("called while the connection is %v", s)
@@ -123,10 +122,10 @@ func TestAskPassesBySilentManagers(t *testing.T) {
 func TestAskGoesOnToTheNextManager(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := asking(t, first, second)
-		ctx, cancel := context.WithTimeout(t.Context(), inventoryTimeout)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		var asked []string
-		err := c.askAny(ctx, func() []string { return []string{first, second} }, func(ctx context.Context, conn *grpc.ClientConn) error {
+		err := c.AskAny(ctx, func() []string { return []string{first, second} }, func(ctx context.Context, conn *grpc.ClientConn) error {
 			if asked = append(asked, target(conn)); len(asked) == 1 {
 				<-ctx.Done()
 				return ctx.Err()

@@ -1,4 +1,4 @@
-package node
+package address
 
 import (
 	"encoding/json"
@@ -9,11 +9,13 @@ import (
 	"os"
 	"path/filepath"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/containerd/errdefs"
 )
 
-// settings are what a node must remember of how it became a member.
-type settings struct {
+// Settings are what a node must remember of how it became a member.
+type Settings struct {
 	// Listen is the address of the control port.
 	Listen netip.AddrPort `json:"listen"`
 	// Advertise is the address at which others reach the control port.
@@ -24,41 +26,43 @@ type settings struct {
 	Managers []string `json:"managers,omitempty"`
 }
 
-// listenHost is the address to listen on, empty for all of them. Written as
+// ListenHost is the address to listen on, empty for all of them. Written as
 // [::], all of them are refused by a kernel without IPv6, but for net.Listen.
-func (s settings) listenHost() string {
+func (s Settings) ListenHost() string {
 	if a := s.Listen.Addr(); !a.IsUnspecified() {
 		return a.String()
 	}
 	return ""
 }
 
-const settingsFile = "member.json"
+// SettingsFile is the name of the file in the state directory that holds the settings.
+const SettingsFile = "member.json"
 
-func loadSettings(dir string) (settings, error) {
-	var s settings
-	data, err := os.ReadFile(filepath.Join(dir, settingsFile))
+// Load reads the settings in a state directory. DataLoss means that they are missing or damaged.
+func Load(dir string) (Settings, error) {
+	var s Settings
+	data, err := os.ReadFile(filepath.Join(dir, SettingsFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, fmt.Errorf("%s is missing: restore it, or remove the directory identity beside it and join again: %w",
-			filepath.Join(dir, settingsFile), errdefs.ErrDataLoss)
+			filepath.Join(dir, SettingsFile), errdefs.ErrDataLoss)
 	}
 	if err != nil {
 		return s, fmt.Errorf("read how this node became a member: %w", err)
 	}
 	if err := json.Unmarshal(data, &s); err != nil {
 		return s, fmt.Errorf("%s is damaged (%w): restore it, or remove it with the directory identity beside it and join again: %w",
-			filepath.Join(dir, settingsFile), err, errdefs.ErrDataLoss)
+			filepath.Join(dir, SettingsFile), err, errdefs.ErrDataLoss)
 	}
 	return s, nil
 }
 
-// save writes the settings so that a crash leaves the old file or the new one.
-func (s settings) save(dir string) (err error) {
+// Save writes the settings so that a crash leaves the old file or the new one.
+func (s Settings) Save(dir string) (err error) {
 	data, err := json.MarshalIndent(s, "", "  ")
 	if err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(dir, settingsFile+".*")
+	f, err := os.CreateTemp(dir, SettingsFile+".*")
 	if err != nil {
 		return fmt.Errorf("write member settings: %w", err)
 	}
@@ -73,16 +77,25 @@ func (s settings) save(dir string) (err error) {
 	if err = f.Sync(); err != nil {
 		return err
 	}
-	if err = os.Rename(f.Name(), filepath.Join(dir, settingsFile)); err != nil {
+	if err = os.Rename(f.Name(), filepath.Join(dir, SettingsFile)); err != nil {
 		return err
 	}
 	return f.Close()
 }
 
-func removeSettings(dir string) error {
-	err := os.Remove(filepath.Join(dir, settingsFile))
+// Remove removes the settings in a state directory, if there are any.
+func Remove(dir string) error {
+	err := os.Remove(filepath.Join(dir, SettingsFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	return err
+}
+
+// ExplainListen adds the remedy to an error of opening the control port.
+func (s Settings) ExplainListen(err error) error {
+	if errors.Is(err, unix.EAFNOSUPPORT) {
+		return fmt.Errorf("cannot listen on %s: this host has no IPv6: choose another address with --listen-addr: %w", s.Listen, errdefs.ErrFailedPrecondition)
+	}
+	return fmt.Errorf("cannot listen on %s (%w): free the port, or choose another with --listen-addr: %w", s.Listen, err, errdefs.ErrFailedPrecondition)
 }

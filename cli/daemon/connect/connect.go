@@ -1,0 +1,115 @@
+// Package connect is how a node calls the control ports of others: a certain node, or
+// whichever manager answers.
+package connect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/dispatcher/agent"
+	"github.com/muster/muster/dispatcher/listen"
+	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/dispatcher/rpcerror"
+	"github.com/muster/muster/proto/call"
+	nodepb "github.com/muster/muster/proto/node/v1"
+)
+
+// Connector opens connections to the control ports of other nodes.
+type Connector struct {
+	// Dial opens a TCP connection to HOST:PORT.
+	Dial func(ctx context.Context, addr string) (net.Conn, error)
+	// Credentials returns those that the node has now.
+	Credentials func() *mtls.Credentials
+}
+
+// To prepares a connection to the control port at addr, which must be that of
+// a node that want describes; it is made by the first call. Errors come as
+// their errdefs kinds.
+func (c Connector) To(addr string, want mtls.Peer) (*grpc.ClientConn, error) {
+	return c.client(addr, want, rpcerror.DialOptions()...)
+}
+
+// Node is a connection to the node of that id.
+func (c Connector) Node(nodeID, addr string) (*grpc.ClientConn, error) {
+	return c.To(addr, mtls.Peer{NodeID: nodeID})
+}
+
+// Forwarding is a connection to a manager that hands calls on as they are.
+func (c Connector) Forwarding(addr string) (*grpc.ClientConn, error) {
+	return c.client(addr, mtls.AnyManager())
+}
+
+// Relaying is a connection to the node of that id that hands calls on as they are.
+func (c Connector) Relaying(nodeID, addr string) (*grpc.ClientConn, error) {
+	return c.client(addr, mtls.Peer{NodeID: nodeID})
+}
+
+// Raft opens a raft stream to the manager of that id at addr.
+func (c Connector) Raft(ctx context.Context, nodeID, addr string) (net.Conn, error) {
+	return listen.DialRaft(ctx, nodeID, addr, c.Dial, c.Credentials)
+}
+
+func (c Connector) client(addr string, want mtls.Peer, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
+	conn, err := grpc.NewClient("passthrough:"+addr, append(opts,
+		grpc.WithContextDialer(c.Dial),
+		grpc.WithTransportCredentials(mtls.ClientCredentials(c.Credentials, want)),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(call.MaxMessage)),
+		agent.KeepaliveParams(),
+	)...)
+	if err != nil {
+		return nil, fmt.Errorf("connect to %s: %w", addr, err)
+	}
+	return conn, nil
+}
+
+// Peers keeps one connection to each node that this one asks for content.
+type Peers struct {
+	// Dial opens a TCP connection to HOST:PORT.
+	Dial func(ctx context.Context, addr string) (net.Conn, error)
+
+	mu          sync.Mutex
+	credentials func() *mtls.Credentials // nil while in no cluster
+	conns       map[string]*grpc.ClientConn
+}
+
+// Use makes connections from now on with these credentials.
+func (p *Peers) Use(credentials func() *mtls.Credentials) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.credentials, p.conns = credentials, make(map[string]*grpc.ClientConn)
+}
+
+// Close ends every connection.
+func (p *Peers) Close() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var errs []error
+	for _, c := range p.conns {
+		errs = append(errs, c.Close())
+	}
+	p.credentials, p.conns = nil, nil
+	return errors.Join(errs...)
+}
+
+// Node returns a client of the node at addr, for content it holds.
+func (p *Peers) Node(addr string) (nodepb.PeerServiceClient, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.credentials == nil {
+		return nil, errors.New("this node is in no cluster")
+	}
+	conn, ok := p.conns[addr]
+	if !ok {
+		var err error
+		if conn, err = (Connector{p.Dial, p.credentials}).To(addr, mtls.Peer{}); err != nil {
+			return nil, err
+		}
+		p.conns[addr] = conn
+	}
+	return nodepb.NewPeerServiceClient(conn), nil
+}

@@ -1,0 +1,82 @@
+package examine
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+
+	"github.com/containerd/errdefs"
+
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/port"
+)
+
+// Trace finds out what becomes of connections of a node's tasks; [ingress.Trace] is
+// one. A protocol is its number in an IP header.
+type Trace interface {
+	// Connect tries a connection from within a task, and returns why there is none.
+	Connect(ctx context.Context, taskID string, protocol uint8, to netip.AddrPort) error
+	// Listening returns on which addresses a task listens on a port; the unspecified
+	// one stands for all.
+	Listening(ctx context.Context, taskID string, protocol uint8, port uint16) ([]netip.Addr, error)
+	// Ways lists what is wrong with the tunnels to some nodes, and what drops what
+	// this one forwards.
+	Ways(ctx context.Context, nodeIDs []string) []string
+}
+
+// Tracer tells the leader what becomes of connections of this node's tasks.
+type Tracer struct {
+	nodepb.UnimplementedTraceServiceServer
+	Trace Trace
+	// Names looks up a name as a task does; nil where tasks have no resolver.
+	Names interface {
+		LookUp(ctx context.Context, taskID, name string) ([]netip.Addr, error)
+	}
+}
+
+// LookUpName asks for a name as a task does.
+func (t Tracer) LookUpName(ctx context.Context, r *nodepb.LookUpNameRequest) (*nodepb.LookUpNameResponse, error) {
+	if t.Names == nil {
+		return &nodepb.LookUpNameResponse{Failure: "this node has no resolver for tasks"}, nil
+	}
+	found, err := t.Names.LookUp(ctx, r.GetTaskId(), r.GetName())
+	resp := &nodepb.LookUpNameResponse{Addresses: texts(found)}
+	if err != nil {
+		resp.Failure = err.Error()
+	}
+	return resp, nil
+}
+
+// TryConnection connects from within a task.
+func (t Tracer) TryConnection(ctx context.Context, r *nodepb.TryConnectionRequest) (*nodepb.TryConnectionResponse, error) {
+	to, err := netip.ParseAddrPort(r.GetAddress())
+	if err != nil {
+		return nil, fmt.Errorf("address %q: want IP:PORT: %w", r.GetAddress(), errdefs.ErrInvalidArgument)
+	}
+	resp := &nodepb.TryConnectionResponse{}
+	if err := t.Trace.Connect(ctx, r.GetTaskId(), port.IPProtocol(r.GetProtocol()), to); err != nil {
+		resp.Failure = err.Error()
+	}
+	return resp, nil
+}
+
+// FindListeners tells where a task listens on a port.
+func (t Tracer) FindListeners(ctx context.Context, r *nodepb.FindListenersRequest) (*nodepb.FindListenersResponse, error) {
+	if r.GetPort() == 0 || r.GetPort() > port.Max {
+		return nil, fmt.Errorf("port %d: want 1 to %d: %w", r.GetPort(), port.Max, errdefs.ErrInvalidArgument)
+	}
+	at, err := t.Trace.Listening(ctx, r.GetTaskId(), port.IPProtocol(r.GetProtocol()), uint16(r.GetPort()))
+	return &nodepb.FindListenersResponse{Addresses: texts(at)}, err
+}
+
+// CheckWays looks at the tunnels to other nodes.
+func (t Tracer) CheckWays(ctx context.Context, r *nodepb.CheckWaysRequest) (*nodepb.CheckWaysResponse, error) {
+	return &nodepb.CheckWaysResponse{Findings: t.Trace.Ways(ctx, r.GetNodeIds())}, nil
+}
+
+func texts(addrs []netip.Addr) (list []string) {
+	for _, a := range addrs {
+		list = append(list, a.String())
+	}
+	return list
+}

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	_ "github.com/muster/muster/proto/access/v1"
 	_ "github.com/muster/muster/proto/autoscale/v1"
 	_ "github.com/muster/muster/proto/ca/v1"
 	"github.com/muster/muster/proto/call"

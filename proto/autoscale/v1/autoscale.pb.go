@@ -669,10 +669,10 @@ const file_autoscale_v1_autoscale_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x15.autoscale.v1.TrafficR\x05value:\x028\x01\"Z\n" +
 	"\aTraffic\x12 \n" +
 	"\vconnections\x18\x01 \x01(\rR\vconnections\x12-\n" +
-	"\x04idle\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04idle2\xc7\x02\n" +
-	"\x10AutoscaleService\x12e\n" +
-	"\fSetAutoscale\x12!.autoscale.v1.SetAutoscaleRequest\x1a\".autoscale.v1.SetAutoscaleResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12e\n" +
-	"\fGetAutoscale\x12!.autoscale.v1.GetAutoscaleRequest\x1a\".autoscale.v1.GetAutoscaleResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\x12e\n" +
+	"\x04idle\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04idle2\xe9\x02\n" +
+	"\x10AutoscaleService\x12w\n" +
+	"\fSetAutoscale\x12!.autoscale.v1.SetAutoscaleRequest\x1a\".autoscale.v1.SetAutoscaleResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0eupdate service\x12u\n" +
+	"\fGetAutoscale\x12!.autoscale.v1.GetAutoscaleRequest\x1a\".autoscale.v1.GetAutoscaleResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fread service\x12e\n" +
 	"\fWakeServices\x12!.autoscale.v1.WakeServicesRequest\x1a\".autoscale.v1.WakeServicesResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x02\x032|\n" +
 	"\x0eTrafficService\x12j\n" +
 	"\x0eMeasureTraffic\x12#.autoscale.v1.MeasureTrafficRequest\x1a$.autoscale.v1.MeasureTrafficResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03B\xac\x01\n" +

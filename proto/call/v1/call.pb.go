@@ -150,6 +150,8 @@ const (
 	// READER is a worker that the managers have granted read access. It appears in
 	// rules only: its principal is a WORKER.
 	Caller_CALLER_READER Caller = 5
+	// PERSON showed a user's credential. Methods do not list it: they name a permission.
+	Caller_CALLER_PERSON Caller = 6
 )
 
 // Enum value maps for Caller.
@@ -161,6 +163,7 @@ var (
 		3: "CALLER_MANAGER",
 		4: "CALLER_LOCAL",
 		5: "CALLER_READER",
+		6: "CALLER_PERSON",
 	}
 	Caller_value = map[string]int32{
 		"CALLER_UNSPECIFIED": 0,
@@ -169,6 +172,7 @@ var (
 		"CALLER_MANAGER":     3,
 		"CALLER_LOCAL":       4,
 		"CALLER_READER":      5,
+		"CALLER_PERSON":      6,
 	}
 )
 
@@ -225,6 +229,14 @@ var file_call_v1_call_proto_extTypes = []protoimpl.ExtensionInfo{
 		Filename:      "call/v1/call.proto",
 	},
 	{
+		ExtendedType:  (*descriptorpb.MethodOptions)(nil),
+		ExtensionType: (*string)(nil),
+		Field:         51020,
+		Name:          "call.v1.permission",
+		Tag:           "bytes,51020,opt,name=permission",
+		Filename:      "call/v1/call.proto",
+	},
+	{
 		ExtendedType:  (*descriptorpb.FieldOptions)(nil),
 		ExtensionType: (*bool)(nil),
 		Field:         51004,
@@ -244,6 +256,11 @@ var (
 	E_Answer = &file_call_v1_call_proto_extTypes[1]
 	// repeated call.v1.Caller callers = 51003;
 	E_Callers = &file_call_v1_call_proto_extTypes[2]
+	// permission is what a PERSON needs to call the method: a verb and a kind of object,
+	// from the table in proto/access. No person may call a method without one.
+	//
+	// optional string permission = 51020;
+	E_Permission = &file_call_v1_call_proto_extTypes[3]
 )
 
 // Extension fields to descriptorpb.FieldOptions.
@@ -253,7 +270,7 @@ var (
 	// it is not empty or 0; a list may be empty, its elements may not.
 	//
 	// optional bool required = 51004;
-	E_Required = &file_call_v1_call_proto_extTypes[3]
+	E_Required = &file_call_v1_call_proto_extTypes[4]
 )
 
 var File_call_v1_call_proto protoreflect.FileDescriptor
@@ -269,17 +286,21 @@ const file_call_v1_call_proto_rawDesc = "" +
 	"\x12ANSWER_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rANSWER_LEADER\x10\x01\x12\x0f\n" +
 	"\vANSWER_NODE\x10\x02\x12\x11\n" +
-	"\rANSWER_TARGET\x10\x03*\x82\x01\n" +
+	"\rANSWER_TARGET\x10\x03*\x95\x01\n" +
 	"\x06Caller\x12\x16\n" +
 	"\x12CALLER_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10CALLER_ANONYMOUS\x10\x01\x12\x11\n" +
 	"\rCALLER_WORKER\x10\x02\x12\x12\n" +
 	"\x0eCALLER_MANAGER\x10\x03\x12\x10\n" +
 	"\fCALLER_LOCAL\x10\x04\x12\x11\n" +
-	"\rCALLER_READER\x10\x05:I\n" +
+	"\rCALLER_READER\x10\x05\x12\x11\n" +
+	"\rCALLER_PERSON\x10\x06:I\n" +
 	"\x06effect\x12\x1e.google.protobuf.MethodOptions\x18\xb9\x8e\x03 \x01(\x0e2\x0f.call.v1.EffectR\x06effect:I\n" +
 	"\x06answer\x12\x1e.google.protobuf.MethodOptions\x18\xba\x8e\x03 \x01(\x0e2\x0f.call.v1.AnswerR\x06answer:K\n" +
-	"\acallers\x12\x1e.google.protobuf.MethodOptions\x18\xbb\x8e\x03 \x03(\x0e2\x0f.call.v1.CallerR\acallers:;\n" +
+	"\acallers\x12\x1e.google.protobuf.MethodOptions\x18\xbb\x8e\x03 \x03(\x0e2\x0f.call.v1.CallerR\acallers:@\n" +
+	"\n" +
+	"permission\x12\x1e.google.protobuf.MethodOptions\x18̎\x03 \x01(\tR\n" +
+	"permission:;\n" +
 	"\brequired\x12\x1d.google.protobuf.FieldOptions\x18\xbc\x8e\x03 \x01(\bR\brequiredB\x84\x01\n" +
 	"\vcom.call.v1B\tCallProtoP\x01Z-github.com/muster/muster/proto/call/v1;callv1\xa2\x02\x03CXX\xaa\x02\aCall.V1\xca\x02\aCall\\V1\xe2\x02\x13Call\\V1\\GPBMetadata\xea\x02\bCall::V1b\x06proto3"
 
@@ -310,14 +331,15 @@ var file_call_v1_call_proto_depIdxs = []int32{
 	3, // 0: call.v1.effect:extendee -> google.protobuf.MethodOptions
 	3, // 1: call.v1.answer:extendee -> google.protobuf.MethodOptions
 	3, // 2: call.v1.callers:extendee -> google.protobuf.MethodOptions
-	4, // 3: call.v1.required:extendee -> google.protobuf.FieldOptions
-	0, // 4: call.v1.effect:type_name -> call.v1.Effect
-	1, // 5: call.v1.answer:type_name -> call.v1.Answer
-	2, // 6: call.v1.callers:type_name -> call.v1.Caller
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	4, // [4:7] is the sub-list for extension type_name
-	0, // [0:4] is the sub-list for extension extendee
+	3, // 3: call.v1.permission:extendee -> google.protobuf.MethodOptions
+	4, // 4: call.v1.required:extendee -> google.protobuf.FieldOptions
+	0, // 5: call.v1.effect:type_name -> call.v1.Effect
+	1, // 6: call.v1.answer:type_name -> call.v1.Answer
+	2, // 7: call.v1.callers:type_name -> call.v1.Caller
+	8, // [8:8] is the sub-list for method output_type
+	8, // [8:8] is the sub-list for method input_type
+	5, // [5:8] is the sub-list for extension type_name
+	0, // [0:5] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name
 }
 
@@ -333,7 +355,7 @@ func file_call_v1_call_proto_init() {
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_call_v1_call_proto_rawDesc), len(file_call_v1_call_proto_rawDesc)),
 			NumEnums:      3,
 			NumMessages:   0,
-			NumExtensions: 4,
+			NumExtensions: 5,
 			NumServices:   0,
 		},
 		GoTypes:           file_call_v1_call_proto_goTypes,

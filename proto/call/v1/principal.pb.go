@@ -36,8 +36,10 @@ type Principal struct {
 	Addr string `protobuf:"bytes,4,opt,name=addr,proto3" json:"addr,omitempty"`
 	// expires is when the certificate of a node ceases to be valid.
 	Expires *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=expires,proto3" json:"expires,omitempty"`
-	// user is who a LOCAL caller acts for; empty for root itself.
-	User          string `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
+	// user is the name of a PERSON, or who a LOCAL caller acts for; empty for root itself.
+	User string `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
+	// credential_id is the credential that a PERSON showed.
+	CredentialId  string `protobuf:"bytes,7,opt,name=credential_id,json=credentialId,proto3" json:"credential_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -114,11 +116,18 @@ func (x *Principal) GetUser() string {
 	return ""
 }
 
+func (x *Principal) GetCredentialId() string {
+	if x != nil {
+		return x.CredentialId
+	}
+	return ""
+}
+
 var File_call_v1_principal_proto protoreflect.FileDescriptor
 
 const file_call_v1_principal_proto_rawDesc = "" +
 	"\n" +
-	"\x17call/v1/principal.proto\x12\acall.v1\x1a\x12call/v1/call.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc6\x01\n" +
+	"\x17call/v1/principal.proto\x12\acall.v1\x1a\x12call/v1/call.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xeb\x01\n" +
 	"\tPrincipal\x12#\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x0f.call.v1.CallerR\x04kind\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x1d\n" +
@@ -126,7 +135,8 @@ const file_call_v1_principal_proto_rawDesc = "" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x12\n" +
 	"\x04addr\x18\x04 \x01(\tR\x04addr\x124\n" +
 	"\aexpires\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\aexpires\x12\x12\n" +
-	"\x04user\x18\x06 \x01(\tR\x04userB\x89\x01\n" +
+	"\x04user\x18\x06 \x01(\tR\x04user\x12#\n" +
+	"\rcredential_id\x18\a \x01(\tR\fcredentialIdB\x89\x01\n" +
 	"\vcom.call.v1B\x0ePrincipalProtoP\x01Z-github.com/muster/muster/proto/call/v1;callv1\xa2\x02\x03CXX\xaa\x02\aCall.V1\xca\x02\aCall\\V1\xe2\x02\x13Call\\V1\\GPBMetadata\xea\x02\bCall::V1b\x06proto3"
 
 var (

@@ -208,10 +208,10 @@ const file_control_v1_log_proto_rawDesc = "" +
 	"\awarning\x18\x02 \x01(\tR\awarning\x120\n" +
 	"\bprinting\x18\x03 \x01(\v2\x14.control.v1.PrintingR\bprinting\"%\n" +
 	"\bPrinting\x12\x19\n" +
-	"\btask_ids\x18\x01 \x03(\tR\ataskIds2t\n" +
+	"\btask_ids\x18\x01 \x03(\tR\ataskIds2\x84\x01\n" +
 	"\n" +
-	"LogService\x12f\n" +
-	"\rSubscribeLogs\x12 .control.v1.SubscribeLogsRequest\x1a!.control.v1.SubscribeLogsResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x040\x01B\x98\x01\n" +
+	"LogService\x12v\n" +
+	"\rSubscribeLogs\x12 .control.v1.SubscribeLogsRequest\x1a!.control.v1.SubscribeLogsResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\flogs service0\x01B\x98\x01\n" +
 	"\x0ecom.control.v1B\bLogProtoP\x01Z3github.com/muster/muster/proto/control/v1;controlv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Control.V1\xca\x02\n" +
 	"Control\\V1\xe2\x02\x16Control\\V1\\GPBMetadata\xea\x02\vControl::V1b\x06proto3"

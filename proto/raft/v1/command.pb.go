@@ -143,6 +143,8 @@ type Change struct {
 	//	*Change_DeleteNetwork
 	//	*Change_PutFile
 	//	*Change_DeleteFile
+	//	*Change_PutUser
+	//	*Change_DeleteUser
 	//	*Change_ConnectTask
 	//	*Change_DisconnectTask
 	//	*Change_CreateVolume
@@ -420,6 +422,24 @@ func (x *Change) GetDeleteFile() *DeleteFile {
 	return nil
 }
 
+func (x *Change) GetPutUser() *PutUser {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_PutUser); ok {
+			return x.PutUser
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetDeleteUser() *DeleteUser {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_DeleteUser); ok {
+			return x.DeleteUser
+		}
+	}
+	return nil
+}
+
 func (x *Change) GetConnectTask() *ConnectTask {
 	if x != nil {
 		if x, ok := x.Kind.(*Change_ConnectTask); ok {
@@ -614,6 +634,14 @@ type Change_DeleteFile struct {
 	DeleteFile *DeleteFile `protobuf:"bytes,20,opt,name=delete_file,json=deleteFile,proto3,oneof"`
 }
 
+type Change_PutUser struct {
+	PutUser *PutUser `protobuf:"bytes,70,opt,name=put_user,json=putUser,proto3,oneof"`
+}
+
+type Change_DeleteUser struct {
+	DeleteUser *DeleteUser `protobuf:"bytes,71,opt,name=delete_user,json=deleteUser,proto3,oneof"`
+}
+
 type Change_ConnectTask struct {
 	ConnectTask *ConnectTask `protobuf:"bytes,21,opt,name=connect_task,json=connectTask,proto3,oneof"`
 }
@@ -704,6 +732,10 @@ func (*Change_DeleteNetwork) isChange_Kind() {}
 func (*Change_PutFile) isChange_Kind() {}
 
 func (*Change_DeleteFile) isChange_Kind() {}
+
+func (*Change_PutUser) isChange_Kind() {}
+
+func (*Change_DeleteUser) isChange_Kind() {}
 
 func (*Change_ConnectTask) isChange_Kind() {}
 
@@ -1297,6 +1329,98 @@ func (x *DeleteFile) GetId() string {
 	return ""
 }
 
+// PutUser creates the user at version 0, or replaces the one of user.version. Refused
+// when one of its credentials belongs to another user.
+type PutUser struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// user gets its next version and its times from the state machine.
+	User          *v11.User `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutUser) Reset() {
+	*x = PutUser{}
+	mi := &file_raft_v1_command_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutUser) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutUser) ProtoMessage() {}
+
+func (x *PutUser) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutUser.ProtoReflect.Descriptor instead.
+func (*PutUser) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *PutUser) GetUser() *v11.User {
+	if x != nil {
+		return x.User
+	}
+	return nil
+}
+
+// DeleteUser removes a user with its credentials.
+type DeleteUser struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteUser) Reset() {
+	*x = DeleteUser{}
+	mi := &file_raft_v1_command_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteUser) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteUser) ProtoMessage() {}
+
+func (x *DeleteUser) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteUser.ProtoReflect.Descriptor instead.
+func (*DeleteUser) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *DeleteUser) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 // CreateVolume says how nodes make a volume. Refused when the name is taken.
 type CreateVolume struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1308,7 +1432,7 @@ type CreateVolume struct {
 
 func (x *CreateVolume) Reset() {
 	*x = CreateVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[11]
+	mi := &file_raft_v1_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1320,7 +1444,7 @@ func (x *CreateVolume) String() string {
 func (*CreateVolume) ProtoMessage() {}
 
 func (x *CreateVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[11]
+	mi := &file_raft_v1_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1333,7 +1457,7 @@ func (x *CreateVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolume.ProtoReflect.Descriptor instead.
 func (*CreateVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{11}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CreateVolume) GetSpec() *v11.VolumeSpec {
@@ -1364,7 +1488,7 @@ type UpdateVolume struct {
 
 func (x *UpdateVolume) Reset() {
 	*x = UpdateVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[12]
+	mi := &file_raft_v1_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1376,7 +1500,7 @@ func (x *UpdateVolume) String() string {
 func (*UpdateVolume) ProtoMessage() {}
 
 func (x *UpdateVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[12]
+	mi := &file_raft_v1_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1389,7 +1513,7 @@ func (x *UpdateVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVolume.ProtoReflect.Descriptor instead.
 func (*UpdateVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{12}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *UpdateVolume) GetName() string {
@@ -1432,7 +1556,7 @@ type StartVolumeMove struct {
 
 func (x *StartVolumeMove) Reset() {
 	*x = StartVolumeMove{}
-	mi := &file_raft_v1_command_proto_msgTypes[13]
+	mi := &file_raft_v1_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1444,7 +1568,7 @@ func (x *StartVolumeMove) String() string {
 func (*StartVolumeMove) ProtoMessage() {}
 
 func (x *StartVolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[13]
+	mi := &file_raft_v1_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1457,7 +1581,7 @@ func (x *StartVolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartVolumeMove.ProtoReflect.Descriptor instead.
 func (*StartVolumeMove) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{13}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *StartVolumeMove) GetNames() []string {
@@ -1487,7 +1611,7 @@ type AdvanceVolumeMove struct {
 
 func (x *AdvanceVolumeMove) Reset() {
 	*x = AdvanceVolumeMove{}
-	mi := &file_raft_v1_command_proto_msgTypes[14]
+	mi := &file_raft_v1_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1499,7 +1623,7 @@ func (x *AdvanceVolumeMove) String() string {
 func (*AdvanceVolumeMove) ProtoMessage() {}
 
 func (x *AdvanceVolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[14]
+	mi := &file_raft_v1_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1512,7 +1636,7 @@ func (x *AdvanceVolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceVolumeMove.ProtoReflect.Descriptor instead.
 func (*AdvanceVolumeMove) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{14}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AdvanceVolumeMove) GetId() string {
@@ -1554,7 +1678,7 @@ type RemoveVolume struct {
 
 func (x *RemoveVolume) Reset() {
 	*x = RemoveVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[15]
+	mi := &file_raft_v1_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1566,7 +1690,7 @@ func (x *RemoveVolume) String() string {
 func (*RemoveVolume) ProtoMessage() {}
 
 func (x *RemoveVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[15]
+	mi := &file_raft_v1_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1579,7 +1703,7 @@ func (x *RemoveVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolume.ProtoReflect.Descriptor instead.
 func (*RemoveVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{15}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RemoveVolume) GetName() string {
@@ -1604,7 +1728,7 @@ type PutNode struct {
 
 func (x *PutNode) Reset() {
 	*x = PutNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[16]
+	mi := &file_raft_v1_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1616,7 +1740,7 @@ func (x *PutNode) String() string {
 func (*PutNode) ProtoMessage() {}
 
 func (x *PutNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[16]
+	mi := &file_raft_v1_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1629,7 +1753,7 @@ func (x *PutNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutNode.ProtoReflect.Descriptor instead.
 func (*PutNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{16}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PutNode) GetId() string {
@@ -1684,7 +1808,7 @@ type ObserveNode struct {
 
 func (x *ObserveNode) Reset() {
 	*x = ObserveNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[17]
+	mi := &file_raft_v1_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1696,7 +1820,7 @@ func (x *ObserveNode) String() string {
 func (*ObserveNode) ProtoMessage() {}
 
 func (x *ObserveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[17]
+	mi := &file_raft_v1_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1709,7 +1833,7 @@ func (x *ObserveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveNode.ProtoReflect.Descriptor instead.
 func (*ObserveNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{17}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ObserveNode) GetId() string {
@@ -1771,7 +1895,7 @@ type NodeAddresses struct {
 
 func (x *NodeAddresses) Reset() {
 	*x = NodeAddresses{}
-	mi := &file_raft_v1_command_proto_msgTypes[18]
+	mi := &file_raft_v1_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1783,7 +1907,7 @@ func (x *NodeAddresses) String() string {
 func (*NodeAddresses) ProtoMessage() {}
 
 func (x *NodeAddresses) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[18]
+	mi := &file_raft_v1_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1796,7 +1920,7 @@ func (x *NodeAddresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeAddresses.ProtoReflect.Descriptor instead.
 func (*NodeAddresses) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{18}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *NodeAddresses) GetAddresses() []string {
@@ -1816,7 +1940,7 @@ type NodeImages struct {
 
 func (x *NodeImages) Reset() {
 	*x = NodeImages{}
-	mi := &file_raft_v1_command_proto_msgTypes[19]
+	mi := &file_raft_v1_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1828,7 +1952,7 @@ func (x *NodeImages) String() string {
 func (*NodeImages) ProtoMessage() {}
 
 func (x *NodeImages) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[19]
+	mi := &file_raft_v1_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1841,7 +1965,7 @@ func (x *NodeImages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeImages.ProtoReflect.Descriptor instead.
 func (*NodeImages) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{19}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *NodeImages) GetImages() []*v11.NodeImage {
@@ -1861,7 +1985,7 @@ type NodeVolumes struct {
 
 func (x *NodeVolumes) Reset() {
 	*x = NodeVolumes{}
-	mi := &file_raft_v1_command_proto_msgTypes[20]
+	mi := &file_raft_v1_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1873,7 +1997,7 @@ func (x *NodeVolumes) String() string {
 func (*NodeVolumes) ProtoMessage() {}
 
 func (x *NodeVolumes) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[20]
+	mi := &file_raft_v1_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1886,7 +2010,7 @@ func (x *NodeVolumes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVolumes.ProtoReflect.Descriptor instead.
 func (*NodeVolumes) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{20}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *NodeVolumes) GetVolumes() []*v11.NodeVolume {
@@ -1908,7 +2032,7 @@ type DeleteNode struct {
 
 func (x *DeleteNode) Reset() {
 	*x = DeleteNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[21]
+	mi := &file_raft_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1920,7 +2044,7 @@ func (x *DeleteNode) String() string {
 func (*DeleteNode) ProtoMessage() {}
 
 func (x *DeleteNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[21]
+	mi := &file_raft_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1933,7 +2057,7 @@ func (x *DeleteNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNode.ProtoReflect.Descriptor instead.
 func (*DeleteNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{21}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeleteNode) GetId() string {
@@ -1978,7 +2102,7 @@ type PutService struct {
 
 func (x *PutService) Reset() {
 	*x = PutService{}
-	mi := &file_raft_v1_command_proto_msgTypes[22]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1990,7 +2114,7 @@ func (x *PutService) String() string {
 func (*PutService) ProtoMessage() {}
 
 func (x *PutService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[22]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2003,7 +2127,7 @@ func (x *PutService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutService.ProtoReflect.Descriptor instead.
 func (*PutService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{22}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PutService) GetId() string {
@@ -2082,7 +2206,7 @@ type DeleteService struct {
 
 func (x *DeleteService) Reset() {
 	*x = DeleteService{}
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2094,7 +2218,7 @@ func (x *DeleteService) String() string {
 func (*DeleteService) ProtoMessage() {}
 
 func (x *DeleteService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2107,7 +2231,7 @@ func (x *DeleteService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteService.ProtoReflect.Descriptor instead.
 func (*DeleteService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DeleteService) GetId() string {
@@ -2136,7 +2260,7 @@ type PauseService struct {
 
 func (x *PauseService) Reset() {
 	*x = PauseService{}
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2148,7 +2272,7 @@ func (x *PauseService) String() string {
 func (*PauseService) ProtoMessage() {}
 
 func (x *PauseService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2161,7 +2285,7 @@ func (x *PauseService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseService.ProtoReflect.Descriptor instead.
 func (*PauseService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PauseService) GetId() string {
@@ -2201,7 +2325,7 @@ type AutoscaleService struct {
 
 func (x *AutoscaleService) Reset() {
 	*x = AutoscaleService{}
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2213,7 +2337,7 @@ func (x *AutoscaleService) String() string {
 func (*AutoscaleService) ProtoMessage() {}
 
 func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2226,7 +2350,7 @@ func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AutoscaleService.ProtoReflect.Descriptor instead.
 func (*AutoscaleService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AutoscaleService) GetId() string {
@@ -2276,7 +2400,7 @@ type SetJobStatus struct {
 
 func (x *SetJobStatus) Reset() {
 	*x = SetJobStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2288,7 +2412,7 @@ func (x *SetJobStatus) String() string {
 func (*SetJobStatus) ProtoMessage() {}
 
 func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2301,7 +2425,7 @@ func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetJobStatus.ProtoReflect.Descriptor instead.
 func (*SetJobStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SetJobStatus) GetServiceId() string {
@@ -2345,7 +2469,7 @@ type SetUpdateStatus struct {
 
 func (x *SetUpdateStatus) Reset() {
 	*x = SetUpdateStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2357,7 +2481,7 @@ func (x *SetUpdateStatus) String() string {
 func (*SetUpdateStatus) ProtoMessage() {}
 
 func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2370,7 +2494,7 @@ func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUpdateStatus.ProtoReflect.Descriptor instead.
 func (*SetUpdateStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetUpdateStatus) GetServiceId() string {
@@ -2441,7 +2565,7 @@ type SetRebalanceStatus struct {
 
 func (x *SetRebalanceStatus) Reset() {
 	*x = SetRebalanceStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2453,7 +2577,7 @@ func (x *SetRebalanceStatus) String() string {
 func (*SetRebalanceStatus) ProtoMessage() {}
 
 func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2466,7 +2590,7 @@ func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalanceStatus.ProtoReflect.Descriptor instead.
 func (*SetRebalanceStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SetRebalanceStatus) GetServiceId() string {
@@ -2509,7 +2633,7 @@ type ChangeStack struct {
 
 func (x *ChangeStack) Reset() {
 	*x = ChangeStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2521,7 +2645,7 @@ func (x *ChangeStack) String() string {
 func (*ChangeStack) ProtoMessage() {}
 
 func (x *ChangeStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2534,7 +2658,7 @@ func (x *ChangeStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStack.ProtoReflect.Descriptor instead.
 func (*ChangeStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ChangeStack) GetName() string {
@@ -2625,7 +2749,7 @@ type SweepStack struct {
 
 func (x *SweepStack) Reset() {
 	*x = SweepStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2637,7 +2761,7 @@ func (x *SweepStack) String() string {
 func (*SweepStack) ProtoMessage() {}
 
 func (x *SweepStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2650,7 +2774,7 @@ func (x *SweepStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SweepStack.ProtoReflect.Descriptor instead.
 func (*SweepStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SweepStack) GetName() string {
@@ -2670,7 +2794,7 @@ type CreateTask struct {
 
 func (x *CreateTask) Reset() {
 	*x = CreateTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2682,7 +2806,7 @@ func (x *CreateTask) String() string {
 func (*CreateTask) ProtoMessage() {}
 
 func (x *CreateTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2695,7 +2819,7 @@ func (x *CreateTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTask.ProtoReflect.Descriptor instead.
 func (*CreateTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CreateTask) GetTask() *v11.Task {
@@ -2721,7 +2845,7 @@ type AssignTask struct {
 
 func (x *AssignTask) Reset() {
 	*x = AssignTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2733,7 +2857,7 @@ func (x *AssignTask) String() string {
 func (*AssignTask) ProtoMessage() {}
 
 func (x *AssignTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2746,7 +2870,7 @@ func (x *AssignTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignTask.ProtoReflect.Descriptor instead.
 func (*AssignTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AssignTask) GetId() string {
@@ -2791,7 +2915,7 @@ type ConnectTask struct {
 
 func (x *ConnectTask) Reset() {
 	*x = ConnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2803,7 +2927,7 @@ func (x *ConnectTask) String() string {
 func (*ConnectTask) ProtoMessage() {}
 
 func (x *ConnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2816,7 +2940,7 @@ func (x *ConnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectTask.ProtoReflect.Descriptor instead.
 func (*ConnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ConnectTask) GetId() string {
@@ -2858,7 +2982,7 @@ type DisconnectTask struct {
 
 func (x *DisconnectTask) Reset() {
 	*x = DisconnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2870,7 +2994,7 @@ func (x *DisconnectTask) String() string {
 func (*DisconnectTask) ProtoMessage() {}
 
 func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2883,7 +3007,7 @@ func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectTask.ProtoReflect.Descriptor instead.
 func (*DisconnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DisconnectTask) GetId() string {
@@ -2915,7 +3039,7 @@ type SetDesired struct {
 
 func (x *SetDesired) Reset() {
 	*x = SetDesired{}
-	mi := &file_raft_v1_command_proto_msgTypes[35]
+	mi := &file_raft_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2927,7 +3051,7 @@ func (x *SetDesired) String() string {
 func (*SetDesired) ProtoMessage() {}
 
 func (x *SetDesired) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[35]
+	mi := &file_raft_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2940,7 +3064,7 @@ func (x *SetDesired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDesired.ProtoReflect.Descriptor instead.
 func (*SetDesired) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SetDesired) GetId() string {
@@ -2983,7 +3107,7 @@ type ObserveTask struct {
 
 func (x *ObserveTask) Reset() {
 	*x = ObserveTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[36]
+	mi := &file_raft_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2995,7 +3119,7 @@ func (x *ObserveTask) String() string {
 func (*ObserveTask) ProtoMessage() {}
 
 func (x *ObserveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[36]
+	mi := &file_raft_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3008,7 +3132,7 @@ func (x *ObserveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveTask.ProtoReflect.Descriptor instead.
 func (*ObserveTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ObserveTask) GetId() string {
@@ -3035,7 +3159,7 @@ type DeleteTask struct {
 
 func (x *DeleteTask) Reset() {
 	*x = DeleteTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[37]
+	mi := &file_raft_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3047,7 +3171,7 @@ func (x *DeleteTask) String() string {
 func (*DeleteTask) ProtoMessage() {}
 
 func (x *DeleteTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[37]
+	mi := &file_raft_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3060,7 +3184,7 @@ func (x *DeleteTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTask.ProtoReflect.Descriptor instead.
 func (*DeleteTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DeleteTask) GetId() string {
@@ -3080,7 +3204,7 @@ type SetClock struct {
 
 func (x *SetClock) Reset() {
 	*x = SetClock{}
-	mi := &file_raft_v1_command_proto_msgTypes[38]
+	mi := &file_raft_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3092,7 +3216,7 @@ func (x *SetClock) String() string {
 func (*SetClock) ProtoMessage() {}
 
 func (x *SetClock) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[38]
+	mi := &file_raft_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3105,14 +3229,14 @@ func (x *SetClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClock.ProtoReflect.Descriptor instead.
 func (*SetClock) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 var File_raft_v1_command_proto protoreflect.FileDescriptor
 
 const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xda\x01\n" +
+	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xda\x01\n" +
 	"\aCommand\x12;\n" +
 	"\vproposed_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"proposedAt\x12)\n" +
@@ -3121,7 +3245,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12\x1d\n" +
 	"\n" +
 	"request_of\x18\x04 \x01(\tR\trequestOf\x12)\n" +
-	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\"\x87\x11\n" +
+	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\"\xfa\x11\n" +
 	"\x06Change\x12?\n" +
 	"\x0ecreate_cluster\x18\x01 \x01(\v2\x16.raft.v1.CreateClusterH\x00R\rcreateCluster\x12C\n" +
 	"\x10put_cluster_spec\x18\x02 \x01(\v2\x17.raft.v1.PutClusterSpecH\x00R\x0eputClusterSpec\x12?\n" +
@@ -3155,7 +3279,10 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x0edelete_network\x18\x12 \x01(\v2\x16.raft.v1.DeleteNetworkH\x00R\rdeleteNetwork\x12-\n" +
 	"\bput_file\x18\x13 \x01(\v2\x10.raft.v1.PutFileH\x00R\aputFile\x126\n" +
 	"\vdelete_file\x18\x14 \x01(\v2\x13.raft.v1.DeleteFileH\x00R\n" +
-	"deleteFile\x129\n" +
+	"deleteFile\x123\n" +
+	"\bput_user\x18F \x01(\v2\x10.raft.v1.PutUserB\x04\xe0\xf9\x18\x02H\x00R\aputUser\x12<\n" +
+	"\vdelete_user\x18G \x01(\v2\x13.raft.v1.DeleteUserB\x04\xe0\xf9\x18\x02H\x00R\n" +
+	"deleteUser\x129\n" +
 	"\fconnect_task\x18\x15 \x01(\v2\x14.raft.v1.ConnectTaskH\x00R\vconnectTask\x12B\n" +
 	"\x0fdisconnect_task\x18\x16 \x01(\v2\x17.raft.v1.DisconnectTaskH\x00R\x0edisconnectTask\x12<\n" +
 	"\rcreate_volume\x18\x17 \x01(\v2\x15.raft.v1.CreateVolumeH\x00R\fcreateVolume\x12<\n" +
@@ -3207,7 +3334,12 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\ano_roll\x18\x05 \x01(\bR\x06noRoll\"\x1c\n" +
 	"\n" +
 	"DeleteFile\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"l\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"/\n" +
+	"\aPutUser\x12$\n" +
+	"\x04user\x18\x01 \x01(\v2\x10.cluster.v1.UserR\x04user\" \n" +
+	"\n" +
+	"DeleteUser\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"l\n" +
 	"\fCreateVolume\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecR\x04spec\x120\n" +
 	"\x06policy\x18\x02 \x01(\v2\x18.cluster.v1.VolumePolicyR\x06policy\"\xfd\x01\n" +
@@ -3367,7 +3499,7 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 	file_raft_v1_command_proto_goTypes  = []any{
 		(*Command)(nil),                  // 0: raft.v1.Command
 		(*Change)(nil),                   // 1: raft.v1.Change
@@ -3380,164 +3512,170 @@ var (
 		(*DeleteNetwork)(nil),            // 8: raft.v1.DeleteNetwork
 		(*PutFile)(nil),                  // 9: raft.v1.PutFile
 		(*DeleteFile)(nil),               // 10: raft.v1.DeleteFile
-		(*CreateVolume)(nil),             // 11: raft.v1.CreateVolume
-		(*UpdateVolume)(nil),             // 12: raft.v1.UpdateVolume
-		(*StartVolumeMove)(nil),          // 13: raft.v1.StartVolumeMove
-		(*AdvanceVolumeMove)(nil),        // 14: raft.v1.AdvanceVolumeMove
-		(*RemoveVolume)(nil),             // 15: raft.v1.RemoveVolume
-		(*PutNode)(nil),                  // 16: raft.v1.PutNode
-		(*ObserveNode)(nil),              // 17: raft.v1.ObserveNode
-		(*NodeAddresses)(nil),            // 18: raft.v1.NodeAddresses
-		(*NodeImages)(nil),               // 19: raft.v1.NodeImages
-		(*NodeVolumes)(nil),              // 20: raft.v1.NodeVolumes
-		(*DeleteNode)(nil),               // 21: raft.v1.DeleteNode
-		(*PutService)(nil),               // 22: raft.v1.PutService
-		(*DeleteService)(nil),            // 23: raft.v1.DeleteService
-		(*PauseService)(nil),             // 24: raft.v1.PauseService
-		(*AutoscaleService)(nil),         // 25: raft.v1.AutoscaleService
-		(*SetJobStatus)(nil),             // 26: raft.v1.SetJobStatus
-		(*SetUpdateStatus)(nil),          // 27: raft.v1.SetUpdateStatus
-		(*SetRebalanceStatus)(nil),       // 28: raft.v1.SetRebalanceStatus
-		(*ChangeStack)(nil),              // 29: raft.v1.ChangeStack
-		(*SweepStack)(nil),               // 30: raft.v1.SweepStack
-		(*CreateTask)(nil),               // 31: raft.v1.CreateTask
-		(*AssignTask)(nil),               // 32: raft.v1.AssignTask
-		(*ConnectTask)(nil),              // 33: raft.v1.ConnectTask
-		(*DisconnectTask)(nil),           // 34: raft.v1.DisconnectTask
-		(*SetDesired)(nil),               // 35: raft.v1.SetDesired
-		(*ObserveTask)(nil),              // 36: raft.v1.ObserveTask
-		(*DeleteTask)(nil),               // 37: raft.v1.DeleteTask
-		(*SetClock)(nil),                 // 38: raft.v1.SetClock
-		nil,                              // 39: raft.v1.UpdateVolume.LabelsEntry
-		nil,                              // 40: raft.v1.ChangeStack.PoliciesEntry
-		(*timestamppb.Timestamp)(nil),    // 41: google.protobuf.Timestamp
-		(*v1.Origin)(nil),                // 42: events.v1.Origin
-		(*v1.Note)(nil),                  // 43: events.v1.Note
-		(*v11.ClusterSpec)(nil),          // 44: cluster.v1.ClusterSpec
-		(*v11.AddrPool)(nil),             // 45: cluster.v1.AddrPool
-		v11.NodeRole(0),                  // 46: cluster.v1.NodeRole
-		(*v11.NetworkSpec)(nil),          // 47: cluster.v1.NetworkSpec
-		(*v11.FileSpec)(nil),             // 48: cluster.v1.FileSpec
-		(*v11.VolumeSpec)(nil),           // 49: cluster.v1.VolumeSpec
-		(*v11.VolumePolicy)(nil),         // 50: cluster.v1.VolumePolicy
-		v11.VolumePolicy_Availability(0), // 51: cluster.v1.VolumePolicy.Availability
-		(*v11.VolumeMove)(nil),           // 52: cluster.v1.VolumeMove
-		v11.VolumeMove_Phase(0),          // 53: cluster.v1.VolumeMove.Phase
-		(*v11.NodeSpec)(nil),             // 54: cluster.v1.NodeSpec
-		(*v11.NodeDescription)(nil),      // 55: cluster.v1.NodeDescription
-		(*v11.NodeStatus)(nil),           // 56: cluster.v1.NodeStatus
-		(*v11.NodeImage)(nil),            // 57: cluster.v1.NodeImage
-		(*v11.NodeVolume)(nil),           // 58: cluster.v1.NodeVolume
-		(*v11.ServiceSpec)(nil),          // 59: cluster.v1.ServiceSpec
-		(*v11.Port)(nil),                 // 60: cluster.v1.Port
-		(*v11.ResolvedImage)(nil),        // 61: cluster.v1.ResolvedImage
-		(*v11.ResolvedFile)(nil),         // 62: cluster.v1.ResolvedFile
-		(*v11.AutoscalePolicy)(nil),      // 63: cluster.v1.AutoscalePolicy
-		(*v11.JobStatus)(nil),            // 64: cluster.v1.JobStatus
-		(*v11.UpdateStatus)(nil),         // 65: cluster.v1.UpdateStatus
-		(*v11.RebalanceStatus)(nil),      // 66: cluster.v1.RebalanceStatus
-		(*v11.StackRevision)(nil),        // 67: cluster.v1.StackRevision
-		(*v11.ObjectRef)(nil),            // 68: cluster.v1.ObjectRef
-		(*v11.Task)(nil),                 // 69: cluster.v1.Task
-		(*v11.Attachment)(nil),           // 70: cluster.v1.Attachment
-		(*v11.GenericResource)(nil),      // 71: cluster.v1.GenericResource
-		v11.TaskState(0),                 // 72: cluster.v1.TaskState
-		(*v11.TaskStatus)(nil),           // 73: cluster.v1.TaskStatus
+		(*PutUser)(nil),                  // 11: raft.v1.PutUser
+		(*DeleteUser)(nil),               // 12: raft.v1.DeleteUser
+		(*CreateVolume)(nil),             // 13: raft.v1.CreateVolume
+		(*UpdateVolume)(nil),             // 14: raft.v1.UpdateVolume
+		(*StartVolumeMove)(nil),          // 15: raft.v1.StartVolumeMove
+		(*AdvanceVolumeMove)(nil),        // 16: raft.v1.AdvanceVolumeMove
+		(*RemoveVolume)(nil),             // 17: raft.v1.RemoveVolume
+		(*PutNode)(nil),                  // 18: raft.v1.PutNode
+		(*ObserveNode)(nil),              // 19: raft.v1.ObserveNode
+		(*NodeAddresses)(nil),            // 20: raft.v1.NodeAddresses
+		(*NodeImages)(nil),               // 21: raft.v1.NodeImages
+		(*NodeVolumes)(nil),              // 22: raft.v1.NodeVolumes
+		(*DeleteNode)(nil),               // 23: raft.v1.DeleteNode
+		(*PutService)(nil),               // 24: raft.v1.PutService
+		(*DeleteService)(nil),            // 25: raft.v1.DeleteService
+		(*PauseService)(nil),             // 26: raft.v1.PauseService
+		(*AutoscaleService)(nil),         // 27: raft.v1.AutoscaleService
+		(*SetJobStatus)(nil),             // 28: raft.v1.SetJobStatus
+		(*SetUpdateStatus)(nil),          // 29: raft.v1.SetUpdateStatus
+		(*SetRebalanceStatus)(nil),       // 30: raft.v1.SetRebalanceStatus
+		(*ChangeStack)(nil),              // 31: raft.v1.ChangeStack
+		(*SweepStack)(nil),               // 32: raft.v1.SweepStack
+		(*CreateTask)(nil),               // 33: raft.v1.CreateTask
+		(*AssignTask)(nil),               // 34: raft.v1.AssignTask
+		(*ConnectTask)(nil),              // 35: raft.v1.ConnectTask
+		(*DisconnectTask)(nil),           // 36: raft.v1.DisconnectTask
+		(*SetDesired)(nil),               // 37: raft.v1.SetDesired
+		(*ObserveTask)(nil),              // 38: raft.v1.ObserveTask
+		(*DeleteTask)(nil),               // 39: raft.v1.DeleteTask
+		(*SetClock)(nil),                 // 40: raft.v1.SetClock
+		nil,                              // 41: raft.v1.UpdateVolume.LabelsEntry
+		nil,                              // 42: raft.v1.ChangeStack.PoliciesEntry
+		(*timestamppb.Timestamp)(nil),    // 43: google.protobuf.Timestamp
+		(*v1.Origin)(nil),                // 44: events.v1.Origin
+		(*v1.Note)(nil),                  // 45: events.v1.Note
+		(*v11.ClusterSpec)(nil),          // 46: cluster.v1.ClusterSpec
+		(*v11.AddrPool)(nil),             // 47: cluster.v1.AddrPool
+		v11.NodeRole(0),                  // 48: cluster.v1.NodeRole
+		(*v11.NetworkSpec)(nil),          // 49: cluster.v1.NetworkSpec
+		(*v11.FileSpec)(nil),             // 50: cluster.v1.FileSpec
+		(*v11.User)(nil),                 // 51: cluster.v1.User
+		(*v11.VolumeSpec)(nil),           // 52: cluster.v1.VolumeSpec
+		(*v11.VolumePolicy)(nil),         // 53: cluster.v1.VolumePolicy
+		v11.VolumePolicy_Availability(0), // 54: cluster.v1.VolumePolicy.Availability
+		(*v11.VolumeMove)(nil),           // 55: cluster.v1.VolumeMove
+		v11.VolumeMove_Phase(0),          // 56: cluster.v1.VolumeMove.Phase
+		(*v11.NodeSpec)(nil),             // 57: cluster.v1.NodeSpec
+		(*v11.NodeDescription)(nil),      // 58: cluster.v1.NodeDescription
+		(*v11.NodeStatus)(nil),           // 59: cluster.v1.NodeStatus
+		(*v11.NodeImage)(nil),            // 60: cluster.v1.NodeImage
+		(*v11.NodeVolume)(nil),           // 61: cluster.v1.NodeVolume
+		(*v11.ServiceSpec)(nil),          // 62: cluster.v1.ServiceSpec
+		(*v11.Port)(nil),                 // 63: cluster.v1.Port
+		(*v11.ResolvedImage)(nil),        // 64: cluster.v1.ResolvedImage
+		(*v11.ResolvedFile)(nil),         // 65: cluster.v1.ResolvedFile
+		(*v11.AutoscalePolicy)(nil),      // 66: cluster.v1.AutoscalePolicy
+		(*v11.JobStatus)(nil),            // 67: cluster.v1.JobStatus
+		(*v11.UpdateStatus)(nil),         // 68: cluster.v1.UpdateStatus
+		(*v11.RebalanceStatus)(nil),      // 69: cluster.v1.RebalanceStatus
+		(*v11.StackRevision)(nil),        // 70: cluster.v1.StackRevision
+		(*v11.ObjectRef)(nil),            // 71: cluster.v1.ObjectRef
+		(*v11.Task)(nil),                 // 72: cluster.v1.Task
+		(*v11.Attachment)(nil),           // 73: cluster.v1.Attachment
+		(*v11.GenericResource)(nil),      // 74: cluster.v1.GenericResource
+		v11.TaskState(0),                 // 75: cluster.v1.TaskState
+		(*v11.TaskStatus)(nil),           // 76: cluster.v1.TaskStatus
 	}
 )
 
 var file_raft_v1_command_proto_depIdxs = []int32{
-	41, // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
+	43, // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
 	1,  // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
-	42, // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
+	44, // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
 	2,  // 3: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
 	4,  // 4: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
 	3,  // 5: raft.v1.Change.raise_format:type_name -> raft.v1.RaiseFormat
 	5,  // 6: raft.v1.Change.rotate_join_secret:type_name -> raft.v1.RotateJoinSecret
 	6,  // 7: raft.v1.Change.rotate_gossip_keys:type_name -> raft.v1.RotateGossipKeys
-	16, // 8: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
-	17, // 9: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
-	21, // 10: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
-	22, // 11: raft.v1.Change.put_service:type_name -> raft.v1.PutService
-	23, // 12: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
-	27, // 13: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
-	28, // 14: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
-	26, // 15: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
-	24, // 16: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
-	25, // 17: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
-	31, // 18: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
-	32, // 19: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
-	35, // 20: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
-	36, // 21: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
-	37, // 22: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
+	18, // 8: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
+	19, // 9: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
+	23, // 10: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
+	24, // 11: raft.v1.Change.put_service:type_name -> raft.v1.PutService
+	25, // 12: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
+	29, // 13: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
+	30, // 14: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
+	28, // 15: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
+	26, // 16: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
+	27, // 17: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
+	33, // 18: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
+	34, // 19: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
+	37, // 20: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
+	38, // 21: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
+	39, // 22: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
 	7,  // 23: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
-	38, // 24: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
+	40, // 24: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
 	8,  // 25: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
 	9,  // 26: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
 	10, // 27: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
-	33, // 28: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
-	34, // 29: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
-	11, // 30: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
-	15, // 31: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
-	12, // 32: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
-	13, // 33: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
-	14, // 34: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
-	29, // 35: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
-	30, // 36: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
-	43, // 37: raft.v1.Change.note:type_name -> events.v1.Note
-	44, // 38: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	45, // 39: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	44, // 40: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	46, // 41: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	47, // 42: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	48, // 43: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	49, // 44: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	50, // 45: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	39, // 46: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	51, // 47: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	52, // 48: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	53, // 49: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	53, // 50: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	54, // 51: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	46, // 52: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	55, // 53: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	56, // 54: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	19, // 55: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	18, // 56: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	20, // 57: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	57, // 58: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	58, // 59: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	41, // 60: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	59, // 61: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	60, // 62: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	61, // 63: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	62, // 64: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	63, // 65: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
-	64, // 66: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	65, // 67: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	59, // 68: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	61, // 69: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	62, // 70: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	66, // 71: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	67, // 72: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
-	68, // 73: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
-	7,  // 74: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
-	9,  // 75: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
-	11, // 76: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
-	12, // 77: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
-	22, // 78: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
-	40, // 79: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
-	69, // 80: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	70, // 81: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	71, // 82: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	72, // 83: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	73, // 84: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	63, // 85: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
-	86, // [86:86] is the sub-list for method output_type
-	86, // [86:86] is the sub-list for method input_type
-	86, // [86:86] is the sub-list for extension type_name
-	86, // [86:86] is the sub-list for extension extendee
-	0,  // [0:86] is the sub-list for field type_name
+	11, // 28: raft.v1.Change.put_user:type_name -> raft.v1.PutUser
+	12, // 29: raft.v1.Change.delete_user:type_name -> raft.v1.DeleteUser
+	35, // 30: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
+	36, // 31: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
+	13, // 32: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
+	17, // 33: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
+	14, // 34: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
+	15, // 35: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
+	16, // 36: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
+	31, // 37: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
+	32, // 38: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
+	45, // 39: raft.v1.Change.note:type_name -> events.v1.Note
+	46, // 40: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	47, // 41: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	46, // 42: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	48, // 43: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	49, // 44: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	50, // 45: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	51, // 46: raft.v1.PutUser.user:type_name -> cluster.v1.User
+	52, // 47: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	53, // 48: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	41, // 49: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	54, // 50: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	55, // 51: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	56, // 52: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	56, // 53: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	57, // 54: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	48, // 55: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	58, // 56: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	59, // 57: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	21, // 58: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	20, // 59: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	22, // 60: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	60, // 61: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	61, // 62: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	43, // 63: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	62, // 64: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	63, // 65: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	64, // 66: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	65, // 67: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	66, // 68: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
+	67, // 69: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	68, // 70: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	62, // 71: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	64, // 72: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	65, // 73: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	69, // 74: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	70, // 75: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
+	71, // 76: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
+	7,  // 77: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
+	9,  // 78: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
+	13, // 79: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
+	14, // 80: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
+	24, // 81: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
+	42, // 82: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
+	72, // 83: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	73, // 84: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	74, // 85: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	75, // 86: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	76, // 87: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	66, // 88: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
+	89, // [89:89] is the sub-list for method output_type
+	89, // [89:89] is the sub-list for method input_type
+	89, // [89:89] is the sub-list for extension type_name
+	89, // [89:89] is the sub-list for extension extendee
+	0,  // [0:89] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -3571,6 +3709,8 @@ func file_raft_v1_command_proto_init() {
 		(*Change_DeleteNetwork)(nil),
 		(*Change_PutFile)(nil),
 		(*Change_DeleteFile)(nil),
+		(*Change_PutUser)(nil),
+		(*Change_DeleteUser)(nil),
 		(*Change_ConnectTask)(nil),
 		(*Change_DisconnectTask)(nil),
 		(*Change_CreateVolume)(nil),
@@ -3588,7 +3728,7 @@ func file_raft_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_command_proto_rawDesc), len(file_raft_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   41,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -11,6 +11,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
+	_ "github.com/muster/muster/proto/call/v1"
 	v11 "github.com/muster/muster/proto/cluster/v1"
 	v1 "github.com/muster/muster/proto/events/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
@@ -115,6 +116,7 @@ type SnapshotItem struct {
 	//	*SnapshotItem_FileContent
 	//	*SnapshotItem_Volume
 	//	*SnapshotItem_Stack
+	//	*SnapshotItem_User
 	Kind          isSnapshotItem_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -265,6 +267,15 @@ func (x *SnapshotItem) GetStack() *v11.Stack {
 	return nil
 }
 
+func (x *SnapshotItem) GetUser() *v11.User {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotItem_User); ok {
+			return x.User
+		}
+	}
+	return nil
+}
+
 type isSnapshotItem_Kind interface {
 	isSnapshotItem_Kind()
 }
@@ -318,6 +329,10 @@ type SnapshotItem_Stack struct {
 	Stack *v11.Stack `protobuf:"bytes,12,opt,name=stack,proto3,oneof"`
 }
 
+type SnapshotItem_User struct {
+	User *v11.User `protobuf:"bytes,20,opt,name=user,proto3,oneof"`
+}
+
 func (*SnapshotItem_Cluster) isSnapshotItem_Kind() {}
 
 func (*SnapshotItem_Secrets) isSnapshotItem_Kind() {}
@@ -341,6 +356,8 @@ func (*SnapshotItem_FileContent) isSnapshotItem_Kind() {}
 func (*SnapshotItem_Volume) isSnapshotItem_Kind() {}
 
 func (*SnapshotItem_Stack) isSnapshotItem_Kind() {}
+
+func (*SnapshotItem_User) isSnapshotItem_Kind() {}
 
 // AppliedRequest remembers the outcome of a user's request.
 type AppliedRequest struct {
@@ -488,12 +505,12 @@ var File_raft_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_raft_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x16raft/v1/snapshot.proto\x12\araft.v1\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x01\n" +
+	"\x16raft/v1/snapshot.proto\x12\araft.v1\x1a\x13call/v1/since.proto\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x01\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12.\n" +
 	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12*\n" +
-	"\x06events\x18\x04 \x01(\v2\x12.events.v1.JournalR\x06events\"\xcf\x04\n" +
+	"\x06events\x18\x04 \x01(\v2\x12.events.v1.JournalR\x06events\"\xfd\x04\n" +
 	"\fSnapshotItem\x12/\n" +
 	"\acluster\x18\x01 \x01(\v2\x13.cluster.v1.ClusterH\x00R\acluster\x126\n" +
 	"\asecrets\x18\x02 \x01(\v2\x1a.cluster.v1.ClusterSecretsH\x00R\asecrets\x12&\n" +
@@ -507,7 +524,8 @@ const file_raft_v1_snapshot_proto_rawDesc = "" +
 	"\ffile_content\x18\n" +
 	" \x01(\v2\x17.cluster.v1.FileContentH\x00R\vfileContent\x12,\n" +
 	"\x06volume\x18\v \x01(\v2\x12.cluster.v1.VolumeH\x00R\x06volume\x12)\n" +
-	"\x05stack\x18\f \x01(\v2\x11.cluster.v1.StackH\x00R\x05stackB\x06\n" +
+	"\x05stack\x18\f \x01(\v2\x11.cluster.v1.StackH\x00R\x05stack\x12,\n" +
+	"\x04user\x18\x14 \x01(\v2\x10.cluster.v1.UserB\x04\xe0\xf9\x18\x02H\x00R\x04userB\x06\n" +
 	"\x04kind\"\xd3\x01\n" +
 	"\x0eAppliedRequest\x12\x1d\n" +
 	"\n" +
@@ -554,6 +572,7 @@ var (
 		(*v11.FileContent)(nil),       // 13: cluster.v1.FileContent
 		(*v11.Volume)(nil),            // 14: cluster.v1.Volume
 		(*v11.Stack)(nil),             // 15: cluster.v1.Stack
+		(*v11.User)(nil),              // 16: cluster.v1.User
 	}
 )
 
@@ -572,12 +591,13 @@ var file_raft_v1_snapshot_proto_depIdxs = []int32{
 	13, // 11: raft.v1.SnapshotItem.file_content:type_name -> cluster.v1.FileContent
 	14, // 12: raft.v1.SnapshotItem.volume:type_name -> cluster.v1.Volume
 	15, // 13: raft.v1.SnapshotItem.stack:type_name -> cluster.v1.Stack
-	4,  // 14: raft.v1.AppliedRequest.at:type_name -> google.protobuf.Timestamp
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	16, // 14: raft.v1.SnapshotItem.user:type_name -> cluster.v1.User
+	4,  // 15: raft.v1.AppliedRequest.at:type_name -> google.protobuf.Timestamp
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_snapshot_proto_init() }
@@ -598,6 +618,7 @@ func file_raft_v1_snapshot_proto_init() {
 		(*SnapshotItem_FileContent)(nil),
 		(*SnapshotItem_Volume)(nil),
 		(*SnapshotItem_Stack)(nil),
+		(*SnapshotItem_User)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

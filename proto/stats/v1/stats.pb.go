@@ -538,9 +538,9 @@ const file_stats_v1_stats_proto_rawDesc = "" +
 	"\n" +
 	"sent_bytes\x18\f \x01(\x04R\tsentBytes\x12)\n" +
 	"\x10received_packets\x18\r \x01(\x04R\x0freceivedPackets\x12!\n" +
-	"\fsent_packets\x18\x0e \x01(\x04R\vsentPackets2d\n" +
-	"\fStatsService\x12T\n" +
-	"\tListStats\x12\x1a.stats.v1.ListStatsRequest\x1a\x1b.stats.v1.ListStatsResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04B\x8c\x01\n" +
+	"\fsent_packets\x18\x0e \x01(\x04R\vsentPackets2t\n" +
+	"\fStatsService\x12d\n" +
+	"\tListStats\x12\x1a.stats.v1.ListStatsRequest\x1a\x1b.stats.v1.ListStatsResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fread serviceB\x8c\x01\n" +
 	"\fcom.stats.v1B\n" +
 	"StatsProtoP\x01Z/github.com/muster/muster/proto/stats/v1;statsv1\xa2\x02\x03SXX\xaa\x02\bStats.V1\xca\x02\bStats\\V1\xe2\x02\x14Stats\\V1\\GPBMetadata\xea\x02\tStats::V1b\x06proto3"
 

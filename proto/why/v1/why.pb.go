@@ -610,10 +610,10 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\x13CAUSE_TUNNEL_CLOSED\x10G\x12\x17\n" +
 	"\x13CAUSE_MTU_TOO_LARGE\x10H\x12\x14\n" +
 	"\x10CAUSE_MESH_DRIFT\x10I\x12\x17\n" +
-	"\x13CAUSE_NETWORK_FAULT\x10J2L\n" +
+	"\x13CAUSE_NETWORK_FAULT\x10J2\\\n" +
 	"\n" +
-	"WhyService\x12>\n" +
-	"\x03Why\x12\x12.why.v1.WhyRequest\x1a\x13.why.v1.WhyResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04B|\n" +
+	"WhyService\x12N\n" +
+	"\x03Why\x12\x12.why.v1.WhyRequest\x1a\x13.why.v1.WhyResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fread serviceB|\n" +
 	"\n" +
 	"com.why.v1B\bWhyProtoP\x01Z+github.com/muster/muster/proto/why/v1;whyv1\xa2\x02\x03WXX\xaa\x02\x06Why.V1\xca\x02\x06Why\\V1\xe2\x02\x12Why\\V1\\GPBMetadata\xea\x02\aWhy::V1b\x06proto3"
 

@@ -15,6 +15,7 @@ import (
 	v1 "github.com/muster/muster/proto/cluster/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
 const (
@@ -61,8 +62,11 @@ func (*GetRootCARequest) Descriptor() ([]byte, []int) {
 }
 
 type GetRootCAResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	RootPem       []byte                 `protobuf:"bytes,1,opt,name=root_pem,json=rootPem,proto3" json:"root_pem,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// root_pem is the root, followed by the new one during a rotation.
+	RootPem []byte `protobuf:"bytes,1,opt,name=root_pem,json=rootPem,proto3" json:"root_pem,omitempty"`
+	// now is the leader's clock.
+	Now           *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=now,proto3" json:"now,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -104,13 +108,23 @@ func (x *GetRootCAResponse) GetRootPem() []byte {
 	return nil
 }
 
+func (x *GetRootCAResponse) GetNow() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Now
+	}
+	return nil
+}
+
 type IssueNodeCertificateRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	CsrPem []byte                 `protobuf:"bytes,1,opt,name=csr_pem,json=csrPem,proto3" json:"csr_pem,omitempty"`
 	// max_format is the newest state format that the caller reads; 0 means 1.
 	MaxFormat uint32 `protobuf:"varint,100,opt,name=max_format,json=maxFormat,proto3" json:"max_format,omitempty"`
 	// token is the secret part of the join token; empty to renew.
-	Token         string `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	Token string `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	// former comes with the token of a node whose certificate has expired, and that
+	// wants to keep its id.
+	Former        *FormerIdentity `protobuf:"bytes,3,opt,name=former,proto3" json:"former,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -166,6 +180,68 @@ func (x *IssueNodeCertificateRequest) GetToken() string {
 	return ""
 }
 
+func (x *IssueNodeCertificateRequest) GetFormer() *FormerIdentity {
+	if x != nil {
+		return x.Former
+	}
+	return nil
+}
+
+// FormerIdentity proves that the caller holds the key of an expired certificate.
+type FormerIdentity struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// certificate_pem is the leaf, then intermediates if there are any.
+	CertificatePem []byte `protobuf:"bytes,1,opt,name=certificate_pem,json=certificatePem,proto3" json:"certificate_pem,omitempty"`
+	// signature is of the request's csr_pem, by the key of the leaf.
+	Signature     []byte `protobuf:"bytes,2,opt,name=signature,proto3" json:"signature,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FormerIdentity) Reset() {
+	*x = FormerIdentity{}
+	mi := &file_ca_v1_ca_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FormerIdentity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FormerIdentity) ProtoMessage() {}
+
+func (x *FormerIdentity) ProtoReflect() protoreflect.Message {
+	mi := &file_ca_v1_ca_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FormerIdentity.ProtoReflect.Descriptor instead.
+func (*FormerIdentity) Descriptor() ([]byte, []int) {
+	return file_ca_v1_ca_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *FormerIdentity) GetCertificatePem() []byte {
+	if x != nil {
+		return x.CertificatePem
+	}
+	return nil
+}
+
+func (x *FormerIdentity) GetSignature() []byte {
+	if x != nil {
+		return x.Signature
+	}
+	return nil
+}
+
 type IssueNodeCertificateResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// certificate_pem is the leaf, then intermediates if there are any.
@@ -176,14 +252,16 @@ type IssueNodeCertificateResponse struct {
 	Role           v1.NodeRole `protobuf:"varint,5,opt,name=role,proto3,enum=cluster.v1.NodeRole" json:"role,omitempty"`
 	// subnets are those of all networks of tasks. A machine that reaches one by
 	// itself must not join.
-	Subnets       []string `protobuf:"bytes,6,rep,name=subnets,proto3" json:"subnets,omitempty"`
+	Subnets []string `protobuf:"bytes,6,rep,name=subnets,proto3" json:"subnets,omitempty"`
+	// now is the issuer's clock.
+	Now           *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=now,proto3" json:"now,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *IssueNodeCertificateResponse) Reset() {
 	*x = IssueNodeCertificateResponse{}
-	mi := &file_ca_v1_ca_proto_msgTypes[3]
+	mi := &file_ca_v1_ca_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -195,7 +273,7 @@ func (x *IssueNodeCertificateResponse) String() string {
 func (*IssueNodeCertificateResponse) ProtoMessage() {}
 
 func (x *IssueNodeCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_ca_v1_ca_proto_msgTypes[3]
+	mi := &file_ca_v1_ca_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -208,7 +286,7 @@ func (x *IssueNodeCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IssueNodeCertificateResponse.ProtoReflect.Descriptor instead.
 func (*IssueNodeCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_ca_v1_ca_proto_rawDescGZIP(), []int{3}
+	return file_ca_v1_ca_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *IssueNodeCertificateResponse) GetCertificatePem() []byte {
@@ -253,19 +331,31 @@ func (x *IssueNodeCertificateResponse) GetSubnets() []string {
 	return nil
 }
 
+func (x *IssueNodeCertificateResponse) GetNow() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Now
+	}
+	return nil
+}
+
 var File_ca_v1_ca_proto protoreflect.FileDescriptor
 
 const file_ca_v1_ca_proto_rawDesc = "" +
 	"\n" +
-	"\x0eca/v1/ca.proto\x12\x05ca.v1\x1a\x12call/v1/call.proto\x1a\x15cluster/v1/node.proto\"\x12\n" +
-	"\x10GetRootCARequest\".\n" +
+	"\x0eca/v1/ca.proto\x12\x05ca.v1\x1a\x12call/v1/call.proto\x1a\x15cluster/v1/node.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x12\n" +
+	"\x10GetRootCARequest\"\\\n" +
 	"\x11GetRootCAResponse\x12\x19\n" +
-	"\broot_pem\x18\x01 \x01(\fR\arootPem\"q\n" +
+	"\broot_pem\x18\x01 \x01(\fR\arootPem\x12,\n" +
+	"\x03now\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x03now\"\xa5\x01\n" +
 	"\x1bIssueNodeCertificateRequest\x12\x1d\n" +
 	"\acsr_pem\x18\x01 \x01(\fB\x04\xe0\xf3\x18\x01R\x06csrPem\x12\x1d\n" +
 	"\n" +
-	"max_format\x18d \x01(\rR\tmaxFormat\x12\x14\n" +
-	"\x05token\x18\x02 \x01(\tR\x05token\"\xde\x01\n" +
+	"max_format\x18d \x01(\rR\tmaxFormat\x12\x19\n" +
+	"\x05token\x18\x02 \x01(\tB\x03\x80\x01\x01R\x05token\x12-\n" +
+	"\x06former\x18\x03 \x01(\v2\x15.ca.v1.FormerIdentityR\x06former\"W\n" +
+	"\x0eFormerIdentity\x12'\n" +
+	"\x0fcertificate_pem\x18\x01 \x01(\fR\x0ecertificatePem\x12\x1c\n" +
+	"\tsignature\x18\x02 \x01(\fR\tsignature\"\x8c\x02\n" +
 	"\x1cIssueNodeCertificateResponse\x12'\n" +
 	"\x0fcertificate_pem\x18\x01 \x01(\fR\x0ecertificatePem\x12\x19\n" +
 	"\broot_pem\x18\x02 \x01(\fR\arootPem\x12\x17\n" +
@@ -273,7 +363,8 @@ const file_ca_v1_ca_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x04 \x01(\tR\tclusterId\x12(\n" +
 	"\x04role\x18\x05 \x01(\x0e2\x14.cluster.v1.NodeRoleR\x04role\x12\x18\n" +
-	"\asubnets\x18\x06 \x03(\tR\asubnets2\xe0\x01\n" +
+	"\asubnets\x18\x06 \x03(\tR\asubnets\x12,\n" +
+	"\x03now\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x03now2\xe0\x01\n" +
 	"\tCAService\x12`\n" +
 	"\tGetRootCA\x12\x17.ca.v1.GetRootCARequest\x1a\x18.ca.v1.GetRootCAResponse\" \xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x04\x01\x02\x03\x04\xe2\xf4\x18\fread cluster\x12q\n" +
 	"\x14IssueNodeCertificate\x12\".ca.v1.IssueNodeCertificateRequest\x1a#.ca.v1.IssueNodeCertificateResponse\"\x10\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x04\x01\x02\x03\x04Bt\n" +
@@ -292,27 +383,32 @@ func file_ca_v1_ca_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_ca_v1_ca_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+	file_ca_v1_ca_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 	file_ca_v1_ca_proto_goTypes  = []any{
 		(*GetRootCARequest)(nil),             // 0: ca.v1.GetRootCARequest
 		(*GetRootCAResponse)(nil),            // 1: ca.v1.GetRootCAResponse
 		(*IssueNodeCertificateRequest)(nil),  // 2: ca.v1.IssueNodeCertificateRequest
-		(*IssueNodeCertificateResponse)(nil), // 3: ca.v1.IssueNodeCertificateResponse
-		v1.NodeRole(0),                       // 4: cluster.v1.NodeRole
+		(*FormerIdentity)(nil),               // 3: ca.v1.FormerIdentity
+		(*IssueNodeCertificateResponse)(nil), // 4: ca.v1.IssueNodeCertificateResponse
+		(*timestamppb.Timestamp)(nil),        // 5: google.protobuf.Timestamp
+		v1.NodeRole(0),                       // 6: cluster.v1.NodeRole
 	}
 )
 
 var file_ca_v1_ca_proto_depIdxs = []int32{
-	4, // 0: ca.v1.IssueNodeCertificateResponse.role:type_name -> cluster.v1.NodeRole
-	0, // 1: ca.v1.CAService.GetRootCA:input_type -> ca.v1.GetRootCARequest
-	2, // 2: ca.v1.CAService.IssueNodeCertificate:input_type -> ca.v1.IssueNodeCertificateRequest
-	1, // 3: ca.v1.CAService.GetRootCA:output_type -> ca.v1.GetRootCAResponse
-	3, // 4: ca.v1.CAService.IssueNodeCertificate:output_type -> ca.v1.IssueNodeCertificateResponse
-	3, // [3:5] is the sub-list for method output_type
-	1, // [1:3] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	5, // 0: ca.v1.GetRootCAResponse.now:type_name -> google.protobuf.Timestamp
+	3, // 1: ca.v1.IssueNodeCertificateRequest.former:type_name -> ca.v1.FormerIdentity
+	6, // 2: ca.v1.IssueNodeCertificateResponse.role:type_name -> cluster.v1.NodeRole
+	5, // 3: ca.v1.IssueNodeCertificateResponse.now:type_name -> google.protobuf.Timestamp
+	0, // 4: ca.v1.CAService.GetRootCA:input_type -> ca.v1.GetRootCARequest
+	2, // 5: ca.v1.CAService.IssueNodeCertificate:input_type -> ca.v1.IssueNodeCertificateRequest
+	1, // 6: ca.v1.CAService.GetRootCA:output_type -> ca.v1.GetRootCAResponse
+	4, // 7: ca.v1.CAService.IssueNodeCertificate:output_type -> ca.v1.IssueNodeCertificateResponse
+	6, // [6:8] is the sub-list for method output_type
+	4, // [4:6] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_ca_v1_ca_proto_init() }
@@ -326,7 +422,7 @@ func file_ca_v1_ca_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ca_v1_ca_proto_rawDesc), len(file_ca_v1_ca_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -38,6 +38,12 @@ type Cluster struct {
 	Spec      *ClusterSpec           `protobuf:"bytes,5,opt,name=spec,proto3" json:"spec,omitempty"`
 	// root_ca is the PEM certificate every node's certificate is signed by.
 	RootCa []byte `protobuf:"bytes,6,opt,name=root_ca,json=rootCa,proto3" json:"root_ca,omitempty"`
+	// root_rotation is set while root_ca is being replaced.
+	RootRotation *RootRotation `protobuf:"bytes,20,opt,name=root_rotation,json=rootRotation,proto3" json:"root_rotation,omitempty"`
+	// cross_signed are PEM certificates, newest first: root_ca signed by the root
+	// before it, that one by its predecessor, and so on. Clients that still have an
+	// earlier root verify nodes by them.
+	CrossSigned [][]byte `protobuf:"bytes,21,rep,name=cross_signed,json=crossSigned,proto3" json:"cross_signed,omitempty"`
 	// data_path_port is the VXLAN port, fixed at init.
 	DataPathPort uint32 `protobuf:"varint,7,opt,name=data_path_port,json=dataPathPort,proto3" json:"data_path_port,omitempty"`
 	// last_node_index is the highest node index given out.
@@ -133,6 +139,20 @@ func (x *Cluster) GetRootCa() []byte {
 	return nil
 }
 
+func (x *Cluster) GetRootRotation() *RootRotation {
+	if x != nil {
+		return x.RootRotation
+	}
+	return nil
+}
+
+func (x *Cluster) GetCrossSigned() [][]byte {
+	if x != nil {
+		return x.CrossSigned
+	}
+	return nil
+}
+
 func (x *Cluster) GetDataPathPort() uint32 {
 	if x != nil {
 		return x.DataPathPort
@@ -168,6 +188,126 @@ func (x *Cluster) GetAddrPools() []*AddrPool {
 	return nil
 }
 
+// RootRotation is a replacement of the root certificate that is in progress.
+type RootRotation struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// root_ca is the new root, PEM.
+	RootCa []byte `protobuf:"bytes,1,opt,name=root_ca,json=rootCa,proto3" json:"root_ca,omitempty"`
+	// cross_signed is the new root signed by the present one, PEM. Empty if both have
+	// the same subject and key.
+	CrossSigned   []byte `protobuf:"bytes,2,opt,name=cross_signed,json=crossSigned,proto3" json:"cross_signed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RootRotation) Reset() {
+	*x = RootRotation{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RootRotation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RootRotation) ProtoMessage() {}
+
+func (x *RootRotation) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RootRotation.ProtoReflect.Descriptor instead.
+func (*RootRotation) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *RootRotation) GetRootCa() []byte {
+	if x != nil {
+		return x.RootCa
+	}
+	return nil
+}
+
+func (x *RootRotation) GetCrossSigned() []byte {
+	if x != nil {
+		return x.CrossSigned
+	}
+	return nil
+}
+
+// ExternalCA is a server that signs node certificates by the cfssl protocol.
+type ExternalCA struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// url is the https address of its sign endpoint.
+	Url string `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
+	// ca_cert is the PEM root that it signs with. Managers fill in the cluster's.
+	CaCert []byte `protobuf:"bytes,2,opt,name=ca_cert,json=caCert,proto3" json:"ca_cert,omitempty"`
+	// options are "profile" and "label", which are sent with each request.
+	Options       map[string]string `protobuf:"bytes,3,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExternalCA) Reset() {
+	*x = ExternalCA{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExternalCA) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExternalCA) ProtoMessage() {}
+
+func (x *ExternalCA) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExternalCA.ProtoReflect.Descriptor instead.
+func (*ExternalCA) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ExternalCA) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *ExternalCA) GetCaCert() []byte {
+	if x != nil {
+		return x.CaCert
+	}
+	return nil
+}
+
+func (x *ExternalCA) GetOptions() map[string]string {
+	if x != nil {
+		return x.Options
+	}
+	return nil
+}
+
 // AddrPool is a prefix from which subnets are cut.
 type AddrPool struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -181,7 +321,7 @@ type AddrPool struct {
 
 func (x *AddrPool) Reset() {
 	*x = AddrPool{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[1]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -193,7 +333,7 @@ func (x *AddrPool) String() string {
 func (*AddrPool) ProtoMessage() {}
 
 func (x *AddrPool) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[1]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -206,7 +346,7 @@ func (x *AddrPool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddrPool.ProtoReflect.Descriptor instead.
 func (*AddrPool) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{1}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *AddrPool) GetPrefix() string {
@@ -232,14 +372,21 @@ type ClusterSpec struct {
 	// heartbeat_period of nodes; 1 s when unset. A node is down after three.
 	HeartbeatPeriod *durationpb.Duration `protobuf:"bytes,2,opt,name=heartbeat_period,json=heartbeatPeriod,proto3" json:"heartbeat_period,omitempty"`
 	// cert_expiry of node certificates; 2160 h when unset, at least 1 h.
-	CertExpiry    *durationpb.Duration `protobuf:"bytes,3,opt,name=cert_expiry,json=certExpiry,proto3" json:"cert_expiry,omitempty"`
+	CertExpiry *durationpb.Duration `protobuf:"bytes,3,opt,name=cert_expiry,json=certExpiry,proto3" json:"cert_expiry,omitempty"`
+	// external_cas sign node certificates in place of the managers; they are asked
+	// in this order.
+	ExternalCas []*ExternalCA `protobuf:"bytes,20,rep,name=external_cas,json=externalCas,proto3" json:"external_cas,omitempty"`
+	// tls_sans are further DNS names and IP addresses in the certificates of managers.
+	TlsSans []string `protobuf:"bytes,21,rep,name=tls_sans,json=tlsSans,proto3" json:"tls_sans,omitempty"`
+	// force_rotate is the counter that Docker's clients change to ask for a new root.
+	ForceRotate   uint64 `protobuf:"varint,22,opt,name=force_rotate,json=forceRotate,proto3" json:"force_rotate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ClusterSpec) Reset() {
 	*x = ClusterSpec{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[2]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -251,7 +398,7 @@ func (x *ClusterSpec) String() string {
 func (*ClusterSpec) ProtoMessage() {}
 
 func (x *ClusterSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[2]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -264,7 +411,7 @@ func (x *ClusterSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSpec.ProtoReflect.Descriptor instead.
 func (*ClusterSpec) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{2}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ClusterSpec) GetTaskHistoryLimit() int32 {
@@ -288,6 +435,27 @@ func (x *ClusterSpec) GetCertExpiry() *durationpb.Duration {
 	return nil
 }
 
+func (x *ClusterSpec) GetExternalCas() []*ExternalCA {
+	if x != nil {
+		return x.ExternalCas
+	}
+	return nil
+}
+
+func (x *ClusterSpec) GetTlsSans() []string {
+	if x != nil {
+		return x.TlsSans
+	}
+	return nil
+}
+
+func (x *ClusterSpec) GetForceRotate() uint64 {
+	if x != nil {
+		return x.ForceRotate
+	}
+	return 0
+}
+
 // RemovedNode revokes a node's certificate; it is kept until that has expired.
 type RemovedNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -299,7 +467,7 @@ type RemovedNode struct {
 
 func (x *RemovedNode) Reset() {
 	*x = RemovedNode{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[3]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -311,7 +479,7 @@ func (x *RemovedNode) String() string {
 func (*RemovedNode) ProtoMessage() {}
 
 func (x *RemovedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[3]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -324,7 +492,7 @@ func (x *RemovedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovedNode.ProtoReflect.Descriptor instead.
 func (*RemovedNode) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{3}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RemovedNode) GetId() string {
@@ -345,8 +513,10 @@ func (x *RemovedNode) GetExpiresAt() *timestamppb.Timestamp {
 type ClusterSecrets struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Version uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	// root_ca_key is the PEM private key.
-	RootCaKey     []byte `protobuf:"bytes,2,opt,name=root_ca_key,json=rootCaKey,proto3" json:"root_ca_key,omitempty"`
+	// root_ca_key is the PEM private key; empty if only external CAs have it.
+	RootCaKey []byte `protobuf:"bytes,2,opt,name=root_ca_key,json=rootCaKey,proto3" json:"root_ca_key,omitempty"`
+	// next_root_ca_key is the same for the new root of a rotation.
+	NextRootCaKey []byte `protobuf:"bytes,20,opt,name=next_root_ca_key,json=nextRootCaKey,proto3" json:"next_root_ca_key,omitempty"`
 	WorkerSecret  string `protobuf:"bytes,3,opt,name=worker_secret,json=workerSecret,proto3" json:"worker_secret,omitempty"`
 	ManagerSecret string `protobuf:"bytes,4,opt,name=manager_secret,json=managerSecret,proto3" json:"manager_secret,omitempty"`
 	// gossip_keys decrypt gossip, and the first encrypts it: the current key, the
@@ -364,7 +534,7 @@ type ClusterSecrets struct {
 
 func (x *ClusterSecrets) Reset() {
 	*x = ClusterSecrets{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[4]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -376,7 +546,7 @@ func (x *ClusterSecrets) String() string {
 func (*ClusterSecrets) ProtoMessage() {}
 
 func (x *ClusterSecrets) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[4]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -389,7 +559,7 @@ func (x *ClusterSecrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSecrets.ProtoReflect.Descriptor instead.
 func (*ClusterSecrets) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ClusterSecrets) GetVersion() uint64 {
@@ -402,6 +572,13 @@ func (x *ClusterSecrets) GetVersion() uint64 {
 func (x *ClusterSecrets) GetRootCaKey() []byte {
 	if x != nil {
 		return x.RootCaKey
+	}
+	return nil
+}
+
+func (x *ClusterSecrets) GetNextRootCaKey() []byte {
+	if x != nil {
+		return x.NextRootCaKey
 	}
 	return nil
 }
@@ -446,7 +623,7 @@ var File_cluster_v1_cluster_proto protoreflect.FileDescriptor
 const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18cluster/v1/cluster.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x99\x04\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x87\x05\n" +
 	"\aCluster\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1c\n" +
@@ -456,31 +633,48 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"updated_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\x12+\n" +
 	"\x04spec\x18\x05 \x01(\v2\x17.cluster.v1.ClusterSpecR\x04spec\x12\x17\n" +
-	"\aroot_ca\x18\x06 \x01(\fR\x06rootCa\x12$\n" +
+	"\aroot_ca\x18\x06 \x01(\fR\x06rootCa\x12C\n" +
+	"\rroot_rotation\x18\x14 \x01(\v2\x18.cluster.v1.RootRotationB\x04\xe0\xf9\x18\x02R\frootRotation\x12'\n" +
+	"\fcross_signed\x18\x15 \x03(\fB\x04\xe0\xf9\x18\x02R\vcrossSigned\x12$\n" +
 	"\x0edata_path_port\x18\a \x01(\rR\fdataPathPort\x12&\n" +
 	"\x0flast_node_index\x18\b \x01(\rR\rlastNodeIndex\x12<\n" +
 	"\rremoved_nodes\x18\t \x03(\v2\x17.cluster.v1.RemovedNodeR\fremovedNodes\x12I\n" +
 	"\x13longest_cert_expiry\x18\n" +
 	" \x01(\v2\x19.google.protobuf.DurationR\x11longestCertExpiry\x123\n" +
 	"\n" +
-	"addr_pools\x18\v \x03(\v2\x14.cluster.v1.AddrPoolR\taddrPools\"C\n" +
+	"addr_pools\x18\v \x03(\v2\x14.cluster.v1.AddrPoolR\taddrPools\"J\n" +
+	"\fRootRotation\x12\x17\n" +
+	"\aroot_ca\x18\x01 \x01(\fR\x06rootCa\x12!\n" +
+	"\fcross_signed\x18\x02 \x01(\fR\vcrossSigned\"\xb2\x01\n" +
+	"\n" +
+	"ExternalCA\x12\x10\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\x12\x17\n" +
+	"\aca_cert\x18\x02 \x01(\fR\x06caCert\x12=\n" +
+	"\aoptions\x18\x03 \x03(\v2#.cluster.v1.ExternalCA.OptionsEntryR\aoptions\x1a:\n" +
+	"\fOptionsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"C\n" +
 	"\bAddrPool\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1f\n" +
 	"\vsubnet_bits\x18\x02 \x01(\rR\n" +
-	"subnetBits\"\xd9\x01\n" +
+	"subnetBits\"\xe4\x02\n" +
 	"\vClusterSpec\x121\n" +
 	"\x12task_history_limit\x18\x01 \x01(\x05H\x00R\x10taskHistoryLimit\x88\x01\x01\x12D\n" +
 	"\x10heartbeat_period\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x0fheartbeatPeriod\x12:\n" +
 	"\vcert_expiry\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\n" +
-	"certExpiryB\x15\n" +
+	"certExpiry\x12?\n" +
+	"\fexternal_cas\x18\x14 \x03(\v2\x16.cluster.v1.ExternalCAB\x04\xe0\xf9\x18\x02R\vexternalCas\x12\x1f\n" +
+	"\btls_sans\x18\x15 \x03(\tB\x04\xe0\xf9\x18\x02R\atlsSans\x12'\n" +
+	"\fforce_rotate\x18\x16 \x01(\x04B\x04\xe0\xf9\x18\x02R\vforceRotateB\x15\n" +
 	"\x13_task_history_limit\"X\n" +
 	"\vRemovedNode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x129\n" +
 	"\n" +
-	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xbf\x02\n" +
+	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xf1\x02\n" +
 	"\x0eClusterSecrets\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12#\n" +
-	"\vroot_ca_key\x18\x02 \x01(\fB\x03\x80\x01\x01R\trootCaKey\x12(\n" +
+	"\vroot_ca_key\x18\x02 \x01(\fB\x03\x80\x01\x01R\trootCaKey\x120\n" +
+	"\x10next_root_ca_key\x18\x14 \x01(\fB\a\xe0\xf9\x18\x02\x80\x01\x01R\rnextRootCaKey\x12(\n" +
 	"\rworker_secret\x18\x03 \x01(\tB\x03\x80\x01\x01R\fworkerSecret\x12*\n" +
 	"\x0emanager_secret\x18\x04 \x01(\tB\x03\x80\x01\x01R\rmanagerSecret\x12$\n" +
 	"\vgossip_keys\x18\x05 \x03(\fB\x03\x80\x01\x01R\n" +
@@ -504,34 +698,40 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+	file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 	file_cluster_v1_cluster_proto_goTypes  = []any{
 		(*Cluster)(nil),               // 0: cluster.v1.Cluster
-		(*AddrPool)(nil),              // 1: cluster.v1.AddrPool
-		(*ClusterSpec)(nil),           // 2: cluster.v1.ClusterSpec
-		(*RemovedNode)(nil),           // 3: cluster.v1.RemovedNode
-		(*ClusterSecrets)(nil),        // 4: cluster.v1.ClusterSecrets
-		(*timestamppb.Timestamp)(nil), // 5: google.protobuf.Timestamp
-		(*durationpb.Duration)(nil),   // 6: google.protobuf.Duration
+		(*RootRotation)(nil),          // 1: cluster.v1.RootRotation
+		(*ExternalCA)(nil),            // 2: cluster.v1.ExternalCA
+		(*AddrPool)(nil),              // 3: cluster.v1.AddrPool
+		(*ClusterSpec)(nil),           // 4: cluster.v1.ClusterSpec
+		(*RemovedNode)(nil),           // 5: cluster.v1.RemovedNode
+		(*ClusterSecrets)(nil),        // 6: cluster.v1.ClusterSecrets
+		nil,                           // 7: cluster.v1.ExternalCA.OptionsEntry
+		(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
+		(*durationpb.Duration)(nil),   // 9: google.protobuf.Duration
 	}
 )
 
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
-	5,  // 0: cluster.v1.Cluster.created_at:type_name -> google.protobuf.Timestamp
-	5,  // 1: cluster.v1.Cluster.updated_at:type_name -> google.protobuf.Timestamp
-	2,  // 2: cluster.v1.Cluster.spec:type_name -> cluster.v1.ClusterSpec
-	3,  // 3: cluster.v1.Cluster.removed_nodes:type_name -> cluster.v1.RemovedNode
-	6,  // 4: cluster.v1.Cluster.longest_cert_expiry:type_name -> google.protobuf.Duration
-	1,  // 5: cluster.v1.Cluster.addr_pools:type_name -> cluster.v1.AddrPool
-	6,  // 6: cluster.v1.ClusterSpec.heartbeat_period:type_name -> google.protobuf.Duration
-	6,  // 7: cluster.v1.ClusterSpec.cert_expiry:type_name -> google.protobuf.Duration
-	5,  // 8: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
-	5,  // 9: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	8,  // 0: cluster.v1.Cluster.created_at:type_name -> google.protobuf.Timestamp
+	8,  // 1: cluster.v1.Cluster.updated_at:type_name -> google.protobuf.Timestamp
+	4,  // 2: cluster.v1.Cluster.spec:type_name -> cluster.v1.ClusterSpec
+	1,  // 3: cluster.v1.Cluster.root_rotation:type_name -> cluster.v1.RootRotation
+	5,  // 4: cluster.v1.Cluster.removed_nodes:type_name -> cluster.v1.RemovedNode
+	9,  // 5: cluster.v1.Cluster.longest_cert_expiry:type_name -> google.protobuf.Duration
+	3,  // 6: cluster.v1.Cluster.addr_pools:type_name -> cluster.v1.AddrPool
+	7,  // 7: cluster.v1.ExternalCA.options:type_name -> cluster.v1.ExternalCA.OptionsEntry
+	9,  // 8: cluster.v1.ClusterSpec.heartbeat_period:type_name -> google.protobuf.Duration
+	9,  // 9: cluster.v1.ClusterSpec.cert_expiry:type_name -> google.protobuf.Duration
+	2,  // 10: cluster.v1.ClusterSpec.external_cas:type_name -> cluster.v1.ExternalCA
+	8,  // 11: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
+	8,  // 12: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -539,14 +739,14 @@ func file_cluster_v1_cluster_proto_init() {
 	if File_cluster_v1_cluster_proto != nil {
 		return
 	}
-	file_cluster_v1_cluster_proto_msgTypes[2].OneofWrappers = []any{}
+	file_cluster_v1_cluster_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

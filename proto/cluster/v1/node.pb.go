@@ -11,6 +11,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
+	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -419,6 +420,9 @@ type NodeDescription struct {
 	GossipAddr        string `protobuf:"bytes,8,opt,name=gossip_addr,json=gossipAddr,proto3" json:"gossip_addr,omitempty"`
 	Kernel            string `protobuf:"bytes,9,opt,name=kernel,proto3" json:"kernel,omitempty"`
 	ContainerdVersion string `protobuf:"bytes,10,opt,name=containerd_version,json=containerdVersion,proto3" json:"containerd_version,omitempty"`
+	// trusted_roots are the PEM root certificates that the node trusts. The last one
+	// has signed its own certificate.
+	TrustedRoots []byte `protobuf:"bytes,25,opt,name=trusted_roots,json=trustedRoots,proto3" json:"trusted_roots,omitempty"`
 	// addresses are further IP addresses that the node's processes call from, at
 	// most 16, without data_addr, loopback and link-local ones.
 	Addresses []string `protobuf:"bytes,11,rep,name=addresses,proto3" json:"addresses,omitempty"`
@@ -549,6 +553,13 @@ func (x *NodeDescription) GetContainerdVersion() string {
 		return x.ContainerdVersion
 	}
 	return ""
+}
+
+func (x *NodeDescription) GetTrustedRoots() []byte {
+	if x != nil {
+		return x.TrustedRoots
+	}
+	return nil
 }
 
 func (x *NodeDescription) GetAddresses() []string {
@@ -798,7 +809,7 @@ var File_cluster_v1_node_proto protoreflect.FileDescriptor
 const file_cluster_v1_node_proto_rawDesc = "" +
 	"\n" +
 	"\x15cluster/v1/node.proto\x12\n" +
-	"cluster.v1\x1a\x18cluster/v1/service.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x93\x04\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x18cluster/v1/service.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x93\x04\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -827,7 +838,7 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\x18AVAILABILITY_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13AVAILABILITY_ACTIVE\x10\x01\x12\x16\n" +
 	"\x12AVAILABILITY_PAUSE\x10\x02\x12\x16\n" +
-	"\x12AVAILABILITY_DRAIN\x10\x03\"\xf5\x05\n" +
+	"\x12AVAILABILITY_DRAIN\x10\x03\"\xa0\x06\n" +
 	"\x0fNodeDescription\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x120\n" +
 	"\bplatform\x18\x02 \x01(\v2\x14.cluster.v1.PlatformR\bplatform\x123\n" +
@@ -840,7 +851,8 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"gossipAddr\x12\x16\n" +
 	"\x06kernel\x18\t \x01(\tR\x06kernel\x12-\n" +
 	"\x12containerd_version\x18\n" +
-	" \x01(\tR\x11containerdVersion\x12\x1c\n" +
+	" \x01(\tR\x11containerdVersion\x12)\n" +
+	"\rtrusted_roots\x18\x19 \x01(\fB\x04\xe0\xf9\x18\x02R\ftrustedRoots\x12\x1c\n" +
 	"\taddresses\x18\v \x03(\tR\taddresses\x12\x1a\n" +
 	"\btroubles\x18\f \x03(\tR\btroubles\x12\x1a\n" +
 	"\bwarnings\x18\r \x03(\tR\bwarnings\x12\x1a\n" +

@@ -201,6 +201,123 @@ func (x *UpdateClusterResponse) GetCluster() *v1.Cluster {
 	return nil
 }
 
+type RotateRootCARequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// version that spec was made from; 0 is any.
+	Version uint64 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	// spec replaces the settings in the same step; unset keeps them. External CAs of
+	// the present root stay until the rotation is over.
+	Spec *v1.ClusterSpec `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	// ca_cert is the new root, PEM; empty to have one generated.
+	CaCert []byte `protobuf:"bytes,3,opt,name=ca_cert,json=caCert,proto3" json:"ca_cert,omitempty"`
+	// ca_key is its private key, PEM; empty if an external CA signs with it.
+	CaKey         []byte `protobuf:"bytes,4,opt,name=ca_key,json=caKey,proto3" json:"ca_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RotateRootCARequest) Reset() {
+	*x = RotateRootCARequest{}
+	mi := &file_control_v1_cluster_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RotateRootCARequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RotateRootCARequest) ProtoMessage() {}
+
+func (x *RotateRootCARequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_cluster_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RotateRootCARequest.ProtoReflect.Descriptor instead.
+func (*RotateRootCARequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_cluster_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *RotateRootCARequest) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *RotateRootCARequest) GetSpec() *v1.ClusterSpec {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
+func (x *RotateRootCARequest) GetCaCert() []byte {
+	if x != nil {
+		return x.CaCert
+	}
+	return nil
+}
+
+func (x *RotateRootCARequest) GetCaKey() []byte {
+	if x != nil {
+		return x.CaKey
+	}
+	return nil
+}
+
+type RotateRootCAResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cluster       *v1.Cluster            `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RotateRootCAResponse) Reset() {
+	*x = RotateRootCAResponse{}
+	mi := &file_control_v1_cluster_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RotateRootCAResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RotateRootCAResponse) ProtoMessage() {}
+
+func (x *RotateRootCAResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_cluster_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RotateRootCAResponse.ProtoReflect.Descriptor instead.
+func (*RotateRootCAResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_cluster_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *RotateRootCAResponse) GetCluster() *v1.Cluster {
+	if x != nil {
+		return x.Cluster
+	}
+	return nil
+}
+
 type GetJoinTokenRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Role          v1.NodeRole            `protobuf:"varint,1,opt,name=role,proto3,enum=cluster.v1.NodeRole" json:"role,omitempty"`
@@ -210,7 +327,7 @@ type GetJoinTokenRequest struct {
 
 func (x *GetJoinTokenRequest) Reset() {
 	*x = GetJoinTokenRequest{}
-	mi := &file_control_v1_cluster_proto_msgTypes[4]
+	mi := &file_control_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -222,7 +339,7 @@ func (x *GetJoinTokenRequest) String() string {
 func (*GetJoinTokenRequest) ProtoMessage() {}
 
 func (x *GetJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_cluster_proto_msgTypes[4]
+	mi := &file_control_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -235,7 +352,7 @@ func (x *GetJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*GetJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_control_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GetJoinTokenRequest) GetRole() v1.NodeRole {
@@ -256,7 +373,7 @@ type GetJoinTokenResponse struct {
 
 func (x *GetJoinTokenResponse) Reset() {
 	*x = GetJoinTokenResponse{}
-	mi := &file_control_v1_cluster_proto_msgTypes[5]
+	mi := &file_control_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -268,7 +385,7 @@ func (x *GetJoinTokenResponse) String() string {
 func (*GetJoinTokenResponse) ProtoMessage() {}
 
 func (x *GetJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_cluster_proto_msgTypes[5]
+	mi := &file_control_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -281,7 +398,7 @@ func (x *GetJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*GetJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_control_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetJoinTokenResponse) GetToken() string {
@@ -307,7 +424,7 @@ type RotateJoinTokenRequest struct {
 
 func (x *RotateJoinTokenRequest) Reset() {
 	*x = RotateJoinTokenRequest{}
-	mi := &file_control_v1_cluster_proto_msgTypes[6]
+	mi := &file_control_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -319,7 +436,7 @@ func (x *RotateJoinTokenRequest) String() string {
 func (*RotateJoinTokenRequest) ProtoMessage() {}
 
 func (x *RotateJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_cluster_proto_msgTypes[6]
+	mi := &file_control_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -332,7 +449,7 @@ func (x *RotateJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*RotateJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_control_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RotateJoinTokenRequest) GetRole() v1.NodeRole {
@@ -354,7 +471,7 @@ type RotateJoinTokenResponse struct {
 
 func (x *RotateJoinTokenResponse) Reset() {
 	*x = RotateJoinTokenResponse{}
-	mi := &file_control_v1_cluster_proto_msgTypes[7]
+	mi := &file_control_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -366,7 +483,7 @@ func (x *RotateJoinTokenResponse) String() string {
 func (*RotateJoinTokenResponse) ProtoMessage() {}
 
 func (x *RotateJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_cluster_proto_msgTypes[7]
+	mi := &file_control_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -379,7 +496,7 @@ func (x *RotateJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*RotateJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_control_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RotateJoinTokenResponse) GetToken() string {
@@ -409,6 +526,13 @@ const file_control_v1_cluster_proto_rawDesc = "" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x121\n" +
 	"\x04spec\x18\x02 \x01(\v2\x17.cluster.v1.ClusterSpecB\x04\xe0\xf3\x18\x01R\x04spec\"F\n" +
 	"\x15UpdateClusterResponse\x12-\n" +
+	"\acluster\x18\x01 \x01(\v2\x13.cluster.v1.ClusterR\acluster\"\x91\x01\n" +
+	"\x13RotateRootCARequest\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x04R\aversion\x12+\n" +
+	"\x04spec\x18\x02 \x01(\v2\x17.cluster.v1.ClusterSpecR\x04spec\x12\x17\n" +
+	"\aca_cert\x18\x03 \x01(\fR\x06caCert\x12\x1a\n" +
+	"\x06ca_key\x18\x04 \x01(\fB\x03\x80\x01\x01R\x05caKey\"E\n" +
+	"\x14RotateRootCAResponse\x12-\n" +
 	"\acluster\x18\x01 \x01(\v2\x13.cluster.v1.ClusterR\acluster\"E\n" +
 	"\x13GetJoinTokenRequest\x12.\n" +
 	"\x04role\x18\x01 \x01(\x0e2\x14.cluster.v1.NodeRoleB\x04\xe0\xf3\x18\x01R\x04role\"@\n" +
@@ -419,11 +543,12 @@ const file_control_v1_cluster_proto_rawDesc = "" +
 	"\x04role\x18\x01 \x01(\x0e2\x14.cluster.v1.NodeRoleB\x04\xe0\xf3\x18\x01R\x04role\"C\n" +
 	"\x17RotateJoinTokenResponse\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x12\n" +
-	"\x04addr\x18\x02 \x01(\tR\x04addr2\xe8\x03\n" +
+	"\x04addr\x18\x02 \x01(\tR\x04addr2\xdd\x04\n" +
 	"\x0eClusterService\x12k\n" +
 	"\n" +
 	"GetCluster\x12\x1d.control.v1.GetClusterRequest\x1a\x1e.control.v1.GetClusterResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fread cluster\x12v\n" +
 	"\rUpdateCluster\x12 .control.v1.UpdateClusterRequest\x1a!.control.v1.UpdateClusterResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster\x12s\n" +
+	"\fRotateRootCA\x12\x1f.control.v1.RotateRootCARequest\x1a .control.v1.RotateRootCAResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster\x12s\n" +
 	"\fGetJoinToken\x12\x1f.control.v1.GetJoinTokenRequest\x1a .control.v1.GetJoinTokenResponse\" \xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster\x12|\n" +
 	"\x0fRotateJoinToken\x12\".control.v1.RotateJoinTokenRequest\x1a#.control.v1.RotateJoinTokenResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage clusterB\x9c\x01\n" +
 	"\x0ecom.control.v1B\fClusterProtoP\x01Z3github.com/muster/muster/proto/control/v1;controlv1\xa2\x02\x03CXX\xaa\x02\n" +
@@ -443,41 +568,47 @@ func file_control_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_control_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+	file_control_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 	file_control_v1_cluster_proto_goTypes  = []any{
 		(*GetClusterRequest)(nil),       // 0: control.v1.GetClusterRequest
 		(*GetClusterResponse)(nil),      // 1: control.v1.GetClusterResponse
 		(*UpdateClusterRequest)(nil),    // 2: control.v1.UpdateClusterRequest
 		(*UpdateClusterResponse)(nil),   // 3: control.v1.UpdateClusterResponse
-		(*GetJoinTokenRequest)(nil),     // 4: control.v1.GetJoinTokenRequest
-		(*GetJoinTokenResponse)(nil),    // 5: control.v1.GetJoinTokenResponse
-		(*RotateJoinTokenRequest)(nil),  // 6: control.v1.RotateJoinTokenRequest
-		(*RotateJoinTokenResponse)(nil), // 7: control.v1.RotateJoinTokenResponse
-		(*v1.Cluster)(nil),              // 8: cluster.v1.Cluster
-		(*v1.ClusterSpec)(nil),          // 9: cluster.v1.ClusterSpec
-		v1.NodeRole(0),                  // 10: cluster.v1.NodeRole
+		(*RotateRootCARequest)(nil),     // 4: control.v1.RotateRootCARequest
+		(*RotateRootCAResponse)(nil),    // 5: control.v1.RotateRootCAResponse
+		(*GetJoinTokenRequest)(nil),     // 6: control.v1.GetJoinTokenRequest
+		(*GetJoinTokenResponse)(nil),    // 7: control.v1.GetJoinTokenResponse
+		(*RotateJoinTokenRequest)(nil),  // 8: control.v1.RotateJoinTokenRequest
+		(*RotateJoinTokenResponse)(nil), // 9: control.v1.RotateJoinTokenResponse
+		(*v1.Cluster)(nil),              // 10: cluster.v1.Cluster
+		(*v1.ClusterSpec)(nil),          // 11: cluster.v1.ClusterSpec
+		v1.NodeRole(0),                  // 12: cluster.v1.NodeRole
 	}
 )
 
 var file_control_v1_cluster_proto_depIdxs = []int32{
-	8,  // 0: control.v1.GetClusterResponse.cluster:type_name -> cluster.v1.Cluster
-	9,  // 1: control.v1.UpdateClusterRequest.spec:type_name -> cluster.v1.ClusterSpec
-	8,  // 2: control.v1.UpdateClusterResponse.cluster:type_name -> cluster.v1.Cluster
-	10, // 3: control.v1.GetJoinTokenRequest.role:type_name -> cluster.v1.NodeRole
-	10, // 4: control.v1.RotateJoinTokenRequest.role:type_name -> cluster.v1.NodeRole
-	0,  // 5: control.v1.ClusterService.GetCluster:input_type -> control.v1.GetClusterRequest
-	2,  // 6: control.v1.ClusterService.UpdateCluster:input_type -> control.v1.UpdateClusterRequest
-	4,  // 7: control.v1.ClusterService.GetJoinToken:input_type -> control.v1.GetJoinTokenRequest
-	6,  // 8: control.v1.ClusterService.RotateJoinToken:input_type -> control.v1.RotateJoinTokenRequest
-	1,  // 9: control.v1.ClusterService.GetCluster:output_type -> control.v1.GetClusterResponse
-	3,  // 10: control.v1.ClusterService.UpdateCluster:output_type -> control.v1.UpdateClusterResponse
-	5,  // 11: control.v1.ClusterService.GetJoinToken:output_type -> control.v1.GetJoinTokenResponse
-	7,  // 12: control.v1.ClusterService.RotateJoinToken:output_type -> control.v1.RotateJoinTokenResponse
-	9,  // [9:13] is the sub-list for method output_type
-	5,  // [5:9] is the sub-list for method input_type
-	5,  // [5:5] is the sub-list for extension type_name
-	5,  // [5:5] is the sub-list for extension extendee
-	0,  // [0:5] is the sub-list for field type_name
+	10, // 0: control.v1.GetClusterResponse.cluster:type_name -> cluster.v1.Cluster
+	11, // 1: control.v1.UpdateClusterRequest.spec:type_name -> cluster.v1.ClusterSpec
+	10, // 2: control.v1.UpdateClusterResponse.cluster:type_name -> cluster.v1.Cluster
+	11, // 3: control.v1.RotateRootCARequest.spec:type_name -> cluster.v1.ClusterSpec
+	10, // 4: control.v1.RotateRootCAResponse.cluster:type_name -> cluster.v1.Cluster
+	12, // 5: control.v1.GetJoinTokenRequest.role:type_name -> cluster.v1.NodeRole
+	12, // 6: control.v1.RotateJoinTokenRequest.role:type_name -> cluster.v1.NodeRole
+	0,  // 7: control.v1.ClusterService.GetCluster:input_type -> control.v1.GetClusterRequest
+	2,  // 8: control.v1.ClusterService.UpdateCluster:input_type -> control.v1.UpdateClusterRequest
+	4,  // 9: control.v1.ClusterService.RotateRootCA:input_type -> control.v1.RotateRootCARequest
+	6,  // 10: control.v1.ClusterService.GetJoinToken:input_type -> control.v1.GetJoinTokenRequest
+	8,  // 11: control.v1.ClusterService.RotateJoinToken:input_type -> control.v1.RotateJoinTokenRequest
+	1,  // 12: control.v1.ClusterService.GetCluster:output_type -> control.v1.GetClusterResponse
+	3,  // 13: control.v1.ClusterService.UpdateCluster:output_type -> control.v1.UpdateClusterResponse
+	5,  // 14: control.v1.ClusterService.RotateRootCA:output_type -> control.v1.RotateRootCAResponse
+	7,  // 15: control.v1.ClusterService.GetJoinToken:output_type -> control.v1.GetJoinTokenResponse
+	9,  // 16: control.v1.ClusterService.RotateJoinToken:output_type -> control.v1.RotateJoinTokenResponse
+	12, // [12:17] is the sub-list for method output_type
+	7,  // [7:12] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_cluster_proto_init() }
@@ -491,7 +622,7 @@ func file_control_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_control_v1_cluster_proto_rawDesc), len(file_control_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,6 +22,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	ClusterService_GetCluster_FullMethodName      = "/control.v1.ClusterService/GetCluster"
 	ClusterService_UpdateCluster_FullMethodName   = "/control.v1.ClusterService/UpdateCluster"
+	ClusterService_RotateRootCA_FullMethodName    = "/control.v1.ClusterService/RotateRootCA"
 	ClusterService_GetJoinToken_FullMethodName    = "/control.v1.ClusterService/GetJoinToken"
 	ClusterService_RotateJoinToken_FullMethodName = "/control.v1.ClusterService/RotateJoinToken"
 )
@@ -35,6 +36,9 @@ type ClusterServiceClient interface {
 	// GetCluster returns the settings, without secrets.
 	GetCluster(ctx context.Context, in *GetClusterRequest, opts ...grpc.CallOption) (*GetClusterResponse, error)
 	UpdateCluster(ctx context.Context, in *UpdateClusterRequest, opts ...grpc.CallOption) (*UpdateClusterResponse, error)
+	// RotateRootCA begins to replace the root certificate. The rotation is over when
+	// the cluster has no root_rotation any more.
+	RotateRootCA(ctx context.Context, in *RotateRootCARequest, opts ...grpc.CallOption) (*RotateRootCAResponse, error)
 	// GetJoinToken returns the token with which nodes of a role join.
 	GetJoinToken(ctx context.Context, in *GetJoinTokenRequest, opts ...grpc.CallOption) (*GetJoinTokenResponse, error)
 	// RotateJoinToken makes a new token for a role. Those given out before are
@@ -70,6 +74,16 @@ func (c *clusterServiceClient) UpdateCluster(ctx context.Context, in *UpdateClus
 	return out, nil
 }
 
+func (c *clusterServiceClient) RotateRootCA(ctx context.Context, in *RotateRootCARequest, opts ...grpc.CallOption) (*RotateRootCAResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RotateRootCAResponse)
+	err := c.cc.Invoke(ctx, ClusterService_RotateRootCA_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterServiceClient) GetJoinToken(ctx context.Context, in *GetJoinTokenRequest, opts ...grpc.CallOption) (*GetJoinTokenResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GetJoinTokenResponse)
@@ -99,6 +113,9 @@ type ClusterServiceServer interface {
 	// GetCluster returns the settings, without secrets.
 	GetCluster(context.Context, *GetClusterRequest) (*GetClusterResponse, error)
 	UpdateCluster(context.Context, *UpdateClusterRequest) (*UpdateClusterResponse, error)
+	// RotateRootCA begins to replace the root certificate. The rotation is over when
+	// the cluster has no root_rotation any more.
+	RotateRootCA(context.Context, *RotateRootCARequest) (*RotateRootCAResponse, error)
 	// GetJoinToken returns the token with which nodes of a role join.
 	GetJoinToken(context.Context, *GetJoinTokenRequest) (*GetJoinTokenResponse, error)
 	// RotateJoinToken makes a new token for a role. Those given out before are
@@ -120,6 +137,10 @@ func (UnimplementedClusterServiceServer) GetCluster(context.Context, *GetCluster
 
 func (UnimplementedClusterServiceServer) UpdateCluster(context.Context, *UpdateClusterRequest) (*UpdateClusterResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method UpdateCluster not implemented")
+}
+
+func (UnimplementedClusterServiceServer) RotateRootCA(context.Context, *RotateRootCARequest) (*RotateRootCAResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RotateRootCA not implemented")
 }
 
 func (UnimplementedClusterServiceServer) GetJoinToken(context.Context, *GetJoinTokenRequest) (*GetJoinTokenResponse, error) {
@@ -186,6 +207,24 @@ func _ClusterService_UpdateCluster_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ClusterService_RotateRootCA_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RotateRootCARequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).RotateRootCA(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_RotateRootCA_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).RotateRootCA(ctx, req.(*RotateRootCARequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _ClusterService_GetJoinToken_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GetJoinTokenRequest)
 	if err := dec(in); err != nil {
@@ -236,6 +275,10 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "UpdateCluster",
 			Handler:    _ClusterService_UpdateCluster_Handler,
+		},
+		{
+			MethodName: "RotateRootCA",
+			Handler:    _ClusterService_RotateRootCA_Handler,
 		},
 		{
 			MethodName: "GetJoinToken",

@@ -2110,9 +2110,13 @@ type Settings struct {
 	Networks     []*Network `protobuf:"bytes,2,rep,name=networks,proto3" json:"networks,omitempty"`
 	DataPathPort uint32     `protobuf:"varint,3,opt,name=data_path_port,json=dataPathPort,proto3" json:"data_path_port,omitempty"`
 	// managers are HOST:PORT of all managers.
-	Managers        []string             `protobuf:"bytes,4,rep,name=managers,proto3" json:"managers,omitempty"`
-	GossipKeys      [][]byte             `protobuf:"bytes,5,rep,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`
-	ClusterId       string               `protobuf:"bytes,6,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Managers   []string `protobuf:"bytes,4,rep,name=managers,proto3" json:"managers,omitempty"`
+	GossipKeys [][]byte `protobuf:"bytes,5,rep,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`
+	ClusterId  string   `protobuf:"bytes,6,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// roots_digest is the SHA-256 of the roots that nodes should trust, and tls_sans
+	// are the further names of managers. A node whose certificate differs renews it.
+	RootsDigest     []byte               `protobuf:"bytes,25,opt,name=roots_digest,json=rootsDigest,proto3" json:"roots_digest,omitempty"`
+	TlsSans         []string             `protobuf:"bytes,26,rep,name=tls_sans,json=tlsSans,proto3" json:"tls_sans,omitempty"`
 	HeartbeatPeriod *durationpb.Duration `protobuf:"bytes,7,opt,name=heartbeat_period,json=heartbeatPeriod,proto3" json:"heartbeat_period,omitempty"`
 	// removed_nodes are the ids of nodes that were removed while their certificates
 	// may still be valid: the 1,000 that were removed last. No node answers them.
@@ -2193,6 +2197,20 @@ func (x *Settings) GetClusterId() string {
 		return x.ClusterId
 	}
 	return ""
+}
+
+func (x *Settings) GetRootsDigest() []byte {
+	if x != nil {
+		return x.RootsDigest
+	}
+	return nil
+}
+
+func (x *Settings) GetTlsSans() []string {
+	if x != nil {
+		return x.TlsSans
+	}
+	return nil
 }
 
 func (x *Settings) GetHeartbeatPeriod() *durationpb.Duration {
@@ -2519,7 +2537,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\tencrypted\x18\a \x01(\bR\tencrypted\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf6\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb4\x03\n" +
 	"\bSettings\x12\x1d\n" +
 	"\n" +
 	"self_index\x18\x01 \x01(\rR\tselfIndex\x120\n" +
@@ -2529,7 +2547,9 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\vgossip_keys\x18\x05 \x03(\fR\n" +
 	"gossipKeys\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x06 \x01(\tR\tclusterId\x12D\n" +
+	"cluster_id\x18\x06 \x01(\tR\tclusterId\x12!\n" +
+	"\froots_digest\x18\x19 \x01(\fR\vrootsDigest\x12\x19\n" +
+	"\btls_sans\x18\x1a \x03(\tR\atlsSans\x12D\n" +
 	"\x10heartbeat_period\x18\a \x01(\v2\x19.google.protobuf.DurationR\x0fheartbeatPeriod\x12#\n" +
 	"\rremoved_nodes\x18\b \x03(\tR\fremovedNodes\x12,\n" +
 	"\avolumes\x18\t \x03(\v2\x12.cluster.v1.VolumeR\avolumes\"i\n" +

@@ -123,6 +123,8 @@ type Change struct {
 	//	*Change_RaiseFormat
 	//	*Change_RotateJoinSecret
 	//	*Change_RotateGossipKeys
+	//	*Change_StartRootRotation
+	//	*Change_FinishRootRotation
 	//	*Change_PutNode
 	//	*Change_ObserveNode
 	//	*Change_DeleteNode
@@ -237,6 +239,24 @@ func (x *Change) GetRotateGossipKeys() *RotateGossipKeys {
 	if x != nil {
 		if x, ok := x.Kind.(*Change_RotateGossipKeys); ok {
 			return x.RotateGossipKeys
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetStartRootRotation() *StartRootRotation {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_StartRootRotation); ok {
+			return x.StartRootRotation
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetFinishRootRotation() *FinishRootRotation {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_FinishRootRotation); ok {
+			return x.FinishRootRotation
 		}
 	}
 	return nil
@@ -554,6 +574,14 @@ type Change_RotateGossipKeys struct {
 	RotateGossipKeys *RotateGossipKeys `protobuf:"bytes,4,opt,name=rotate_gossip_keys,json=rotateGossipKeys,proto3,oneof"`
 }
 
+type Change_StartRootRotation struct {
+	StartRootRotation *StartRootRotation `protobuf:"bytes,75,opt,name=start_root_rotation,json=startRootRotation,proto3,oneof"`
+}
+
+type Change_FinishRootRotation struct {
+	FinishRootRotation *FinishRootRotation `protobuf:"bytes,76,opt,name=finish_root_rotation,json=finishRootRotation,proto3,oneof"`
+}
+
 type Change_PutNode struct {
 	PutNode *PutNode `protobuf:"bytes,5,opt,name=put_node,json=putNode,proto3,oneof"`
 }
@@ -692,6 +720,10 @@ func (*Change_RaiseFormat) isChange_Kind() {}
 func (*Change_RotateJoinSecret) isChange_Kind() {}
 
 func (*Change_RotateGossipKeys) isChange_Kind() {}
+
+func (*Change_StartRootRotation) isChange_Kind() {}
+
+func (*Change_FinishRootRotation) isChange_Kind() {}
 
 func (*Change_PutNode) isChange_Kind() {}
 
@@ -1092,6 +1124,131 @@ func (x *RotateGossipKeys) GetKeys() [][]byte {
 	return nil
 }
 
+// StartRootRotation begins to replace the root certificate, in place of a rotation
+// that is in progress, and replaces the cluster's spec at the version named.
+type StartRootRotation struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Version  uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	Spec     *v11.ClusterSpec       `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	Rotation *v11.RootRotation      `protobuf:"bytes,3,opt,name=rotation,proto3" json:"rotation,omitempty"`
+	// root_ca_key is empty if only external CAs have it.
+	RootCaKey     []byte `protobuf:"bytes,4,opt,name=root_ca_key,json=rootCaKey,proto3" json:"root_ca_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartRootRotation) Reset() {
+	*x = StartRootRotation{}
+	mi := &file_raft_v1_command_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartRootRotation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartRootRotation) ProtoMessage() {}
+
+func (x *StartRootRotation) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartRootRotation.ProtoReflect.Descriptor instead.
+func (*StartRootRotation) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *StartRootRotation) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *StartRootRotation) GetSpec() *v11.ClusterSpec {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
+func (x *StartRootRotation) GetRotation() *v11.RootRotation {
+	if x != nil {
+		return x.Rotation
+	}
+	return nil
+}
+
+func (x *StartRootRotation) GetRootCaKey() []byte {
+	if x != nil {
+		return x.RootCaKey
+	}
+	return nil
+}
+
+// FinishRootRotation makes the new root the only one, and replaces the join secrets.
+// Skipped unless a rotation is in progress and every node has a certificate of its root.
+type FinishRootRotation struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	WorkerSecret  string                 `protobuf:"bytes,1,opt,name=worker_secret,json=workerSecret,proto3" json:"worker_secret,omitempty"`
+	ManagerSecret string                 `protobuf:"bytes,2,opt,name=manager_secret,json=managerSecret,proto3" json:"manager_secret,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FinishRootRotation) Reset() {
+	*x = FinishRootRotation{}
+	mi := &file_raft_v1_command_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FinishRootRotation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FinishRootRotation) ProtoMessage() {}
+
+func (x *FinishRootRotation) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FinishRootRotation.ProtoReflect.Descriptor instead.
+func (*FinishRootRotation) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *FinishRootRotation) GetWorkerSecret() string {
+	if x != nil {
+		return x.WorkerSecret
+	}
+	return ""
+}
+
+func (x *FinishRootRotation) GetManagerSecret() string {
+	if x != nil {
+		return x.ManagerSecret
+	}
+	return ""
+}
+
 // CreateNetwork creates a network. Refused when its id, its name or a part of
 // its subnets belongs to another. That of published ports takes the place of the one
 // that was removed: tasks keep the addresses that they had there.
@@ -1107,7 +1264,7 @@ type CreateNetwork struct {
 
 func (x *CreateNetwork) Reset() {
 	*x = CreateNetwork{}
-	mi := &file_raft_v1_command_proto_msgTypes[7]
+	mi := &file_raft_v1_command_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1119,7 +1276,7 @@ func (x *CreateNetwork) String() string {
 func (*CreateNetwork) ProtoMessage() {}
 
 func (x *CreateNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[7]
+	mi := &file_raft_v1_command_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1132,7 +1289,7 @@ func (x *CreateNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetwork.ProtoReflect.Descriptor instead.
 func (*CreateNetwork) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{7}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CreateNetwork) GetId() string {
@@ -1167,7 +1324,7 @@ type DeleteNetwork struct {
 
 func (x *DeleteNetwork) Reset() {
 	*x = DeleteNetwork{}
-	mi := &file_raft_v1_command_proto_msgTypes[8]
+	mi := &file_raft_v1_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1179,7 +1336,7 @@ func (x *DeleteNetwork) String() string {
 func (*DeleteNetwork) ProtoMessage() {}
 
 func (x *DeleteNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[8]
+	mi := &file_raft_v1_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1192,7 +1349,7 @@ func (x *DeleteNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNetwork.ProtoReflect.Descriptor instead.
 func (*DeleteNetwork) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{8}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DeleteNetwork) GetId() string {
@@ -1220,7 +1377,7 @@ type PutFile struct {
 
 func (x *PutFile) Reset() {
 	*x = PutFile{}
-	mi := &file_raft_v1_command_proto_msgTypes[9]
+	mi := &file_raft_v1_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1232,7 +1389,7 @@ func (x *PutFile) String() string {
 func (*PutFile) ProtoMessage() {}
 
 func (x *PutFile) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[9]
+	mi := &file_raft_v1_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1245,7 +1402,7 @@ func (x *PutFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutFile.ProtoReflect.Descriptor instead.
 func (*PutFile) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{9}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PutFile) GetId() string {
@@ -1294,7 +1451,7 @@ type DeleteFile struct {
 
 func (x *DeleteFile) Reset() {
 	*x = DeleteFile{}
-	mi := &file_raft_v1_command_proto_msgTypes[10]
+	mi := &file_raft_v1_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1306,7 +1463,7 @@ func (x *DeleteFile) String() string {
 func (*DeleteFile) ProtoMessage() {}
 
 func (x *DeleteFile) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[10]
+	mi := &file_raft_v1_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1319,7 +1476,7 @@ func (x *DeleteFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteFile.ProtoReflect.Descriptor instead.
 func (*DeleteFile) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{10}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DeleteFile) GetId() string {
@@ -1341,7 +1498,7 @@ type PutUser struct {
 
 func (x *PutUser) Reset() {
 	*x = PutUser{}
-	mi := &file_raft_v1_command_proto_msgTypes[11]
+	mi := &file_raft_v1_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1353,7 +1510,7 @@ func (x *PutUser) String() string {
 func (*PutUser) ProtoMessage() {}
 
 func (x *PutUser) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[11]
+	mi := &file_raft_v1_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1366,7 +1523,7 @@ func (x *PutUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUser.ProtoReflect.Descriptor instead.
 func (*PutUser) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{11}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PutUser) GetUser() *v11.User {
@@ -1386,7 +1543,7 @@ type DeleteUser struct {
 
 func (x *DeleteUser) Reset() {
 	*x = DeleteUser{}
-	mi := &file_raft_v1_command_proto_msgTypes[12]
+	mi := &file_raft_v1_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1398,7 +1555,7 @@ func (x *DeleteUser) String() string {
 func (*DeleteUser) ProtoMessage() {}
 
 func (x *DeleteUser) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[12]
+	mi := &file_raft_v1_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1411,7 +1568,7 @@ func (x *DeleteUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteUser.ProtoReflect.Descriptor instead.
 func (*DeleteUser) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{12}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeleteUser) GetName() string {
@@ -1432,7 +1589,7 @@ type CreateVolume struct {
 
 func (x *CreateVolume) Reset() {
 	*x = CreateVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[13]
+	mi := &file_raft_v1_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1444,7 +1601,7 @@ func (x *CreateVolume) String() string {
 func (*CreateVolume) ProtoMessage() {}
 
 func (x *CreateVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[13]
+	mi := &file_raft_v1_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1457,7 +1614,7 @@ func (x *CreateVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolume.ProtoReflect.Descriptor instead.
 func (*CreateVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{13}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CreateVolume) GetSpec() *v11.VolumeSpec {
@@ -1488,7 +1645,7 @@ type UpdateVolume struct {
 
 func (x *UpdateVolume) Reset() {
 	*x = UpdateVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[14]
+	mi := &file_raft_v1_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1500,7 +1657,7 @@ func (x *UpdateVolume) String() string {
 func (*UpdateVolume) ProtoMessage() {}
 
 func (x *UpdateVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[14]
+	mi := &file_raft_v1_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1513,7 +1670,7 @@ func (x *UpdateVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVolume.ProtoReflect.Descriptor instead.
 func (*UpdateVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{14}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *UpdateVolume) GetName() string {
@@ -1556,7 +1713,7 @@ type StartVolumeMove struct {
 
 func (x *StartVolumeMove) Reset() {
 	*x = StartVolumeMove{}
-	mi := &file_raft_v1_command_proto_msgTypes[15]
+	mi := &file_raft_v1_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1568,7 +1725,7 @@ func (x *StartVolumeMove) String() string {
 func (*StartVolumeMove) ProtoMessage() {}
 
 func (x *StartVolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[15]
+	mi := &file_raft_v1_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1581,7 +1738,7 @@ func (x *StartVolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartVolumeMove.ProtoReflect.Descriptor instead.
 func (*StartVolumeMove) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{15}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *StartVolumeMove) GetNames() []string {
@@ -1611,7 +1768,7 @@ type AdvanceVolumeMove struct {
 
 func (x *AdvanceVolumeMove) Reset() {
 	*x = AdvanceVolumeMove{}
-	mi := &file_raft_v1_command_proto_msgTypes[16]
+	mi := &file_raft_v1_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1623,7 +1780,7 @@ func (x *AdvanceVolumeMove) String() string {
 func (*AdvanceVolumeMove) ProtoMessage() {}
 
 func (x *AdvanceVolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[16]
+	mi := &file_raft_v1_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1636,7 +1793,7 @@ func (x *AdvanceVolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceVolumeMove.ProtoReflect.Descriptor instead.
 func (*AdvanceVolumeMove) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{16}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AdvanceVolumeMove) GetId() string {
@@ -1678,7 +1835,7 @@ type RemoveVolume struct {
 
 func (x *RemoveVolume) Reset() {
 	*x = RemoveVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[17]
+	mi := &file_raft_v1_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1690,7 +1847,7 @@ func (x *RemoveVolume) String() string {
 func (*RemoveVolume) ProtoMessage() {}
 
 func (x *RemoveVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[17]
+	mi := &file_raft_v1_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1703,7 +1860,7 @@ func (x *RemoveVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolume.ProtoReflect.Descriptor instead.
 func (*RemoveVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{17}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RemoveVolume) GetName() string {
@@ -1728,7 +1885,7 @@ type PutNode struct {
 
 func (x *PutNode) Reset() {
 	*x = PutNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[18]
+	mi := &file_raft_v1_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1740,7 +1897,7 @@ func (x *PutNode) String() string {
 func (*PutNode) ProtoMessage() {}
 
 func (x *PutNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[18]
+	mi := &file_raft_v1_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1753,7 +1910,7 @@ func (x *PutNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutNode.ProtoReflect.Descriptor instead.
 func (*PutNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{18}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PutNode) GetId() string {
@@ -1808,7 +1965,7 @@ type ObserveNode struct {
 
 func (x *ObserveNode) Reset() {
 	*x = ObserveNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[19]
+	mi := &file_raft_v1_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1820,7 +1977,7 @@ func (x *ObserveNode) String() string {
 func (*ObserveNode) ProtoMessage() {}
 
 func (x *ObserveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[19]
+	mi := &file_raft_v1_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1833,7 +1990,7 @@ func (x *ObserveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveNode.ProtoReflect.Descriptor instead.
 func (*ObserveNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{19}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ObserveNode) GetId() string {
@@ -1895,7 +2052,7 @@ type NodeAddresses struct {
 
 func (x *NodeAddresses) Reset() {
 	*x = NodeAddresses{}
-	mi := &file_raft_v1_command_proto_msgTypes[20]
+	mi := &file_raft_v1_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1907,7 +2064,7 @@ func (x *NodeAddresses) String() string {
 func (*NodeAddresses) ProtoMessage() {}
 
 func (x *NodeAddresses) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[20]
+	mi := &file_raft_v1_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1920,7 +2077,7 @@ func (x *NodeAddresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeAddresses.ProtoReflect.Descriptor instead.
 func (*NodeAddresses) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{20}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *NodeAddresses) GetAddresses() []string {
@@ -1940,7 +2097,7 @@ type NodeImages struct {
 
 func (x *NodeImages) Reset() {
 	*x = NodeImages{}
-	mi := &file_raft_v1_command_proto_msgTypes[21]
+	mi := &file_raft_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1952,7 +2109,7 @@ func (x *NodeImages) String() string {
 func (*NodeImages) ProtoMessage() {}
 
 func (x *NodeImages) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[21]
+	mi := &file_raft_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1965,7 +2122,7 @@ func (x *NodeImages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeImages.ProtoReflect.Descriptor instead.
 func (*NodeImages) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{21}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *NodeImages) GetImages() []*v11.NodeImage {
@@ -1985,7 +2142,7 @@ type NodeVolumes struct {
 
 func (x *NodeVolumes) Reset() {
 	*x = NodeVolumes{}
-	mi := &file_raft_v1_command_proto_msgTypes[22]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1997,7 +2154,7 @@ func (x *NodeVolumes) String() string {
 func (*NodeVolumes) ProtoMessage() {}
 
 func (x *NodeVolumes) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[22]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2010,7 +2167,7 @@ func (x *NodeVolumes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVolumes.ProtoReflect.Descriptor instead.
 func (*NodeVolumes) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{22}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *NodeVolumes) GetVolumes() []*v11.NodeVolume {
@@ -2032,7 +2189,7 @@ type DeleteNode struct {
 
 func (x *DeleteNode) Reset() {
 	*x = DeleteNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2044,7 +2201,7 @@ func (x *DeleteNode) String() string {
 func (*DeleteNode) ProtoMessage() {}
 
 func (x *DeleteNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2057,7 +2214,7 @@ func (x *DeleteNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNode.ProtoReflect.Descriptor instead.
 func (*DeleteNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DeleteNode) GetId() string {
@@ -2102,7 +2259,7 @@ type PutService struct {
 
 func (x *PutService) Reset() {
 	*x = PutService{}
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2114,7 +2271,7 @@ func (x *PutService) String() string {
 func (*PutService) ProtoMessage() {}
 
 func (x *PutService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2127,7 +2284,7 @@ func (x *PutService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutService.ProtoReflect.Descriptor instead.
 func (*PutService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PutService) GetId() string {
@@ -2206,7 +2363,7 @@ type DeleteService struct {
 
 func (x *DeleteService) Reset() {
 	*x = DeleteService{}
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2218,7 +2375,7 @@ func (x *DeleteService) String() string {
 func (*DeleteService) ProtoMessage() {}
 
 func (x *DeleteService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2231,7 +2388,7 @@ func (x *DeleteService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteService.ProtoReflect.Descriptor instead.
 func (*DeleteService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DeleteService) GetId() string {
@@ -2260,7 +2417,7 @@ type PauseService struct {
 
 func (x *PauseService) Reset() {
 	*x = PauseService{}
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2272,7 +2429,7 @@ func (x *PauseService) String() string {
 func (*PauseService) ProtoMessage() {}
 
 func (x *PauseService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2285,7 +2442,7 @@ func (x *PauseService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseService.ProtoReflect.Descriptor instead.
 func (*PauseService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PauseService) GetId() string {
@@ -2325,7 +2482,7 @@ type AutoscaleService struct {
 
 func (x *AutoscaleService) Reset() {
 	*x = AutoscaleService{}
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2337,7 +2494,7 @@ func (x *AutoscaleService) String() string {
 func (*AutoscaleService) ProtoMessage() {}
 
 func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2350,7 +2507,7 @@ func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AutoscaleService.ProtoReflect.Descriptor instead.
 func (*AutoscaleService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *AutoscaleService) GetId() string {
@@ -2400,7 +2557,7 @@ type SetJobStatus struct {
 
 func (x *SetJobStatus) Reset() {
 	*x = SetJobStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2412,7 +2569,7 @@ func (x *SetJobStatus) String() string {
 func (*SetJobStatus) ProtoMessage() {}
 
 func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2425,7 +2582,7 @@ func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetJobStatus.ProtoReflect.Descriptor instead.
 func (*SetJobStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SetJobStatus) GetServiceId() string {
@@ -2469,7 +2626,7 @@ type SetUpdateStatus struct {
 
 func (x *SetUpdateStatus) Reset() {
 	*x = SetUpdateStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2481,7 +2638,7 @@ func (x *SetUpdateStatus) String() string {
 func (*SetUpdateStatus) ProtoMessage() {}
 
 func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2494,7 +2651,7 @@ func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUpdateStatus.ProtoReflect.Descriptor instead.
 func (*SetUpdateStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetUpdateStatus) GetServiceId() string {
@@ -2565,7 +2722,7 @@ type SetRebalanceStatus struct {
 
 func (x *SetRebalanceStatus) Reset() {
 	*x = SetRebalanceStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2577,7 +2734,7 @@ func (x *SetRebalanceStatus) String() string {
 func (*SetRebalanceStatus) ProtoMessage() {}
 
 func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2590,7 +2747,7 @@ func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalanceStatus.ProtoReflect.Descriptor instead.
 func (*SetRebalanceStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetRebalanceStatus) GetServiceId() string {
@@ -2633,7 +2790,7 @@ type ChangeStack struct {
 
 func (x *ChangeStack) Reset() {
 	*x = ChangeStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2645,7 +2802,7 @@ func (x *ChangeStack) String() string {
 func (*ChangeStack) ProtoMessage() {}
 
 func (x *ChangeStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2658,7 +2815,7 @@ func (x *ChangeStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStack.ProtoReflect.Descriptor instead.
 func (*ChangeStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ChangeStack) GetName() string {
@@ -2749,7 +2906,7 @@ type SweepStack struct {
 
 func (x *SweepStack) Reset() {
 	*x = SweepStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2761,7 +2918,7 @@ func (x *SweepStack) String() string {
 func (*SweepStack) ProtoMessage() {}
 
 func (x *SweepStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2774,7 +2931,7 @@ func (x *SweepStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SweepStack.ProtoReflect.Descriptor instead.
 func (*SweepStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SweepStack) GetName() string {
@@ -2794,7 +2951,7 @@ type CreateTask struct {
 
 func (x *CreateTask) Reset() {
 	*x = CreateTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2806,7 +2963,7 @@ func (x *CreateTask) String() string {
 func (*CreateTask) ProtoMessage() {}
 
 func (x *CreateTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2819,7 +2976,7 @@ func (x *CreateTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTask.ProtoReflect.Descriptor instead.
 func (*CreateTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CreateTask) GetTask() *v11.Task {
@@ -2845,7 +3002,7 @@ type AssignTask struct {
 
 func (x *AssignTask) Reset() {
 	*x = AssignTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2857,7 +3014,7 @@ func (x *AssignTask) String() string {
 func (*AssignTask) ProtoMessage() {}
 
 func (x *AssignTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2870,7 +3027,7 @@ func (x *AssignTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignTask.ProtoReflect.Descriptor instead.
 func (*AssignTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AssignTask) GetId() string {
@@ -2915,7 +3072,7 @@ type ConnectTask struct {
 
 func (x *ConnectTask) Reset() {
 	*x = ConnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[35]
+	mi := &file_raft_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2927,7 +3084,7 @@ func (x *ConnectTask) String() string {
 func (*ConnectTask) ProtoMessage() {}
 
 func (x *ConnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[35]
+	mi := &file_raft_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2940,7 +3097,7 @@ func (x *ConnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectTask.ProtoReflect.Descriptor instead.
 func (*ConnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ConnectTask) GetId() string {
@@ -2982,7 +3139,7 @@ type DisconnectTask struct {
 
 func (x *DisconnectTask) Reset() {
 	*x = DisconnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[36]
+	mi := &file_raft_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2994,7 +3151,7 @@ func (x *DisconnectTask) String() string {
 func (*DisconnectTask) ProtoMessage() {}
 
 func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[36]
+	mi := &file_raft_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3007,7 +3164,7 @@ func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectTask.ProtoReflect.Descriptor instead.
 func (*DisconnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DisconnectTask) GetId() string {
@@ -3039,7 +3196,7 @@ type SetDesired struct {
 
 func (x *SetDesired) Reset() {
 	*x = SetDesired{}
-	mi := &file_raft_v1_command_proto_msgTypes[37]
+	mi := &file_raft_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3051,7 +3208,7 @@ func (x *SetDesired) String() string {
 func (*SetDesired) ProtoMessage() {}
 
 func (x *SetDesired) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[37]
+	mi := &file_raft_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3064,7 +3221,7 @@ func (x *SetDesired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDesired.ProtoReflect.Descriptor instead.
 func (*SetDesired) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SetDesired) GetId() string {
@@ -3107,7 +3264,7 @@ type ObserveTask struct {
 
 func (x *ObserveTask) Reset() {
 	*x = ObserveTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[38]
+	mi := &file_raft_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3119,7 +3276,7 @@ func (x *ObserveTask) String() string {
 func (*ObserveTask) ProtoMessage() {}
 
 func (x *ObserveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[38]
+	mi := &file_raft_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3132,7 +3289,7 @@ func (x *ObserveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveTask.ProtoReflect.Descriptor instead.
 func (*ObserveTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ObserveTask) GetId() string {
@@ -3159,7 +3316,7 @@ type DeleteTask struct {
 
 func (x *DeleteTask) Reset() {
 	*x = DeleteTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[39]
+	mi := &file_raft_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3171,7 +3328,7 @@ func (x *DeleteTask) String() string {
 func (*DeleteTask) ProtoMessage() {}
 
 func (x *DeleteTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[39]
+	mi := &file_raft_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3184,7 +3341,7 @@ func (x *DeleteTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTask.ProtoReflect.Descriptor instead.
 func (*DeleteTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DeleteTask) GetId() string {
@@ -3204,7 +3361,7 @@ type SetClock struct {
 
 func (x *SetClock) Reset() {
 	*x = SetClock{}
-	mi := &file_raft_v1_command_proto_msgTypes[40]
+	mi := &file_raft_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3216,7 +3373,7 @@ func (x *SetClock) String() string {
 func (*SetClock) ProtoMessage() {}
 
 func (x *SetClock) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[40]
+	mi := &file_raft_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3229,7 +3386,7 @@ func (x *SetClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClock.ProtoReflect.Descriptor instead.
 func (*SetClock) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 var File_raft_v1_command_proto protoreflect.FileDescriptor
@@ -3245,13 +3402,15 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12\x1d\n" +
 	"\n" +
 	"request_of\x18\x04 \x01(\tR\trequestOf\x12)\n" +
-	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\"\xfa\x11\n" +
+	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\"\xa5\x13\n" +
 	"\x06Change\x12?\n" +
 	"\x0ecreate_cluster\x18\x01 \x01(\v2\x16.raft.v1.CreateClusterH\x00R\rcreateCluster\x12C\n" +
 	"\x10put_cluster_spec\x18\x02 \x01(\v2\x17.raft.v1.PutClusterSpecH\x00R\x0eputClusterSpec\x12?\n" +
 	"\fraise_format\x18d \x01(\v2\x14.raft.v1.RaiseFormatB\x04\xe0\xf9\x18\x02H\x00R\vraiseFormat\x12I\n" +
 	"\x12rotate_join_secret\x18\x03 \x01(\v2\x19.raft.v1.RotateJoinSecretH\x00R\x10rotateJoinSecret\x12I\n" +
-	"\x12rotate_gossip_keys\x18\x04 \x01(\v2\x19.raft.v1.RotateGossipKeysH\x00R\x10rotateGossipKeys\x12-\n" +
+	"\x12rotate_gossip_keys\x18\x04 \x01(\v2\x19.raft.v1.RotateGossipKeysH\x00R\x10rotateGossipKeys\x12R\n" +
+	"\x13start_root_rotation\x18K \x01(\v2\x1a.raft.v1.StartRootRotationB\x04\xe0\xf9\x18\x02H\x00R\x11startRootRotation\x12U\n" +
+	"\x14finish_root_rotation\x18L \x01(\v2\x1b.raft.v1.FinishRootRotationB\x04\xe0\xf9\x18\x02H\x00R\x12finishRootRotation\x12-\n" +
 	"\bput_node\x18\x05 \x01(\v2\x10.raft.v1.PutNodeH\x00R\aputNode\x129\n" +
 	"\fobserve_node\x18\x06 \x01(\v2\x14.raft.v1.ObserveNodeH\x00R\vobserveNode\x126\n" +
 	"\vdelete_node\x18\a \x01(\v2\x13.raft.v1.DeleteNodeH\x00R\n" +
@@ -3319,7 +3478,15 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x06secret\x18\x02 \x01(\tB\x03\x80\x01\x01R\x06secret\"E\n" +
 	"\x10RotateGossipKeys\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x17\n" +
-	"\x04keys\x18\x02 \x03(\fB\x03\x80\x01\x01R\x04keys\"f\n" +
+	"\x04keys\x18\x02 \x03(\fB\x03\x80\x01\x01R\x04keys\"\xb5\x01\n" +
+	"\x11StartRootRotation\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x04R\aversion\x12+\n" +
+	"\x04spec\x18\x02 \x01(\v2\x17.cluster.v1.ClusterSpecR\x04spec\x124\n" +
+	"\brotation\x18\x03 \x01(\v2\x18.cluster.v1.RootRotationR\brotation\x12#\n" +
+	"\vroot_ca_key\x18\x04 \x01(\fB\x03\x80\x01\x01R\trootCaKey\"j\n" +
+	"\x12FinishRootRotation\x12(\n" +
+	"\rworker_secret\x18\x01 \x01(\tB\x03\x80\x01\x01R\fworkerSecret\x12*\n" +
+	"\x0emanager_secret\x18\x02 \x01(\tB\x03\x80\x01\x01R\rmanagerSecret\"f\n" +
 	"\rCreateNetwork\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12+\n" +
 	"\x04spec\x18\x02 \x01(\v2\x17.cluster.v1.NetworkSpecR\x04spec\x12\x18\n" +
@@ -3499,7 +3666,7 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 	file_raft_v1_command_proto_goTypes  = []any{
 		(*Command)(nil),                  // 0: raft.v1.Command
 		(*Change)(nil),                   // 1: raft.v1.Change
@@ -3508,174 +3675,181 @@ var (
 		(*PutClusterSpec)(nil),           // 4: raft.v1.PutClusterSpec
 		(*RotateJoinSecret)(nil),         // 5: raft.v1.RotateJoinSecret
 		(*RotateGossipKeys)(nil),         // 6: raft.v1.RotateGossipKeys
-		(*CreateNetwork)(nil),            // 7: raft.v1.CreateNetwork
-		(*DeleteNetwork)(nil),            // 8: raft.v1.DeleteNetwork
-		(*PutFile)(nil),                  // 9: raft.v1.PutFile
-		(*DeleteFile)(nil),               // 10: raft.v1.DeleteFile
-		(*PutUser)(nil),                  // 11: raft.v1.PutUser
-		(*DeleteUser)(nil),               // 12: raft.v1.DeleteUser
-		(*CreateVolume)(nil),             // 13: raft.v1.CreateVolume
-		(*UpdateVolume)(nil),             // 14: raft.v1.UpdateVolume
-		(*StartVolumeMove)(nil),          // 15: raft.v1.StartVolumeMove
-		(*AdvanceVolumeMove)(nil),        // 16: raft.v1.AdvanceVolumeMove
-		(*RemoveVolume)(nil),             // 17: raft.v1.RemoveVolume
-		(*PutNode)(nil),                  // 18: raft.v1.PutNode
-		(*ObserveNode)(nil),              // 19: raft.v1.ObserveNode
-		(*NodeAddresses)(nil),            // 20: raft.v1.NodeAddresses
-		(*NodeImages)(nil),               // 21: raft.v1.NodeImages
-		(*NodeVolumes)(nil),              // 22: raft.v1.NodeVolumes
-		(*DeleteNode)(nil),               // 23: raft.v1.DeleteNode
-		(*PutService)(nil),               // 24: raft.v1.PutService
-		(*DeleteService)(nil),            // 25: raft.v1.DeleteService
-		(*PauseService)(nil),             // 26: raft.v1.PauseService
-		(*AutoscaleService)(nil),         // 27: raft.v1.AutoscaleService
-		(*SetJobStatus)(nil),             // 28: raft.v1.SetJobStatus
-		(*SetUpdateStatus)(nil),          // 29: raft.v1.SetUpdateStatus
-		(*SetRebalanceStatus)(nil),       // 30: raft.v1.SetRebalanceStatus
-		(*ChangeStack)(nil),              // 31: raft.v1.ChangeStack
-		(*SweepStack)(nil),               // 32: raft.v1.SweepStack
-		(*CreateTask)(nil),               // 33: raft.v1.CreateTask
-		(*AssignTask)(nil),               // 34: raft.v1.AssignTask
-		(*ConnectTask)(nil),              // 35: raft.v1.ConnectTask
-		(*DisconnectTask)(nil),           // 36: raft.v1.DisconnectTask
-		(*SetDesired)(nil),               // 37: raft.v1.SetDesired
-		(*ObserveTask)(nil),              // 38: raft.v1.ObserveTask
-		(*DeleteTask)(nil),               // 39: raft.v1.DeleteTask
-		(*SetClock)(nil),                 // 40: raft.v1.SetClock
-		nil,                              // 41: raft.v1.UpdateVolume.LabelsEntry
-		nil,                              // 42: raft.v1.ChangeStack.PoliciesEntry
-		(*timestamppb.Timestamp)(nil),    // 43: google.protobuf.Timestamp
-		(*v1.Origin)(nil),                // 44: events.v1.Origin
-		(*v1.Note)(nil),                  // 45: events.v1.Note
-		(*v11.ClusterSpec)(nil),          // 46: cluster.v1.ClusterSpec
-		(*v11.AddrPool)(nil),             // 47: cluster.v1.AddrPool
-		v11.NodeRole(0),                  // 48: cluster.v1.NodeRole
-		(*v11.NetworkSpec)(nil),          // 49: cluster.v1.NetworkSpec
-		(*v11.FileSpec)(nil),             // 50: cluster.v1.FileSpec
-		(*v11.User)(nil),                 // 51: cluster.v1.User
-		(*v11.VolumeSpec)(nil),           // 52: cluster.v1.VolumeSpec
-		(*v11.VolumePolicy)(nil),         // 53: cluster.v1.VolumePolicy
-		v11.VolumePolicy_Availability(0), // 54: cluster.v1.VolumePolicy.Availability
-		(*v11.VolumeMove)(nil),           // 55: cluster.v1.VolumeMove
-		v11.VolumeMove_Phase(0),          // 56: cluster.v1.VolumeMove.Phase
-		(*v11.NodeSpec)(nil),             // 57: cluster.v1.NodeSpec
-		(*v11.NodeDescription)(nil),      // 58: cluster.v1.NodeDescription
-		(*v11.NodeStatus)(nil),           // 59: cluster.v1.NodeStatus
-		(*v11.NodeImage)(nil),            // 60: cluster.v1.NodeImage
-		(*v11.NodeVolume)(nil),           // 61: cluster.v1.NodeVolume
-		(*v11.ServiceSpec)(nil),          // 62: cluster.v1.ServiceSpec
-		(*v11.Port)(nil),                 // 63: cluster.v1.Port
-		(*v11.ResolvedImage)(nil),        // 64: cluster.v1.ResolvedImage
-		(*v11.ResolvedFile)(nil),         // 65: cluster.v1.ResolvedFile
-		(*v11.AutoscalePolicy)(nil),      // 66: cluster.v1.AutoscalePolicy
-		(*v11.JobStatus)(nil),            // 67: cluster.v1.JobStatus
-		(*v11.UpdateStatus)(nil),         // 68: cluster.v1.UpdateStatus
-		(*v11.RebalanceStatus)(nil),      // 69: cluster.v1.RebalanceStatus
-		(*v11.StackRevision)(nil),        // 70: cluster.v1.StackRevision
-		(*v11.ObjectRef)(nil),            // 71: cluster.v1.ObjectRef
-		(*v11.Task)(nil),                 // 72: cluster.v1.Task
-		(*v11.Attachment)(nil),           // 73: cluster.v1.Attachment
-		(*v11.GenericResource)(nil),      // 74: cluster.v1.GenericResource
-		v11.TaskState(0),                 // 75: cluster.v1.TaskState
-		(*v11.TaskStatus)(nil),           // 76: cluster.v1.TaskStatus
+		(*StartRootRotation)(nil),        // 7: raft.v1.StartRootRotation
+		(*FinishRootRotation)(nil),       // 8: raft.v1.FinishRootRotation
+		(*CreateNetwork)(nil),            // 9: raft.v1.CreateNetwork
+		(*DeleteNetwork)(nil),            // 10: raft.v1.DeleteNetwork
+		(*PutFile)(nil),                  // 11: raft.v1.PutFile
+		(*DeleteFile)(nil),               // 12: raft.v1.DeleteFile
+		(*PutUser)(nil),                  // 13: raft.v1.PutUser
+		(*DeleteUser)(nil),               // 14: raft.v1.DeleteUser
+		(*CreateVolume)(nil),             // 15: raft.v1.CreateVolume
+		(*UpdateVolume)(nil),             // 16: raft.v1.UpdateVolume
+		(*StartVolumeMove)(nil),          // 17: raft.v1.StartVolumeMove
+		(*AdvanceVolumeMove)(nil),        // 18: raft.v1.AdvanceVolumeMove
+		(*RemoveVolume)(nil),             // 19: raft.v1.RemoveVolume
+		(*PutNode)(nil),                  // 20: raft.v1.PutNode
+		(*ObserveNode)(nil),              // 21: raft.v1.ObserveNode
+		(*NodeAddresses)(nil),            // 22: raft.v1.NodeAddresses
+		(*NodeImages)(nil),               // 23: raft.v1.NodeImages
+		(*NodeVolumes)(nil),              // 24: raft.v1.NodeVolumes
+		(*DeleteNode)(nil),               // 25: raft.v1.DeleteNode
+		(*PutService)(nil),               // 26: raft.v1.PutService
+		(*DeleteService)(nil),            // 27: raft.v1.DeleteService
+		(*PauseService)(nil),             // 28: raft.v1.PauseService
+		(*AutoscaleService)(nil),         // 29: raft.v1.AutoscaleService
+		(*SetJobStatus)(nil),             // 30: raft.v1.SetJobStatus
+		(*SetUpdateStatus)(nil),          // 31: raft.v1.SetUpdateStatus
+		(*SetRebalanceStatus)(nil),       // 32: raft.v1.SetRebalanceStatus
+		(*ChangeStack)(nil),              // 33: raft.v1.ChangeStack
+		(*SweepStack)(nil),               // 34: raft.v1.SweepStack
+		(*CreateTask)(nil),               // 35: raft.v1.CreateTask
+		(*AssignTask)(nil),               // 36: raft.v1.AssignTask
+		(*ConnectTask)(nil),              // 37: raft.v1.ConnectTask
+		(*DisconnectTask)(nil),           // 38: raft.v1.DisconnectTask
+		(*SetDesired)(nil),               // 39: raft.v1.SetDesired
+		(*ObserveTask)(nil),              // 40: raft.v1.ObserveTask
+		(*DeleteTask)(nil),               // 41: raft.v1.DeleteTask
+		(*SetClock)(nil),                 // 42: raft.v1.SetClock
+		nil,                              // 43: raft.v1.UpdateVolume.LabelsEntry
+		nil,                              // 44: raft.v1.ChangeStack.PoliciesEntry
+		(*timestamppb.Timestamp)(nil),    // 45: google.protobuf.Timestamp
+		(*v1.Origin)(nil),                // 46: events.v1.Origin
+		(*v1.Note)(nil),                  // 47: events.v1.Note
+		(*v11.ClusterSpec)(nil),          // 48: cluster.v1.ClusterSpec
+		(*v11.AddrPool)(nil),             // 49: cluster.v1.AddrPool
+		v11.NodeRole(0),                  // 50: cluster.v1.NodeRole
+		(*v11.RootRotation)(nil),         // 51: cluster.v1.RootRotation
+		(*v11.NetworkSpec)(nil),          // 52: cluster.v1.NetworkSpec
+		(*v11.FileSpec)(nil),             // 53: cluster.v1.FileSpec
+		(*v11.User)(nil),                 // 54: cluster.v1.User
+		(*v11.VolumeSpec)(nil),           // 55: cluster.v1.VolumeSpec
+		(*v11.VolumePolicy)(nil),         // 56: cluster.v1.VolumePolicy
+		v11.VolumePolicy_Availability(0), // 57: cluster.v1.VolumePolicy.Availability
+		(*v11.VolumeMove)(nil),           // 58: cluster.v1.VolumeMove
+		v11.VolumeMove_Phase(0),          // 59: cluster.v1.VolumeMove.Phase
+		(*v11.NodeSpec)(nil),             // 60: cluster.v1.NodeSpec
+		(*v11.NodeDescription)(nil),      // 61: cluster.v1.NodeDescription
+		(*v11.NodeStatus)(nil),           // 62: cluster.v1.NodeStatus
+		(*v11.NodeImage)(nil),            // 63: cluster.v1.NodeImage
+		(*v11.NodeVolume)(nil),           // 64: cluster.v1.NodeVolume
+		(*v11.ServiceSpec)(nil),          // 65: cluster.v1.ServiceSpec
+		(*v11.Port)(nil),                 // 66: cluster.v1.Port
+		(*v11.ResolvedImage)(nil),        // 67: cluster.v1.ResolvedImage
+		(*v11.ResolvedFile)(nil),         // 68: cluster.v1.ResolvedFile
+		(*v11.AutoscalePolicy)(nil),      // 69: cluster.v1.AutoscalePolicy
+		(*v11.JobStatus)(nil),            // 70: cluster.v1.JobStatus
+		(*v11.UpdateStatus)(nil),         // 71: cluster.v1.UpdateStatus
+		(*v11.RebalanceStatus)(nil),      // 72: cluster.v1.RebalanceStatus
+		(*v11.StackRevision)(nil),        // 73: cluster.v1.StackRevision
+		(*v11.ObjectRef)(nil),            // 74: cluster.v1.ObjectRef
+		(*v11.Task)(nil),                 // 75: cluster.v1.Task
+		(*v11.Attachment)(nil),           // 76: cluster.v1.Attachment
+		(*v11.GenericResource)(nil),      // 77: cluster.v1.GenericResource
+		v11.TaskState(0),                 // 78: cluster.v1.TaskState
+		(*v11.TaskStatus)(nil),           // 79: cluster.v1.TaskStatus
 	}
 )
 
 var file_raft_v1_command_proto_depIdxs = []int32{
-	43, // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
+	45, // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
 	1,  // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
-	44, // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
+	46, // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
 	2,  // 3: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
 	4,  // 4: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
 	3,  // 5: raft.v1.Change.raise_format:type_name -> raft.v1.RaiseFormat
 	5,  // 6: raft.v1.Change.rotate_join_secret:type_name -> raft.v1.RotateJoinSecret
 	6,  // 7: raft.v1.Change.rotate_gossip_keys:type_name -> raft.v1.RotateGossipKeys
-	18, // 8: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
-	19, // 9: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
-	23, // 10: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
-	24, // 11: raft.v1.Change.put_service:type_name -> raft.v1.PutService
-	25, // 12: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
-	29, // 13: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
-	30, // 14: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
-	28, // 15: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
-	26, // 16: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
-	27, // 17: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
-	33, // 18: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
-	34, // 19: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
-	37, // 20: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
-	38, // 21: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
-	39, // 22: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
-	7,  // 23: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
-	40, // 24: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
-	8,  // 25: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
-	9,  // 26: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
-	10, // 27: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
-	11, // 28: raft.v1.Change.put_user:type_name -> raft.v1.PutUser
-	12, // 29: raft.v1.Change.delete_user:type_name -> raft.v1.DeleteUser
-	35, // 30: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
-	36, // 31: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
-	13, // 32: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
-	17, // 33: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
-	14, // 34: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
-	15, // 35: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
-	16, // 36: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
-	31, // 37: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
-	32, // 38: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
-	45, // 39: raft.v1.Change.note:type_name -> events.v1.Note
-	46, // 40: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	47, // 41: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	46, // 42: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	48, // 43: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	49, // 44: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	50, // 45: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	51, // 46: raft.v1.PutUser.user:type_name -> cluster.v1.User
-	52, // 47: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	53, // 48: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	41, // 49: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	54, // 50: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	55, // 51: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	56, // 52: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	56, // 53: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	57, // 54: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	48, // 55: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	58, // 56: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	59, // 57: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	21, // 58: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	20, // 59: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	22, // 60: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	60, // 61: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	61, // 62: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	43, // 63: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	62, // 64: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	63, // 65: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	64, // 66: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	65, // 67: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	66, // 68: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
-	67, // 69: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	68, // 70: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	62, // 71: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	64, // 72: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	65, // 73: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	69, // 74: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	70, // 75: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
-	71, // 76: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
-	7,  // 77: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
-	9,  // 78: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
-	13, // 79: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
-	14, // 80: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
-	24, // 81: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
-	42, // 82: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
-	72, // 83: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	73, // 84: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	74, // 85: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	75, // 86: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	76, // 87: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	66, // 88: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
-	89, // [89:89] is the sub-list for method output_type
-	89, // [89:89] is the sub-list for method input_type
-	89, // [89:89] is the sub-list for extension type_name
-	89, // [89:89] is the sub-list for extension extendee
-	0,  // [0:89] is the sub-list for field type_name
+	7,  // 8: raft.v1.Change.start_root_rotation:type_name -> raft.v1.StartRootRotation
+	8,  // 9: raft.v1.Change.finish_root_rotation:type_name -> raft.v1.FinishRootRotation
+	20, // 10: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
+	21, // 11: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
+	25, // 12: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
+	26, // 13: raft.v1.Change.put_service:type_name -> raft.v1.PutService
+	27, // 14: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
+	31, // 15: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
+	32, // 16: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
+	30, // 17: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
+	28, // 18: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
+	29, // 19: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
+	35, // 20: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
+	36, // 21: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
+	39, // 22: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
+	40, // 23: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
+	41, // 24: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
+	9,  // 25: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
+	42, // 26: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
+	10, // 27: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
+	11, // 28: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
+	12, // 29: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
+	13, // 30: raft.v1.Change.put_user:type_name -> raft.v1.PutUser
+	14, // 31: raft.v1.Change.delete_user:type_name -> raft.v1.DeleteUser
+	37, // 32: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
+	38, // 33: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
+	15, // 34: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
+	19, // 35: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
+	16, // 36: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
+	17, // 37: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
+	18, // 38: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
+	33, // 39: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
+	34, // 40: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
+	47, // 41: raft.v1.Change.note:type_name -> events.v1.Note
+	48, // 42: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	49, // 43: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	48, // 44: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	50, // 45: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	48, // 46: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
+	51, // 47: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
+	52, // 48: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	53, // 49: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	54, // 50: raft.v1.PutUser.user:type_name -> cluster.v1.User
+	55, // 51: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	56, // 52: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	43, // 53: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	57, // 54: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	58, // 55: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	59, // 56: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	59, // 57: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	60, // 58: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	50, // 59: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	61, // 60: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	62, // 61: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	23, // 62: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	22, // 63: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	24, // 64: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	63, // 65: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	64, // 66: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	45, // 67: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	65, // 68: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	66, // 69: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	67, // 70: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	68, // 71: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	69, // 72: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
+	70, // 73: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	71, // 74: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	65, // 75: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	67, // 76: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	68, // 77: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	72, // 78: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	73, // 79: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
+	74, // 80: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
+	9,  // 81: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
+	11, // 82: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
+	15, // 83: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
+	16, // 84: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
+	26, // 85: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
+	44, // 86: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
+	75, // 87: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	76, // 88: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	77, // 89: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	78, // 90: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	79, // 91: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	69, // 92: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
+	93, // [93:93] is the sub-list for method output_type
+	93, // [93:93] is the sub-list for method input_type
+	93, // [93:93] is the sub-list for extension type_name
+	93, // [93:93] is the sub-list for extension extendee
+	0,  // [0:93] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -3689,6 +3863,8 @@ func file_raft_v1_command_proto_init() {
 		(*Change_RaiseFormat)(nil),
 		(*Change_RotateJoinSecret)(nil),
 		(*Change_RotateGossipKeys)(nil),
+		(*Change_StartRootRotation)(nil),
+		(*Change_FinishRootRotation)(nil),
 		(*Change_PutNode)(nil),
 		(*Change_ObserveNode)(nil),
 		(*Change_DeleteNode)(nil),
@@ -3728,7 +3904,7 @@ func file_raft_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_command_proto_rawDesc), len(file_raft_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   43,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

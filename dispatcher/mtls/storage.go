@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/atomicfile"
 )
 
 // fileName is the one file of an identity: private key, certificate chain,
@@ -48,7 +50,7 @@ func (c *Credentials) Save(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("save node identity: %w", err)
 	}
-	if err := replaceFile(filepath.Join(dir, fileName), data); err != nil {
+	if err := atomicfile.Write(filepath.Join(dir, fileName), data); err != nil {
 		return fmt.Errorf("save node identity: %w", err)
 	}
 	return nil
@@ -60,7 +62,7 @@ func Remove(dir string) error {
 	if err := os.Remove(filepath.Join(dir, fileName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove node identity: %w", err)
 	}
-	return syncDir(dir)
+	return atomicfile.SyncDir(dir)
 }
 
 func (c *Credentials) marshal() ([]byte, error) {
@@ -105,44 +107,4 @@ func unmarshal(data []byte) (*Credentials, error) {
 		}
 	}
 	return newCredentials(key, chain, roots)
-}
-
-// replaceFile puts data in place of the file at path: whoever looks, also
-// after a crash, finds the old content or the new.
-func replaceFile(path string, data []byte) (err error) {
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".new-*")
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			_ = f.Close()
-			_ = os.Remove(f.Name())
-		}
-	}()
-	if _, err := f.Write(data); err != nil {
-		return err
-	}
-	if err := f.Sync(); err != nil {
-		return err
-	}
-	if err := f.Close(); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return err
-	}
-	return syncDir(filepath.Dir(path))
-}
-
-// syncDir makes the renames and removals in dir last.
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

@@ -371,6 +371,15 @@ type ClusterSpec struct {
 	TaskHistoryLimit *int32 `protobuf:"varint,1,opt,name=task_history_limit,json=taskHistoryLimit,proto3,oneof" json:"task_history_limit,omitempty"`
 	// heartbeat_period of nodes; 1 s when unset. A node is down after three.
 	HeartbeatPeriod *durationpb.Duration `protobuf:"bytes,2,opt,name=heartbeat_period,json=heartbeatPeriod,proto3" json:"heartbeat_period,omitempty"`
+	// autolock has managers encrypt their keys with the unlock key, which they then
+	// need at each start.
+	Autolock bool `protobuf:"varint,30,opt,name=autolock,proto3" json:"autolock,omitempty"`
+	// max_snapshots is how many older raft snapshots a manager keeps beside the
+	// newest; 1 when unset, at most 100.
+	MaxSnapshots *uint64 `protobuf:"varint,31,opt,name=max_snapshots,json=maxSnapshots,proto3,oneof" json:"max_snapshots,omitempty"`
+	// snapshot_interval is the number of log entries between snapshots; 10,000 when
+	// unset, at least 1.
+	SnapshotInterval *uint64 `protobuf:"varint,32,opt,name=snapshot_interval,json=snapshotInterval,proto3,oneof" json:"snapshot_interval,omitempty"`
 	// cert_expiry of node certificates; 2160 h when unset, at least 1 h.
 	CertExpiry *durationpb.Duration `protobuf:"bytes,3,opt,name=cert_expiry,json=certExpiry,proto3" json:"cert_expiry,omitempty"`
 	// external_cas sign node certificates in place of the managers; they are asked
@@ -426,6 +435,27 @@ func (x *ClusterSpec) GetHeartbeatPeriod() *durationpb.Duration {
 		return x.HeartbeatPeriod
 	}
 	return nil
+}
+
+func (x *ClusterSpec) GetAutolock() bool {
+	if x != nil {
+		return x.Autolock
+	}
+	return false
+}
+
+func (x *ClusterSpec) GetMaxSnapshots() uint64 {
+	if x != nil && x.MaxSnapshots != nil {
+		return *x.MaxSnapshots
+	}
+	return 0
+}
+
+func (x *ClusterSpec) GetSnapshotInterval() uint64 {
+	if x != nil && x.SnapshotInterval != nil {
+		return *x.SnapshotInterval
+	}
+	return 0
 }
 
 func (x *ClusterSpec) GetCertExpiry() *durationpb.Duration {
@@ -519,6 +549,8 @@ type ClusterSecrets struct {
 	NextRootCaKey []byte `protobuf:"bytes,20,opt,name=next_root_ca_key,json=nextRootCaKey,proto3" json:"next_root_ca_key,omitempty"`
 	WorkerSecret  string `protobuf:"bytes,3,opt,name=worker_secret,json=workerSecret,proto3" json:"worker_secret,omitempty"`
 	ManagerSecret string `protobuf:"bytes,4,opt,name=manager_secret,json=managerSecret,proto3" json:"manager_secret,omitempty"`
+	// unlock_key is set exactly while ClusterSpec.autolock is; see proto/unlockkey.
+	UnlockKey string `protobuf:"bytes,30,opt,name=unlock_key,json=unlockKey,proto3" json:"unlock_key,omitempty"`
 	// gossip_keys decrypt gossip, and the first encrypts it: the current key, the
 	// next period's, the previous period's.
 	GossipKeys [][]byte `protobuf:"bytes,5,rep,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`
@@ -597,6 +629,13 @@ func (x *ClusterSecrets) GetManagerSecret() string {
 	return ""
 }
 
+func (x *ClusterSecrets) GetUnlockKey() string {
+	if x != nil {
+		return x.UnlockKey
+	}
+	return ""
+}
+
 func (x *ClusterSecrets) GetGossipKeys() [][]byte {
 	if x != nil {
 		return x.GossipKeys
@@ -657,26 +696,33 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\bAddrPool\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1f\n" +
 	"\vsubnet_bits\x18\x02 \x01(\rR\n" +
-	"subnetBits\"\xe4\x02\n" +
+	"subnetBits\"\x96\x04\n" +
 	"\vClusterSpec\x121\n" +
 	"\x12task_history_limit\x18\x01 \x01(\x05H\x00R\x10taskHistoryLimit\x88\x01\x01\x12D\n" +
-	"\x10heartbeat_period\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x0fheartbeatPeriod\x12:\n" +
+	"\x10heartbeat_period\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x0fheartbeatPeriod\x12 \n" +
+	"\bautolock\x18\x1e \x01(\bB\x04\xe0\xf9\x18\x02R\bautolock\x12.\n" +
+	"\rmax_snapshots\x18\x1f \x01(\x04B\x04\xe0\xf9\x18\x02H\x01R\fmaxSnapshots\x88\x01\x01\x126\n" +
+	"\x11snapshot_interval\x18  \x01(\x04B\x04\xe0\xf9\x18\x02H\x02R\x10snapshotInterval\x88\x01\x01\x12:\n" +
 	"\vcert_expiry\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"certExpiry\x12?\n" +
 	"\fexternal_cas\x18\x14 \x03(\v2\x16.cluster.v1.ExternalCAB\x04\xe0\xf9\x18\x02R\vexternalCas\x12\x1f\n" +
 	"\btls_sans\x18\x15 \x03(\tB\x04\xe0\xf9\x18\x02R\atlsSans\x12'\n" +
 	"\fforce_rotate\x18\x16 \x01(\x04B\x04\xe0\xf9\x18\x02R\vforceRotateB\x15\n" +
-	"\x13_task_history_limit\"X\n" +
+	"\x13_task_history_limitB\x10\n" +
+	"\x0e_max_snapshotsB\x14\n" +
+	"\x12_snapshot_interval\"X\n" +
 	"\vRemovedNode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x129\n" +
 	"\n" +
-	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xf1\x02\n" +
+	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\x99\x03\n" +
 	"\x0eClusterSecrets\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12#\n" +
 	"\vroot_ca_key\x18\x02 \x01(\fB\x03\x80\x01\x01R\trootCaKey\x120\n" +
 	"\x10next_root_ca_key\x18\x14 \x01(\fB\a\xe0\xf9\x18\x02\x80\x01\x01R\rnextRootCaKey\x12(\n" +
 	"\rworker_secret\x18\x03 \x01(\tB\x03\x80\x01\x01R\fworkerSecret\x12*\n" +
-	"\x0emanager_secret\x18\x04 \x01(\tB\x03\x80\x01\x01R\rmanagerSecret\x12$\n" +
+	"\x0emanager_secret\x18\x04 \x01(\tB\x03\x80\x01\x01R\rmanagerSecret\x12&\n" +
+	"\n" +
+	"unlock_key\x18\x1e \x01(\tB\a\xe0\xf9\x18\x02\x80\x01\x01R\tunlockKey\x12$\n" +
 	"\vgossip_keys\x18\x05 \x03(\fB\x03\x80\x01\x01R\n" +
 	"gossipKeys\x12@\n" +
 	"\x0egossip_keys_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\fgossipKeysAt\x120\n" +

@@ -318,6 +318,187 @@ func (x *RotateRootCAResponse) GetCluster() *v1.Cluster {
 	return nil
 }
 
+type GetUnlockKeyRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// confirm waits a few seconds for all managers to have taken the key.
+	Confirm       bool `protobuf:"varint,1,opt,name=confirm,proto3" json:"confirm,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetUnlockKeyRequest) Reset() {
+	*x = GetUnlockKeyRequest{}
+	mi := &file_control_v1_cluster_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetUnlockKeyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetUnlockKeyRequest) ProtoMessage() {}
+
+func (x *GetUnlockKeyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_cluster_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetUnlockKeyRequest.ProtoReflect.Descriptor instead.
+func (*GetUnlockKeyRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_cluster_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *GetUnlockKeyRequest) GetConfirm() bool {
+	if x != nil {
+		return x.Confirm
+	}
+	return false
+}
+
+type GetUnlockKeyResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// key is empty without autolock.
+	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// version is that of the cluster's secrets.
+	Version uint64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	// unconfirmed names the managers that were asked to confirm and did not. Their
+	// disks may still need an earlier key.
+	Unconfirmed   []string `protobuf:"bytes,3,rep,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetUnlockKeyResponse) Reset() {
+	*x = GetUnlockKeyResponse{}
+	mi := &file_control_v1_cluster_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetUnlockKeyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetUnlockKeyResponse) ProtoMessage() {}
+
+func (x *GetUnlockKeyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_cluster_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetUnlockKeyResponse.ProtoReflect.Descriptor instead.
+func (*GetUnlockKeyResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_cluster_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *GetUnlockKeyResponse) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *GetUnlockKeyResponse) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *GetUnlockKeyResponse) GetUnconfirmed() []string {
+	if x != nil {
+		return x.Unconfirmed
+	}
+	return nil
+}
+
+type RotateUnlockKeyRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RotateUnlockKeyRequest) Reset() {
+	*x = RotateUnlockKeyRequest{}
+	mi := &file_control_v1_cluster_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RotateUnlockKeyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RotateUnlockKeyRequest) ProtoMessage() {}
+
+func (x *RotateUnlockKeyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_cluster_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RotateUnlockKeyRequest.ProtoReflect.Descriptor instead.
+func (*RotateUnlockKeyRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_cluster_proto_rawDescGZIP(), []int{8}
+}
+
+type RotateUnlockKeyResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RotateUnlockKeyResponse) Reset() {
+	*x = RotateUnlockKeyResponse{}
+	mi := &file_control_v1_cluster_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RotateUnlockKeyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RotateUnlockKeyResponse) ProtoMessage() {}
+
+func (x *RotateUnlockKeyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_cluster_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RotateUnlockKeyResponse.ProtoReflect.Descriptor instead.
+func (*RotateUnlockKeyResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_cluster_proto_rawDescGZIP(), []int{9}
+}
+
 type GetJoinTokenRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Role          v1.NodeRole            `protobuf:"varint,1,opt,name=role,proto3,enum=cluster.v1.NodeRole" json:"role,omitempty"`
@@ -327,7 +508,7 @@ type GetJoinTokenRequest struct {
 
 func (x *GetJoinTokenRequest) Reset() {
 	*x = GetJoinTokenRequest{}
-	mi := &file_control_v1_cluster_proto_msgTypes[6]
+	mi := &file_control_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -339,7 +520,7 @@ func (x *GetJoinTokenRequest) String() string {
 func (*GetJoinTokenRequest) ProtoMessage() {}
 
 func (x *GetJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_cluster_proto_msgTypes[6]
+	mi := &file_control_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -352,7 +533,7 @@ func (x *GetJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*GetJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_control_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetJoinTokenRequest) GetRole() v1.NodeRole {
@@ -373,7 +554,7 @@ type GetJoinTokenResponse struct {
 
 func (x *GetJoinTokenResponse) Reset() {
 	*x = GetJoinTokenResponse{}
-	mi := &file_control_v1_cluster_proto_msgTypes[7]
+	mi := &file_control_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -385,7 +566,7 @@ func (x *GetJoinTokenResponse) String() string {
 func (*GetJoinTokenResponse) ProtoMessage() {}
 
 func (x *GetJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_cluster_proto_msgTypes[7]
+	mi := &file_control_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -398,7 +579,7 @@ func (x *GetJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*GetJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_control_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetJoinTokenResponse) GetToken() string {
@@ -424,7 +605,7 @@ type RotateJoinTokenRequest struct {
 
 func (x *RotateJoinTokenRequest) Reset() {
 	*x = RotateJoinTokenRequest{}
-	mi := &file_control_v1_cluster_proto_msgTypes[8]
+	mi := &file_control_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -436,7 +617,7 @@ func (x *RotateJoinTokenRequest) String() string {
 func (*RotateJoinTokenRequest) ProtoMessage() {}
 
 func (x *RotateJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_cluster_proto_msgTypes[8]
+	mi := &file_control_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -449,7 +630,7 @@ func (x *RotateJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*RotateJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_control_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RotateJoinTokenRequest) GetRole() v1.NodeRole {
@@ -471,7 +652,7 @@ type RotateJoinTokenResponse struct {
 
 func (x *RotateJoinTokenResponse) Reset() {
 	*x = RotateJoinTokenResponse{}
-	mi := &file_control_v1_cluster_proto_msgTypes[9]
+	mi := &file_control_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -483,7 +664,7 @@ func (x *RotateJoinTokenResponse) String() string {
 func (*RotateJoinTokenResponse) ProtoMessage() {}
 
 func (x *RotateJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_cluster_proto_msgTypes[9]
+	mi := &file_control_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -496,7 +677,7 @@ func (x *RotateJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*RotateJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_control_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RotateJoinTokenResponse) GetToken() string {
@@ -533,7 +714,15 @@ const file_control_v1_cluster_proto_rawDesc = "" +
 	"\aca_cert\x18\x03 \x01(\fR\x06caCert\x12\x1a\n" +
 	"\x06ca_key\x18\x04 \x01(\fB\x03\x80\x01\x01R\x05caKey\"E\n" +
 	"\x14RotateRootCAResponse\x12-\n" +
-	"\acluster\x18\x01 \x01(\v2\x13.cluster.v1.ClusterR\acluster\"E\n" +
+	"\acluster\x18\x01 \x01(\v2\x13.cluster.v1.ClusterR\acluster\"/\n" +
+	"\x13GetUnlockKeyRequest\x12\x18\n" +
+	"\aconfirm\x18\x01 \x01(\bR\aconfirm\"i\n" +
+	"\x14GetUnlockKeyResponse\x12\x15\n" +
+	"\x03key\x18\x01 \x01(\tB\x03\x80\x01\x01R\x03key\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\x12 \n" +
+	"\vunconfirmed\x18\x03 \x03(\tR\vunconfirmed\"\x18\n" +
+	"\x16RotateUnlockKeyRequest\"\x19\n" +
+	"\x17RotateUnlockKeyResponse\"E\n" +
 	"\x13GetJoinTokenRequest\x12.\n" +
 	"\x04role\x18\x01 \x01(\x0e2\x14.cluster.v1.NodeRoleB\x04\xe0\xf3\x18\x01R\x04role\"@\n" +
 	"\x14GetJoinTokenResponse\x12\x14\n" +
@@ -543,12 +732,14 @@ const file_control_v1_cluster_proto_rawDesc = "" +
 	"\x04role\x18\x01 \x01(\x0e2\x14.cluster.v1.NodeRoleB\x04\xe0\xf3\x18\x01R\x04role\"C\n" +
 	"\x17RotateJoinTokenResponse\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x12\n" +
-	"\x04addr\x18\x02 \x01(\tR\x04addr2\xdd\x04\n" +
+	"\x04addr\x18\x02 \x01(\tR\x04addr2\xd0\x06\n" +
 	"\x0eClusterService\x12k\n" +
 	"\n" +
 	"GetCluster\x12\x1d.control.v1.GetClusterRequest\x1a\x1e.control.v1.GetClusterResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fread cluster\x12v\n" +
 	"\rUpdateCluster\x12 .control.v1.UpdateClusterRequest\x1a!.control.v1.UpdateClusterResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster\x12s\n" +
 	"\fRotateRootCA\x12\x1f.control.v1.RotateRootCARequest\x1a .control.v1.RotateRootCAResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster\x12s\n" +
+	"\fGetUnlockKey\x12\x1f.control.v1.GetUnlockKeyRequest\x1a .control.v1.GetUnlockKeyResponse\" \xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster\x12|\n" +
+	"\x0fRotateUnlockKey\x12\".control.v1.RotateUnlockKeyRequest\x1a#.control.v1.RotateUnlockKeyResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster\x12s\n" +
 	"\fGetJoinToken\x12\x1f.control.v1.GetJoinTokenRequest\x1a .control.v1.GetJoinTokenResponse\" \xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster\x12|\n" +
 	"\x0fRotateJoinToken\x12\".control.v1.RotateJoinTokenRequest\x1a#.control.v1.RotateJoinTokenResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage clusterB\x9c\x01\n" +
 	"\x0ecom.control.v1B\fClusterProtoP\x01Z3github.com/muster/muster/proto/control/v1;controlv1\xa2\x02\x03CXX\xaa\x02\n" +
@@ -568,7 +759,7 @@ func file_control_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_control_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+	file_control_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 	file_control_v1_cluster_proto_goTypes  = []any{
 		(*GetClusterRequest)(nil),       // 0: control.v1.GetClusterRequest
 		(*GetClusterResponse)(nil),      // 1: control.v1.GetClusterResponse
@@ -576,36 +767,44 @@ var (
 		(*UpdateClusterResponse)(nil),   // 3: control.v1.UpdateClusterResponse
 		(*RotateRootCARequest)(nil),     // 4: control.v1.RotateRootCARequest
 		(*RotateRootCAResponse)(nil),    // 5: control.v1.RotateRootCAResponse
-		(*GetJoinTokenRequest)(nil),     // 6: control.v1.GetJoinTokenRequest
-		(*GetJoinTokenResponse)(nil),    // 7: control.v1.GetJoinTokenResponse
-		(*RotateJoinTokenRequest)(nil),  // 8: control.v1.RotateJoinTokenRequest
-		(*RotateJoinTokenResponse)(nil), // 9: control.v1.RotateJoinTokenResponse
-		(*v1.Cluster)(nil),              // 10: cluster.v1.Cluster
-		(*v1.ClusterSpec)(nil),          // 11: cluster.v1.ClusterSpec
-		v1.NodeRole(0),                  // 12: cluster.v1.NodeRole
+		(*GetUnlockKeyRequest)(nil),     // 6: control.v1.GetUnlockKeyRequest
+		(*GetUnlockKeyResponse)(nil),    // 7: control.v1.GetUnlockKeyResponse
+		(*RotateUnlockKeyRequest)(nil),  // 8: control.v1.RotateUnlockKeyRequest
+		(*RotateUnlockKeyResponse)(nil), // 9: control.v1.RotateUnlockKeyResponse
+		(*GetJoinTokenRequest)(nil),     // 10: control.v1.GetJoinTokenRequest
+		(*GetJoinTokenResponse)(nil),    // 11: control.v1.GetJoinTokenResponse
+		(*RotateJoinTokenRequest)(nil),  // 12: control.v1.RotateJoinTokenRequest
+		(*RotateJoinTokenResponse)(nil), // 13: control.v1.RotateJoinTokenResponse
+		(*v1.Cluster)(nil),              // 14: cluster.v1.Cluster
+		(*v1.ClusterSpec)(nil),          // 15: cluster.v1.ClusterSpec
+		v1.NodeRole(0),                  // 16: cluster.v1.NodeRole
 	}
 )
 
 var file_control_v1_cluster_proto_depIdxs = []int32{
-	10, // 0: control.v1.GetClusterResponse.cluster:type_name -> cluster.v1.Cluster
-	11, // 1: control.v1.UpdateClusterRequest.spec:type_name -> cluster.v1.ClusterSpec
-	10, // 2: control.v1.UpdateClusterResponse.cluster:type_name -> cluster.v1.Cluster
-	11, // 3: control.v1.RotateRootCARequest.spec:type_name -> cluster.v1.ClusterSpec
-	10, // 4: control.v1.RotateRootCAResponse.cluster:type_name -> cluster.v1.Cluster
-	12, // 5: control.v1.GetJoinTokenRequest.role:type_name -> cluster.v1.NodeRole
-	12, // 6: control.v1.RotateJoinTokenRequest.role:type_name -> cluster.v1.NodeRole
+	14, // 0: control.v1.GetClusterResponse.cluster:type_name -> cluster.v1.Cluster
+	15, // 1: control.v1.UpdateClusterRequest.spec:type_name -> cluster.v1.ClusterSpec
+	14, // 2: control.v1.UpdateClusterResponse.cluster:type_name -> cluster.v1.Cluster
+	15, // 3: control.v1.RotateRootCARequest.spec:type_name -> cluster.v1.ClusterSpec
+	14, // 4: control.v1.RotateRootCAResponse.cluster:type_name -> cluster.v1.Cluster
+	16, // 5: control.v1.GetJoinTokenRequest.role:type_name -> cluster.v1.NodeRole
+	16, // 6: control.v1.RotateJoinTokenRequest.role:type_name -> cluster.v1.NodeRole
 	0,  // 7: control.v1.ClusterService.GetCluster:input_type -> control.v1.GetClusterRequest
 	2,  // 8: control.v1.ClusterService.UpdateCluster:input_type -> control.v1.UpdateClusterRequest
 	4,  // 9: control.v1.ClusterService.RotateRootCA:input_type -> control.v1.RotateRootCARequest
-	6,  // 10: control.v1.ClusterService.GetJoinToken:input_type -> control.v1.GetJoinTokenRequest
-	8,  // 11: control.v1.ClusterService.RotateJoinToken:input_type -> control.v1.RotateJoinTokenRequest
-	1,  // 12: control.v1.ClusterService.GetCluster:output_type -> control.v1.GetClusterResponse
-	3,  // 13: control.v1.ClusterService.UpdateCluster:output_type -> control.v1.UpdateClusterResponse
-	5,  // 14: control.v1.ClusterService.RotateRootCA:output_type -> control.v1.RotateRootCAResponse
-	7,  // 15: control.v1.ClusterService.GetJoinToken:output_type -> control.v1.GetJoinTokenResponse
-	9,  // 16: control.v1.ClusterService.RotateJoinToken:output_type -> control.v1.RotateJoinTokenResponse
-	12, // [12:17] is the sub-list for method output_type
-	7,  // [7:12] is the sub-list for method input_type
+	6,  // 10: control.v1.ClusterService.GetUnlockKey:input_type -> control.v1.GetUnlockKeyRequest
+	8,  // 11: control.v1.ClusterService.RotateUnlockKey:input_type -> control.v1.RotateUnlockKeyRequest
+	10, // 12: control.v1.ClusterService.GetJoinToken:input_type -> control.v1.GetJoinTokenRequest
+	12, // 13: control.v1.ClusterService.RotateJoinToken:input_type -> control.v1.RotateJoinTokenRequest
+	1,  // 14: control.v1.ClusterService.GetCluster:output_type -> control.v1.GetClusterResponse
+	3,  // 15: control.v1.ClusterService.UpdateCluster:output_type -> control.v1.UpdateClusterResponse
+	5,  // 16: control.v1.ClusterService.RotateRootCA:output_type -> control.v1.RotateRootCAResponse
+	7,  // 17: control.v1.ClusterService.GetUnlockKey:output_type -> control.v1.GetUnlockKeyResponse
+	9,  // 18: control.v1.ClusterService.RotateUnlockKey:output_type -> control.v1.RotateUnlockKeyResponse
+	11, // 19: control.v1.ClusterService.GetJoinToken:output_type -> control.v1.GetJoinTokenResponse
+	13, // 20: control.v1.ClusterService.RotateJoinToken:output_type -> control.v1.RotateJoinTokenResponse
+	14, // [14:21] is the sub-list for method output_type
+	7,  // [7:14] is the sub-list for method input_type
 	7,  // [7:7] is the sub-list for extension type_name
 	7,  // [7:7] is the sub-list for extension extendee
 	0,  // [0:7] is the sub-list for field type_name
@@ -622,7 +821,7 @@ func file_control_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_control_v1_cluster_proto_rawDesc), len(file_control_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -23,6 +23,8 @@ const (
 	ClusterService_GetCluster_FullMethodName      = "/control.v1.ClusterService/GetCluster"
 	ClusterService_UpdateCluster_FullMethodName   = "/control.v1.ClusterService/UpdateCluster"
 	ClusterService_RotateRootCA_FullMethodName    = "/control.v1.ClusterService/RotateRootCA"
+	ClusterService_GetUnlockKey_FullMethodName    = "/control.v1.ClusterService/GetUnlockKey"
+	ClusterService_RotateUnlockKey_FullMethodName = "/control.v1.ClusterService/RotateUnlockKey"
 	ClusterService_GetJoinToken_FullMethodName    = "/control.v1.ClusterService/GetJoinToken"
 	ClusterService_RotateJoinToken_FullMethodName = "/control.v1.ClusterService/RotateJoinToken"
 )
@@ -39,6 +41,10 @@ type ClusterServiceClient interface {
 	// RotateRootCA begins to replace the root certificate. The rotation is over when
 	// the cluster has no root_rotation any more.
 	RotateRootCA(ctx context.Context, in *RotateRootCARequest, opts ...grpc.CallOption) (*RotateRootCAResponse, error)
+	// GetUnlockKey returns the key that unlocks managers.
+	GetUnlockKey(ctx context.Context, in *GetUnlockKeyRequest, opts ...grpc.CallOption) (*GetUnlockKeyResponse, error)
+	// RotateUnlockKey replaces the unlock key. FailedPrecondition without autolock.
+	RotateUnlockKey(ctx context.Context, in *RotateUnlockKeyRequest, opts ...grpc.CallOption) (*RotateUnlockKeyResponse, error)
 	// GetJoinToken returns the token with which nodes of a role join.
 	GetJoinToken(ctx context.Context, in *GetJoinTokenRequest, opts ...grpc.CallOption) (*GetJoinTokenResponse, error)
 	// RotateJoinToken makes a new token for a role. Those given out before are
@@ -84,6 +90,26 @@ func (c *clusterServiceClient) RotateRootCA(ctx context.Context, in *RotateRootC
 	return out, nil
 }
 
+func (c *clusterServiceClient) GetUnlockKey(ctx context.Context, in *GetUnlockKeyRequest, opts ...grpc.CallOption) (*GetUnlockKeyResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetUnlockKeyResponse)
+	err := c.cc.Invoke(ctx, ClusterService_GetUnlockKey_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterServiceClient) RotateUnlockKey(ctx context.Context, in *RotateUnlockKeyRequest, opts ...grpc.CallOption) (*RotateUnlockKeyResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RotateUnlockKeyResponse)
+	err := c.cc.Invoke(ctx, ClusterService_RotateUnlockKey_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterServiceClient) GetJoinToken(ctx context.Context, in *GetJoinTokenRequest, opts ...grpc.CallOption) (*GetJoinTokenResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GetJoinTokenResponse)
@@ -116,6 +142,10 @@ type ClusterServiceServer interface {
 	// RotateRootCA begins to replace the root certificate. The rotation is over when
 	// the cluster has no root_rotation any more.
 	RotateRootCA(context.Context, *RotateRootCARequest) (*RotateRootCAResponse, error)
+	// GetUnlockKey returns the key that unlocks managers.
+	GetUnlockKey(context.Context, *GetUnlockKeyRequest) (*GetUnlockKeyResponse, error)
+	// RotateUnlockKey replaces the unlock key. FailedPrecondition without autolock.
+	RotateUnlockKey(context.Context, *RotateUnlockKeyRequest) (*RotateUnlockKeyResponse, error)
 	// GetJoinToken returns the token with which nodes of a role join.
 	GetJoinToken(context.Context, *GetJoinTokenRequest) (*GetJoinTokenResponse, error)
 	// RotateJoinToken makes a new token for a role. Those given out before are
@@ -141,6 +171,14 @@ func (UnimplementedClusterServiceServer) UpdateCluster(context.Context, *UpdateC
 
 func (UnimplementedClusterServiceServer) RotateRootCA(context.Context, *RotateRootCARequest) (*RotateRootCAResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RotateRootCA not implemented")
+}
+
+func (UnimplementedClusterServiceServer) GetUnlockKey(context.Context, *GetUnlockKeyRequest) (*GetUnlockKeyResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetUnlockKey not implemented")
+}
+
+func (UnimplementedClusterServiceServer) RotateUnlockKey(context.Context, *RotateUnlockKeyRequest) (*RotateUnlockKeyResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RotateUnlockKey not implemented")
 }
 
 func (UnimplementedClusterServiceServer) GetJoinToken(context.Context, *GetJoinTokenRequest) (*GetJoinTokenResponse, error) {
@@ -225,6 +263,42 @@ func _ClusterService_RotateRootCA_Handler(srv interface{}, ctx context.Context, 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ClusterService_GetUnlockKey_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetUnlockKeyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).GetUnlockKey(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_GetUnlockKey_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).GetUnlockKey(ctx, req.(*GetUnlockKeyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ClusterService_RotateUnlockKey_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RotateUnlockKeyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).RotateUnlockKey(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_RotateUnlockKey_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).RotateUnlockKey(ctx, req.(*RotateUnlockKeyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _ClusterService_GetJoinToken_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GetJoinTokenRequest)
 	if err := dec(in); err != nil {
@@ -279,6 +353,14 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RotateRootCA",
 			Handler:    _ClusterService_RotateRootCA_Handler,
+		},
+		{
+			MethodName: "GetUnlockKey",
+			Handler:    _ClusterService_GetUnlockKey_Handler,
+		},
+		{
+			MethodName: "RotateUnlockKey",
+			Handler:    _ClusterService_RotateUnlockKey_Handler,
 		},
 		{
 			MethodName: "GetJoinToken",

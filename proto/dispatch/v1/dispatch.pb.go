@@ -2118,6 +2118,8 @@ type Settings struct {
 	RootsDigest     []byte               `protobuf:"bytes,25,opt,name=roots_digest,json=rootsDigest,proto3" json:"roots_digest,omitempty"`
 	TlsSans         []string             `protobuf:"bytes,26,rep,name=tls_sans,json=tlsSans,proto3" json:"tls_sans,omitempty"`
 	HeartbeatPeriod *durationpb.Duration `protobuf:"bytes,7,opt,name=heartbeat_period,json=heartbeatPeriod,proto3" json:"heartbeat_period,omitempty"`
+	// format is the cluster's state format; 0 means 1.
+	Format uint32 `protobuf:"varint,30,opt,name=format,proto3" json:"format,omitempty"`
 	// removed_nodes are the ids of nodes that were removed while their certificates
 	// may still be valid: the 1,000 that were removed last. No node answers them.
 	RemovedNodes []string `protobuf:"bytes,8,rep,name=removed_nodes,json=removedNodes,proto3" json:"removed_nodes,omitempty"`
@@ -2218,6 +2220,13 @@ func (x *Settings) GetHeartbeatPeriod() *durationpb.Duration {
 		return x.HeartbeatPeriod
 	}
 	return nil
+}
+
+func (x *Settings) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
 }
 
 func (x *Settings) GetRemovedNodes() []string {
@@ -2537,7 +2546,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\tencrypted\x18\a \x01(\bR\tencrypted\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb4\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcc\x03\n" +
 	"\bSettings\x12\x1d\n" +
 	"\n" +
 	"self_index\x18\x01 \x01(\rR\tselfIndex\x120\n" +
@@ -2550,7 +2559,8 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"cluster_id\x18\x06 \x01(\tR\tclusterId\x12!\n" +
 	"\froots_digest\x18\x19 \x01(\fR\vrootsDigest\x12\x19\n" +
 	"\btls_sans\x18\x1a \x03(\tR\atlsSans\x12D\n" +
-	"\x10heartbeat_period\x18\a \x01(\v2\x19.google.protobuf.DurationR\x0fheartbeatPeriod\x12#\n" +
+	"\x10heartbeat_period\x18\a \x01(\v2\x19.google.protobuf.DurationR\x0fheartbeatPeriod\x12\x16\n" +
+	"\x06format\x18\x1e \x01(\rR\x06format\x12#\n" +
 	"\rremoved_nodes\x18\b \x03(\tR\fremovedNodes\x12,\n" +
 	"\avolumes\x18\t \x03(\v2\x12.cluster.v1.VolumeR\avolumes\"i\n" +
 	"\vImageSource\x12\x14\n" +

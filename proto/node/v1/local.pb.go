@@ -34,6 +34,8 @@ const (
 	GetStatusResponse_STATE_ACTIVE   GetStatusResponse_State = 3
 	// ERROR: in a cluster, but err keeps it from working.
 	GetStatusResponse_STATE_ERROR GetStatusResponse_State = 4
+	// LOCKED: a manager that waits for the unlock key.
+	GetStatusResponse_STATE_LOCKED GetStatusResponse_State = 5
 )
 
 // Enum value maps for GetStatusResponse_State.
@@ -44,6 +46,7 @@ var (
 		2: "STATE_PENDING",
 		3: "STATE_ACTIVE",
 		4: "STATE_ERROR",
+		5: "STATE_LOCKED",
 	}
 	GetStatusResponse_State_value = map[string]int32{
 		"STATE_UNSPECIFIED": 0,
@@ -51,6 +54,7 @@ var (
 		"STATE_PENDING":     2,
 		"STATE_ACTIVE":      3,
 		"STATE_ERROR":       4,
+		"STATE_LOCKED":      5,
 	}
 )
 
@@ -572,6 +576,86 @@ func (x *JoinClusterResponse) GetRole() v1.NodeRole {
 	return v1.NodeRole(0)
 }
 
+type UnlockRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnlockRequest) Reset() {
+	*x = UnlockRequest{}
+	mi := &file_node_v1_local_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnlockRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnlockRequest) ProtoMessage() {}
+
+func (x *UnlockRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_v1_local_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnlockRequest.ProtoReflect.Descriptor instead.
+func (*UnlockRequest) Descriptor() ([]byte, []int) {
+	return file_node_v1_local_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *UnlockRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+type UnlockResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnlockResponse) Reset() {
+	*x = UnlockResponse{}
+	mi := &file_node_v1_local_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnlockResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnlockResponse) ProtoMessage() {}
+
+func (x *UnlockResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_node_v1_local_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnlockResponse.ProtoReflect.Descriptor instead.
+func (*UnlockResponse) Descriptor() ([]byte, []int) {
+	return file_node_v1_local_proto_rawDescGZIP(), []int{7}
+}
+
 type MoveNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// advertise_addr and data_path_addr are as in JoinClusterRequest. An empty
@@ -588,7 +672,7 @@ type MoveNodeRequest struct {
 
 func (x *MoveNodeRequest) Reset() {
 	*x = MoveNodeRequest{}
-	mi := &file_node_v1_local_proto_msgTypes[6]
+	mi := &file_node_v1_local_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -600,7 +684,7 @@ func (x *MoveNodeRequest) String() string {
 func (*MoveNodeRequest) ProtoMessage() {}
 
 func (x *MoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[6]
+	mi := &file_node_v1_local_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -613,7 +697,7 @@ func (x *MoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*MoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{6}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *MoveNodeRequest) GetAdvertiseAddr() string {
@@ -654,7 +738,7 @@ type MoveNodeResponse struct {
 
 func (x *MoveNodeResponse) Reset() {
 	*x = MoveNodeResponse{}
-	mi := &file_node_v1_local_proto_msgTypes[7]
+	mi := &file_node_v1_local_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -666,7 +750,7 @@ func (x *MoveNodeResponse) String() string {
 func (*MoveNodeResponse) ProtoMessage() {}
 
 func (x *MoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[7]
+	mi := &file_node_v1_local_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -679,7 +763,7 @@ func (x *MoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*MoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{7}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *MoveNodeResponse) GetAddr() string {
@@ -698,7 +782,7 @@ type LeaveClusterRequest struct {
 
 func (x *LeaveClusterRequest) Reset() {
 	*x = LeaveClusterRequest{}
-	mi := &file_node_v1_local_proto_msgTypes[8]
+	mi := &file_node_v1_local_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -710,7 +794,7 @@ func (x *LeaveClusterRequest) String() string {
 func (*LeaveClusterRequest) ProtoMessage() {}
 
 func (x *LeaveClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[8]
+	mi := &file_node_v1_local_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -723,7 +807,7 @@ func (x *LeaveClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveClusterRequest.ProtoReflect.Descriptor instead.
 func (*LeaveClusterRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{8}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LeaveClusterRequest) GetForce() bool {
@@ -741,7 +825,7 @@ type LeaveClusterResponse struct {
 
 func (x *LeaveClusterResponse) Reset() {
 	*x = LeaveClusterResponse{}
-	mi := &file_node_v1_local_proto_msgTypes[9]
+	mi := &file_node_v1_local_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -753,7 +837,7 @@ func (x *LeaveClusterResponse) String() string {
 func (*LeaveClusterResponse) ProtoMessage() {}
 
 func (x *LeaveClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[9]
+	mi := &file_node_v1_local_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -766,7 +850,7 @@ func (x *LeaveClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveClusterResponse.ProtoReflect.Descriptor instead.
 func (*LeaveClusterResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{9}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{11}
 }
 
 type CreateDashboardLinkRequest struct {
@@ -779,7 +863,7 @@ type CreateDashboardLinkRequest struct {
 
 func (x *CreateDashboardLinkRequest) Reset() {
 	*x = CreateDashboardLinkRequest{}
-	mi := &file_node_v1_local_proto_msgTypes[10]
+	mi := &file_node_v1_local_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -791,7 +875,7 @@ func (x *CreateDashboardLinkRequest) String() string {
 func (*CreateDashboardLinkRequest) ProtoMessage() {}
 
 func (x *CreateDashboardLinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[10]
+	mi := &file_node_v1_local_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -804,7 +888,7 @@ func (x *CreateDashboardLinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDashboardLinkRequest.ProtoReflect.Descriptor instead.
 func (*CreateDashboardLinkRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{10}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CreateDashboardLinkRequest) GetRole() string {
@@ -826,7 +910,7 @@ type CreateDashboardLinkResponse struct {
 
 func (x *CreateDashboardLinkResponse) Reset() {
 	*x = CreateDashboardLinkResponse{}
-	mi := &file_node_v1_local_proto_msgTypes[11]
+	mi := &file_node_v1_local_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -838,7 +922,7 @@ func (x *CreateDashboardLinkResponse) String() string {
 func (*CreateDashboardLinkResponse) ProtoMessage() {}
 
 func (x *CreateDashboardLinkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[11]
+	mi := &file_node_v1_local_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -851,7 +935,7 @@ func (x *CreateDashboardLinkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDashboardLinkResponse.ProtoReflect.Descriptor instead.
 func (*CreateDashboardLinkResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{11}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CreateDashboardLinkResponse) GetUrl() string {
@@ -876,7 +960,7 @@ type DescribeMachineRequest struct {
 
 func (x *DescribeMachineRequest) Reset() {
 	*x = DescribeMachineRequest{}
-	mi := &file_node_v1_local_proto_msgTypes[12]
+	mi := &file_node_v1_local_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -888,7 +972,7 @@ func (x *DescribeMachineRequest) String() string {
 func (*DescribeMachineRequest) ProtoMessage() {}
 
 func (x *DescribeMachineRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[12]
+	mi := &file_node_v1_local_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -901,7 +985,7 @@ func (x *DescribeMachineRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeMachineRequest.ProtoReflect.Descriptor instead.
 func (*DescribeMachineRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{12}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{14}
 }
 
 type DescribeMachineResponse struct {
@@ -920,7 +1004,7 @@ type DescribeMachineResponse struct {
 
 func (x *DescribeMachineResponse) Reset() {
 	*x = DescribeMachineResponse{}
-	mi := &file_node_v1_local_proto_msgTypes[13]
+	mi := &file_node_v1_local_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -932,7 +1016,7 @@ func (x *DescribeMachineResponse) String() string {
 func (*DescribeMachineResponse) ProtoMessage() {}
 
 func (x *DescribeMachineResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[13]
+	mi := &file_node_v1_local_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -945,7 +1029,7 @@ func (x *DescribeMachineResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeMachineResponse.ProtoReflect.Descriptor instead.
 func (*DescribeMachineResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{13}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DescribeMachineResponse) GetDescription() *v1.NodeDescription {
@@ -987,7 +1071,7 @@ type ResolveImageRequest struct {
 
 func (x *ResolveImageRequest) Reset() {
 	*x = ResolveImageRequest{}
-	mi := &file_node_v1_local_proto_msgTypes[14]
+	mi := &file_node_v1_local_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -999,7 +1083,7 @@ func (x *ResolveImageRequest) String() string {
 func (*ResolveImageRequest) ProtoMessage() {}
 
 func (x *ResolveImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[14]
+	mi := &file_node_v1_local_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1012,7 +1096,7 @@ func (x *ResolveImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveImageRequest.ProtoReflect.Descriptor instead.
 func (*ResolveImageRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{14}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ResolveImageRequest) GetImage() string {
@@ -1038,7 +1122,7 @@ type ResolveImageResponse struct {
 
 func (x *ResolveImageResponse) Reset() {
 	*x = ResolveImageResponse{}
-	mi := &file_node_v1_local_proto_msgTypes[15]
+	mi := &file_node_v1_local_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1050,7 +1134,7 @@ func (x *ResolveImageResponse) String() string {
 func (*ResolveImageResponse) ProtoMessage() {}
 
 func (x *ResolveImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[15]
+	mi := &file_node_v1_local_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1063,7 +1147,7 @@ func (x *ResolveImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveImageResponse.ProtoReflect.Descriptor instead.
 func (*ResolveImageResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{15}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ResolveImageResponse) GetImage() *v1.ResolvedImage {
@@ -1083,7 +1167,7 @@ type CheckLoginRequest struct {
 
 func (x *CheckLoginRequest) Reset() {
 	*x = CheckLoginRequest{}
-	mi := &file_node_v1_local_proto_msgTypes[16]
+	mi := &file_node_v1_local_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1095,7 +1179,7 @@ func (x *CheckLoginRequest) String() string {
 func (*CheckLoginRequest) ProtoMessage() {}
 
 func (x *CheckLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[16]
+	mi := &file_node_v1_local_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1108,7 +1192,7 @@ func (x *CheckLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckLoginRequest.ProtoReflect.Descriptor instead.
 func (*CheckLoginRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{16}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CheckLoginRequest) GetRegistryAuth() string {
@@ -1126,7 +1210,7 @@ type CheckLoginResponse struct {
 
 func (x *CheckLoginResponse) Reset() {
 	*x = CheckLoginResponse{}
-	mi := &file_node_v1_local_proto_msgTypes[17]
+	mi := &file_node_v1_local_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1138,7 +1222,7 @@ func (x *CheckLoginResponse) String() string {
 func (*CheckLoginResponse) ProtoMessage() {}
 
 func (x *CheckLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[17]
+	mi := &file_node_v1_local_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1151,7 +1235,7 @@ func (x *CheckLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckLoginResponse.ProtoReflect.Descriptor instead.
 func (*CheckLoginResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{17}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{19}
 }
 
 type DiagnoseRequest struct {
@@ -1162,7 +1246,7 @@ type DiagnoseRequest struct {
 
 func (x *DiagnoseRequest) Reset() {
 	*x = DiagnoseRequest{}
-	mi := &file_node_v1_local_proto_msgTypes[18]
+	mi := &file_node_v1_local_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1174,7 +1258,7 @@ func (x *DiagnoseRequest) String() string {
 func (*DiagnoseRequest) ProtoMessage() {}
 
 func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[18]
+	mi := &file_node_v1_local_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1187,7 +1271,7 @@ func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseRequest.ProtoReflect.Descriptor instead.
 func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{18}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{20}
 }
 
 type DiagnoseResponse struct {
@@ -1205,7 +1289,7 @@ type DiagnoseResponse struct {
 
 func (x *DiagnoseResponse) Reset() {
 	*x = DiagnoseResponse{}
-	mi := &file_node_v1_local_proto_msgTypes[19]
+	mi := &file_node_v1_local_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1217,7 +1301,7 @@ func (x *DiagnoseResponse) String() string {
 func (*DiagnoseResponse) ProtoMessage() {}
 
 func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[19]
+	mi := &file_node_v1_local_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1230,7 +1314,7 @@ func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseResponse.ProtoReflect.Descriptor instead.
 func (*DiagnoseResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{19}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DiagnoseResponse) GetDifferences() []string {
@@ -1271,7 +1355,7 @@ type FetchBlobRequest struct {
 
 func (x *FetchBlobRequest) Reset() {
 	*x = FetchBlobRequest{}
-	mi := &file_node_v1_local_proto_msgTypes[20]
+	mi := &file_node_v1_local_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1283,7 +1367,7 @@ func (x *FetchBlobRequest) String() string {
 func (*FetchBlobRequest) ProtoMessage() {}
 
 func (x *FetchBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[20]
+	mi := &file_node_v1_local_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1296,7 +1380,7 @@ func (x *FetchBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchBlobRequest.ProtoReflect.Descriptor instead.
 func (*FetchBlobRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{20}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *FetchBlobRequest) GetDigest() string {
@@ -1325,7 +1409,7 @@ type FetchBlobResponse struct {
 
 func (x *FetchBlobResponse) Reset() {
 	*x = FetchBlobResponse{}
-	mi := &file_node_v1_local_proto_msgTypes[21]
+	mi := &file_node_v1_local_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1337,7 +1421,7 @@ func (x *FetchBlobResponse) String() string {
 func (*FetchBlobResponse) ProtoMessage() {}
 
 func (x *FetchBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[21]
+	mi := &file_node_v1_local_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1350,7 +1434,7 @@ func (x *FetchBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchBlobResponse.ProtoReflect.Descriptor instead.
 func (*FetchBlobResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{21}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *FetchBlobResponse) GetData() []byte {
@@ -1372,7 +1456,7 @@ var File_node_v1_local_proto protoreflect.FileDescriptor
 const file_node_v1_local_proto_rawDesc = "" +
 	"\n" +
 	"\x13node/v1/local.proto\x12\anode.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\"\x12\n" +
-	"\x10GetStatusRequest\"\x82\x04\n" +
+	"\x10GetStatusRequest\"\x94\x04\n" +
 	"\x11GetStatusResponse\x126\n" +
 	"\x05state\x18\x01 \x01(\x0e2 .node.v1.GetStatusResponse.StateR\x05state\x12\x10\n" +
 	"\x03err\x18\x02 \x01(\tR\x03err\x12\x17\n" +
@@ -1386,13 +1470,14 @@ const file_node_v1_local_proto_rawDesc = "" +
 	"\x12containerd_version\x18\t \x01(\tR\x11containerdVersion\x12%\n" +
 	"\x0econtainerd_pid\x18\n" +
 	" \x01(\x05R\rcontainerdPid\x12.\n" +
-	"\x13data_path_encrypted\x18\v \x01(\bR\x11dataPathEncrypted\"h\n" +
+	"\x13data_path_encrypted\x18\v \x01(\bR\x11dataPathEncrypted\"z\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eSTATE_INACTIVE\x10\x01\x12\x11\n" +
 	"\rSTATE_PENDING\x10\x02\x12\x10\n" +
 	"\fSTATE_ACTIVE\x10\x03\x12\x0f\n" +
-	"\vSTATE_ERROR\x10\x04\"\xe4\x03\n" +
+	"\vSTATE_ERROR\x10\x04\x12\x10\n" +
+	"\fSTATE_LOCKED\x10\x05\"\xe4\x03\n" +
 	"\x12InitClusterRequest\x12%\n" +
 	"\x0eadvertise_addr\x18\x01 \x01(\tR\radvertiseAddr\x12\x1f\n" +
 	"\vlisten_addr\x18\x02 \x01(\tR\n" +
@@ -1422,7 +1507,10 @@ const file_node_v1_local_proto_rawDesc = "" +
 	"\favailability\x18\x06 \x01(\x0e2!.cluster.v1.NodeSpec.AvailabilityR\favailability\"X\n" +
 	"\x13JoinClusterResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12(\n" +
-	"\x04role\x18\x02 \x01(\x0e2\x14.cluster.v1.NodeRoleR\x04role\"\xa0\x01\n" +
+	"\x04role\x18\x02 \x01(\x0e2\x14.cluster.v1.NodeRoleR\x04role\"*\n" +
+	"\rUnlockRequest\x12\x19\n" +
+	"\x03key\x18\x01 \x01(\tB\a\xe0\xf3\x18\x01\x80\x01\x01R\x03key\"\x10\n" +
+	"\x0eUnlockResponse\"\xa0\x01\n" +
 	"\x0fMoveNodeRequest\x12%\n" +
 	"\x0eadvertise_addr\x18\x01 \x01(\tR\radvertiseAddr\x12\x1f\n" +
 	"\vlisten_addr\x18\x02 \x01(\tR\n" +
@@ -1466,11 +1554,12 @@ const file_node_v1_local_proto_rawDesc = "" +
 	"\x11FetchBlobResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x1d\n" +
 	"\n" +
-	"size_bytes\x18\x02 \x01(\x03R\tsizeBytes2\xd3\a\n" +
+	"size_bytes\x18\x02 \x01(\x03R\tsizeBytes2\x9d\b\n" +
 	"\fLocalService\x12^\n" +
 	"\tGetStatus\x12\x19.node.v1.GetStatusRequest\x1a\x1a.node.v1.GetStatusResponse\"\x1a\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\tread node\x12W\n" +
 	"\vInitCluster\x12\x1b.node.v1.InitClusterRequest\x1a\x1c.node.v1.InitClusterResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12W\n" +
-	"\vJoinCluster\x12\x1b.node.v1.JoinClusterRequest\x1a\x1c.node.v1.JoinClusterResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12N\n" +
+	"\vJoinCluster\x12\x1b.node.v1.JoinClusterRequest\x1a\x1c.node.v1.JoinClusterResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12H\n" +
+	"\x06Unlock\x12\x16.node.v1.UnlockRequest\x1a\x17.node.v1.UnlockResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12N\n" +
 	"\bMoveNode\x12\x18.node.v1.MoveNodeRequest\x1a\x19.node.v1.MoveNodeResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12Z\n" +
 	"\fLeaveCluster\x12\x1c.node.v1.LeaveClusterRequest\x1a\x1d.node.v1.LeaveClusterResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12N\n" +
 	"\bDiagnose\x12\x18.node.v1.DiagnoseRequest\x1a\x19.node.v1.DiagnoseResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12o\n" +
@@ -1498,7 +1587,7 @@ func file_node_v1_local_proto_rawDescGZIP() []byte {
 
 var (
 	file_node_v1_local_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-	file_node_v1_local_proto_msgTypes  = make([]protoimpl.MessageInfo, 22)
+	file_node_v1_local_proto_msgTypes  = make([]protoimpl.MessageInfo, 24)
 	file_node_v1_local_proto_goTypes   = []any{
 		GetStatusResponse_State(0),          // 0: node.v1.GetStatusResponse.State
 		(*GetStatusRequest)(nil),            // 1: node.v1.GetStatusRequest
@@ -1507,63 +1596,67 @@ var (
 		(*InitClusterResponse)(nil),         // 4: node.v1.InitClusterResponse
 		(*JoinClusterRequest)(nil),          // 5: node.v1.JoinClusterRequest
 		(*JoinClusterResponse)(nil),         // 6: node.v1.JoinClusterResponse
-		(*MoveNodeRequest)(nil),             // 7: node.v1.MoveNodeRequest
-		(*MoveNodeResponse)(nil),            // 8: node.v1.MoveNodeResponse
-		(*LeaveClusterRequest)(nil),         // 9: node.v1.LeaveClusterRequest
-		(*LeaveClusterResponse)(nil),        // 10: node.v1.LeaveClusterResponse
-		(*CreateDashboardLinkRequest)(nil),  // 11: node.v1.CreateDashboardLinkRequest
-		(*CreateDashboardLinkResponse)(nil), // 12: node.v1.CreateDashboardLinkResponse
-		(*DescribeMachineRequest)(nil),      // 13: node.v1.DescribeMachineRequest
-		(*DescribeMachineResponse)(nil),     // 14: node.v1.DescribeMachineResponse
-		(*ResolveImageRequest)(nil),         // 15: node.v1.ResolveImageRequest
-		(*ResolveImageResponse)(nil),        // 16: node.v1.ResolveImageResponse
-		(*CheckLoginRequest)(nil),           // 17: node.v1.CheckLoginRequest
-		(*CheckLoginResponse)(nil),          // 18: node.v1.CheckLoginResponse
-		(*DiagnoseRequest)(nil),             // 19: node.v1.DiagnoseRequest
-		(*DiagnoseResponse)(nil),            // 20: node.v1.DiagnoseResponse
-		(*FetchBlobRequest)(nil),            // 21: node.v1.FetchBlobRequest
-		(*FetchBlobResponse)(nil),           // 22: node.v1.FetchBlobResponse
-		v1.NodeRole(0),                      // 23: cluster.v1.NodeRole
-		v1.NodeSpec_Availability(0),         // 24: cluster.v1.NodeSpec.Availability
-		(*v1.ClusterSpec)(nil),              // 25: cluster.v1.ClusterSpec
-		(*v1.NodeDescription)(nil),          // 26: cluster.v1.NodeDescription
-		(*v1.ResolvedImage)(nil),            // 27: cluster.v1.ResolvedImage
+		(*UnlockRequest)(nil),               // 7: node.v1.UnlockRequest
+		(*UnlockResponse)(nil),              // 8: node.v1.UnlockResponse
+		(*MoveNodeRequest)(nil),             // 9: node.v1.MoveNodeRequest
+		(*MoveNodeResponse)(nil),            // 10: node.v1.MoveNodeResponse
+		(*LeaveClusterRequest)(nil),         // 11: node.v1.LeaveClusterRequest
+		(*LeaveClusterResponse)(nil),        // 12: node.v1.LeaveClusterResponse
+		(*CreateDashboardLinkRequest)(nil),  // 13: node.v1.CreateDashboardLinkRequest
+		(*CreateDashboardLinkResponse)(nil), // 14: node.v1.CreateDashboardLinkResponse
+		(*DescribeMachineRequest)(nil),      // 15: node.v1.DescribeMachineRequest
+		(*DescribeMachineResponse)(nil),     // 16: node.v1.DescribeMachineResponse
+		(*ResolveImageRequest)(nil),         // 17: node.v1.ResolveImageRequest
+		(*ResolveImageResponse)(nil),        // 18: node.v1.ResolveImageResponse
+		(*CheckLoginRequest)(nil),           // 19: node.v1.CheckLoginRequest
+		(*CheckLoginResponse)(nil),          // 20: node.v1.CheckLoginResponse
+		(*DiagnoseRequest)(nil),             // 21: node.v1.DiagnoseRequest
+		(*DiagnoseResponse)(nil),            // 22: node.v1.DiagnoseResponse
+		(*FetchBlobRequest)(nil),            // 23: node.v1.FetchBlobRequest
+		(*FetchBlobResponse)(nil),           // 24: node.v1.FetchBlobResponse
+		v1.NodeRole(0),                      // 25: cluster.v1.NodeRole
+		v1.NodeSpec_Availability(0),         // 26: cluster.v1.NodeSpec.Availability
+		(*v1.ClusterSpec)(nil),              // 27: cluster.v1.ClusterSpec
+		(*v1.NodeDescription)(nil),          // 28: cluster.v1.NodeDescription
+		(*v1.ResolvedImage)(nil),            // 29: cluster.v1.ResolvedImage
 	}
 )
 
 var file_node_v1_local_proto_depIdxs = []int32{
 	0,  // 0: node.v1.GetStatusResponse.state:type_name -> node.v1.GetStatusResponse.State
-	23, // 1: node.v1.GetStatusResponse.role:type_name -> cluster.v1.NodeRole
-	24, // 2: node.v1.InitClusterRequest.availability:type_name -> cluster.v1.NodeSpec.Availability
-	25, // 3: node.v1.InitClusterRequest.spec:type_name -> cluster.v1.ClusterSpec
-	24, // 4: node.v1.JoinClusterRequest.availability:type_name -> cluster.v1.NodeSpec.Availability
-	23, // 5: node.v1.JoinClusterResponse.role:type_name -> cluster.v1.NodeRole
-	26, // 6: node.v1.DescribeMachineResponse.description:type_name -> cluster.v1.NodeDescription
-	27, // 7: node.v1.ResolveImageResponse.image:type_name -> cluster.v1.ResolvedImage
+	25, // 1: node.v1.GetStatusResponse.role:type_name -> cluster.v1.NodeRole
+	26, // 2: node.v1.InitClusterRequest.availability:type_name -> cluster.v1.NodeSpec.Availability
+	27, // 3: node.v1.InitClusterRequest.spec:type_name -> cluster.v1.ClusterSpec
+	26, // 4: node.v1.JoinClusterRequest.availability:type_name -> cluster.v1.NodeSpec.Availability
+	25, // 5: node.v1.JoinClusterResponse.role:type_name -> cluster.v1.NodeRole
+	28, // 6: node.v1.DescribeMachineResponse.description:type_name -> cluster.v1.NodeDescription
+	29, // 7: node.v1.ResolveImageResponse.image:type_name -> cluster.v1.ResolvedImage
 	1,  // 8: node.v1.LocalService.GetStatus:input_type -> node.v1.GetStatusRequest
 	3,  // 9: node.v1.LocalService.InitCluster:input_type -> node.v1.InitClusterRequest
 	5,  // 10: node.v1.LocalService.JoinCluster:input_type -> node.v1.JoinClusterRequest
-	7,  // 11: node.v1.LocalService.MoveNode:input_type -> node.v1.MoveNodeRequest
-	9,  // 12: node.v1.LocalService.LeaveCluster:input_type -> node.v1.LeaveClusterRequest
-	19, // 13: node.v1.LocalService.Diagnose:input_type -> node.v1.DiagnoseRequest
-	11, // 14: node.v1.LocalService.CreateDashboardLink:input_type -> node.v1.CreateDashboardLinkRequest
-	13, // 15: node.v1.LocalService.DescribeMachine:input_type -> node.v1.DescribeMachineRequest
-	15, // 16: node.v1.LocalService.ResolveImage:input_type -> node.v1.ResolveImageRequest
-	17, // 17: node.v1.LocalService.CheckLogin:input_type -> node.v1.CheckLoginRequest
-	21, // 18: node.v1.PeerService.FetchBlob:input_type -> node.v1.FetchBlobRequest
-	2,  // 19: node.v1.LocalService.GetStatus:output_type -> node.v1.GetStatusResponse
-	4,  // 20: node.v1.LocalService.InitCluster:output_type -> node.v1.InitClusterResponse
-	6,  // 21: node.v1.LocalService.JoinCluster:output_type -> node.v1.JoinClusterResponse
-	8,  // 22: node.v1.LocalService.MoveNode:output_type -> node.v1.MoveNodeResponse
-	10, // 23: node.v1.LocalService.LeaveCluster:output_type -> node.v1.LeaveClusterResponse
-	20, // 24: node.v1.LocalService.Diagnose:output_type -> node.v1.DiagnoseResponse
-	12, // 25: node.v1.LocalService.CreateDashboardLink:output_type -> node.v1.CreateDashboardLinkResponse
-	14, // 26: node.v1.LocalService.DescribeMachine:output_type -> node.v1.DescribeMachineResponse
-	16, // 27: node.v1.LocalService.ResolveImage:output_type -> node.v1.ResolveImageResponse
-	18, // 28: node.v1.LocalService.CheckLogin:output_type -> node.v1.CheckLoginResponse
-	22, // 29: node.v1.PeerService.FetchBlob:output_type -> node.v1.FetchBlobResponse
-	19, // [19:30] is the sub-list for method output_type
-	8,  // [8:19] is the sub-list for method input_type
+	7,  // 11: node.v1.LocalService.Unlock:input_type -> node.v1.UnlockRequest
+	9,  // 12: node.v1.LocalService.MoveNode:input_type -> node.v1.MoveNodeRequest
+	11, // 13: node.v1.LocalService.LeaveCluster:input_type -> node.v1.LeaveClusterRequest
+	21, // 14: node.v1.LocalService.Diagnose:input_type -> node.v1.DiagnoseRequest
+	13, // 15: node.v1.LocalService.CreateDashboardLink:input_type -> node.v1.CreateDashboardLinkRequest
+	15, // 16: node.v1.LocalService.DescribeMachine:input_type -> node.v1.DescribeMachineRequest
+	17, // 17: node.v1.LocalService.ResolveImage:input_type -> node.v1.ResolveImageRequest
+	19, // 18: node.v1.LocalService.CheckLogin:input_type -> node.v1.CheckLoginRequest
+	23, // 19: node.v1.PeerService.FetchBlob:input_type -> node.v1.FetchBlobRequest
+	2,  // 20: node.v1.LocalService.GetStatus:output_type -> node.v1.GetStatusResponse
+	4,  // 21: node.v1.LocalService.InitCluster:output_type -> node.v1.InitClusterResponse
+	6,  // 22: node.v1.LocalService.JoinCluster:output_type -> node.v1.JoinClusterResponse
+	8,  // 23: node.v1.LocalService.Unlock:output_type -> node.v1.UnlockResponse
+	10, // 24: node.v1.LocalService.MoveNode:output_type -> node.v1.MoveNodeResponse
+	12, // 25: node.v1.LocalService.LeaveCluster:output_type -> node.v1.LeaveClusterResponse
+	22, // 26: node.v1.LocalService.Diagnose:output_type -> node.v1.DiagnoseResponse
+	14, // 27: node.v1.LocalService.CreateDashboardLink:output_type -> node.v1.CreateDashboardLinkResponse
+	16, // 28: node.v1.LocalService.DescribeMachine:output_type -> node.v1.DescribeMachineResponse
+	18, // 29: node.v1.LocalService.ResolveImage:output_type -> node.v1.ResolveImageResponse
+	20, // 30: node.v1.LocalService.CheckLogin:output_type -> node.v1.CheckLoginResponse
+	24, // 31: node.v1.PeerService.FetchBlob:output_type -> node.v1.FetchBlobResponse
+	20, // [20:32] is the sub-list for method output_type
+	8,  // [8:20] is the sub-list for method input_type
 	8,  // [8:8] is the sub-list for extension type_name
 	8,  // [8:8] is the sub-list for extension extendee
 	0,  // [0:8] is the sub-list for field type_name
@@ -1580,7 +1673,7 @@ func file_node_v1_local_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_v1_local_proto_rawDesc), len(file_node_v1_local_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   22,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -23,6 +23,7 @@ const (
 	LocalService_GetStatus_FullMethodName           = "/node.v1.LocalService/GetStatus"
 	LocalService_InitCluster_FullMethodName         = "/node.v1.LocalService/InitCluster"
 	LocalService_JoinCluster_FullMethodName         = "/node.v1.LocalService/JoinCluster"
+	LocalService_Unlock_FullMethodName              = "/node.v1.LocalService/Unlock"
 	LocalService_MoveNode_FullMethodName            = "/node.v1.LocalService/MoveNode"
 	LocalService_LeaveCluster_FullMethodName        = "/node.v1.LocalService/LeaveCluster"
 	LocalService_Diagnose_FullMethodName            = "/node.v1.LocalService/Diagnose"
@@ -44,6 +45,9 @@ type LocalServiceClient interface {
 	InitCluster(ctx context.Context, in *InitClusterRequest, opts ...grpc.CallOption) (*InitClusterResponse, error)
 	// JoinCluster makes this node a member.
 	JoinCluster(ctx context.Context, in *JoinClusterRequest, opts ...grpc.CallOption) (*JoinClusterResponse, error)
+	// Unlock starts a manager that is locked. InvalidArgument when the key is wrong,
+	// FailedPrecondition when the node is not locked.
+	Unlock(ctx context.Context, in *UnlockRequest, opts ...grpc.CallOption) (*UnlockResponse, error)
 	// MoveNode makes this member known at another address of its machine.
 	MoveNode(ctx context.Context, in *MoveNodeRequest, opts ...grpc.CallOption) (*MoveNodeResponse, error)
 	// LeaveCluster stops this node's tasks and forgets the cluster.
@@ -96,6 +100,16 @@ func (c *localServiceClient) JoinCluster(ctx context.Context, in *JoinClusterReq
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(JoinClusterResponse)
 	err := c.cc.Invoke(ctx, LocalService_JoinCluster_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *localServiceClient) Unlock(ctx context.Context, in *UnlockRequest, opts ...grpc.CallOption) (*UnlockResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(UnlockResponse)
+	err := c.cc.Invoke(ctx, LocalService_Unlock_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -184,6 +198,9 @@ type LocalServiceServer interface {
 	InitCluster(context.Context, *InitClusterRequest) (*InitClusterResponse, error)
 	// JoinCluster makes this node a member.
 	JoinCluster(context.Context, *JoinClusterRequest) (*JoinClusterResponse, error)
+	// Unlock starts a manager that is locked. InvalidArgument when the key is wrong,
+	// FailedPrecondition when the node is not locked.
+	Unlock(context.Context, *UnlockRequest) (*UnlockResponse, error)
 	// MoveNode makes this member known at another address of its machine.
 	MoveNode(context.Context, *MoveNodeRequest) (*MoveNodeResponse, error)
 	// LeaveCluster stops this node's tasks and forgets the cluster.
@@ -222,6 +239,10 @@ func (UnimplementedLocalServiceServer) InitCluster(context.Context, *InitCluster
 
 func (UnimplementedLocalServiceServer) JoinCluster(context.Context, *JoinClusterRequest) (*JoinClusterResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method JoinCluster not implemented")
+}
+
+func (UnimplementedLocalServiceServer) Unlock(context.Context, *UnlockRequest) (*UnlockResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Unlock not implemented")
 }
 
 func (UnimplementedLocalServiceServer) MoveNode(context.Context, *MoveNodeRequest) (*MoveNodeResponse, error) {
@@ -322,6 +343,24 @@ func _LocalService_JoinCluster_Handler(srv interface{}, ctx context.Context, dec
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(LocalServiceServer).JoinCluster(ctx, req.(*JoinClusterRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _LocalService_Unlock_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(UnlockRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LocalServiceServer).Unlock(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LocalService_Unlock_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LocalServiceServer).Unlock(ctx, req.(*UnlockRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -470,6 +509,10 @@ var LocalService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "JoinCluster",
 			Handler:    _LocalService_JoinCluster_Handler,
+		},
+		{
+			MethodName: "Unlock",
+			Handler:    _LocalService_Unlock_Handler,
 		},
 		{
 			MethodName: "MoveNode",

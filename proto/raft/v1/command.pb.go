@@ -800,8 +800,10 @@ type CreateCluster struct {
 	DataPathPort  uint32                 `protobuf:"varint,5,opt,name=data_path_port,json=dataPathPort,proto3" json:"data_path_port,omitempty"`
 	WorkerSecret  string                 `protobuf:"bytes,6,opt,name=worker_secret,json=workerSecret,proto3" json:"worker_secret,omitempty"`
 	ManagerSecret string                 `protobuf:"bytes,7,opt,name=manager_secret,json=managerSecret,proto3" json:"manager_secret,omitempty"`
-	GossipKeys    [][]byte               `protobuf:"bytes,8,rep,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`
-	AddrPools     []*v11.AddrPool        `protobuf:"bytes,9,rep,name=addr_pools,json=addrPools,proto3" json:"addr_pools,omitempty"`
+	// unlock_key is needed if spec has autolock.
+	UnlockKey  string          `protobuf:"bytes,30,opt,name=unlock_key,json=unlockKey,proto3" json:"unlock_key,omitempty"`
+	GossipKeys [][]byte        `protobuf:"bytes,8,rep,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`
+	AddrPools  []*v11.AddrPool `protobuf:"bytes,9,rep,name=addr_pools,json=addrPools,proto3" json:"addr_pools,omitempty"`
 	// format is the state format that the cluster starts with.
 	Format        uint32 `protobuf:"varint,100,opt,name=format,proto3" json:"format,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -887,6 +889,13 @@ func (x *CreateCluster) GetManagerSecret() string {
 	return ""
 }
 
+func (x *CreateCluster) GetUnlockKey() string {
+	if x != nil {
+		return x.UnlockKey
+	}
+	return ""
+}
+
 func (x *CreateCluster) GetGossipKeys() [][]byte {
 	if x != nil {
 		return x.GossipKeys
@@ -966,9 +975,11 @@ func (x *RaiseFormat) GetReaders() []string {
 
 // PutClusterSpec replaces the cluster's spec at the version named.
 type PutClusterSpec struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Version       uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	Spec          *v11.ClusterSpec       `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Version uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	Spec    *v11.ClusterSpec       `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	// unlock_key replaces the unlock key. It is needed when spec turns autolock on.
+	UnlockKey     string `protobuf:"bytes,30,opt,name=unlock_key,json=unlockKey,proto3" json:"unlock_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1015,6 +1026,13 @@ func (x *PutClusterSpec) GetSpec() *v11.ClusterSpec {
 		return x.Spec
 	}
 	return nil
+}
+
+func (x *PutClusterSpec) GetUnlockKey() string {
+	if x != nil {
+		return x.UnlockKey
+	}
+	return ""
 }
 
 // RotateJoinSecret replaces the secret with which nodes join in a role.
@@ -3453,7 +3471,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\vsweep_stack\x18\x1d \x01(\v2\x13.raft.v1.SweepStackH\x00R\n" +
 	"sweepStack\x12%\n" +
 	"\x04note\x18( \x01(\v2\x0f.events.v1.NoteH\x00R\x04noteB\x06\n" +
-	"\x04kind\"\xff\x02\n" +
+	"\x04kind\"\xa7\x03\n" +
 	"\rCreateCluster\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12+\n" +
 	"\x04spec\x18\x02 \x01(\v2\x17.cluster.v1.ClusterSpecR\x04spec\x12\x17\n" +
@@ -3461,7 +3479,9 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\vroot_ca_key\x18\x04 \x01(\fB\x03\x80\x01\x01R\trootCaKey\x12$\n" +
 	"\x0edata_path_port\x18\x05 \x01(\rR\fdataPathPort\x12(\n" +
 	"\rworker_secret\x18\x06 \x01(\tB\x03\x80\x01\x01R\fworkerSecret\x12*\n" +
-	"\x0emanager_secret\x18\a \x01(\tB\x03\x80\x01\x01R\rmanagerSecret\x12$\n" +
+	"\x0emanager_secret\x18\a \x01(\tB\x03\x80\x01\x01R\rmanagerSecret\x12&\n" +
+	"\n" +
+	"unlock_key\x18\x1e \x01(\tB\a\xe0\xf9\x18\x02\x80\x01\x01R\tunlockKey\x12$\n" +
 	"\vgossip_keys\x18\b \x03(\fB\x03\x80\x01\x01R\n" +
 	"gossipKeys\x123\n" +
 	"\n" +
@@ -3469,10 +3489,12 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x06format\x18d \x01(\rB\x04\xe0\xf9\x18\x02R\x06format\"?\n" +
 	"\vRaiseFormat\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
-	"\areaders\x18\x02 \x03(\tR\areaders\"W\n" +
+	"\areaders\x18\x02 \x03(\tR\areaders\"\x7f\n" +
 	"\x0ePutClusterSpec\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12+\n" +
-	"\x04spec\x18\x02 \x01(\v2\x17.cluster.v1.ClusterSpecR\x04spec\"Y\n" +
+	"\x04spec\x18\x02 \x01(\v2\x17.cluster.v1.ClusterSpecR\x04spec\x12&\n" +
+	"\n" +
+	"unlock_key\x18\x1e \x01(\tB\a\xe0\xf9\x18\x02\x80\x01\x01R\tunlockKey\"Y\n" +
 	"\x10RotateJoinSecret\x12(\n" +
 	"\x04role\x18\x01 \x01(\x0e2\x14.cluster.v1.NodeRoleR\x04role\x12\x1b\n" +
 	"\x06secret\x18\x02 \x01(\tB\x03\x80\x01\x01R\x06secret\"E\n" +

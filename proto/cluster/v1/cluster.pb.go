@@ -46,6 +46,10 @@ type Cluster struct {
 	CrossSigned [][]byte `protobuf:"bytes,21,rep,name=cross_signed,json=crossSigned,proto3" json:"cross_signed,omitempty"`
 	// data_path_port is the VXLAN port, fixed at init.
 	DataPathPort uint32 `protobuf:"varint,7,opt,name=data_path_port,json=dataPathPort,proto3" json:"data_path_port,omitempty"`
+	// backups is unset without a schedule.
+	Backups *BackupSchedule `protobuf:"bytes,70,opt,name=backups,proto3" json:"backups,omitempty"`
+	// recovery is unset if there was none.
+	Recovery *Recovery `protobuf:"bytes,71,opt,name=recovery,proto3" json:"recovery,omitempty"`
 	// last_node_index is the highest node index given out.
 	LastNodeIndex uint32 `protobuf:"varint,8,opt,name=last_node_index,json=lastNodeIndex,proto3" json:"last_node_index,omitempty"`
 	// removed_nodes are those whose certificates are revoked.
@@ -158,6 +162,20 @@ func (x *Cluster) GetDataPathPort() uint32 {
 		return x.DataPathPort
 	}
 	return 0
+}
+
+func (x *Cluster) GetBackups() *BackupSchedule {
+	if x != nil {
+		return x.Backups
+	}
+	return nil
+}
+
+func (x *Cluster) GetRecovery() *Recovery {
+	if x != nil {
+		return x.Recovery
+	}
+	return nil
 }
 
 func (x *Cluster) GetLastNodeIndex() uint32 {
@@ -662,7 +680,7 @@ var File_cluster_v1_cluster_proto protoreflect.FileDescriptor
 const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18cluster/v1/cluster.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x87\x05\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/backup.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfb\x05\n" +
 	"\aCluster\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1c\n" +
@@ -675,7 +693,9 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\aroot_ca\x18\x06 \x01(\fR\x06rootCa\x12C\n" +
 	"\rroot_rotation\x18\x14 \x01(\v2\x18.cluster.v1.RootRotationB\x04\xe0\xf9\x18\x02R\frootRotation\x12'\n" +
 	"\fcross_signed\x18\x15 \x03(\fB\x04\xe0\xf9\x18\x02R\vcrossSigned\x12$\n" +
-	"\x0edata_path_port\x18\a \x01(\rR\fdataPathPort\x12&\n" +
+	"\x0edata_path_port\x18\a \x01(\rR\fdataPathPort\x12:\n" +
+	"\abackups\x18F \x01(\v2\x1a.cluster.v1.BackupScheduleB\x04\xe0\xf9\x18\x02R\abackups\x126\n" +
+	"\brecovery\x18G \x01(\v2\x14.cluster.v1.RecoveryB\x04\xe0\xf9\x18\x02R\brecovery\x12&\n" +
 	"\x0flast_node_index\x18\b \x01(\rR\rlastNodeIndex\x12<\n" +
 	"\rremoved_nodes\x18\t \x03(\v2\x17.cluster.v1.RemovedNodeR\fremovedNodes\x12I\n" +
 	"\x13longest_cert_expiry\x18\n" +
@@ -755,7 +775,9 @@ var (
 		(*ClusterSecrets)(nil),        // 6: cluster.v1.ClusterSecrets
 		nil,                           // 7: cluster.v1.ExternalCA.OptionsEntry
 		(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
-		(*durationpb.Duration)(nil),   // 9: google.protobuf.Duration
+		(*BackupSchedule)(nil),        // 9: cluster.v1.BackupSchedule
+		(*Recovery)(nil),              // 10: cluster.v1.Recovery
+		(*durationpb.Duration)(nil),   // 11: google.protobuf.Duration
 	}
 )
 
@@ -764,20 +786,22 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	8,  // 1: cluster.v1.Cluster.updated_at:type_name -> google.protobuf.Timestamp
 	4,  // 2: cluster.v1.Cluster.spec:type_name -> cluster.v1.ClusterSpec
 	1,  // 3: cluster.v1.Cluster.root_rotation:type_name -> cluster.v1.RootRotation
-	5,  // 4: cluster.v1.Cluster.removed_nodes:type_name -> cluster.v1.RemovedNode
-	9,  // 5: cluster.v1.Cluster.longest_cert_expiry:type_name -> google.protobuf.Duration
-	3,  // 6: cluster.v1.Cluster.addr_pools:type_name -> cluster.v1.AddrPool
-	7,  // 7: cluster.v1.ExternalCA.options:type_name -> cluster.v1.ExternalCA.OptionsEntry
-	9,  // 8: cluster.v1.ClusterSpec.heartbeat_period:type_name -> google.protobuf.Duration
-	9,  // 9: cluster.v1.ClusterSpec.cert_expiry:type_name -> google.protobuf.Duration
-	2,  // 10: cluster.v1.ClusterSpec.external_cas:type_name -> cluster.v1.ExternalCA
-	8,  // 11: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
-	8,  // 12: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	9,  // 4: cluster.v1.Cluster.backups:type_name -> cluster.v1.BackupSchedule
+	10, // 5: cluster.v1.Cluster.recovery:type_name -> cluster.v1.Recovery
+	5,  // 6: cluster.v1.Cluster.removed_nodes:type_name -> cluster.v1.RemovedNode
+	11, // 7: cluster.v1.Cluster.longest_cert_expiry:type_name -> google.protobuf.Duration
+	3,  // 8: cluster.v1.Cluster.addr_pools:type_name -> cluster.v1.AddrPool
+	7,  // 9: cluster.v1.ExternalCA.options:type_name -> cluster.v1.ExternalCA.OptionsEntry
+	11, // 10: cluster.v1.ClusterSpec.heartbeat_period:type_name -> google.protobuf.Duration
+	11, // 11: cluster.v1.ClusterSpec.cert_expiry:type_name -> google.protobuf.Duration
+	2,  // 12: cluster.v1.ClusterSpec.external_cas:type_name -> cluster.v1.ExternalCA
+	8,  // 13: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
+	8,  // 14: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -785,6 +809,7 @@ func file_cluster_v1_cluster_proto_init() {
 	if File_cluster_v1_cluster_proto != nil {
 		return
 	}
+	file_cluster_v1_backup_proto_init()
 	file_cluster_v1_cluster_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

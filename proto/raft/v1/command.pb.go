@@ -149,6 +149,10 @@ type Change struct {
 	//	*Change_DeleteUser
 	//	*Change_ConnectTask
 	//	*Change_DisconnectTask
+	//	*Change_PutBackupSpec
+	//	*Change_RecordBackup
+	//	*Change_SetRecovery
+	//	*Change_CancelVolumeOrders
 	//	*Change_CreateVolume
 	//	*Change_RemoveVolume
 	//	*Change_UpdateVolume
@@ -478,6 +482,42 @@ func (x *Change) GetDisconnectTask() *DisconnectTask {
 	return nil
 }
 
+func (x *Change) GetPutBackupSpec() *PutBackupSpec {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_PutBackupSpec); ok {
+			return x.PutBackupSpec
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetRecordBackup() *RecordBackup {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_RecordBackup); ok {
+			return x.RecordBackup
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetSetRecovery() *SetRecovery {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_SetRecovery); ok {
+			return x.SetRecovery
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetCancelVolumeOrders() *CancelVolumeOrders {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_CancelVolumeOrders); ok {
+			return x.CancelVolumeOrders
+		}
+	}
+	return nil
+}
+
 func (x *Change) GetCreateVolume() *CreateVolume {
 	if x != nil {
 		if x, ok := x.Kind.(*Change_CreateVolume); ok {
@@ -678,6 +718,22 @@ type Change_DisconnectTask struct {
 	DisconnectTask *DisconnectTask `protobuf:"bytes,22,opt,name=disconnect_task,json=disconnectTask,proto3,oneof"`
 }
 
+type Change_PutBackupSpec struct {
+	PutBackupSpec *PutBackupSpec `protobuf:"bytes,170,opt,name=put_backup_spec,json=putBackupSpec,proto3,oneof"`
+}
+
+type Change_RecordBackup struct {
+	RecordBackup *RecordBackup `protobuf:"bytes,171,opt,name=record_backup,json=recordBackup,proto3,oneof"`
+}
+
+type Change_SetRecovery struct {
+	SetRecovery *SetRecovery `protobuf:"bytes,172,opt,name=set_recovery,json=setRecovery,proto3,oneof"`
+}
+
+type Change_CancelVolumeOrders struct {
+	CancelVolumeOrders *CancelVolumeOrders `protobuf:"bytes,173,opt,name=cancel_volume_orders,json=cancelVolumeOrders,proto3,oneof"`
+}
+
 type Change_CreateVolume struct {
 	CreateVolume *CreateVolume `protobuf:"bytes,23,opt,name=create_volume,json=createVolume,proto3,oneof"`
 }
@@ -772,6 +828,14 @@ func (*Change_DeleteUser) isChange_Kind() {}
 func (*Change_ConnectTask) isChange_Kind() {}
 
 func (*Change_DisconnectTask) isChange_Kind() {}
+
+func (*Change_PutBackupSpec) isChange_Kind() {}
+
+func (*Change_RecordBackup) isChange_Kind() {}
+
+func (*Change_SetRecovery) isChange_Kind() {}
+
+func (*Change_CancelVolumeOrders) isChange_Kind() {}
 
 func (*Change_CreateVolume) isChange_Kind() {}
 
@@ -1596,6 +1660,188 @@ func (x *DeleteUser) GetName() string {
 	return ""
 }
 
+// PutBackupSpec replaces the backup schedule, or removes it if spec is unset. Refused
+// when the secret that it names is missing.
+type PutBackupSpec struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Spec          *v11.BackupSpec        `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutBackupSpec) Reset() {
+	*x = PutBackupSpec{}
+	mi := &file_raft_v1_command_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutBackupSpec) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutBackupSpec) ProtoMessage() {}
+
+func (x *PutBackupSpec) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutBackupSpec.ProtoReflect.Descriptor instead.
+func (*PutBackupSpec) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *PutBackupSpec) GetSpec() *v11.BackupSpec {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
+// RecordBackup records an attempt. Skipped unless the schedule has that version.
+type RecordBackup struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Version       uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	Attempt       *v11.BackupAttempt     `protobuf:"bytes,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordBackup) Reset() {
+	*x = RecordBackup{}
+	mi := &file_raft_v1_command_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordBackup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordBackup) ProtoMessage() {}
+
+func (x *RecordBackup) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordBackup.ProtoReflect.Descriptor instead.
+func (*RecordBackup) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *RecordBackup) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *RecordBackup) GetAttempt() *v11.BackupAttempt {
+	if x != nil {
+		return x.Attempt
+	}
+	return nil
+}
+
+// SetRecovery replaces Cluster.recovery.
+type SetRecovery struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Recovery      *v11.Recovery          `protobuf:"bytes,1,opt,name=recovery,proto3" json:"recovery,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetRecovery) Reset() {
+	*x = SetRecovery{}
+	mi := &file_raft_v1_command_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetRecovery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetRecovery) ProtoMessage() {}
+
+func (x *SetRecovery) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetRecovery.ProtoReflect.Descriptor instead.
+func (*SetRecovery) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *SetRecovery) GetRecovery() *v11.Recovery {
+	if x != nil {
+		return x.Recovery
+	}
+	return nil
+}
+
+// CancelVolumeOrders forgets all moves and removals of volumes. Those in a backup would
+// delete data that was written since.
+type CancelVolumeOrders struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelVolumeOrders) Reset() {
+	*x = CancelVolumeOrders{}
+	mi := &file_raft_v1_command_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelVolumeOrders) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelVolumeOrders) ProtoMessage() {}
+
+func (x *CancelVolumeOrders) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelVolumeOrders.ProtoReflect.Descriptor instead.
+func (*CancelVolumeOrders) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{18}
+}
+
 // CreateVolume says how nodes make a volume. Refused when the name is taken.
 type CreateVolume struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1607,7 +1853,7 @@ type CreateVolume struct {
 
 func (x *CreateVolume) Reset() {
 	*x = CreateVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[15]
+	mi := &file_raft_v1_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1619,7 +1865,7 @@ func (x *CreateVolume) String() string {
 func (*CreateVolume) ProtoMessage() {}
 
 func (x *CreateVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[15]
+	mi := &file_raft_v1_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1632,7 +1878,7 @@ func (x *CreateVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolume.ProtoReflect.Descriptor instead.
 func (*CreateVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{15}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CreateVolume) GetSpec() *v11.VolumeSpec {
@@ -1663,7 +1909,7 @@ type UpdateVolume struct {
 
 func (x *UpdateVolume) Reset() {
 	*x = UpdateVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[16]
+	mi := &file_raft_v1_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1675,7 +1921,7 @@ func (x *UpdateVolume) String() string {
 func (*UpdateVolume) ProtoMessage() {}
 
 func (x *UpdateVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[16]
+	mi := &file_raft_v1_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1688,7 +1934,7 @@ func (x *UpdateVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVolume.ProtoReflect.Descriptor instead.
 func (*UpdateVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{16}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *UpdateVolume) GetName() string {
@@ -1731,7 +1977,7 @@ type StartVolumeMove struct {
 
 func (x *StartVolumeMove) Reset() {
 	*x = StartVolumeMove{}
-	mi := &file_raft_v1_command_proto_msgTypes[17]
+	mi := &file_raft_v1_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1743,7 +1989,7 @@ func (x *StartVolumeMove) String() string {
 func (*StartVolumeMove) ProtoMessage() {}
 
 func (x *StartVolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[17]
+	mi := &file_raft_v1_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1756,7 +2002,7 @@ func (x *StartVolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartVolumeMove.ProtoReflect.Descriptor instead.
 func (*StartVolumeMove) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{17}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *StartVolumeMove) GetNames() []string {
@@ -1786,7 +2032,7 @@ type AdvanceVolumeMove struct {
 
 func (x *AdvanceVolumeMove) Reset() {
 	*x = AdvanceVolumeMove{}
-	mi := &file_raft_v1_command_proto_msgTypes[18]
+	mi := &file_raft_v1_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1798,7 +2044,7 @@ func (x *AdvanceVolumeMove) String() string {
 func (*AdvanceVolumeMove) ProtoMessage() {}
 
 func (x *AdvanceVolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[18]
+	mi := &file_raft_v1_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1811,7 +2057,7 @@ func (x *AdvanceVolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceVolumeMove.ProtoReflect.Descriptor instead.
 func (*AdvanceVolumeMove) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{18}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AdvanceVolumeMove) GetId() string {
@@ -1853,7 +2099,7 @@ type RemoveVolume struct {
 
 func (x *RemoveVolume) Reset() {
 	*x = RemoveVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[19]
+	mi := &file_raft_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1865,7 +2111,7 @@ func (x *RemoveVolume) String() string {
 func (*RemoveVolume) ProtoMessage() {}
 
 func (x *RemoveVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[19]
+	mi := &file_raft_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1878,7 +2124,7 @@ func (x *RemoveVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolume.ProtoReflect.Descriptor instead.
 func (*RemoveVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{19}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RemoveVolume) GetName() string {
@@ -1903,7 +2149,7 @@ type PutNode struct {
 
 func (x *PutNode) Reset() {
 	*x = PutNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[20]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1915,7 +2161,7 @@ func (x *PutNode) String() string {
 func (*PutNode) ProtoMessage() {}
 
 func (x *PutNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[20]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1928,7 +2174,7 @@ func (x *PutNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutNode.ProtoReflect.Descriptor instead.
 func (*PutNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{20}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PutNode) GetId() string {
@@ -1983,7 +2229,7 @@ type ObserveNode struct {
 
 func (x *ObserveNode) Reset() {
 	*x = ObserveNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[21]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1995,7 +2241,7 @@ func (x *ObserveNode) String() string {
 func (*ObserveNode) ProtoMessage() {}
 
 func (x *ObserveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[21]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2008,7 +2254,7 @@ func (x *ObserveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveNode.ProtoReflect.Descriptor instead.
 func (*ObserveNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{21}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ObserveNode) GetId() string {
@@ -2070,7 +2316,7 @@ type NodeAddresses struct {
 
 func (x *NodeAddresses) Reset() {
 	*x = NodeAddresses{}
-	mi := &file_raft_v1_command_proto_msgTypes[22]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2082,7 +2328,7 @@ func (x *NodeAddresses) String() string {
 func (*NodeAddresses) ProtoMessage() {}
 
 func (x *NodeAddresses) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[22]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2095,7 +2341,7 @@ func (x *NodeAddresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeAddresses.ProtoReflect.Descriptor instead.
 func (*NodeAddresses) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{22}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *NodeAddresses) GetAddresses() []string {
@@ -2115,7 +2361,7 @@ type NodeImages struct {
 
 func (x *NodeImages) Reset() {
 	*x = NodeImages{}
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2127,7 +2373,7 @@ func (x *NodeImages) String() string {
 func (*NodeImages) ProtoMessage() {}
 
 func (x *NodeImages) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2140,7 +2386,7 @@ func (x *NodeImages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeImages.ProtoReflect.Descriptor instead.
 func (*NodeImages) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *NodeImages) GetImages() []*v11.NodeImage {
@@ -2160,7 +2406,7 @@ type NodeVolumes struct {
 
 func (x *NodeVolumes) Reset() {
 	*x = NodeVolumes{}
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2172,7 +2418,7 @@ func (x *NodeVolumes) String() string {
 func (*NodeVolumes) ProtoMessage() {}
 
 func (x *NodeVolumes) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2185,7 +2431,7 @@ func (x *NodeVolumes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVolumes.ProtoReflect.Descriptor instead.
 func (*NodeVolumes) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *NodeVolumes) GetVolumes() []*v11.NodeVolume {
@@ -2207,7 +2453,7 @@ type DeleteNode struct {
 
 func (x *DeleteNode) Reset() {
 	*x = DeleteNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2219,7 +2465,7 @@ func (x *DeleteNode) String() string {
 func (*DeleteNode) ProtoMessage() {}
 
 func (x *DeleteNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2232,7 +2478,7 @@ func (x *DeleteNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNode.ProtoReflect.Descriptor instead.
 func (*DeleteNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DeleteNode) GetId() string {
@@ -2277,7 +2523,7 @@ type PutService struct {
 
 func (x *PutService) Reset() {
 	*x = PutService{}
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2289,7 +2535,7 @@ func (x *PutService) String() string {
 func (*PutService) ProtoMessage() {}
 
 func (x *PutService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2302,7 +2548,7 @@ func (x *PutService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutService.ProtoReflect.Descriptor instead.
 func (*PutService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PutService) GetId() string {
@@ -2381,7 +2627,7 @@ type DeleteService struct {
 
 func (x *DeleteService) Reset() {
 	*x = DeleteService{}
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2393,7 +2639,7 @@ func (x *DeleteService) String() string {
 func (*DeleteService) ProtoMessage() {}
 
 func (x *DeleteService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2406,7 +2652,7 @@ func (x *DeleteService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteService.ProtoReflect.Descriptor instead.
 func (*DeleteService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DeleteService) GetId() string {
@@ -2435,7 +2681,7 @@ type PauseService struct {
 
 func (x *PauseService) Reset() {
 	*x = PauseService{}
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2447,7 +2693,7 @@ func (x *PauseService) String() string {
 func (*PauseService) ProtoMessage() {}
 
 func (x *PauseService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2460,7 +2706,7 @@ func (x *PauseService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseService.ProtoReflect.Descriptor instead.
 func (*PauseService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PauseService) GetId() string {
@@ -2500,7 +2746,7 @@ type AutoscaleService struct {
 
 func (x *AutoscaleService) Reset() {
 	*x = AutoscaleService{}
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2512,7 +2758,7 @@ func (x *AutoscaleService) String() string {
 func (*AutoscaleService) ProtoMessage() {}
 
 func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2525,7 +2771,7 @@ func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AutoscaleService.ProtoReflect.Descriptor instead.
 func (*AutoscaleService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AutoscaleService) GetId() string {
@@ -2575,7 +2821,7 @@ type SetJobStatus struct {
 
 func (x *SetJobStatus) Reset() {
 	*x = SetJobStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2587,7 +2833,7 @@ func (x *SetJobStatus) String() string {
 func (*SetJobStatus) ProtoMessage() {}
 
 func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2600,7 +2846,7 @@ func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetJobStatus.ProtoReflect.Descriptor instead.
 func (*SetJobStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SetJobStatus) GetServiceId() string {
@@ -2644,7 +2890,7 @@ type SetUpdateStatus struct {
 
 func (x *SetUpdateStatus) Reset() {
 	*x = SetUpdateStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2656,7 +2902,7 @@ func (x *SetUpdateStatus) String() string {
 func (*SetUpdateStatus) ProtoMessage() {}
 
 func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2669,7 +2915,7 @@ func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUpdateStatus.ProtoReflect.Descriptor instead.
 func (*SetUpdateStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SetUpdateStatus) GetServiceId() string {
@@ -2740,7 +2986,7 @@ type SetRebalanceStatus struct {
 
 func (x *SetRebalanceStatus) Reset() {
 	*x = SetRebalanceStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2752,7 +2998,7 @@ func (x *SetRebalanceStatus) String() string {
 func (*SetRebalanceStatus) ProtoMessage() {}
 
 func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2765,7 +3011,7 @@ func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalanceStatus.ProtoReflect.Descriptor instead.
 func (*SetRebalanceStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SetRebalanceStatus) GetServiceId() string {
@@ -2808,7 +3054,7 @@ type ChangeStack struct {
 
 func (x *ChangeStack) Reset() {
 	*x = ChangeStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2820,7 +3066,7 @@ func (x *ChangeStack) String() string {
 func (*ChangeStack) ProtoMessage() {}
 
 func (x *ChangeStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2833,7 +3079,7 @@ func (x *ChangeStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStack.ProtoReflect.Descriptor instead.
 func (*ChangeStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ChangeStack) GetName() string {
@@ -2924,7 +3170,7 @@ type SweepStack struct {
 
 func (x *SweepStack) Reset() {
 	*x = SweepStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2936,7 +3182,7 @@ func (x *SweepStack) String() string {
 func (*SweepStack) ProtoMessage() {}
 
 func (x *SweepStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2949,7 +3195,7 @@ func (x *SweepStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SweepStack.ProtoReflect.Descriptor instead.
 func (*SweepStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SweepStack) GetName() string {
@@ -2969,7 +3215,7 @@ type CreateTask struct {
 
 func (x *CreateTask) Reset() {
 	*x = CreateTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[35]
+	mi := &file_raft_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2981,7 +3227,7 @@ func (x *CreateTask) String() string {
 func (*CreateTask) ProtoMessage() {}
 
 func (x *CreateTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[35]
+	mi := &file_raft_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2994,7 +3240,7 @@ func (x *CreateTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTask.ProtoReflect.Descriptor instead.
 func (*CreateTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CreateTask) GetTask() *v11.Task {
@@ -3020,7 +3266,7 @@ type AssignTask struct {
 
 func (x *AssignTask) Reset() {
 	*x = AssignTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[36]
+	mi := &file_raft_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3032,7 +3278,7 @@ func (x *AssignTask) String() string {
 func (*AssignTask) ProtoMessage() {}
 
 func (x *AssignTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[36]
+	mi := &file_raft_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3045,7 +3291,7 @@ func (x *AssignTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignTask.ProtoReflect.Descriptor instead.
 func (*AssignTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *AssignTask) GetId() string {
@@ -3090,7 +3336,7 @@ type ConnectTask struct {
 
 func (x *ConnectTask) Reset() {
 	*x = ConnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[37]
+	mi := &file_raft_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3102,7 +3348,7 @@ func (x *ConnectTask) String() string {
 func (*ConnectTask) ProtoMessage() {}
 
 func (x *ConnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[37]
+	mi := &file_raft_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3115,7 +3361,7 @@ func (x *ConnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectTask.ProtoReflect.Descriptor instead.
 func (*ConnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ConnectTask) GetId() string {
@@ -3157,7 +3403,7 @@ type DisconnectTask struct {
 
 func (x *DisconnectTask) Reset() {
 	*x = DisconnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[38]
+	mi := &file_raft_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3169,7 +3415,7 @@ func (x *DisconnectTask) String() string {
 func (*DisconnectTask) ProtoMessage() {}
 
 func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[38]
+	mi := &file_raft_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3182,7 +3428,7 @@ func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectTask.ProtoReflect.Descriptor instead.
 func (*DisconnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DisconnectTask) GetId() string {
@@ -3214,7 +3460,7 @@ type SetDesired struct {
 
 func (x *SetDesired) Reset() {
 	*x = SetDesired{}
-	mi := &file_raft_v1_command_proto_msgTypes[39]
+	mi := &file_raft_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3226,7 +3472,7 @@ func (x *SetDesired) String() string {
 func (*SetDesired) ProtoMessage() {}
 
 func (x *SetDesired) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[39]
+	mi := &file_raft_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3239,7 +3485,7 @@ func (x *SetDesired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDesired.ProtoReflect.Descriptor instead.
 func (*SetDesired) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SetDesired) GetId() string {
@@ -3282,7 +3528,7 @@ type ObserveTask struct {
 
 func (x *ObserveTask) Reset() {
 	*x = ObserveTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[40]
+	mi := &file_raft_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3294,7 +3540,7 @@ func (x *ObserveTask) String() string {
 func (*ObserveTask) ProtoMessage() {}
 
 func (x *ObserveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[40]
+	mi := &file_raft_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3307,7 +3553,7 @@ func (x *ObserveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveTask.ProtoReflect.Descriptor instead.
 func (*ObserveTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ObserveTask) GetId() string {
@@ -3334,7 +3580,7 @@ type DeleteTask struct {
 
 func (x *DeleteTask) Reset() {
 	*x = DeleteTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[41]
+	mi := &file_raft_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3346,7 +3592,7 @@ func (x *DeleteTask) String() string {
 func (*DeleteTask) ProtoMessage() {}
 
 func (x *DeleteTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[41]
+	mi := &file_raft_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3359,7 +3605,7 @@ func (x *DeleteTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTask.ProtoReflect.Descriptor instead.
 func (*DeleteTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DeleteTask) GetId() string {
@@ -3379,7 +3625,7 @@ type SetClock struct {
 
 func (x *SetClock) Reset() {
 	*x = SetClock{}
-	mi := &file_raft_v1_command_proto_msgTypes[42]
+	mi := &file_raft_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3391,7 +3637,7 @@ func (x *SetClock) String() string {
 func (*SetClock) ProtoMessage() {}
 
 func (x *SetClock) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[42]
+	mi := &file_raft_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3404,14 +3650,14 @@ func (x *SetClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClock.ProtoReflect.Descriptor instead.
 func (*SetClock) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 var File_raft_v1_command_proto protoreflect.FileDescriptor
 
 const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xda\x01\n" +
+	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x17cluster/v1/backup.proto\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xda\x01\n" +
 	"\aCommand\x12;\n" +
 	"\vproposed_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"proposedAt\x12)\n" +
@@ -3420,7 +3666,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12\x1d\n" +
 	"\n" +
 	"request_of\x18\x04 \x01(\tR\trequestOf\x12)\n" +
-	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\"\xa5\x13\n" +
+	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\"\xcd\x15\n" +
 	"\x06Change\x12?\n" +
 	"\x0ecreate_cluster\x18\x01 \x01(\v2\x16.raft.v1.CreateClusterH\x00R\rcreateCluster\x12C\n" +
 	"\x10put_cluster_spec\x18\x02 \x01(\v2\x17.raft.v1.PutClusterSpecH\x00R\x0eputClusterSpec\x12?\n" +
@@ -3461,7 +3707,11 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\vdelete_user\x18G \x01(\v2\x13.raft.v1.DeleteUserB\x04\xe0\xf9\x18\x02H\x00R\n" +
 	"deleteUser\x129\n" +
 	"\fconnect_task\x18\x15 \x01(\v2\x14.raft.v1.ConnectTaskH\x00R\vconnectTask\x12B\n" +
-	"\x0fdisconnect_task\x18\x16 \x01(\v2\x17.raft.v1.DisconnectTaskH\x00R\x0edisconnectTask\x12<\n" +
+	"\x0fdisconnect_task\x18\x16 \x01(\v2\x17.raft.v1.DisconnectTaskH\x00R\x0edisconnectTask\x12G\n" +
+	"\x0fput_backup_spec\x18\xaa\x01 \x01(\v2\x16.raft.v1.PutBackupSpecB\x04\xe0\xf9\x18\x02H\x00R\rputBackupSpec\x12C\n" +
+	"\rrecord_backup\x18\xab\x01 \x01(\v2\x15.raft.v1.RecordBackupB\x04\xe0\xf9\x18\x02H\x00R\frecordBackup\x12@\n" +
+	"\fset_recovery\x18\xac\x01 \x01(\v2\x14.raft.v1.SetRecoveryB\x04\xe0\xf9\x18\x02H\x00R\vsetRecovery\x12V\n" +
+	"\x14cancel_volume_orders\x18\xad\x01 \x01(\v2\x1b.raft.v1.CancelVolumeOrdersB\x04\xe0\xf9\x18\x02H\x00R\x12cancelVolumeOrders\x12<\n" +
 	"\rcreate_volume\x18\x17 \x01(\v2\x15.raft.v1.CreateVolumeH\x00R\fcreateVolume\x12<\n" +
 	"\rremove_volume\x18\x18 \x01(\v2\x15.raft.v1.RemoveVolumeH\x00R\fremoveVolume\x12<\n" +
 	"\rupdate_volume\x18\x19 \x01(\v2\x15.raft.v1.UpdateVolumeH\x00R\fupdateVolume\x12F\n" +
@@ -3528,7 +3778,15 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x04user\x18\x01 \x01(\v2\x10.cluster.v1.UserR\x04user\" \n" +
 	"\n" +
 	"DeleteUser\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"l\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\";\n" +
+	"\rPutBackupSpec\x12*\n" +
+	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.BackupSpecR\x04spec\"]\n" +
+	"\fRecordBackup\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x04R\aversion\x123\n" +
+	"\aattempt\x18\x02 \x01(\v2\x19.cluster.v1.BackupAttemptR\aattempt\"?\n" +
+	"\vSetRecovery\x120\n" +
+	"\brecovery\x18\x01 \x01(\v2\x14.cluster.v1.RecoveryR\brecovery\"\x14\n" +
+	"\x12CancelVolumeOrders\"l\n" +
 	"\fCreateVolume\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecR\x04spec\x120\n" +
 	"\x06policy\x18\x02 \x01(\v2\x18.cluster.v1.VolumePolicyR\x06policy\"\xfd\x01\n" +
@@ -3688,7 +3946,7 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 	file_raft_v1_command_proto_goTypes  = []any{
 		(*Command)(nil),                  // 0: raft.v1.Command
 		(*Change)(nil),                   // 1: raft.v1.Change
@@ -3705,173 +3963,187 @@ var (
 		(*DeleteFile)(nil),               // 12: raft.v1.DeleteFile
 		(*PutUser)(nil),                  // 13: raft.v1.PutUser
 		(*DeleteUser)(nil),               // 14: raft.v1.DeleteUser
-		(*CreateVolume)(nil),             // 15: raft.v1.CreateVolume
-		(*UpdateVolume)(nil),             // 16: raft.v1.UpdateVolume
-		(*StartVolumeMove)(nil),          // 17: raft.v1.StartVolumeMove
-		(*AdvanceVolumeMove)(nil),        // 18: raft.v1.AdvanceVolumeMove
-		(*RemoveVolume)(nil),             // 19: raft.v1.RemoveVolume
-		(*PutNode)(nil),                  // 20: raft.v1.PutNode
-		(*ObserveNode)(nil),              // 21: raft.v1.ObserveNode
-		(*NodeAddresses)(nil),            // 22: raft.v1.NodeAddresses
-		(*NodeImages)(nil),               // 23: raft.v1.NodeImages
-		(*NodeVolumes)(nil),              // 24: raft.v1.NodeVolumes
-		(*DeleteNode)(nil),               // 25: raft.v1.DeleteNode
-		(*PutService)(nil),               // 26: raft.v1.PutService
-		(*DeleteService)(nil),            // 27: raft.v1.DeleteService
-		(*PauseService)(nil),             // 28: raft.v1.PauseService
-		(*AutoscaleService)(nil),         // 29: raft.v1.AutoscaleService
-		(*SetJobStatus)(nil),             // 30: raft.v1.SetJobStatus
-		(*SetUpdateStatus)(nil),          // 31: raft.v1.SetUpdateStatus
-		(*SetRebalanceStatus)(nil),       // 32: raft.v1.SetRebalanceStatus
-		(*ChangeStack)(nil),              // 33: raft.v1.ChangeStack
-		(*SweepStack)(nil),               // 34: raft.v1.SweepStack
-		(*CreateTask)(nil),               // 35: raft.v1.CreateTask
-		(*AssignTask)(nil),               // 36: raft.v1.AssignTask
-		(*ConnectTask)(nil),              // 37: raft.v1.ConnectTask
-		(*DisconnectTask)(nil),           // 38: raft.v1.DisconnectTask
-		(*SetDesired)(nil),               // 39: raft.v1.SetDesired
-		(*ObserveTask)(nil),              // 40: raft.v1.ObserveTask
-		(*DeleteTask)(nil),               // 41: raft.v1.DeleteTask
-		(*SetClock)(nil),                 // 42: raft.v1.SetClock
-		nil,                              // 43: raft.v1.UpdateVolume.LabelsEntry
-		nil,                              // 44: raft.v1.ChangeStack.PoliciesEntry
-		(*timestamppb.Timestamp)(nil),    // 45: google.protobuf.Timestamp
-		(*v1.Origin)(nil),                // 46: events.v1.Origin
-		(*v1.Note)(nil),                  // 47: events.v1.Note
-		(*v11.ClusterSpec)(nil),          // 48: cluster.v1.ClusterSpec
-		(*v11.AddrPool)(nil),             // 49: cluster.v1.AddrPool
-		v11.NodeRole(0),                  // 50: cluster.v1.NodeRole
-		(*v11.RootRotation)(nil),         // 51: cluster.v1.RootRotation
-		(*v11.NetworkSpec)(nil),          // 52: cluster.v1.NetworkSpec
-		(*v11.FileSpec)(nil),             // 53: cluster.v1.FileSpec
-		(*v11.User)(nil),                 // 54: cluster.v1.User
-		(*v11.VolumeSpec)(nil),           // 55: cluster.v1.VolumeSpec
-		(*v11.VolumePolicy)(nil),         // 56: cluster.v1.VolumePolicy
-		v11.VolumePolicy_Availability(0), // 57: cluster.v1.VolumePolicy.Availability
-		(*v11.VolumeMove)(nil),           // 58: cluster.v1.VolumeMove
-		v11.VolumeMove_Phase(0),          // 59: cluster.v1.VolumeMove.Phase
-		(*v11.NodeSpec)(nil),             // 60: cluster.v1.NodeSpec
-		(*v11.NodeDescription)(nil),      // 61: cluster.v1.NodeDescription
-		(*v11.NodeStatus)(nil),           // 62: cluster.v1.NodeStatus
-		(*v11.NodeImage)(nil),            // 63: cluster.v1.NodeImage
-		(*v11.NodeVolume)(nil),           // 64: cluster.v1.NodeVolume
-		(*v11.ServiceSpec)(nil),          // 65: cluster.v1.ServiceSpec
-		(*v11.Port)(nil),                 // 66: cluster.v1.Port
-		(*v11.ResolvedImage)(nil),        // 67: cluster.v1.ResolvedImage
-		(*v11.ResolvedFile)(nil),         // 68: cluster.v1.ResolvedFile
-		(*v11.AutoscalePolicy)(nil),      // 69: cluster.v1.AutoscalePolicy
-		(*v11.JobStatus)(nil),            // 70: cluster.v1.JobStatus
-		(*v11.UpdateStatus)(nil),         // 71: cluster.v1.UpdateStatus
-		(*v11.RebalanceStatus)(nil),      // 72: cluster.v1.RebalanceStatus
-		(*v11.StackRevision)(nil),        // 73: cluster.v1.StackRevision
-		(*v11.ObjectRef)(nil),            // 74: cluster.v1.ObjectRef
-		(*v11.Task)(nil),                 // 75: cluster.v1.Task
-		(*v11.Attachment)(nil),           // 76: cluster.v1.Attachment
-		(*v11.GenericResource)(nil),      // 77: cluster.v1.GenericResource
-		v11.TaskState(0),                 // 78: cluster.v1.TaskState
-		(*v11.TaskStatus)(nil),           // 79: cluster.v1.TaskStatus
+		(*PutBackupSpec)(nil),            // 15: raft.v1.PutBackupSpec
+		(*RecordBackup)(nil),             // 16: raft.v1.RecordBackup
+		(*SetRecovery)(nil),              // 17: raft.v1.SetRecovery
+		(*CancelVolumeOrders)(nil),       // 18: raft.v1.CancelVolumeOrders
+		(*CreateVolume)(nil),             // 19: raft.v1.CreateVolume
+		(*UpdateVolume)(nil),             // 20: raft.v1.UpdateVolume
+		(*StartVolumeMove)(nil),          // 21: raft.v1.StartVolumeMove
+		(*AdvanceVolumeMove)(nil),        // 22: raft.v1.AdvanceVolumeMove
+		(*RemoveVolume)(nil),             // 23: raft.v1.RemoveVolume
+		(*PutNode)(nil),                  // 24: raft.v1.PutNode
+		(*ObserveNode)(nil),              // 25: raft.v1.ObserveNode
+		(*NodeAddresses)(nil),            // 26: raft.v1.NodeAddresses
+		(*NodeImages)(nil),               // 27: raft.v1.NodeImages
+		(*NodeVolumes)(nil),              // 28: raft.v1.NodeVolumes
+		(*DeleteNode)(nil),               // 29: raft.v1.DeleteNode
+		(*PutService)(nil),               // 30: raft.v1.PutService
+		(*DeleteService)(nil),            // 31: raft.v1.DeleteService
+		(*PauseService)(nil),             // 32: raft.v1.PauseService
+		(*AutoscaleService)(nil),         // 33: raft.v1.AutoscaleService
+		(*SetJobStatus)(nil),             // 34: raft.v1.SetJobStatus
+		(*SetUpdateStatus)(nil),          // 35: raft.v1.SetUpdateStatus
+		(*SetRebalanceStatus)(nil),       // 36: raft.v1.SetRebalanceStatus
+		(*ChangeStack)(nil),              // 37: raft.v1.ChangeStack
+		(*SweepStack)(nil),               // 38: raft.v1.SweepStack
+		(*CreateTask)(nil),               // 39: raft.v1.CreateTask
+		(*AssignTask)(nil),               // 40: raft.v1.AssignTask
+		(*ConnectTask)(nil),              // 41: raft.v1.ConnectTask
+		(*DisconnectTask)(nil),           // 42: raft.v1.DisconnectTask
+		(*SetDesired)(nil),               // 43: raft.v1.SetDesired
+		(*ObserveTask)(nil),              // 44: raft.v1.ObserveTask
+		(*DeleteTask)(nil),               // 45: raft.v1.DeleteTask
+		(*SetClock)(nil),                 // 46: raft.v1.SetClock
+		nil,                              // 47: raft.v1.UpdateVolume.LabelsEntry
+		nil,                              // 48: raft.v1.ChangeStack.PoliciesEntry
+		(*timestamppb.Timestamp)(nil),    // 49: google.protobuf.Timestamp
+		(*v1.Origin)(nil),                // 50: events.v1.Origin
+		(*v1.Note)(nil),                  // 51: events.v1.Note
+		(*v11.ClusterSpec)(nil),          // 52: cluster.v1.ClusterSpec
+		(*v11.AddrPool)(nil),             // 53: cluster.v1.AddrPool
+		v11.NodeRole(0),                  // 54: cluster.v1.NodeRole
+		(*v11.RootRotation)(nil),         // 55: cluster.v1.RootRotation
+		(*v11.NetworkSpec)(nil),          // 56: cluster.v1.NetworkSpec
+		(*v11.FileSpec)(nil),             // 57: cluster.v1.FileSpec
+		(*v11.User)(nil),                 // 58: cluster.v1.User
+		(*v11.BackupSpec)(nil),           // 59: cluster.v1.BackupSpec
+		(*v11.BackupAttempt)(nil),        // 60: cluster.v1.BackupAttempt
+		(*v11.Recovery)(nil),             // 61: cluster.v1.Recovery
+		(*v11.VolumeSpec)(nil),           // 62: cluster.v1.VolumeSpec
+		(*v11.VolumePolicy)(nil),         // 63: cluster.v1.VolumePolicy
+		v11.VolumePolicy_Availability(0), // 64: cluster.v1.VolumePolicy.Availability
+		(*v11.VolumeMove)(nil),           // 65: cluster.v1.VolumeMove
+		v11.VolumeMove_Phase(0),          // 66: cluster.v1.VolumeMove.Phase
+		(*v11.NodeSpec)(nil),             // 67: cluster.v1.NodeSpec
+		(*v11.NodeDescription)(nil),      // 68: cluster.v1.NodeDescription
+		(*v11.NodeStatus)(nil),           // 69: cluster.v1.NodeStatus
+		(*v11.NodeImage)(nil),            // 70: cluster.v1.NodeImage
+		(*v11.NodeVolume)(nil),           // 71: cluster.v1.NodeVolume
+		(*v11.ServiceSpec)(nil),          // 72: cluster.v1.ServiceSpec
+		(*v11.Port)(nil),                 // 73: cluster.v1.Port
+		(*v11.ResolvedImage)(nil),        // 74: cluster.v1.ResolvedImage
+		(*v11.ResolvedFile)(nil),         // 75: cluster.v1.ResolvedFile
+		(*v11.AutoscalePolicy)(nil),      // 76: cluster.v1.AutoscalePolicy
+		(*v11.JobStatus)(nil),            // 77: cluster.v1.JobStatus
+		(*v11.UpdateStatus)(nil),         // 78: cluster.v1.UpdateStatus
+		(*v11.RebalanceStatus)(nil),      // 79: cluster.v1.RebalanceStatus
+		(*v11.StackRevision)(nil),        // 80: cluster.v1.StackRevision
+		(*v11.ObjectRef)(nil),            // 81: cluster.v1.ObjectRef
+		(*v11.Task)(nil),                 // 82: cluster.v1.Task
+		(*v11.Attachment)(nil),           // 83: cluster.v1.Attachment
+		(*v11.GenericResource)(nil),      // 84: cluster.v1.GenericResource
+		v11.TaskState(0),                 // 85: cluster.v1.TaskState
+		(*v11.TaskStatus)(nil),           // 86: cluster.v1.TaskStatus
 	}
 )
 
 var file_raft_v1_command_proto_depIdxs = []int32{
-	45, // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
-	1,  // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
-	46, // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
-	2,  // 3: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
-	4,  // 4: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
-	3,  // 5: raft.v1.Change.raise_format:type_name -> raft.v1.RaiseFormat
-	5,  // 6: raft.v1.Change.rotate_join_secret:type_name -> raft.v1.RotateJoinSecret
-	6,  // 7: raft.v1.Change.rotate_gossip_keys:type_name -> raft.v1.RotateGossipKeys
-	7,  // 8: raft.v1.Change.start_root_rotation:type_name -> raft.v1.StartRootRotation
-	8,  // 9: raft.v1.Change.finish_root_rotation:type_name -> raft.v1.FinishRootRotation
-	20, // 10: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
-	21, // 11: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
-	25, // 12: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
-	26, // 13: raft.v1.Change.put_service:type_name -> raft.v1.PutService
-	27, // 14: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
-	31, // 15: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
-	32, // 16: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
-	30, // 17: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
-	28, // 18: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
-	29, // 19: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
-	35, // 20: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
-	36, // 21: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
-	39, // 22: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
-	40, // 23: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
-	41, // 24: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
-	9,  // 25: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
-	42, // 26: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
-	10, // 27: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
-	11, // 28: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
-	12, // 29: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
-	13, // 30: raft.v1.Change.put_user:type_name -> raft.v1.PutUser
-	14, // 31: raft.v1.Change.delete_user:type_name -> raft.v1.DeleteUser
-	37, // 32: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
-	38, // 33: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
-	15, // 34: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
-	19, // 35: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
-	16, // 36: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
-	17, // 37: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
-	18, // 38: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
-	33, // 39: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
-	34, // 40: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
-	47, // 41: raft.v1.Change.note:type_name -> events.v1.Note
-	48, // 42: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	49, // 43: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	48, // 44: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	50, // 45: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	48, // 46: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
-	51, // 47: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
-	52, // 48: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	53, // 49: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	54, // 50: raft.v1.PutUser.user:type_name -> cluster.v1.User
-	55, // 51: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	56, // 52: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	43, // 53: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	57, // 54: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	58, // 55: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	59, // 56: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	59, // 57: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	60, // 58: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	50, // 59: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	61, // 60: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	62, // 61: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	23, // 62: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	22, // 63: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	24, // 64: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	63, // 65: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	64, // 66: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	45, // 67: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	65, // 68: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	66, // 69: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	67, // 70: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	68, // 71: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	69, // 72: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
-	70, // 73: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	71, // 74: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	65, // 75: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	67, // 76: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	68, // 77: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	72, // 78: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	73, // 79: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
-	74, // 80: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
-	9,  // 81: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
-	11, // 82: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
-	15, // 83: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
-	16, // 84: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
-	26, // 85: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
-	44, // 86: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
-	75, // 87: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	76, // 88: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	77, // 89: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	78, // 90: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	79, // 91: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	69, // 92: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
-	93, // [93:93] is the sub-list for method output_type
-	93, // [93:93] is the sub-list for method input_type
-	93, // [93:93] is the sub-list for extension type_name
-	93, // [93:93] is the sub-list for extension extendee
-	0,  // [0:93] is the sub-list for field type_name
+	49,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
+	1,   // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
+	50,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
+	2,   // 3: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
+	4,   // 4: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
+	3,   // 5: raft.v1.Change.raise_format:type_name -> raft.v1.RaiseFormat
+	5,   // 6: raft.v1.Change.rotate_join_secret:type_name -> raft.v1.RotateJoinSecret
+	6,   // 7: raft.v1.Change.rotate_gossip_keys:type_name -> raft.v1.RotateGossipKeys
+	7,   // 8: raft.v1.Change.start_root_rotation:type_name -> raft.v1.StartRootRotation
+	8,   // 9: raft.v1.Change.finish_root_rotation:type_name -> raft.v1.FinishRootRotation
+	24,  // 10: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
+	25,  // 11: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
+	29,  // 12: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
+	30,  // 13: raft.v1.Change.put_service:type_name -> raft.v1.PutService
+	31,  // 14: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
+	35,  // 15: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
+	36,  // 16: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
+	34,  // 17: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
+	32,  // 18: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
+	33,  // 19: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
+	39,  // 20: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
+	40,  // 21: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
+	43,  // 22: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
+	44,  // 23: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
+	45,  // 24: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
+	9,   // 25: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
+	46,  // 26: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
+	10,  // 27: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
+	11,  // 28: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
+	12,  // 29: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
+	13,  // 30: raft.v1.Change.put_user:type_name -> raft.v1.PutUser
+	14,  // 31: raft.v1.Change.delete_user:type_name -> raft.v1.DeleteUser
+	41,  // 32: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
+	42,  // 33: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
+	15,  // 34: raft.v1.Change.put_backup_spec:type_name -> raft.v1.PutBackupSpec
+	16,  // 35: raft.v1.Change.record_backup:type_name -> raft.v1.RecordBackup
+	17,  // 36: raft.v1.Change.set_recovery:type_name -> raft.v1.SetRecovery
+	18,  // 37: raft.v1.Change.cancel_volume_orders:type_name -> raft.v1.CancelVolumeOrders
+	19,  // 38: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
+	23,  // 39: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
+	20,  // 40: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
+	21,  // 41: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
+	22,  // 42: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
+	37,  // 43: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
+	38,  // 44: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
+	51,  // 45: raft.v1.Change.note:type_name -> events.v1.Note
+	52,  // 46: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	53,  // 47: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	52,  // 48: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	54,  // 49: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	52,  // 50: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
+	55,  // 51: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
+	56,  // 52: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	57,  // 53: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	58,  // 54: raft.v1.PutUser.user:type_name -> cluster.v1.User
+	59,  // 55: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
+	60,  // 56: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
+	61,  // 57: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
+	62,  // 58: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	63,  // 59: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	47,  // 60: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	64,  // 61: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	65,  // 62: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	66,  // 63: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	66,  // 64: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	67,  // 65: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	54,  // 66: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	68,  // 67: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	69,  // 68: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	27,  // 69: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	26,  // 70: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	28,  // 71: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	70,  // 72: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	71,  // 73: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	49,  // 74: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	72,  // 75: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	73,  // 76: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	74,  // 77: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	75,  // 78: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	76,  // 79: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
+	77,  // 80: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	78,  // 81: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	72,  // 82: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	74,  // 83: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	75,  // 84: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	79,  // 85: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	80,  // 86: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
+	81,  // 87: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
+	9,   // 88: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
+	11,  // 89: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
+	19,  // 90: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
+	20,  // 91: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
+	30,  // 92: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
+	48,  // 93: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
+	82,  // 94: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	83,  // 95: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	84,  // 96: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	85,  // 97: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	86,  // 98: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	76,  // 99: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
+	100, // [100:100] is the sub-list for method output_type
+	100, // [100:100] is the sub-list for method input_type
+	100, // [100:100] is the sub-list for extension type_name
+	100, // [100:100] is the sub-list for extension extendee
+	0,   // [0:100] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -3911,6 +4183,10 @@ func file_raft_v1_command_proto_init() {
 		(*Change_DeleteUser)(nil),
 		(*Change_ConnectTask)(nil),
 		(*Change_DisconnectTask)(nil),
+		(*Change_PutBackupSpec)(nil),
+		(*Change_RecordBackup)(nil),
+		(*Change_SetRecovery)(nil),
+		(*Change_CancelVolumeOrders)(nil),
 		(*Change_CreateVolume)(nil),
 		(*Change_RemoveVolume)(nil),
 		(*Change_UpdateVolume)(nil),
@@ -3926,7 +4202,7 @@ func file_raft_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_command_proto_rawDesc), len(file_raft_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   45,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

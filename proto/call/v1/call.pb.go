@@ -237,6 +237,14 @@ var file_call_v1_call_proto_extTypes = []protoimpl.ExtensionInfo{
 		Filename:      "call/v1/call.proto",
 	},
 	{
+		ExtendedType:  (*descriptorpb.MethodOptions)(nil),
+		ExtensionType: (*bool)(nil),
+		Field:         51030,
+		Name:          "call.v1.stale",
+		Tag:           "varint,51030,opt,name=stale",
+		Filename:      "call/v1/call.proto",
+	},
+	{
 		ExtendedType:  (*descriptorpb.FieldOptions)(nil),
 		ExtensionType: (*bool)(nil),
 		Field:         51004,
@@ -261,6 +269,12 @@ var (
 	//
 	// optional string permission = 51020;
 	E_Permission = &file_call_v1_call_proto_extTypes[3]
+	// stale marks a read of the leader that any manager answers from its own copy of
+	// the state if the caller asks for that. Never set it on a method that yields
+	// secrets: the copy may not know yet that the caller has lost its rights.
+	//
+	// optional bool stale = 51030;
+	E_Stale = &file_call_v1_call_proto_extTypes[4]
 )
 
 // Extension fields to descriptorpb.FieldOptions.
@@ -270,7 +284,7 @@ var (
 	// it is not empty or 0; a list may be empty, its elements may not.
 	//
 	// optional bool required = 51004;
-	E_Required = &file_call_v1_call_proto_extTypes[4]
+	E_Required = &file_call_v1_call_proto_extTypes[5]
 )
 
 var File_call_v1_call_proto protoreflect.FileDescriptor
@@ -300,7 +314,8 @@ const file_call_v1_call_proto_rawDesc = "" +
 	"\acallers\x12\x1e.google.protobuf.MethodOptions\x18\xbb\x8e\x03 \x03(\x0e2\x0f.call.v1.CallerR\acallers:@\n" +
 	"\n" +
 	"permission\x12\x1e.google.protobuf.MethodOptions\x18̎\x03 \x01(\tR\n" +
-	"permission:;\n" +
+	"permission:6\n" +
+	"\x05stale\x12\x1e.google.protobuf.MethodOptions\x18֎\x03 \x01(\bR\x05stale:;\n" +
 	"\brequired\x12\x1d.google.protobuf.FieldOptions\x18\xbc\x8e\x03 \x01(\bR\brequiredB\x84\x01\n" +
 	"\vcom.call.v1B\tCallProtoP\x01Z-github.com/muster/muster/proto/call/v1;callv1\xa2\x02\x03CXX\xaa\x02\aCall.V1\xca\x02\aCall\\V1\xe2\x02\x13Call\\V1\\GPBMetadata\xea\x02\bCall::V1b\x06proto3"
 
@@ -332,14 +347,15 @@ var file_call_v1_call_proto_depIdxs = []int32{
 	3, // 1: call.v1.answer:extendee -> google.protobuf.MethodOptions
 	3, // 2: call.v1.callers:extendee -> google.protobuf.MethodOptions
 	3, // 3: call.v1.permission:extendee -> google.protobuf.MethodOptions
-	4, // 4: call.v1.required:extendee -> google.protobuf.FieldOptions
-	0, // 5: call.v1.effect:type_name -> call.v1.Effect
-	1, // 6: call.v1.answer:type_name -> call.v1.Answer
-	2, // 7: call.v1.callers:type_name -> call.v1.Caller
-	8, // [8:8] is the sub-list for method output_type
-	8, // [8:8] is the sub-list for method input_type
-	5, // [5:8] is the sub-list for extension type_name
-	0, // [0:5] is the sub-list for extension extendee
+	3, // 4: call.v1.stale:extendee -> google.protobuf.MethodOptions
+	4, // 5: call.v1.required:extendee -> google.protobuf.FieldOptions
+	0, // 6: call.v1.effect:type_name -> call.v1.Effect
+	1, // 7: call.v1.answer:type_name -> call.v1.Answer
+	2, // 8: call.v1.callers:type_name -> call.v1.Caller
+	9, // [9:9] is the sub-list for method output_type
+	9, // [9:9] is the sub-list for method input_type
+	6, // [6:9] is the sub-list for extension type_name
+	0, // [0:6] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name
 }
 
@@ -355,7 +371,7 @@ func file_call_v1_call_proto_init() {
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_call_v1_call_proto_rawDesc), len(file_call_v1_call_proto_rawDesc)),
 			NumEnums:      3,
 			NumMessages:   0,
-			NumExtensions: 5,
+			NumExtensions: 6,
 			NumServices:   0,
 		},
 		GoTypes:           file_call_v1_call_proto_goTypes,

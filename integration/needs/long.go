@@ -1,0 +1,14 @@
+package needs
+
+import (
+	"os"
+	"testing"
+)
+
+// Long skips a test that takes too long for every change, unless MUSTER_LONG is 1.
+func Long(t testing.TB) {
+	t.Helper()
+	if os.Getenv("MUSTER_LONG") != "1" {
+		t.Skip(`takes long: run it by "make test-faults", or set MUSTER_LONG=1`)
+	}
+}

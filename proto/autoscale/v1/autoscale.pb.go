@@ -630,7 +630,7 @@ var File_autoscale_v1_autoscale_proto protoreflect.FileDescriptor
 
 const file_autoscale_v1_autoscale_proto_rawDesc = "" +
 	"\n" +
-	"\x1cautoscale/v1/autoscale.proto\x12\fautoscale.v1\x1a\x12call/v1/call.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x18cluster/v1/service.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x84\x01\n" +
+	"\x1cautoscale/v1/autoscale.proto\x12\fautoscale.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x18cluster/v1/service.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x84\x01\n" +
 	"\x13SetAutoscaleRequest\x12\x1e\n" +
 	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x123\n" +
@@ -669,11 +669,11 @@ const file_autoscale_v1_autoscale_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x15.autoscale.v1.TrafficR\x05value:\x028\x01\"Z\n" +
 	"\aTraffic\x12 \n" +
 	"\vconnections\x18\x01 \x01(\rR\vconnections\x12-\n" +
-	"\x04idle\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04idle2\xe9\x02\n" +
+	"\x04idle\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04idle2\xed\x02\n" +
 	"\x10AutoscaleService\x12w\n" +
 	"\fSetAutoscale\x12!.autoscale.v1.SetAutoscaleRequest\x1a\".autoscale.v1.SetAutoscaleResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0eupdate service\x12u\n" +
-	"\fGetAutoscale\x12!.autoscale.v1.GetAutoscaleRequest\x1a\".autoscale.v1.GetAutoscaleResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fread service\x12e\n" +
-	"\fWakeServices\x12!.autoscale.v1.WakeServicesRequest\x1a\".autoscale.v1.WakeServicesResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x02\x032|\n" +
+	"\fGetAutoscale\x12!.autoscale.v1.GetAutoscaleRequest\x1a\".autoscale.v1.GetAutoscaleResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fread service\x12i\n" +
+	"\fWakeServices\x12!.autoscale.v1.WakeServicesRequest\x1a\".autoscale.v1.WakeServicesResponse\"\x12\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x02\x03\x80\xf6\x18\x002|\n" +
 	"\x0eTrafficService\x12j\n" +
 	"\x0eMeasureTraffic\x12#.autoscale.v1.MeasureTrafficRequest\x1a$.autoscale.v1.MeasureTrafficResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03B\xac\x01\n" +
 	"\x10com.autoscale.v1B\x0eAutoscaleProtoP\x01Z7github.com/muster/muster/proto/autoscale/v1;autoscalev1\xa2\x02\x03AXX\xaa\x02\fAutoscale.V1\xca\x02\fAutoscale\\V1\xe2\x02\x18Autoscale\\V1\\GPBMetadata\xea\x02\rAutoscale::V1b\x06proto3"

@@ -406,7 +406,9 @@ type ClusterSpec struct {
 	// tls_sans are further DNS names and IP addresses in the certificates of managers.
 	TlsSans []string `protobuf:"bytes,21,rep,name=tls_sans,json=tlsSans,proto3" json:"tls_sans,omitempty"`
 	// force_rotate is the counter that Docker's clients change to ask for a new root.
-	ForceRotate   uint64 `protobuf:"varint,22,opt,name=force_rotate,json=forceRotate,proto3" json:"force_rotate,omitempty"`
+	ForceRotate uint64 `protobuf:"varint,22,opt,name=force_rotate,json=forceRotate,proto3" json:"force_rotate,omitempty"`
+	// oidc is unset unless people may log in through a provider.
+	Oidc          *OIDC `protobuf:"bytes,40,opt,name=oidc,proto3" json:"oidc,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -502,6 +504,13 @@ func (x *ClusterSpec) GetForceRotate() uint64 {
 		return x.ForceRotate
 	}
 	return 0
+}
+
+func (x *ClusterSpec) GetOidc() *OIDC {
+	if x != nil {
+		return x.Oidc
+	}
+	return nil
 }
 
 // RemovedNode revokes a node's certificate; it is kept until that has expired.
@@ -680,7 +689,7 @@ var File_cluster_v1_cluster_proto protoreflect.FileDescriptor
 const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18cluster/v1/cluster.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/backup.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfb\x05\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/backup.proto\x1a\x15cluster/v1/oidc.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfb\x05\n" +
 	"\aCluster\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1c\n" +
@@ -716,7 +725,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\bAddrPool\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1f\n" +
 	"\vsubnet_bits\x18\x02 \x01(\rR\n" +
-	"subnetBits\"\x96\x04\n" +
+	"subnetBits\"\xc2\x04\n" +
 	"\vClusterSpec\x121\n" +
 	"\x12task_history_limit\x18\x01 \x01(\x05H\x00R\x10taskHistoryLimit\x88\x01\x01\x12D\n" +
 	"\x10heartbeat_period\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x0fheartbeatPeriod\x12 \n" +
@@ -727,7 +736,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"certExpiry\x12?\n" +
 	"\fexternal_cas\x18\x14 \x03(\v2\x16.cluster.v1.ExternalCAB\x04\xe0\xf9\x18\x02R\vexternalCas\x12\x1f\n" +
 	"\btls_sans\x18\x15 \x03(\tB\x04\xe0\xf9\x18\x02R\atlsSans\x12'\n" +
-	"\fforce_rotate\x18\x16 \x01(\x04B\x04\xe0\xf9\x18\x02R\vforceRotateB\x15\n" +
+	"\fforce_rotate\x18\x16 \x01(\x04B\x04\xe0\xf9\x18\x02R\vforceRotate\x12*\n" +
+	"\x04oidc\x18( \x01(\v2\x10.cluster.v1.OIDCB\x04\xe0\xf9\x18\x02R\x04oidcB\x15\n" +
 	"\x13_task_history_limitB\x10\n" +
 	"\x0e_max_snapshotsB\x14\n" +
 	"\x12_snapshot_interval\"X\n" +
@@ -778,6 +788,7 @@ var (
 		(*BackupSchedule)(nil),        // 9: cluster.v1.BackupSchedule
 		(*Recovery)(nil),              // 10: cluster.v1.Recovery
 		(*durationpb.Duration)(nil),   // 11: google.protobuf.Duration
+		(*OIDC)(nil),                  // 12: cluster.v1.OIDC
 	}
 )
 
@@ -795,13 +806,14 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	11, // 10: cluster.v1.ClusterSpec.heartbeat_period:type_name -> google.protobuf.Duration
 	11, // 11: cluster.v1.ClusterSpec.cert_expiry:type_name -> google.protobuf.Duration
 	2,  // 12: cluster.v1.ClusterSpec.external_cas:type_name -> cluster.v1.ExternalCA
-	8,  // 13: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
-	8,  // 14: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	12, // 13: cluster.v1.ClusterSpec.oidc:type_name -> cluster.v1.OIDC
+	8,  // 14: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
+	8,  // 15: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -810,6 +822,7 @@ func file_cluster_v1_cluster_proto_init() {
 		return
 	}
 	file_cluster_v1_backup_proto_init()
+	file_cluster_v1_oidc_proto_init()
 	file_cluster_v1_cluster_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

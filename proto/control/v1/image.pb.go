@@ -994,7 +994,7 @@ var File_control_v1_image_proto protoreflect.FileDescriptor
 const file_control_v1_image_proto_rawDesc = "" +
 	"\n" +
 	"\x16control/v1/image.proto\x12\n" +
-	"control.v1\x1a\x12call/v1/call.proto\x1a\x15cluster/v1/node.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"&\n" +
+	"control.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x15cluster/v1/node.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"&\n" +
 	"\x10LoadImageRequest\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\"J\n" +
 	"\x11LoadImageResponse\x125\n" +
@@ -1058,7 +1058,7 @@ const file_control_v1_image_proto_rawDesc = "" +
 	"\ball_tags\x18\x02 \x01(\bR\aallTags\x12(\n" +
 	"\rregistry_auth\x18\x03 \x01(\tB\x03\x80\x01\x01R\fregistryAuth\"J\n" +
 	"\x11PushImageResponse\x125\n" +
-	"\bprogress\x18\x01 \x01(\v2\x19.control.v1.ImageProgressR\bprogress2\xe2\x06\n" +
+	"\bprogress\x18\x01 \x01(\v2\x19.control.v1.ImageProgressR\bprogress2\xe6\x06\n" +
 	"\fImageService\x12k\n" +
 	"\tLoadImage\x12\x1c.control.v1.LoadImageRequest\x1a\x1d.control.v1.LoadImageResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image(\x010\x01\x12i\n" +
 	"\tPullImage\x12\x1c.control.v1.PullImageRequest\x1a\x1d.control.v1.PullImageResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image0\x01\x12h\n" +
@@ -1068,9 +1068,9 @@ const file_control_v1_image_proto_rawDesc = "" +
 	"\vRemoveImage\x12\x1e.control.v1.RemoveImageRequest\x1a\x1f.control.v1.RemoveImageResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image\x12b\n" +
 	"\bGetImage\x12\x1b.control.v1.GetImageRequest\x1a\x1c.control.v1.GetImageResponse\"\x1b\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\n" +
 	"read image\x12d\n" +
-	"\bTagImage\x12\x1b.control.v1.TagImageRequest\x1a\x1c.control.v1.TagImageResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image\x12l\n" +
+	"\bTagImage\x12\x1b.control.v1.TagImageRequest\x1a\x1c.control.v1.TagImageResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image\x12p\n" +
 	"\n" +
-	"SaveImages\x12\x1d.control.v1.SaveImagesRequest\x1a\x1e.control.v1.SaveImagesResponse\"\x1d\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image0\x01\x12i\n" +
+	"SaveImages\x12\x1d.control.v1.SaveImagesRequest\x1a\x1e.control.v1.SaveImagesResponse\"!\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image\x80\xf6\x18\x010\x01\x12i\n" +
 	"\tPushImage\x12\x1c.control.v1.PushImageRequest\x1a\x1d.control.v1.PushImageResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image0\x01B\x9a\x01\n" +
 	"\x0ecom.control.v1B\n" +
 	"ImageProtoP\x01Z3github.com/muster/muster/proto/control/v1;controlv1\xa2\x02\x03CXX\xaa\x02\n" +

@@ -2391,7 +2391,7 @@ var File_dispatch_v1_dispatch_proto protoreflect.FileDescriptor
 
 const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\n" +
-	"\x1adispatch/v1/dispatch.proto\x12\vdispatch.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x12logs/v1/logs.proto\"f\n" +
+	"\x1adispatch/v1/dispatch.proto\x12\vdispatch.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x12logs/v1/logs.proto\"f\n" +
 	"\x10FetchFileRequest\x12\x1d\n" +
 	"\afile_id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x06fileId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x17\n" +
@@ -2572,9 +2572,9 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05close\x18\x02 \x01(\bR\x05close\x12\x19\n" +
 	"\btask_ids\x18\x03 \x03(\tR\ataskIds\x12-\n" +
-	"\aoptions\x18\x04 \x01(\v2\x13.logs.v1.LogOptionsR\aoptions2m\n" +
-	"\x11DispatcherService\x12X\n" +
-	"\aSession\x12\x1b.dispatch.v1.SessionRequest\x1a\x1c.dispatch.v1.SessionResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x02\x02\x03(\x010\x012\xd9\x01\n" +
+	"\aoptions\x18\x04 \x01(\v2\x13.logs.v1.LogOptionsR\aoptions2q\n" +
+	"\x11DispatcherService\x12\\\n" +
+	"\aSession\x12\x1b.dispatch.v1.SessionRequest\x1a\x1c.dispatch.v1.SessionResponse\"\x12\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x02\x02\x03\x80\xf6\x18\x00(\x010\x012\xd9\x01\n" +
 	"\x10InventoryService\x12i\n" +
 	"\x0eFindImageUsers\x12\".dispatch.v1.FindImageUsersRequest\x1a#.dispatch.v1.FindImageUsersResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x02\x03\x12Z\n" +
 	"\tFetchFile\x12\x1d.dispatch.v1.FetchFileRequest\x1a\x1e.dispatch.v1.FetchFileResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x02\x03B\xa4\x01\n" +

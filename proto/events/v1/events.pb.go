@@ -871,7 +871,7 @@ var File_events_v1_events_proto protoreflect.FileDescriptor
 
 const file_events_v1_events_proto_rawDesc = "" +
 	"\n" +
-	"\x16events/v1/events.proto\x12\tevents.v1\x1a\x12call/v1/call.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe0\x04\n" +
+	"\x16events/v1/events.proto\x12\tevents.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe0\x04\n" +
 	"\x05Event\x12/\n" +
 	"\bposition\x18\x01 \x01(\v2\x13.events.v1.PositionR\bposition\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
@@ -944,11 +944,11 @@ const file_events_v1_events_proto_rawDesc = "" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
 	"\x04data\x18\x03 \x01(\fR\x04data\"5\n" +
 	"\tEventList\x12(\n" +
-	"\x06events\x18\x01 \x03(\v2\x10.events.v1.EventR\x06events2\xde\x01\n" +
+	"\x06events\x18\x01 \x03(\v2\x10.events.v1.EventR\x06events2\xe2\x01\n" +
 	"\fEventService\x12m\n" +
 	"\vWatchEvents\x12\x1d.events.v1.WatchEventsRequest\x1a\x1e.events.v1.WatchEventsResponse\"\x1d\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x03\x03\x04\x02\xe2\xf4\x18\n" +
-	"read event0\x01\x12_\n" +
-	"\fReportEvents\x12\x1e.events.v1.ReportEventsRequest\x1a\x1f.events.v1.ReportEventsResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x02\x03B\x94\x01\n" +
+	"read event0\x01\x12c\n" +
+	"\fReportEvents\x12\x1e.events.v1.ReportEventsRequest\x1a\x1f.events.v1.ReportEventsResponse\"\x12\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x02\x03\x80\xf6\x18\x00B\x94\x01\n" +
 	"\rcom.events.v1B\vEventsProtoP\x01Z1github.com/muster/muster/proto/events/v1;eventsv1\xa2\x02\x03EXX\xaa\x02\tEvents.V1\xca\x02\tEvents\\V1\xe2\x02\x15Events\\V1\\GPBMetadata\xea\x02\n" +
 	"Events::V1b\x06proto3"
 

@@ -351,7 +351,7 @@ var File_member_v1_member_proto protoreflect.FileDescriptor
 
 const file_member_v1_member_proto_rawDesc = "" +
 	"\n" +
-	"\x16member/v1/member.proto\x12\tmember.v1\x1a\x12call/v1/call.proto\x1a\x15cluster/v1/node.proto\"L\n" +
+	"\x16member/v1/member.proto\x12\tmember.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x15cluster/v1/node.proto\"L\n" +
 	"\x11AddManagerRequest\x12\x18\n" +
 	"\x04addr\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04addr\x12\x1d\n" +
 	"\n" +
@@ -364,11 +364,11 @@ const file_member_v1_member_proto_rawDesc = "" +
 	"\rDrainResponse\x12\x14\n" +
 	"\x05tasks\x18\x01 \x01(\rR\x05tasks\"\x0e\n" +
 	"\fLeaveRequest\"\x0f\n" +
-	"\rLeaveResponse2\xd9\x02\n" +
+	"\rLeaveResponse2\xdd\x02\n" +
 	"\rMemberService\x12X\n" +
 	"\n" +
-	"AddManager\x12\x1c.member.v1.AddManagerRequest\x1a\x1d.member.v1.AddManagerResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x01\x03\x12V\n" +
-	"\tIntroduce\x12\x1b.member.v1.IntroduceRequest\x1a\x1c.member.v1.IntroduceResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x02\x03\x12J\n" +
+	"AddManager\x12\x1c.member.v1.AddManagerRequest\x1a\x1d.member.v1.AddManagerResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x01\x03\x12Z\n" +
+	"\tIntroduce\x12\x1b.member.v1.IntroduceRequest\x1a\x1c.member.v1.IntroduceResponse\"\x12\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x02\x03\x80\xf6\x18\x00\x12J\n" +
 	"\x05Drain\x12\x17.member.v1.DrainRequest\x1a\x18.member.v1.DrainResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x02\x03\x12J\n" +
 	"\x05Leave\x12\x17.member.v1.LeaveRequest\x1a\x18.member.v1.LeaveResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x02\x03B\x94\x01\n" +
 	"\rcom.member.v1B\vMemberProtoP\x01Z1github.com/muster/muster/proto/member/v1;memberv1\xa2\x02\x03MXX\xaa\x02\tMember.V1\xca\x02\tMember\\V1\xe2\x02\x15Member\\V1\\GPBMetadata\xea\x02\n" +

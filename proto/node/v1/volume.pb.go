@@ -383,7 +383,7 @@ var File_node_v1_volume_proto protoreflect.FileDescriptor
 
 const file_node_v1_volume_proto_rawDesc = "" +
 	"\n" +
-	"\x14node/v1/volume.proto\x12\anode.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/volume.proto\"C\n" +
+	"\x14node/v1/volume.proto\x12\anode.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/volume.proto\"C\n" +
 	"\x13ExportVolumeRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x12\x12\n" +
 	"\x04live\x18\x02 \x01(\bR\x04live\"/\n" +
@@ -405,9 +405,9 @@ const file_node_v1_volume_proto_rawDesc = "" +
 	"PASS_DELTA\x10\x02\x12\r\n" +
 	"\tPASS_FULL\x10\x03\".\n" +
 	"\x13FetchVolumeResponse\x12\x17\n" +
-	"\x04data\x18\x01 \x01(\fB\x03\x80\x01\x01R\x04data2\xab\x02\n" +
-	"\x11VolumeDataService\x12\\\n" +
-	"\fExportVolume\x12\x1c.node.v1.ExportVolumeRequest\x1a\x1d.node.v1.ExportVolumeResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x030\x01\x12\\\n" +
+	"\x04data\x18\x01 \x01(\fB\x03\x80\x01\x01R\x04data2\xaf\x02\n" +
+	"\x11VolumeDataService\x12`\n" +
+	"\fExportVolume\x12\x1c.node.v1.ExportVolumeRequest\x1a\x1d.node.v1.ExportVolumeResponse\"\x11\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03\x80\xf6\x18\x010\x01\x12\\\n" +
 	"\fImportVolume\x12\x1c.node.v1.ImportVolumeRequest\x1a\x1d.node.v1.ImportVolumeResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03(\x01\x12Z\n" +
 	"\vFetchVolume\x12\x1b.node.v1.FetchVolumeRequest\x1a\x1c.node.v1.FetchVolumeResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x02\x02\x030\x01B\x86\x01\n" +
 	"\vcom.node.v1B\vVolumeProtoP\x01Z-github.com/muster/muster/proto/node/v1;nodev1\xa2\x02\x03NXX\xaa\x02\aNode.V1\xca\x02\aNode\\V1\xe2\x02\x13Node\\V1\\GPBMetadata\xea\x02\bNode::V1b\x06proto3"

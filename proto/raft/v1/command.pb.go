@@ -11,8 +11,8 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
-	_ "github.com/muster/muster/proto/call/v1"
-	v11 "github.com/muster/muster/proto/cluster/v1"
+	v11 "github.com/muster/muster/proto/call/v1"
+	v12 "github.com/muster/muster/proto/cluster/v1"
 	v1 "github.com/muster/muster/proto/events/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
@@ -39,7 +39,9 @@ type Command struct {
 	// something else with the same id is refused.
 	RequestOf string `protobuf:"bytes,4,opt,name=request_of,json=requestOf,proto3" json:"request_of,omitempty"`
 	// origin is who proposed it. It shows in events and changes nothing in the state.
-	Origin        *v1.Origin `protobuf:"bytes,5,opt,name=origin,proto3" json:"origin,omitempty"`
+	Origin *v1.Origin `protobuf:"bytes,5,opt,name=origin,proto3" json:"origin,omitempty"`
+	// call is the audited call that proposed it. Every manager records such a command.
+	Call          *v11.Attribution `protobuf:"bytes,10,opt,name=call,proto3" json:"call,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -105,6 +107,13 @@ func (x *Command) GetRequestOf() string {
 func (x *Command) GetOrigin() *v1.Origin {
 	if x != nil {
 		return x.Origin
+	}
+	return nil
+}
+
+func (x *Command) GetCall() *v11.Attribution {
+	if x != nil {
+		return x.Call
 	}
 	return nil
 }
@@ -858,7 +867,7 @@ func (*Change_Note) isChange_Kind() {}
 type CreateCluster struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Spec          *v11.ClusterSpec       `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	Spec          *v12.ClusterSpec       `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
 	RootCa        []byte                 `protobuf:"bytes,3,opt,name=root_ca,json=rootCa,proto3" json:"root_ca,omitempty"`
 	RootCaKey     []byte                 `protobuf:"bytes,4,opt,name=root_ca_key,json=rootCaKey,proto3" json:"root_ca_key,omitempty"`
 	DataPathPort  uint32                 `protobuf:"varint,5,opt,name=data_path_port,json=dataPathPort,proto3" json:"data_path_port,omitempty"`
@@ -867,7 +876,7 @@ type CreateCluster struct {
 	// unlock_key is needed if spec has autolock.
 	UnlockKey  string          `protobuf:"bytes,30,opt,name=unlock_key,json=unlockKey,proto3" json:"unlock_key,omitempty"`
 	GossipKeys [][]byte        `protobuf:"bytes,8,rep,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`
-	AddrPools  []*v11.AddrPool `protobuf:"bytes,9,rep,name=addr_pools,json=addrPools,proto3" json:"addr_pools,omitempty"`
+	AddrPools  []*v12.AddrPool `protobuf:"bytes,9,rep,name=addr_pools,json=addrPools,proto3" json:"addr_pools,omitempty"`
 	// format is the state format that the cluster starts with.
 	Format        uint32 `protobuf:"varint,100,opt,name=format,proto3" json:"format,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -911,7 +920,7 @@ func (x *CreateCluster) GetId() string {
 	return ""
 }
 
-func (x *CreateCluster) GetSpec() *v11.ClusterSpec {
+func (x *CreateCluster) GetSpec() *v12.ClusterSpec {
 	if x != nil {
 		return x.Spec
 	}
@@ -967,7 +976,7 @@ func (x *CreateCluster) GetGossipKeys() [][]byte {
 	return nil
 }
 
-func (x *CreateCluster) GetAddrPools() []*v11.AddrPool {
+func (x *CreateCluster) GetAddrPools() []*v12.AddrPool {
 	if x != nil {
 		return x.AddrPools
 	}
@@ -1041,7 +1050,7 @@ func (x *RaiseFormat) GetReaders() []string {
 type PutClusterSpec struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Version uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	Spec    *v11.ClusterSpec       `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	Spec    *v12.ClusterSpec       `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
 	// unlock_key replaces the unlock key. It is needed when spec turns autolock on.
 	UnlockKey     string `protobuf:"bytes,30,opt,name=unlock_key,json=unlockKey,proto3" json:"unlock_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1085,7 +1094,7 @@ func (x *PutClusterSpec) GetVersion() uint64 {
 	return 0
 }
 
-func (x *PutClusterSpec) GetSpec() *v11.ClusterSpec {
+func (x *PutClusterSpec) GetSpec() *v12.ClusterSpec {
 	if x != nil {
 		return x.Spec
 	}
@@ -1102,7 +1111,7 @@ func (x *PutClusterSpec) GetUnlockKey() string {
 // RotateJoinSecret replaces the secret with which nodes join in a role.
 type RotateJoinSecret struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Role          v11.NodeRole           `protobuf:"varint,1,opt,name=role,proto3,enum=cluster.v1.NodeRole" json:"role,omitempty"`
+	Role          v12.NodeRole           `protobuf:"varint,1,opt,name=role,proto3,enum=cluster.v1.NodeRole" json:"role,omitempty"`
 	Secret        string                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1138,11 +1147,11 @@ func (*RotateJoinSecret) Descriptor() ([]byte, []int) {
 	return file_raft_v1_command_proto_rawDescGZIP(), []int{5}
 }
 
-func (x *RotateJoinSecret) GetRole() v11.NodeRole {
+func (x *RotateJoinSecret) GetRole() v12.NodeRole {
 	if x != nil {
 		return x.Role
 	}
-	return v11.NodeRole(0)
+	return v12.NodeRole(0)
 }
 
 func (x *RotateJoinSecret) GetSecret() string {
@@ -1211,8 +1220,8 @@ func (x *RotateGossipKeys) GetKeys() [][]byte {
 type StartRootRotation struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Version  uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	Spec     *v11.ClusterSpec       `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
-	Rotation *v11.RootRotation      `protobuf:"bytes,3,opt,name=rotation,proto3" json:"rotation,omitempty"`
+	Spec     *v12.ClusterSpec       `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	Rotation *v12.RootRotation      `protobuf:"bytes,3,opt,name=rotation,proto3" json:"rotation,omitempty"`
 	// root_ca_key is empty if only external CAs have it.
 	RootCaKey     []byte `protobuf:"bytes,4,opt,name=root_ca_key,json=rootCaKey,proto3" json:"root_ca_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1256,14 +1265,14 @@ func (x *StartRootRotation) GetVersion() uint64 {
 	return 0
 }
 
-func (x *StartRootRotation) GetSpec() *v11.ClusterSpec {
+func (x *StartRootRotation) GetSpec() *v12.ClusterSpec {
 	if x != nil {
 		return x.Spec
 	}
 	return nil
 }
 
-func (x *StartRootRotation) GetRotation() *v11.RootRotation {
+func (x *StartRootRotation) GetRotation() *v12.RootRotation {
 	if x != nil {
 		return x.Rotation
 	}
@@ -1337,7 +1346,7 @@ func (x *FinishRootRotation) GetManagerSecret() string {
 type CreateNetwork struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Spec  *v11.NetworkSpec       `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	Spec  *v12.NetworkSpec       `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
 	// subnets are prefixes in their one form, "10.0.0.0/16": the creator's choice.
 	Subnets       []string `protobuf:"bytes,3,rep,name=subnets,proto3" json:"subnets,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1381,7 +1390,7 @@ func (x *CreateNetwork) GetId() string {
 	return ""
 }
 
-func (x *CreateNetwork) GetSpec() *v11.NetworkSpec {
+func (x *CreateNetwork) GetSpec() *v12.NetworkSpec {
 	if x != nil {
 		return x.Spec
 	}
@@ -1449,7 +1458,7 @@ type PutFile struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Version uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	Spec    *v11.FileSpec          `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
+	Spec    *v12.FileSpec          `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
 	Content []byte                 `protobuf:"bytes,4,opt,name=content,proto3" json:"content,omitempty"`
 	// no_roll: new tasks alone get the revision; those that there are stay.
 	NoRoll        bool `protobuf:"varint,5,opt,name=no_roll,json=noRoll,proto3" json:"no_roll,omitempty"`
@@ -1501,7 +1510,7 @@ func (x *PutFile) GetVersion() uint64 {
 	return 0
 }
 
-func (x *PutFile) GetSpec() *v11.FileSpec {
+func (x *PutFile) GetSpec() *v12.FileSpec {
 	if x != nil {
 		return x.Spec
 	}
@@ -1573,7 +1582,7 @@ func (x *DeleteFile) GetId() string {
 type PutUser struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// user gets its next version and its times from the state machine.
-	User          *v11.User `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	User          *v12.User `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1608,7 +1617,7 @@ func (*PutUser) Descriptor() ([]byte, []int) {
 	return file_raft_v1_command_proto_rawDescGZIP(), []int{13}
 }
 
-func (x *PutUser) GetUser() *v11.User {
+func (x *PutUser) GetUser() *v12.User {
 	if x != nil {
 		return x.User
 	}
@@ -1664,7 +1673,7 @@ func (x *DeleteUser) GetName() string {
 // when the secret that it names is missing.
 type PutBackupSpec struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Spec          *v11.BackupSpec        `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	Spec          *v12.BackupSpec        `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1699,7 +1708,7 @@ func (*PutBackupSpec) Descriptor() ([]byte, []int) {
 	return file_raft_v1_command_proto_rawDescGZIP(), []int{15}
 }
 
-func (x *PutBackupSpec) GetSpec() *v11.BackupSpec {
+func (x *PutBackupSpec) GetSpec() *v12.BackupSpec {
 	if x != nil {
 		return x.Spec
 	}
@@ -1710,7 +1719,7 @@ func (x *PutBackupSpec) GetSpec() *v11.BackupSpec {
 type RecordBackup struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Version       uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	Attempt       *v11.BackupAttempt     `protobuf:"bytes,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Attempt       *v12.BackupAttempt     `protobuf:"bytes,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1752,7 +1761,7 @@ func (x *RecordBackup) GetVersion() uint64 {
 	return 0
 }
 
-func (x *RecordBackup) GetAttempt() *v11.BackupAttempt {
+func (x *RecordBackup) GetAttempt() *v12.BackupAttempt {
 	if x != nil {
 		return x.Attempt
 	}
@@ -1762,7 +1771,7 @@ func (x *RecordBackup) GetAttempt() *v11.BackupAttempt {
 // SetRecovery replaces Cluster.recovery.
 type SetRecovery struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Recovery      *v11.Recovery          `protobuf:"bytes,1,opt,name=recovery,proto3" json:"recovery,omitempty"`
+	Recovery      *v12.Recovery          `protobuf:"bytes,1,opt,name=recovery,proto3" json:"recovery,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1797,7 +1806,7 @@ func (*SetRecovery) Descriptor() ([]byte, []int) {
 	return file_raft_v1_command_proto_rawDescGZIP(), []int{17}
 }
 
-func (x *SetRecovery) GetRecovery() *v11.Recovery {
+func (x *SetRecovery) GetRecovery() *v12.Recovery {
 	if x != nil {
 		return x.Recovery
 	}
@@ -1845,8 +1854,8 @@ func (*CancelVolumeOrders) Descriptor() ([]byte, []int) {
 // CreateVolume says how nodes make a volume. Refused when the name is taken.
 type CreateVolume struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Spec          *v11.VolumeSpec        `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
-	Policy        *v11.VolumePolicy      `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"`
+	Spec          *v12.VolumeSpec        `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	Policy        *v12.VolumePolicy      `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1881,14 +1890,14 @@ func (*CreateVolume) Descriptor() ([]byte, []int) {
 	return file_raft_v1_command_proto_rawDescGZIP(), []int{19}
 }
 
-func (x *CreateVolume) GetSpec() *v11.VolumeSpec {
+func (x *CreateVolume) GetSpec() *v12.VolumeSpec {
 	if x != nil {
 		return x.Spec
 	}
 	return nil
 }
 
-func (x *CreateVolume) GetPolicy() *v11.VolumePolicy {
+func (x *CreateVolume) GetPolicy() *v12.VolumePolicy {
 	if x != nil {
 		return x.Policy
 	}
@@ -1902,7 +1911,7 @@ type UpdateVolume struct {
 	// version is the one that is changed; 0 for a volume that only nodes know of.
 	Version       uint64                        `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	Labels        map[string]string             `protobuf:"bytes,3,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Availability  v11.VolumePolicy_Availability `protobuf:"varint,4,opt,name=availability,proto3,enum=cluster.v1.VolumePolicy_Availability" json:"availability,omitempty"`
+	Availability  v12.VolumePolicy_Availability `protobuf:"varint,4,opt,name=availability,proto3,enum=cluster.v1.VolumePolicy_Availability" json:"availability,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1958,11 +1967,11 @@ func (x *UpdateVolume) GetLabels() map[string]string {
 	return nil
 }
 
-func (x *UpdateVolume) GetAvailability() v11.VolumePolicy_Availability {
+func (x *UpdateVolume) GetAvailability() v12.VolumePolicy_Availability {
 	if x != nil {
 		return x.Availability
 	}
-	return v11.VolumePolicy_Availability(0)
+	return v12.VolumePolicy_Availability(0)
 }
 
 // StartVolumeMove begins a move. Refused unless the source alone has the volumes.
@@ -1970,7 +1979,7 @@ type StartVolumeMove struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Names []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
 	// move gets its phase and times from the state machine.
-	Move          *v11.VolumeMove `protobuf:"bytes,2,opt,name=move,proto3" json:"move,omitempty"`
+	Move          *v12.VolumeMove `protobuf:"bytes,2,opt,name=move,proto3" json:"move,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2012,7 +2021,7 @@ func (x *StartVolumeMove) GetNames() []string {
 	return nil
 }
 
-func (x *StartVolumeMove) GetMove() *v11.VolumeMove {
+func (x *StartVolumeMove) GetMove() *v12.VolumeMove {
 	if x != nil {
 		return x.Move
 	}
@@ -2023,8 +2032,8 @@ func (x *StartVolumeMove) GetMove() *v11.VolumeMove {
 type AdvanceVolumeMove struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	From          v11.VolumeMove_Phase   `protobuf:"varint,2,opt,name=from,proto3,enum=cluster.v1.VolumeMove_Phase" json:"from,omitempty"`
-	To            v11.VolumeMove_Phase   `protobuf:"varint,3,opt,name=to,proto3,enum=cluster.v1.VolumeMove_Phase" json:"to,omitempty"`
+	From          v12.VolumeMove_Phase   `protobuf:"varint,2,opt,name=from,proto3,enum=cluster.v1.VolumeMove_Phase" json:"from,omitempty"`
+	To            v12.VolumeMove_Phase   `protobuf:"varint,3,opt,name=to,proto3,enum=cluster.v1.VolumeMove_Phase" json:"to,omitempty"`
 	Err           string                 `protobuf:"bytes,4,opt,name=err,proto3" json:"err,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2067,18 +2076,18 @@ func (x *AdvanceVolumeMove) GetId() string {
 	return ""
 }
 
-func (x *AdvanceVolumeMove) GetFrom() v11.VolumeMove_Phase {
+func (x *AdvanceVolumeMove) GetFrom() v12.VolumeMove_Phase {
 	if x != nil {
 		return x.From
 	}
-	return v11.VolumeMove_Phase(0)
+	return v12.VolumeMove_Phase(0)
 }
 
-func (x *AdvanceVolumeMove) GetTo() v11.VolumeMove_Phase {
+func (x *AdvanceVolumeMove) GetTo() v12.VolumeMove_Phase {
 	if x != nil {
 		return x.To
 	}
-	return v11.VolumeMove_Phase(0)
+	return v12.VolumeMove_Phase(0)
 }
 
 func (x *AdvanceVolumeMove) GetErr() string {
@@ -2140,8 +2149,8 @@ type PutNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	Spec          *v11.NodeSpec          `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
-	Role          v11.NodeRole           `protobuf:"varint,4,opt,name=role,proto3,enum=cluster.v1.NodeRole" json:"role,omitempty"`
+	Spec          *v12.NodeSpec          `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
+	Role          v12.NodeRole           `protobuf:"varint,4,opt,name=role,proto3,enum=cluster.v1.NodeRole" json:"role,omitempty"`
 	RaftAddr      string                 `protobuf:"bytes,5,opt,name=raft_addr,json=raftAddr,proto3" json:"raft_addr,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2191,18 +2200,18 @@ func (x *PutNode) GetVersion() uint64 {
 	return 0
 }
 
-func (x *PutNode) GetSpec() *v11.NodeSpec {
+func (x *PutNode) GetSpec() *v12.NodeSpec {
 	if x != nil {
 		return x.Spec
 	}
 	return nil
 }
 
-func (x *PutNode) GetRole() v11.NodeRole {
+func (x *PutNode) GetRole() v12.NodeRole {
 	if x != nil {
 		return x.Role
 	}
-	return v11.NodeRole(0)
+	return v12.NodeRole(0)
 }
 
 func (x *PutNode) GetRaftAddr() string {
@@ -2217,8 +2226,8 @@ func (x *PutNode) GetRaftAddr() string {
 type ObserveNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Description   *v11.NodeDescription   `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
-	Status        *v11.NodeStatus        `protobuf:"bytes,3,opt,name=status,proto3" json:"status,omitempty"`
+	Description   *v12.NodeDescription   `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
+	Status        *v12.NodeStatus        `protobuf:"bytes,3,opt,name=status,proto3" json:"status,omitempty"`
 	Images        *NodeImages            `protobuf:"bytes,4,opt,name=images,proto3" json:"images,omitempty"`
 	RaftAddr      string                 `protobuf:"bytes,5,opt,name=raft_addr,json=raftAddr,proto3" json:"raft_addr,omitempty"`
 	Found         *NodeAddresses         `protobuf:"bytes,6,opt,name=found,proto3" json:"found,omitempty"`
@@ -2264,14 +2273,14 @@ func (x *ObserveNode) GetId() string {
 	return ""
 }
 
-func (x *ObserveNode) GetDescription() *v11.NodeDescription {
+func (x *ObserveNode) GetDescription() *v12.NodeDescription {
 	if x != nil {
 		return x.Description
 	}
 	return nil
 }
 
-func (x *ObserveNode) GetStatus() *v11.NodeStatus {
+func (x *ObserveNode) GetStatus() *v12.NodeStatus {
 	if x != nil {
 		return x.Status
 	}
@@ -2354,7 +2363,7 @@ func (x *NodeAddresses) GetAddresses() []string {
 // NodeImages wraps a list so that an empty one can be told from none.
 type NodeImages struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Images        []*v11.NodeImage       `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
+	Images        []*v12.NodeImage       `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2389,7 +2398,7 @@ func (*NodeImages) Descriptor() ([]byte, []int) {
 	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
-func (x *NodeImages) GetImages() []*v11.NodeImage {
+func (x *NodeImages) GetImages() []*v12.NodeImage {
 	if x != nil {
 		return x.Images
 	}
@@ -2399,7 +2408,7 @@ func (x *NodeImages) GetImages() []*v11.NodeImage {
 // NodeVolumes is to volumes what NodeImages is to images.
 type NodeVolumes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Volumes       []*v11.NodeVolume      `protobuf:"bytes,1,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	Volumes       []*v12.NodeVolume      `protobuf:"bytes,1,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2434,7 +2443,7 @@ func (*NodeVolumes) Descriptor() ([]byte, []int) {
 	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
-func (x *NodeVolumes) GetVolumes() []*v11.NodeVolume {
+func (x *NodeVolumes) GetVolumes() []*v12.NodeVolume {
 	if x != nil {
 		return x.Volumes
 	}
@@ -2502,21 +2511,21 @@ type PutService struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Version uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	Spec    *v11.ServiceSpec       `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
+	Spec    *v12.ServiceSpec       `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
 	// ports are the writer's choice of published ports that spec leaves open;
 	// what it does not choose either, the state machine does.
-	Ports []*v11.Port `protobuf:"bytes,4,rep,name=ports,proto3" json:"ports,omitempty"`
+	Ports []*v12.Port `protobuf:"bytes,4,rep,name=ports,proto3" json:"ports,omitempty"`
 	// rollback: the rollout to spec, if there is one, begins as a rollback, and
 	// message is what it says of itself.
 	Rollback bool   `protobuf:"varint,5,opt,name=rollback,proto3" json:"rollback,omitempty"`
 	Message  string `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"`
 	// images are what the images of spec were resolved to.
-	Images []*v11.ResolvedImage `protobuf:"bytes,7,rep,name=images,proto3" json:"images,omitempty"`
+	Images []*v12.ResolvedImage `protobuf:"bytes,7,rep,name=images,proto3" json:"images,omitempty"`
 	// restarts is the service's, another one to replace all tasks.
 	Restarts uint64 `protobuf:"varint,8,opt,name=restarts,proto3" json:"restarts,omitempty"`
 	// files are revisions of the secrets and configs of spec. Of others the service
 	// keeps the one that it has, or gets the present one.
-	Files         []*v11.ResolvedFile `protobuf:"bytes,9,rep,name=files,proto3" json:"files,omitempty"`
+	Files         []*v12.ResolvedFile `protobuf:"bytes,9,rep,name=files,proto3" json:"files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2565,14 +2574,14 @@ func (x *PutService) GetVersion() uint64 {
 	return 0
 }
 
-func (x *PutService) GetSpec() *v11.ServiceSpec {
+func (x *PutService) GetSpec() *v12.ServiceSpec {
 	if x != nil {
 		return x.Spec
 	}
 	return nil
 }
 
-func (x *PutService) GetPorts() []*v11.Port {
+func (x *PutService) GetPorts() []*v12.Port {
 	if x != nil {
 		return x.Ports
 	}
@@ -2593,7 +2602,7 @@ func (x *PutService) GetMessage() string {
 	return ""
 }
 
-func (x *PutService) GetImages() []*v11.ResolvedImage {
+func (x *PutService) GetImages() []*v12.ResolvedImage {
 	if x != nil {
 		return x.Images
 	}
@@ -2607,7 +2616,7 @@ func (x *PutService) GetRestarts() uint64 {
 	return 0
 }
 
-func (x *PutService) GetFiles() []*v11.ResolvedFile {
+func (x *PutService) GetFiles() []*v12.ResolvedFile {
 	if x != nil {
 		return x.Files
 	}
@@ -2737,7 +2746,7 @@ type AutoscaleService struct {
 	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Version uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	// policy is unset to switch autoscaling off; the replicas then stay as they are.
-	Policy        *v11.AutoscalePolicy `protobuf:"bytes,3,opt,name=policy,proto3" json:"policy,omitempty"`
+	Policy        *v12.AutoscalePolicy `protobuf:"bytes,3,opt,name=policy,proto3" json:"policy,omitempty"`
 	Replicas      uint32               `protobuf:"varint,4,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	Reason        string               `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2788,7 +2797,7 @@ func (x *AutoscaleService) GetVersion() uint64 {
 	return 0
 }
 
-func (x *AutoscaleService) GetPolicy() *v11.AutoscalePolicy {
+func (x *AutoscaleService) GetPolicy() *v12.AutoscalePolicy {
 	if x != nil {
 		return x.Policy
 	}
@@ -2814,7 +2823,7 @@ func (x *AutoscaleService) GetReason() string {
 type SetJobStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ServiceId     string                 `protobuf:"bytes,1,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
-	Status        *v11.JobStatus         `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
+	Status        *v12.JobStatus         `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2856,7 +2865,7 @@ func (x *SetJobStatus) GetServiceId() string {
 	return ""
 }
 
-func (x *SetJobStatus) GetStatus() *v11.JobStatus {
+func (x *SetJobStatus) GetStatus() *v12.JobStatus {
 	if x != nil {
 		return x.Status
 	}
@@ -2873,17 +2882,17 @@ type SetUpdateStatus struct {
 	// status has the progress of those slots only that differ from the version it
 	// was made from; the others stay, but for those that are dropped. Without a
 	// version or with a spec its progress is whole.
-	Status *v11.UpdateStatus `protobuf:"bytes,3,opt,name=status,proto3" json:"status,omitempty"`
+	Status *v12.UpdateStatus `protobuf:"bytes,3,opt,name=status,proto3" json:"status,omitempty"`
 	// spec, when set, replaces the service's: the step of an automatic rollback.
-	Spec *v11.ServiceSpec `protobuf:"bytes,4,opt,name=spec,proto3" json:"spec,omitempty"`
+	Spec *v12.ServiceSpec `protobuf:"bytes,4,opt,name=spec,proto3" json:"spec,omitempty"`
 	// images are what the images of spec were resolved to.
-	Images []*v11.ResolvedImage `protobuf:"bytes,5,rep,name=images,proto3" json:"images,omitempty"`
+	Images []*v12.ResolvedImage `protobuf:"bytes,5,rep,name=images,proto3" json:"images,omitempty"`
 	// restarts is what it was with spec.
 	Restarts uint64 `protobuf:"varint,6,opt,name=restarts,proto3" json:"restarts,omitempty"`
 	// dropped are the slots without progress that have some in that version.
 	Dropped []uint32 `protobuf:"varint,7,rep,packed,name=dropped,proto3" json:"dropped,omitempty"`
 	// files are what they were with spec.
-	Files         []*v11.ResolvedFile `protobuf:"bytes,8,rep,name=files,proto3" json:"files,omitempty"`
+	Files         []*v12.ResolvedFile `protobuf:"bytes,8,rep,name=files,proto3" json:"files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2932,21 +2941,21 @@ func (x *SetUpdateStatus) GetSpecVersion() uint64 {
 	return 0
 }
 
-func (x *SetUpdateStatus) GetStatus() *v11.UpdateStatus {
+func (x *SetUpdateStatus) GetStatus() *v12.UpdateStatus {
 	if x != nil {
 		return x.Status
 	}
 	return nil
 }
 
-func (x *SetUpdateStatus) GetSpec() *v11.ServiceSpec {
+func (x *SetUpdateStatus) GetSpec() *v12.ServiceSpec {
 	if x != nil {
 		return x.Spec
 	}
 	return nil
 }
 
-func (x *SetUpdateStatus) GetImages() []*v11.ResolvedImage {
+func (x *SetUpdateStatus) GetImages() []*v12.ResolvedImage {
 	if x != nil {
 		return x.Images
 	}
@@ -2967,7 +2976,7 @@ func (x *SetUpdateStatus) GetDropped() []uint32 {
 	return nil
 }
 
-func (x *SetUpdateStatus) GetFiles() []*v11.ResolvedFile {
+func (x *SetUpdateStatus) GetFiles() []*v12.ResolvedFile {
 	if x != nil {
 		return x.Files
 	}
@@ -2979,7 +2988,7 @@ func (x *SetUpdateStatus) GetFiles() []*v11.ResolvedFile {
 type SetRebalanceStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ServiceId     string                 `protobuf:"bytes,1,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
-	Status        *v11.RebalanceStatus   `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
+	Status        *v12.RebalanceStatus   `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3021,7 +3030,7 @@ func (x *SetRebalanceStatus) GetServiceId() string {
 	return ""
 }
 
-func (x *SetRebalanceStatus) GetStatus() *v11.RebalanceStatus {
+func (x *SetRebalanceStatus) GetStatus() *v12.RebalanceStatus {
 	if x != nil {
 		return x.Status
 	}
@@ -3036,9 +3045,9 @@ type ChangeStack struct {
 	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Version uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	// revisions are appended to the history.
-	Revisions []*v11.StackRevision `protobuf:"bytes,3,rep,name=revisions,proto3" json:"revisions,omitempty"`
+	Revisions []*v12.StackRevision `protobuf:"bytes,3,rep,name=revisions,proto3" json:"revisions,omitempty"`
 	// retired replaces the stack's list. The services in it are removed at once.
-	Retired []*v11.ObjectRef `protobuf:"bytes,4,rep,name=retired,proto3" json:"retired,omitempty"`
+	Retired []*v12.ObjectRef `protobuf:"bytes,4,rep,name=retired,proto3" json:"retired,omitempty"`
 	// remove drops the history, and the stack itself with the last retired object.
 	Remove     bool             `protobuf:"varint,5,opt,name=remove,proto3" json:"remove,omitempty"`
 	Networks   []*CreateNetwork `protobuf:"bytes,6,rep,name=networks,proto3" json:"networks,omitempty"`
@@ -3047,7 +3056,7 @@ type ChangeStack struct {
 	Volumes    []*UpdateVolume  `protobuf:"bytes,9,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	Services   []*PutService    `protobuf:"bytes,10,rep,name=services,proto3" json:"services,omitempty"`
 	// policies are the autoscaling policies of these services, by id.
-	Policies      map[string]*v11.AutoscalePolicy `protobuf:"bytes,11,rep,name=policies,proto3" json:"policies,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Policies      map[string]*v12.AutoscalePolicy `protobuf:"bytes,11,rep,name=policies,proto3" json:"policies,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3096,14 +3105,14 @@ func (x *ChangeStack) GetVersion() uint64 {
 	return 0
 }
 
-func (x *ChangeStack) GetRevisions() []*v11.StackRevision {
+func (x *ChangeStack) GetRevisions() []*v12.StackRevision {
 	if x != nil {
 		return x.Revisions
 	}
 	return nil
 }
 
-func (x *ChangeStack) GetRetired() []*v11.ObjectRef {
+func (x *ChangeStack) GetRetired() []*v12.ObjectRef {
 	if x != nil {
 		return x.Retired
 	}
@@ -3152,7 +3161,7 @@ func (x *ChangeStack) GetServices() []*PutService {
 	return nil
 }
 
-func (x *ChangeStack) GetPolicies() map[string]*v11.AutoscalePolicy {
+func (x *ChangeStack) GetPolicies() map[string]*v12.AutoscalePolicy {
 	if x != nil {
 		return x.Policies
 	}
@@ -3208,7 +3217,7 @@ func (x *SweepStack) GetName() string {
 // CreateTask adds a task. Skipped when the id exists.
 type CreateTask struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Task          *v11.Task              `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	Task          *v12.Task              `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3243,7 +3252,7 @@ func (*CreateTask) Descriptor() ([]byte, []int) {
 	return file_raft_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
-func (x *CreateTask) GetTask() *v11.Task {
+func (x *CreateTask) GetTask() *v12.Task {
 	if x != nil {
 		return x.Task
 	}
@@ -3257,9 +3266,9 @@ type AssignTask struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	NodeId      string                 `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	Attachments []*v11.Attachment      `protobuf:"bytes,3,rep,name=attachments,proto3" json:"attachments,omitempty"`
+	Attachments []*v12.Attachment      `protobuf:"bytes,3,rep,name=attachments,proto3" json:"attachments,omitempty"`
 	// generic are the generic resources that the task gets there.
-	Generic       []*v11.GenericResource `protobuf:"bytes,10,rep,name=generic,proto3" json:"generic,omitempty"`
+	Generic       []*v12.GenericResource `protobuf:"bytes,10,rep,name=generic,proto3" json:"generic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3308,14 +3317,14 @@ func (x *AssignTask) GetNodeId() string {
 	return ""
 }
 
-func (x *AssignTask) GetAttachments() []*v11.Attachment {
+func (x *AssignTask) GetAttachments() []*v12.Attachment {
 	if x != nil {
 		return x.Attachments
 	}
 	return nil
 }
 
-func (x *AssignTask) GetGeneric() []*v11.GenericResource {
+func (x *AssignTask) GetGeneric() []*v12.GenericResource {
 	if x != nil {
 		return x.Generic
 	}
@@ -3449,7 +3458,7 @@ func (x *DisconnectTask) GetNetworkId() string {
 type SetDesired struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Desired v11.TaskState          `protobuf:"varint,2,opt,name=desired,proto3,enum=cluster.v1.TaskState" json:"desired,omitempty"`
+	Desired v12.TaskState          `protobuf:"varint,2,opt,name=desired,proto3,enum=cluster.v1.TaskState" json:"desired,omitempty"`
 	// reason replaces Task.desired_reason.
 	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// preempted_by becomes Task.preempted_by.
@@ -3495,11 +3504,11 @@ func (x *SetDesired) GetId() string {
 	return ""
 }
 
-func (x *SetDesired) GetDesired() v11.TaskState {
+func (x *SetDesired) GetDesired() v12.TaskState {
 	if x != nil {
 		return x.Desired
 	}
-	return v11.TaskState(0)
+	return v12.TaskState(0)
 }
 
 func (x *SetDesired) GetReason() string {
@@ -3521,7 +3530,7 @@ func (x *SetDesired) GetPreemptedBy() string {
 type ObserveTask struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Status        *v11.TaskStatus        `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
+	Status        *v12.TaskStatus        `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3563,7 +3572,7 @@ func (x *ObserveTask) GetId() string {
 	return ""
 }
 
-func (x *ObserveTask) GetStatus() *v11.TaskStatus {
+func (x *ObserveTask) GetStatus() *v12.TaskStatus {
 	if x != nil {
 		return x.Status
 	}
@@ -3657,7 +3666,7 @@ var File_raft_v1_command_proto protoreflect.FileDescriptor
 
 const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x17cluster/v1/backup.proto\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xda\x01\n" +
+	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x13call/v1/audit.proto\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x17cluster/v1/backup.proto\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/file.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8a\x02\n" +
 	"\aCommand\x12;\n" +
 	"\vproposed_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"proposedAt\x12)\n" +
@@ -3666,7 +3675,9 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12\x1d\n" +
 	"\n" +
 	"request_of\x18\x04 \x01(\tR\trequestOf\x12)\n" +
-	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\"\xcd\x15\n" +
+	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\x12.\n" +
+	"\x04call\x18\n" +
+	" \x01(\v2\x14.call.v1.AttributionB\x04\xe0\xf9\x18\x02R\x04call\"\xcd\x15\n" +
 	"\x06Change\x12?\n" +
 	"\x0ecreate_cluster\x18\x01 \x01(\v2\x16.raft.v1.CreateClusterH\x00R\rcreateCluster\x12C\n" +
 	"\x10put_cluster_spec\x18\x02 \x01(\v2\x17.raft.v1.PutClusterSpecH\x00R\x0eputClusterSpec\x12?\n" +
@@ -3999,42 +4010,43 @@ var (
 		nil,                              // 48: raft.v1.ChangeStack.PoliciesEntry
 		(*timestamppb.Timestamp)(nil),    // 49: google.protobuf.Timestamp
 		(*v1.Origin)(nil),                // 50: events.v1.Origin
-		(*v1.Note)(nil),                  // 51: events.v1.Note
-		(*v11.ClusterSpec)(nil),          // 52: cluster.v1.ClusterSpec
-		(*v11.AddrPool)(nil),             // 53: cluster.v1.AddrPool
-		v11.NodeRole(0),                  // 54: cluster.v1.NodeRole
-		(*v11.RootRotation)(nil),         // 55: cluster.v1.RootRotation
-		(*v11.NetworkSpec)(nil),          // 56: cluster.v1.NetworkSpec
-		(*v11.FileSpec)(nil),             // 57: cluster.v1.FileSpec
-		(*v11.User)(nil),                 // 58: cluster.v1.User
-		(*v11.BackupSpec)(nil),           // 59: cluster.v1.BackupSpec
-		(*v11.BackupAttempt)(nil),        // 60: cluster.v1.BackupAttempt
-		(*v11.Recovery)(nil),             // 61: cluster.v1.Recovery
-		(*v11.VolumeSpec)(nil),           // 62: cluster.v1.VolumeSpec
-		(*v11.VolumePolicy)(nil),         // 63: cluster.v1.VolumePolicy
-		v11.VolumePolicy_Availability(0), // 64: cluster.v1.VolumePolicy.Availability
-		(*v11.VolumeMove)(nil),           // 65: cluster.v1.VolumeMove
-		v11.VolumeMove_Phase(0),          // 66: cluster.v1.VolumeMove.Phase
-		(*v11.NodeSpec)(nil),             // 67: cluster.v1.NodeSpec
-		(*v11.NodeDescription)(nil),      // 68: cluster.v1.NodeDescription
-		(*v11.NodeStatus)(nil),           // 69: cluster.v1.NodeStatus
-		(*v11.NodeImage)(nil),            // 70: cluster.v1.NodeImage
-		(*v11.NodeVolume)(nil),           // 71: cluster.v1.NodeVolume
-		(*v11.ServiceSpec)(nil),          // 72: cluster.v1.ServiceSpec
-		(*v11.Port)(nil),                 // 73: cluster.v1.Port
-		(*v11.ResolvedImage)(nil),        // 74: cluster.v1.ResolvedImage
-		(*v11.ResolvedFile)(nil),         // 75: cluster.v1.ResolvedFile
-		(*v11.AutoscalePolicy)(nil),      // 76: cluster.v1.AutoscalePolicy
-		(*v11.JobStatus)(nil),            // 77: cluster.v1.JobStatus
-		(*v11.UpdateStatus)(nil),         // 78: cluster.v1.UpdateStatus
-		(*v11.RebalanceStatus)(nil),      // 79: cluster.v1.RebalanceStatus
-		(*v11.StackRevision)(nil),        // 80: cluster.v1.StackRevision
-		(*v11.ObjectRef)(nil),            // 81: cluster.v1.ObjectRef
-		(*v11.Task)(nil),                 // 82: cluster.v1.Task
-		(*v11.Attachment)(nil),           // 83: cluster.v1.Attachment
-		(*v11.GenericResource)(nil),      // 84: cluster.v1.GenericResource
-		v11.TaskState(0),                 // 85: cluster.v1.TaskState
-		(*v11.TaskStatus)(nil),           // 86: cluster.v1.TaskStatus
+		(*v11.Attribution)(nil),          // 51: call.v1.Attribution
+		(*v1.Note)(nil),                  // 52: events.v1.Note
+		(*v12.ClusterSpec)(nil),          // 53: cluster.v1.ClusterSpec
+		(*v12.AddrPool)(nil),             // 54: cluster.v1.AddrPool
+		v12.NodeRole(0),                  // 55: cluster.v1.NodeRole
+		(*v12.RootRotation)(nil),         // 56: cluster.v1.RootRotation
+		(*v12.NetworkSpec)(nil),          // 57: cluster.v1.NetworkSpec
+		(*v12.FileSpec)(nil),             // 58: cluster.v1.FileSpec
+		(*v12.User)(nil),                 // 59: cluster.v1.User
+		(*v12.BackupSpec)(nil),           // 60: cluster.v1.BackupSpec
+		(*v12.BackupAttempt)(nil),        // 61: cluster.v1.BackupAttempt
+		(*v12.Recovery)(nil),             // 62: cluster.v1.Recovery
+		(*v12.VolumeSpec)(nil),           // 63: cluster.v1.VolumeSpec
+		(*v12.VolumePolicy)(nil),         // 64: cluster.v1.VolumePolicy
+		v12.VolumePolicy_Availability(0), // 65: cluster.v1.VolumePolicy.Availability
+		(*v12.VolumeMove)(nil),           // 66: cluster.v1.VolumeMove
+		v12.VolumeMove_Phase(0),          // 67: cluster.v1.VolumeMove.Phase
+		(*v12.NodeSpec)(nil),             // 68: cluster.v1.NodeSpec
+		(*v12.NodeDescription)(nil),      // 69: cluster.v1.NodeDescription
+		(*v12.NodeStatus)(nil),           // 70: cluster.v1.NodeStatus
+		(*v12.NodeImage)(nil),            // 71: cluster.v1.NodeImage
+		(*v12.NodeVolume)(nil),           // 72: cluster.v1.NodeVolume
+		(*v12.ServiceSpec)(nil),          // 73: cluster.v1.ServiceSpec
+		(*v12.Port)(nil),                 // 74: cluster.v1.Port
+		(*v12.ResolvedImage)(nil),        // 75: cluster.v1.ResolvedImage
+		(*v12.ResolvedFile)(nil),         // 76: cluster.v1.ResolvedFile
+		(*v12.AutoscalePolicy)(nil),      // 77: cluster.v1.AutoscalePolicy
+		(*v12.JobStatus)(nil),            // 78: cluster.v1.JobStatus
+		(*v12.UpdateStatus)(nil),         // 79: cluster.v1.UpdateStatus
+		(*v12.RebalanceStatus)(nil),      // 80: cluster.v1.RebalanceStatus
+		(*v12.StackRevision)(nil),        // 81: cluster.v1.StackRevision
+		(*v12.ObjectRef)(nil),            // 82: cluster.v1.ObjectRef
+		(*v12.Task)(nil),                 // 83: cluster.v1.Task
+		(*v12.Attachment)(nil),           // 84: cluster.v1.Attachment
+		(*v12.GenericResource)(nil),      // 85: cluster.v1.GenericResource
+		v12.TaskState(0),                 // 86: cluster.v1.TaskState
+		(*v12.TaskStatus)(nil),           // 87: cluster.v1.TaskStatus
 	}
 )
 
@@ -4042,108 +4054,109 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	49,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
 	1,   // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
 	50,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
-	2,   // 3: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
-	4,   // 4: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
-	3,   // 5: raft.v1.Change.raise_format:type_name -> raft.v1.RaiseFormat
-	5,   // 6: raft.v1.Change.rotate_join_secret:type_name -> raft.v1.RotateJoinSecret
-	6,   // 7: raft.v1.Change.rotate_gossip_keys:type_name -> raft.v1.RotateGossipKeys
-	7,   // 8: raft.v1.Change.start_root_rotation:type_name -> raft.v1.StartRootRotation
-	8,   // 9: raft.v1.Change.finish_root_rotation:type_name -> raft.v1.FinishRootRotation
-	24,  // 10: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
-	25,  // 11: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
-	29,  // 12: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
-	30,  // 13: raft.v1.Change.put_service:type_name -> raft.v1.PutService
-	31,  // 14: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
-	35,  // 15: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
-	36,  // 16: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
-	34,  // 17: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
-	32,  // 18: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
-	33,  // 19: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
-	39,  // 20: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
-	40,  // 21: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
-	43,  // 22: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
-	44,  // 23: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
-	45,  // 24: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
-	9,   // 25: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
-	46,  // 26: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
-	10,  // 27: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
-	11,  // 28: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
-	12,  // 29: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
-	13,  // 30: raft.v1.Change.put_user:type_name -> raft.v1.PutUser
-	14,  // 31: raft.v1.Change.delete_user:type_name -> raft.v1.DeleteUser
-	41,  // 32: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
-	42,  // 33: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
-	15,  // 34: raft.v1.Change.put_backup_spec:type_name -> raft.v1.PutBackupSpec
-	16,  // 35: raft.v1.Change.record_backup:type_name -> raft.v1.RecordBackup
-	17,  // 36: raft.v1.Change.set_recovery:type_name -> raft.v1.SetRecovery
-	18,  // 37: raft.v1.Change.cancel_volume_orders:type_name -> raft.v1.CancelVolumeOrders
-	19,  // 38: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
-	23,  // 39: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
-	20,  // 40: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
-	21,  // 41: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
-	22,  // 42: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
-	37,  // 43: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
-	38,  // 44: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
-	51,  // 45: raft.v1.Change.note:type_name -> events.v1.Note
-	52,  // 46: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	53,  // 47: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	52,  // 48: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	54,  // 49: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	52,  // 50: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
-	55,  // 51: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
-	56,  // 52: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	57,  // 53: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	58,  // 54: raft.v1.PutUser.user:type_name -> cluster.v1.User
-	59,  // 55: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
-	60,  // 56: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
-	61,  // 57: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
-	62,  // 58: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	63,  // 59: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	47,  // 60: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	64,  // 61: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	65,  // 62: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	66,  // 63: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	66,  // 64: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	67,  // 65: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	54,  // 66: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	68,  // 67: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	69,  // 68: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	27,  // 69: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	26,  // 70: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	28,  // 71: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	70,  // 72: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	71,  // 73: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	49,  // 74: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	72,  // 75: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	73,  // 76: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	74,  // 77: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	75,  // 78: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	76,  // 79: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
-	77,  // 80: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	78,  // 81: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	72,  // 82: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	74,  // 83: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	75,  // 84: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	79,  // 85: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	80,  // 86: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
-	81,  // 87: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
-	9,   // 88: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
-	11,  // 89: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
-	19,  // 90: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
-	20,  // 91: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
-	30,  // 92: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
-	48,  // 93: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
-	82,  // 94: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	83,  // 95: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	84,  // 96: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	85,  // 97: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	86,  // 98: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	76,  // 99: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
-	100, // [100:100] is the sub-list for method output_type
-	100, // [100:100] is the sub-list for method input_type
-	100, // [100:100] is the sub-list for extension type_name
-	100, // [100:100] is the sub-list for extension extendee
-	0,   // [0:100] is the sub-list for field type_name
+	51,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
+	2,   // 4: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
+	4,   // 5: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
+	3,   // 6: raft.v1.Change.raise_format:type_name -> raft.v1.RaiseFormat
+	5,   // 7: raft.v1.Change.rotate_join_secret:type_name -> raft.v1.RotateJoinSecret
+	6,   // 8: raft.v1.Change.rotate_gossip_keys:type_name -> raft.v1.RotateGossipKeys
+	7,   // 9: raft.v1.Change.start_root_rotation:type_name -> raft.v1.StartRootRotation
+	8,   // 10: raft.v1.Change.finish_root_rotation:type_name -> raft.v1.FinishRootRotation
+	24,  // 11: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
+	25,  // 12: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
+	29,  // 13: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
+	30,  // 14: raft.v1.Change.put_service:type_name -> raft.v1.PutService
+	31,  // 15: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
+	35,  // 16: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
+	36,  // 17: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
+	34,  // 18: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
+	32,  // 19: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
+	33,  // 20: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
+	39,  // 21: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
+	40,  // 22: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
+	43,  // 23: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
+	44,  // 24: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
+	45,  // 25: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
+	9,   // 26: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
+	46,  // 27: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
+	10,  // 28: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
+	11,  // 29: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
+	12,  // 30: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
+	13,  // 31: raft.v1.Change.put_user:type_name -> raft.v1.PutUser
+	14,  // 32: raft.v1.Change.delete_user:type_name -> raft.v1.DeleteUser
+	41,  // 33: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
+	42,  // 34: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
+	15,  // 35: raft.v1.Change.put_backup_spec:type_name -> raft.v1.PutBackupSpec
+	16,  // 36: raft.v1.Change.record_backup:type_name -> raft.v1.RecordBackup
+	17,  // 37: raft.v1.Change.set_recovery:type_name -> raft.v1.SetRecovery
+	18,  // 38: raft.v1.Change.cancel_volume_orders:type_name -> raft.v1.CancelVolumeOrders
+	19,  // 39: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
+	23,  // 40: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
+	20,  // 41: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
+	21,  // 42: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
+	22,  // 43: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
+	37,  // 44: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
+	38,  // 45: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
+	52,  // 46: raft.v1.Change.note:type_name -> events.v1.Note
+	53,  // 47: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	54,  // 48: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	53,  // 49: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	55,  // 50: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	53,  // 51: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
+	56,  // 52: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
+	57,  // 53: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	58,  // 54: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	59,  // 55: raft.v1.PutUser.user:type_name -> cluster.v1.User
+	60,  // 56: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
+	61,  // 57: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
+	62,  // 58: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
+	63,  // 59: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	64,  // 60: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	47,  // 61: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	65,  // 62: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	66,  // 63: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	67,  // 64: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	67,  // 65: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	68,  // 66: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	55,  // 67: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	69,  // 68: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	70,  // 69: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	27,  // 70: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	26,  // 71: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	28,  // 72: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	71,  // 73: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	72,  // 74: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	49,  // 75: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	73,  // 76: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	74,  // 77: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	75,  // 78: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	76,  // 79: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	77,  // 80: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
+	78,  // 81: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	79,  // 82: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	73,  // 83: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	75,  // 84: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	76,  // 85: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	80,  // 86: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	81,  // 87: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
+	82,  // 88: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
+	9,   // 89: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
+	11,  // 90: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
+	19,  // 91: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
+	20,  // 92: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
+	30,  // 93: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
+	48,  // 94: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
+	83,  // 95: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	84,  // 96: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	85,  // 97: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	86,  // 98: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	87,  // 99: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	77,  // 100: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
+	101, // [101:101] is the sub-list for method output_type
+	101, // [101:101] is the sub-list for method input_type
+	101, // [101:101] is the sub-list for extension type_name
+	101, // [101:101] is the sub-list for extension extendee
+	0,   // [0:101] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }

@@ -408,7 +408,12 @@ type ClusterSpec struct {
 	// force_rotate is the counter that Docker's clients change to ask for a new root.
 	ForceRotate uint64 `protobuf:"varint,22,opt,name=force_rotate,json=forceRotate,proto3" json:"force_rotate,omitempty"`
 	// oidc is unset unless people may log in through a provider.
-	Oidc          *OIDC `protobuf:"bytes,40,opt,name=oidc,proto3" json:"oidc,omitempty"`
+	Oidc *OIDC `protobuf:"bytes,40,opt,name=oidc,proto3" json:"oidc,omitempty"`
+	// dead_manager_timeout is how long a manager may be down before it counts as dead;
+	// 10 min when unset, 0 for never, otherwise at least 10 s.
+	DeadManagerTimeout *durationpb.Duration `protobuf:"bytes,80,opt,name=dead_manager_timeout,json=deadManagerTimeout,proto3" json:"dead_manager_timeout,omitempty"`
+	// auto_promote replaces a dead manager by a worker that is labelled as a spare.
+	AutoPromote   bool `protobuf:"varint,81,opt,name=auto_promote,json=autoPromote,proto3" json:"auto_promote,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -511,6 +516,20 @@ func (x *ClusterSpec) GetOidc() *OIDC {
 		return x.Oidc
 	}
 	return nil
+}
+
+func (x *ClusterSpec) GetDeadManagerTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.DeadManagerTimeout
+	}
+	return nil
+}
+
+func (x *ClusterSpec) GetAutoPromote() bool {
+	if x != nil {
+		return x.AutoPromote
+	}
+	return false
 }
 
 // RemovedNode revokes a node's certificate; it is kept until that has expired.
@@ -725,7 +744,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\bAddrPool\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1f\n" +
 	"\vsubnet_bits\x18\x02 \x01(\rR\n" +
-	"subnetBits\"\xc2\x04\n" +
+	"subnetBits\"\xbe\x05\n" +
 	"\vClusterSpec\x121\n" +
 	"\x12task_history_limit\x18\x01 \x01(\x05H\x00R\x10taskHistoryLimit\x88\x01\x01\x12D\n" +
 	"\x10heartbeat_period\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x0fheartbeatPeriod\x12 \n" +
@@ -737,7 +756,9 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\fexternal_cas\x18\x14 \x03(\v2\x16.cluster.v1.ExternalCAB\x04\xe0\xf9\x18\x02R\vexternalCas\x12\x1f\n" +
 	"\btls_sans\x18\x15 \x03(\tB\x04\xe0\xf9\x18\x02R\atlsSans\x12'\n" +
 	"\fforce_rotate\x18\x16 \x01(\x04B\x04\xe0\xf9\x18\x02R\vforceRotate\x12*\n" +
-	"\x04oidc\x18( \x01(\v2\x10.cluster.v1.OIDCB\x04\xe0\xf9\x18\x02R\x04oidcB\x15\n" +
+	"\x04oidc\x18( \x01(\v2\x10.cluster.v1.OIDCB\x04\xe0\xf9\x18\x02R\x04oidc\x12Q\n" +
+	"\x14dead_manager_timeout\x18P \x01(\v2\x19.google.protobuf.DurationB\x04\xe0\xf9\x18\x02R\x12deadManagerTimeout\x12'\n" +
+	"\fauto_promote\x18Q \x01(\bB\x04\xe0\xf9\x18\x02R\vautoPromoteB\x15\n" +
 	"\x13_task_history_limitB\x10\n" +
 	"\x0e_max_snapshotsB\x14\n" +
 	"\x12_snapshot_interval\"X\n" +
@@ -807,13 +828,14 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	11, // 11: cluster.v1.ClusterSpec.cert_expiry:type_name -> google.protobuf.Duration
 	2,  // 12: cluster.v1.ClusterSpec.external_cas:type_name -> cluster.v1.ExternalCA
 	12, // 13: cluster.v1.ClusterSpec.oidc:type_name -> cluster.v1.OIDC
-	8,  // 14: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
-	8,  // 15: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	11, // 14: cluster.v1.ClusterSpec.dead_manager_timeout:type_name -> google.protobuf.Duration
+	8,  // 15: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
+	8,  // 16: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
+	17, // [17:17] is the sub-list for method output_type
+	17, // [17:17] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }

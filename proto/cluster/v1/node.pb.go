@@ -207,7 +207,8 @@ type Node struct {
 	Index uint32 `protobuf:"varint,9,opt,name=index,proto3" json:"index,omitempty"`
 	// images the node holds and serves to other nodes.
 	Images []*NodeImage `protobuf:"bytes,10,rep,name=images,proto3" json:"images,omitempty"`
-	// raft_addr is where the node's raft listens, HOST:PORT; managers only.
+	// raft_addr is where the node's raft listens, HOST:PORT. It is set once a manager has
+	// its vote.
 	RaftAddr string `protobuf:"bytes,11,opt,name=raft_addr,json=raftAddr,proto3" json:"raft_addr,omitempty"`
 	// found are those of its addresses at which the leader found the node itself. What
 	// tasks send there goes to it by the tunnel.
@@ -346,7 +347,10 @@ type NodeSpec struct {
 	Availability NodeSpec_Availability  `protobuf:"varint,2,opt,name=availability,proto3,enum=cluster.v1.NodeSpec_Availability" json:"availability,omitempty"`
 	// taints are KEY[=VALUE]:EFFECT, each key once. Tasks that do not tolerate one are
 	// not placed there (no-schedule), nor stay there (no-execute).
-	Taints        []string `protobuf:"bytes,3,rep,name=taints,proto3" json:"taints,omitempty"`
+	Taints []string `protobuf:"bytes,3,rep,name=taints,proto3" json:"taints,omitempty"`
+	// role is what the node should be; the leader brings Node.role there. Unspecified
+	// means what it is.
+	Role          NodeRole `protobuf:"varint,4,opt,name=role,proto3,enum=cluster.v1.NodeRole" json:"role,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -402,6 +406,13 @@ func (x *NodeSpec) GetTaints() []string {
 	return nil
 }
 
+func (x *NodeSpec) GetRole() NodeRole {
+	if x != nil {
+		return x.Role
+	}
+	return NodeRole_NODE_ROLE_UNSPECIFIED
+}
+
 // NodeDescription is what a node tells about itself when it connects.
 type NodeDescription struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -450,7 +461,10 @@ type NodeDescription struct {
 	Devices []string `protobuf:"bytes,60,rep,name=devices,proto3" json:"devices,omitempty"`
 	// http_ports are the TCP ports on which the daemon serves HTTP, such as the
 	// dashboard's.
-	HttpPorts     []uint32 `protobuf:"varint,70,rep,packed,name=http_ports,json=httpPorts,proto3" json:"http_ports,omitempty"`
+	HttpPorts []uint32 `protobuf:"varint,70,rep,packed,name=http_ports,json=httpPorts,proto3" json:"http_ports,omitempty"`
+	// runs_manager: the daemon runs as a manager and holds raft data. After a change of
+	// role it lags behind Node.role.
+	RunsManager   bool `protobuf:"varint,80,opt,name=runs_manager,json=runsManager,proto3" json:"runs_manager,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -630,6 +644,13 @@ func (x *NodeDescription) GetHttpPorts() []uint32 {
 		return x.HttpPorts
 	}
 	return nil
+}
+
+func (x *NodeDescription) GetRunsManager() bool {
+	if x != nil {
+		return x.RunsManager
+	}
+	return false
 }
 
 // NodeStatus is what managers observe about a node.
@@ -826,11 +847,12 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	" \x03(\v2\x15.cluster.v1.NodeImageR\x06images\x12\x1b\n" +
 	"\traft_addr\x18\v \x01(\tR\braftAddr\x12\x14\n" +
 	"\x05found\x18\f \x03(\tR\x05found\x120\n" +
-	"\avolumes\x18\r \x03(\v2\x16.cluster.v1.NodeVolumeR\avolumes\"\xd5\x02\n" +
+	"\avolumes\x18\r \x03(\v2\x16.cluster.v1.NodeVolumeR\avolumes\"\x85\x03\n" +
 	"\bNodeSpec\x128\n" +
 	"\x06labels\x18\x01 \x03(\v2 .cluster.v1.NodeSpec.LabelsEntryR\x06labels\x12E\n" +
 	"\favailability\x18\x02 \x01(\x0e2!.cluster.v1.NodeSpec.AvailabilityR\favailability\x12\x16\n" +
-	"\x06taints\x18\x03 \x03(\tR\x06taints\x1a9\n" +
+	"\x06taints\x18\x03 \x03(\tR\x06taints\x12.\n" +
+	"\x04role\x18\x04 \x01(\x0e2\x14.cluster.v1.NodeRoleB\x04\xe0\xf9\x18\x02R\x04role\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"u\n" +
@@ -838,7 +860,7 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\x18AVAILABILITY_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13AVAILABILITY_ACTIVE\x10\x01\x12\x16\n" +
 	"\x12AVAILABILITY_PAUSE\x10\x02\x12\x16\n" +
-	"\x12AVAILABILITY_DRAIN\x10\x03\"\xa0\x06\n" +
+	"\x12AVAILABILITY_DRAIN\x10\x03\"\xc9\x06\n" +
 	"\x0fNodeDescription\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x120\n" +
 	"\bplatform\x18\x02 \x01(\v2\x14.cluster.v1.PlatformR\bplatform\x123\n" +
@@ -863,7 +885,8 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\rwireguard_key\x18\x11 \x01(\fR\fwireguardKey\x12\x18\n" +
 	"\adevices\x18< \x03(\tR\adevices\x12\x1d\n" +
 	"\n" +
-	"http_ports\x18F \x03(\rR\thttpPorts\x1a9\n" +
+	"http_ports\x18F \x03(\rR\thttpPorts\x12'\n" +
+	"\fruns_manager\x18P \x01(\bB\x04\xe0\xf9\x18\x02R\vrunsManager\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xba\x02\n" +
@@ -942,16 +965,17 @@ var file_cluster_v1_node_proto_depIdxs = []int32{
 	11, // 7: cluster.v1.Node.volumes:type_name -> cluster.v1.NodeVolume
 	8,  // 8: cluster.v1.NodeSpec.labels:type_name -> cluster.v1.NodeSpec.LabelsEntry
 	1,  // 9: cluster.v1.NodeSpec.availability:type_name -> cluster.v1.NodeSpec.Availability
-	12, // 10: cluster.v1.NodeDescription.platform:type_name -> cluster.v1.Platform
-	13, // 11: cluster.v1.NodeDescription.resources:type_name -> cluster.v1.Resources
-	9,  // 12: cluster.v1.NodeDescription.labels:type_name -> cluster.v1.NodeDescription.LabelsEntry
-	2,  // 13: cluster.v1.NodeStatus.state:type_name -> cluster.v1.NodeStatus.State
-	10, // 14: cluster.v1.NodeStatus.since:type_name -> google.protobuf.Timestamp
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	0,  // 10: cluster.v1.NodeSpec.role:type_name -> cluster.v1.NodeRole
+	12, // 11: cluster.v1.NodeDescription.platform:type_name -> cluster.v1.Platform
+	13, // 12: cluster.v1.NodeDescription.resources:type_name -> cluster.v1.Resources
+	9,  // 13: cluster.v1.NodeDescription.labels:type_name -> cluster.v1.NodeDescription.LabelsEntry
+	2,  // 14: cluster.v1.NodeStatus.state:type_name -> cluster.v1.NodeStatus.State
+	10, // 15: cluster.v1.NodeStatus.since:type_name -> google.protobuf.Timestamp
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_node_proto_init() }

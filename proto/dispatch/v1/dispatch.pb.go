@@ -2124,7 +2124,11 @@ type Settings struct {
 	// may still be valid: the 1,000 that were removed last. No node answers them.
 	RemovedNodes []string `protobuf:"bytes,8,rep,name=removed_nodes,json=removedNodes,proto3" json:"removed_nodes,omitempty"`
 	// volumes are those of which users said how they are made, or that they go.
-	Volumes       []*v1.Volume `protobuf:"bytes,9,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	Volumes []*v1.Volume `protobuf:"bytes,9,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	// manager_ids are the nodes whose role is manager, and voter_ids those of them that
+	// have their vote. Both are sorted, and empty if the leader is too old to tell.
+	ManagerIds    []string `protobuf:"bytes,80,rep,name=manager_ids,json=managerIds,proto3" json:"manager_ids,omitempty"`
+	VoterIds      []string `protobuf:"bytes,81,rep,name=voter_ids,json=voterIds,proto3" json:"voter_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2239,6 +2243,20 @@ func (x *Settings) GetRemovedNodes() []string {
 func (x *Settings) GetVolumes() []*v1.Volume {
 	if x != nil {
 		return x.Volumes
+	}
+	return nil
+}
+
+func (x *Settings) GetManagerIds() []string {
+	if x != nil {
+		return x.ManagerIds
+	}
+	return nil
+}
+
+func (x *Settings) GetVoterIds() []string {
+	if x != nil {
+		return x.VoterIds
 	}
 	return nil
 }
@@ -2546,7 +2564,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\tencrypted\x18\a \x01(\bR\tencrypted\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcc\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8a\x04\n" +
 	"\bSettings\x12\x1d\n" +
 	"\n" +
 	"self_index\x18\x01 \x01(\rR\tselfIndex\x120\n" +
@@ -2562,7 +2580,10 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\x10heartbeat_period\x18\a \x01(\v2\x19.google.protobuf.DurationR\x0fheartbeatPeriod\x12\x16\n" +
 	"\x06format\x18\x1e \x01(\rR\x06format\x12#\n" +
 	"\rremoved_nodes\x18\b \x03(\tR\fremovedNodes\x12,\n" +
-	"\avolumes\x18\t \x03(\v2\x12.cluster.v1.VolumeR\avolumes\"i\n" +
+	"\avolumes\x18\t \x03(\v2\x12.cluster.v1.VolumeR\avolumes\x12\x1f\n" +
+	"\vmanager_ids\x18P \x03(\tR\n" +
+	"managerIds\x12\x1b\n" +
+	"\tvoter_ids\x18Q \x03(\tR\bvoterIds\"i\n" +
 	"\vImageSource\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x14\n" +

@@ -12,6 +12,7 @@ import (
 	unsafe "unsafe"
 
 	_ "github.com/muster/muster/proto/call/v1"
+	v1 "github.com/muster/muster/proto/quorum/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -100,7 +101,9 @@ type ExamineResponse struct {
 	// silent_ports are those of the request's ports on which nothing listens.
 	SilentPorts []uint32 `protobuf:"varint,7,rep,packed,name=silent_ports,json=silentPorts,proto3" json:"silent_ports,omitempty"`
 	// incomplete says what could not be found out, and why.
-	Incomplete    []string `protobuf:"bytes,8,rep,name=incomplete,proto3" json:"incomplete,omitempty"`
+	Incomplete []string `protobuf:"bytes,8,rep,name=incomplete,proto3" json:"incomplete,omitempty"`
+	// replica is set by managers.
+	Replica       *v1.Replica `protobuf:"bytes,9,opt,name=replica,proto3" json:"replica,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -191,6 +194,13 @@ func (x *ExamineResponse) GetIncomplete() []string {
 	return nil
 }
 
+func (x *ExamineResponse) GetReplica() *v1.Replica {
+	if x != nil {
+		return x.Replica
+	}
+	return nil
+}
+
 // Finding is one thing that a node finds wrong.
 type Finding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -266,11 +276,11 @@ var File_why_v1_examine_proto protoreflect.FileDescriptor
 
 const file_why_v1_examine_proto_rawDesc = "" +
 	"\n" +
-	"\x14why/v1/examine.proto\x12\x06why.v1\x1a\x12call/v1/call.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x10why/v1/why.proto\"_\n" +
+	"\x14why/v1/examine.proto\x12\x06why.v1\x1a\x12call/v1/call.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16quorum/v1/quorum.proto\x1a\x10why/v1/why.proto\"_\n" +
 	"\x0eExamineRequest\x12\x14\n" +
 	"\x05probe\x18\x01 \x01(\bR\x05probe\x12!\n" +
 	"\fcontainer_id\x18\x02 \x01(\tR\vcontainerId\x12\x14\n" +
-	"\x05ports\x18\x03 \x03(\rR\x05ports\"\x8f\x03\n" +
+	"\x05ports\x18\x03 \x03(\rR\x05ports\"\xbd\x03\n" +
 	"\x0fExamineResponse\x12;\n" +
 	"\vreceived_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"receivedAt\x12;\n" +
@@ -284,7 +294,8 @@ const file_why_v1_examine_proto_rawDesc = "" +
 	"\fsilent_ports\x18\a \x03(\rR\vsilentPorts\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\b \x03(\tR\n" +
-	"incomplete\"q\n" +
+	"incomplete\x12,\n" +
+	"\areplica\x18\t \x01(\v2\x12.quorum.v1.ReplicaR\areplica\"q\n" +
 	"\aFinding\x12#\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\r.why.v1.CauseR\x05cause\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x17\n" +
@@ -314,7 +325,8 @@ var (
 		(*ExamineResponse)(nil),       // 1: why.v1.ExamineResponse
 		(*Finding)(nil),               // 2: why.v1.Finding
 		(*timestamppb.Timestamp)(nil), // 3: google.protobuf.Timestamp
-		Cause(0),                      // 4: why.v1.Cause
+		(*v1.Replica)(nil),            // 4: quorum.v1.Replica
+		Cause(0),                      // 5: why.v1.Cause
 	}
 )
 
@@ -323,14 +335,15 @@ var file_why_v1_examine_proto_depIdxs = []int32{
 	3, // 1: why.v1.ExamineResponse.answered_at:type_name -> google.protobuf.Timestamp
 	3, // 2: why.v1.ExamineResponse.certificate_expires_at:type_name -> google.protobuf.Timestamp
 	2, // 3: why.v1.ExamineResponse.findings:type_name -> why.v1.Finding
-	4, // 4: why.v1.Finding.cause:type_name -> why.v1.Cause
-	0, // 5: why.v1.ExamineService.Examine:input_type -> why.v1.ExamineRequest
-	1, // 6: why.v1.ExamineService.Examine:output_type -> why.v1.ExamineResponse
-	6, // [6:7] is the sub-list for method output_type
-	5, // [5:6] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	4, // 4: why.v1.ExamineResponse.replica:type_name -> quorum.v1.Replica
+	5, // 5: why.v1.Finding.cause:type_name -> why.v1.Cause
+	0, // 6: why.v1.ExamineService.Examine:input_type -> why.v1.ExamineRequest
+	1, // 7: why.v1.ExamineService.Examine:output_type -> why.v1.ExamineResponse
+	7, // [7:8] is the sub-list for method output_type
+	6, // [6:7] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_why_v1_examine_proto_init() }

@@ -1,0 +1,95 @@
+// Package userkey holds the two forms in which a user keeps a private key: a token, and
+// a client certificate with its key file. Either is made by the client and proven in the
+// TLS handshake. The cluster stores only the hash of the public key, which is the id of
+// the credential.
+//
+// The certificates sign themselves. Nothing in them but the key is believed, so they
+// outlive a rotation of the cluster's root and can never pass for a node's.
+package userkey
+
+import (
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/hex"
+	"encoding/pem"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+)
+
+// unit is the organizational unit by which a certificate asks to be looked up as a user's.
+const unit = "muster-user"
+
+// IsUser reports whether a certificate claims to be a user's. Anybody can make one that does.
+func IsUser(cert *x509.Certificate) bool {
+	return slices.Equal(cert.Subject.OrganizationalUnit, []string{unit})
+}
+
+// ID returns the id of the credential that a certificate stands for.
+func ID(cert *x509.Certificate) string { return hash(cert.RawSubjectPublicKeyInfo) }
+
+// IsID reports whether s has the form of a credential's id.
+func IsID(s string) bool {
+	return len(s) == hex.EncodedLen(sha256.Size) && strings.Trim(s, "0123456789abcdef") == ""
+}
+
+func hash(publicKeyInfo []byte) string {
+	sum := sha256.Sum256(publicKeyInfo)
+	return hex.EncodeToString(sum[:])
+}
+
+// NewCertificate makes a key and its certificate. name and notAfter are only for people
+// who look at the file.
+func NewCertificate(name string, notAfter time.Time) (certPEM, keyPEM []byte, id string, err error) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return nil, nil, "", fmt.Errorf("make private key: %w", err)
+	}
+	der, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		return nil, nil, "", fmt.Errorf("encode private key: %w", err)
+	}
+	cert, err := selfSigned(key, name, notAfter)
+	if err != nil {
+		return nil, nil, "", err
+	}
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Raw}),
+		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), ID(cert), nil
+}
+
+// ParseCertificate reads a user's certificate in PEM. The error is an InvalidArgument.
+func ParseCertificate(certPEM []byte) (*x509.Certificate, error) {
+	block, _ := pem.Decode(certPEM)
+	if block == nil || block.Type != "CERTIFICATE" {
+		return nil, fmt.Errorf("want a certificate in PEM format: %w", errdefs.ErrInvalidArgument)
+	}
+	cert, err := x509.ParseCertificate(block.Bytes)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", err, errdefs.ErrInvalidArgument)
+	}
+	if !IsUser(cert) {
+		return nil, fmt.Errorf("certificate of %.100q: a user's must have the subject OU=%s: %w", cert.Subject, unit, errdefs.ErrInvalidArgument)
+	}
+	return cert, nil
+}
+
+func selfSigned(key crypto.Signer, name string, notAfter time.Time) (*x509.Certificate, error) {
+	template := &x509.Certificate{
+		Subject:   pkix.Name{CommonName: name, OrganizationalUnit: []string{unit}},
+		NotBefore: time.Now(), NotAfter: notAfter,
+		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+	}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	if err != nil {
+		return nil, fmt.Errorf("make certificate: %w", err)
+	}
+	return x509.ParseCertificate(der)
+}

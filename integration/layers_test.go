@@ -37,6 +37,7 @@ const layers = `
 	WIRE, internal/text < proto/logdriver < proto/spec;
 	proto/*, internal/text < proto/configtree < proto/spec;
 	proto/spec < proto/autoscale < proto/dependency;
+	proto/spec, proto/stack < proto/access < PROTO;
 	WIRE < proto/docker/dockertest;
 	proto/*, internal/text < proto/usage < PROTO;
 

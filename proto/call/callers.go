@@ -22,6 +22,9 @@ const (
 	// Reader is a worker that has been granted read access ([GrantsRead]). It
 	// appears in rules only: its principal is a Worker.
 	Reader
+	// Person callers showed a user's credential. Rules do not list them: they name a
+	// [Rule.Permission].
+	Person
 )
 
 // Sets that are often needed.
@@ -41,6 +44,7 @@ var kinds = []struct { //nolint:gochecknoglobals // a table that nobody changes
 	{Manager, callpb.Caller_CALLER_MANAGER, "managers"},
 	{Local, callpb.Caller_CALLER_LOCAL, "the local socket"},
 	{Reader, callpb.Caller_CALLER_READER, "workers with read access"},
+	{Person, callpb.Caller_CALLER_PERSON, "users"},
 }
 
 // setOf returns the set of one kind; empty for words of a newer program.

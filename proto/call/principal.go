@@ -24,8 +24,11 @@ type Principal struct {
 	Addr string
 	// Expires is when a node's certificate ceases to be valid; zero for others.
 	Expires time.Time
-	// User is who a Local caller acts for ([AsUser]); empty for root itself.
+	// User is the name of a Person, once a manager has authenticated it, or who a Local
+	// caller acts for ([AsUser]); empty for root itself.
 	User string
+	// CredentialID is the credential that a Person showed.
+	CredentialID string
 }
 
 // maxPrincipal bounds the encoding of a principal, in bytes.
@@ -40,6 +43,11 @@ func (p Principal) String() string {
 		return "manager " + p.NodeID
 	case Local:
 		return "a caller on the local socket"
+	case Person:
+		if p.User == "" {
+			return fmt.Sprintf("a caller with the key %.12s", p.CredentialID)
+		}
+		return "user " + p.User
 	default:
 		return "a caller without a certificate"
 	}
@@ -70,7 +78,7 @@ func (p Principal) Check(now time.Time) error {
 
 // encode is how a principal travels with a call that is handed on.
 func (p Principal) encode() (string, error) {
-	m := &callpb.Principal{Kind: wordOf(p.Kind), NodeId: p.NodeID, ClusterId: p.ClusterID, Addr: p.Addr, User: p.User}
+	m := &callpb.Principal{Kind: wordOf(p.Kind), NodeId: p.NodeID, ClusterId: p.ClusterID, Addr: p.Addr, User: p.User, CredentialId: p.CredentialID}
 	if !p.Expires.IsZero() {
 		m.Expires = timestamppb.New(p.Expires)
 	}
@@ -92,9 +100,12 @@ func decode(data string) (Principal, error) {
 	if err := proto.Unmarshal([]byte(data), &m); err != nil {
 		return Principal{}, fmt.Errorf("principal: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
-	p := Principal{Kind: setOf(m.GetKind()), NodeID: m.GetNodeId(), ClusterID: m.GetClusterId(), Addr: m.GetAddr(), User: m.GetUser()}
+	p := Principal{Kind: setOf(m.GetKind()), NodeID: m.GetNodeId(), ClusterID: m.GetClusterId(), Addr: m.GetAddr(), User: m.GetUser(), CredentialID: m.GetCredentialId()}
 	if m.GetExpires() != nil {
 		p.Expires = m.GetExpires().AsTime()
+	}
+	if p.Kind == Person && p.User != "" && p.CredentialID != "" && p.ClusterID != "" {
+		return p, nil
 	}
 	nowhere := p.NodeID == "" || p.ClusterID == ""
 	if p.Kind&Anyone == 0 || p.Kind != Anonymous && nowhere || p.Kind&AnyNode != 0 && p.Expires.IsZero() {

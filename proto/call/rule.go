@@ -22,29 +22,36 @@ type Rule struct {
 	Stream bool
 	// Callers are those who may call it.
 	Callers Callers
+	// Permission is what a [Person] needs to call it (proto/access); empty if none may.
+	Permission string
 }
 
 // Lookup returns the rule of a method, written as gRPC does:
 // "/control.v1.NodeService/GetNode". False when this program knows no such
 // method, or its proto file does not say all of it; nobody may call it then.
 func Lookup(fullMethod string) (Rule, bool) {
-	service, name, ok := strings.Cut(strings.TrimPrefix(fullMethod, "/"), "/")
-	if !ok {
-		return Rule{}, false
-	}
-	d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(service))
-	if err != nil {
-		return Rule{}, false
-	}
-	described, ok := d.(protoreflect.ServiceDescriptor)
-	if !ok {
-		return Rule{}, false
-	}
-	method := described.Methods().ByName(protoreflect.Name(name))
+	method := Describe(fullMethod)
 	if method == nil {
 		return Rule{}, false
 	}
 	return ruleOf(method)
+}
+
+// Describe returns the method that gRPC calls so, or nil.
+func Describe(fullMethod string) protoreflect.MethodDescriptor {
+	service, name, ok := strings.Cut(strings.TrimPrefix(fullMethod, "/"), "/")
+	if !ok {
+		return nil
+	}
+	d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(service))
+	if err != nil {
+		return nil
+	}
+	described, ok := d.(protoreflect.ServiceDescriptor)
+	if !ok {
+		return nil
+	}
+	return described.Methods().ByName(protoreflect.Name(name))
 }
 
 // ruleOf reads a method's options.
@@ -56,6 +63,7 @@ func ruleOf(method protoreflect.MethodDescriptor) (r Rule, ok bool) {
 	for _, c := range callers {
 		r.Callers |= setOf(c)
 	}
+	r.Permission, _ = proto.GetExtension(options, callpb.E_Permission).(string)
 	r.Write = effect == callpb.Effect_EFFECT_WRITE
 	r.Leader, r.Target = answer == callpb.Answer_ANSWER_LEADER, answer == callpb.Answer_ANSWER_TARGET
 	r.Stream = method.IsStreamingClient() || method.IsStreamingServer()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"strings"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc/metadata"
@@ -34,4 +35,24 @@ func User(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("a call may name one user, in at most %d printable ASCII characters: %w", maxUser, errdefs.ErrInvalidArgument)
 	}
 	return names[0], nil
+}
+
+// personKey is the metadata key of the credential that a caller on the local socket acts with.
+const personKey = "muster-person"
+
+// AsPerson returns a context whose calls over the local socket give up root's rights for
+// those of a credential, which a client at addr has proven to the caller. Anywhere but on
+// the local socket it has no effect.
+func AsPerson(ctx context.Context, credentialID, addr string) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, personKey, credentialID+" "+addr)
+}
+
+// PersonOf returns who the caller named with [AsPerson]. Only a Local caller may be believed.
+func PersonOf(ctx context.Context) (p Principal, named bool) {
+	values := metadata.ValueFromIncomingContext(ctx, personKey)
+	if len(values) == 0 {
+		return Principal{}, false
+	}
+	credentialID, addr, _ := strings.Cut(values[0], " ")
+	return Principal{Kind: Person, CredentialID: credentialID, Addr: addr}, true
 }

@@ -20,12 +20,13 @@ const (
 	Service = "service"
 	Stack   = "stack"
 	Task    = "task"
+	User    = "user"
 	Volume  = "volume"
 )
 
 // Types lists all types.
 func Types() []string {
-	return []string{Cluster, Config, Image, Network, Node, Secret, Service, Stack, Task, Volume}
+	return []string{Cluster, Config, Image, Network, Node, Secret, Service, Stack, Task, User, Volume}
 }
 
 // Actions that several types have, or that programs wait for. As in Docker, services,

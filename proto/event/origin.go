@@ -25,6 +25,8 @@ func OriginOf(ctx context.Context) *eventspb.Origin {
 	switch p := call.From(ctx); p.Kind {
 	case call.Local:
 		return &eventspb.Origin{User: cmp.Or(p.User, "root"), NodeId: p.NodeID} // nobody else can open the socket
+	case call.Person:
+		return &eventspb.Origin{User: p.User}
 	case call.Manager, call.Worker:
 		return &eventspb.Origin{NodeId: p.NodeID}
 	default:

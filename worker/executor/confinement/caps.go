@@ -8,15 +8,6 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// defaultCaps are the capabilities Docker gives a container.
-func defaultCaps() []string {
-	return []string{
-		"CAP_CHOWN", "CAP_DAC_OVERRIDE", "CAP_FSETID", "CAP_FOWNER", "CAP_MKNOD", "CAP_NET_RAW", "CAP_SETGID",
-		"CAP_SETUID", "CAP_SETFCAP", "CAP_SETPCAP", "CAP_NET_BIND_SERVICE", "CAP_SYS_CHROOT", "CAP_KILL",
-		"CAP_AUDIT_WRITE",
-	}
-}
-
 // mergeCaps returns Docker's default capabilities with add and drop applied.
 // Names are taken in any case, with or without CAP_; ALL stands for all of known.
 // Adding all and dropping some leaves the others; dropping all and adding some
@@ -42,7 +33,7 @@ func mergeCaps(known, add, drop []string) ([]string, error) {
 	case slices.Contains(drop, spec.AllCapabilities):
 		return dedupe(add), nil
 	default:
-		have = append(defaultCaps(), add...)
+		have = append(spec.DefaultCapabilities(), add...)
 	}
 	return dedupe(slices.DeleteFunc(have, func(c string) bool { return slices.Contains(drop, c) })), nil
 }

@@ -1,0 +1,135 @@
+package access
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/stack"
+)
+
+// Object is what a scope is matched against.
+type Object struct {
+	// Kind is what people call it, such as "secret".
+	Kind   string
+	Name   string
+	Labels map[string]string
+	// Unclaimed marks a volume that does not exist yet. Services adopt a volume by its
+	// name alone, so the scope of a stack covers only names with that stack's prefix.
+	Unclaimed bool
+}
+
+// Spec is the spec of any kind of object.
+type Spec interface {
+	GetName() string
+	GetLabels() map[string]string
+}
+
+// ObjectOf returns the object that has a spec.
+func ObjectOf(kind string, s Spec) Object {
+	return Object{Kind: kind, Name: s.GetName(), Labels: s.GetLabels()}
+}
+
+const stackKind = "stack"
+
+// Stack returns a stack as a whole. Only a scope that covers whatever can be in it covers it.
+func Stack(name string) Object {
+	return Object{Kind: stackKind, Name: name, Labels: map[string]string{stack.Label: name}}
+}
+
+// IsAdmin reports whether the user may do everything.
+func IsAdmin(u *clusterpb.User) bool { return holds(u, Admin, unscoped) }
+
+// Allows reports whether the user has a permission for an object.
+func Allows(u *clusterpb.User, p Permission, o Object) bool {
+	return allows(u, p, func(g *clusterpb.Grant) bool { return covers(g, o) })
+}
+
+// AllowsAll reports whether the user has a permission for every object.
+func AllowsAll(u *clusterpb.User, p Permission) bool { return allows(u, p, unscoped) }
+
+// Check refuses, as PermissionDenied, a user who has a permission for no object at all.
+func Check(u *clusterpb.User, p Permission) error {
+	if allows(u, p, always) {
+		return nil
+	}
+	role, r := p.rule()
+	needed := RoleName(role)
+	if r == clusterWide && role != Admin {
+		needed += " without a scope"
+	}
+	return deny(u, fmt.Sprintf(`"%s %s" needs the role %s`, p.Verb(), strings.Join(p.Kinds(), " or "), needed))
+}
+
+// CheckObject is [Allows] with a PermissionDenied that says what is missing.
+func CheckObject(u *clusterpb.User, p Permission, o Object) error {
+	if Allows(u, p, o) {
+		return nil
+	}
+	if Allows(u, p, Object{Kind: o.Kind, Name: o.Name, Labels: o.Labels}) {
+		return deny(u, fmt.Sprintf("the name of the new %s %s must begin with %s", o.Kind, text.Quote(o.Name), text.Quote(o.Labels[stack.Label]+"_")))
+	}
+	return deny(u, fmt.Sprintf("%s %s needs the role %s with a scope that covers it", o.Kind, text.Quote(o.Name), RoleName(p.Role())))
+}
+
+// CheckAdmin refuses all but admins something, such as "a bind mount", unless that is empty.
+func CheckAdmin(u *clusterpb.User, what string) error {
+	if what == "" || IsAdmin(u) {
+		return nil
+	}
+	return deny(u, what+" needs the role admin")
+}
+
+func deny(u *clusterpb.User, why string) error {
+	return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("permission denied: %s; user %s has %s", why, u.GetName(), cmp.Or(FormatGrants(u), "no role")))
+}
+
+func allows(u *clusterpb.User, p Permission, inScope func(*clusterpb.Grant) bool) bool {
+	switch role, r := p.rule(); r {
+	case perObject:
+		return holds(u, role, inScope)
+	case anyScope:
+		return role == noRole || holds(u, role, always)
+	case clusterWide:
+		return holds(u, role, unscoped)
+	default:
+		return false
+	}
+}
+
+// holds reports whether one and the same grant has the role and the scope.
+func holds(u *clusterpb.User, role clusterpb.Role, inScope func(*clusterpb.Grant) bool) bool {
+	return slices.ContainsFunc(u.GetGrants(), func(g *clusterpb.Grant) bool {
+		return role <= g.GetRole() && g.GetRole() <= Admin && inScope(g)
+	})
+}
+
+func always(*clusterpb.Grant) bool { return true }
+
+func unscoped(g *clusterpb.Grant) bool {
+	return g.GetStack() == "" && g.GetNamePattern() == "" && len(g.GetLabels()) == 0
+}
+
+func covers(g *clusterpb.Grant, o Object) bool {
+	for key, want := range g.GetLabels() {
+		if value, ok := o.Labels[key]; !ok || value != want {
+			return false
+		}
+	}
+	if g.GetNamePattern() != "" && (o.Kind == stackKind || !matches(g.GetNamePattern(), o.Name)) {
+		return false
+	}
+	owner := o.Labels[stack.Label]
+	return g.GetStack() == "" || matches(g.GetStack(), owner) && (!o.Unclaimed || strings.HasPrefix(o.Name, owner+"_"))
+}
+
+func matches(pattern, name string) bool {
+	ok, _ := path.Match(pattern, name) // ValidateGrant admits no special character but *
+	return ok && name != ""
+}

@@ -1,0 +1,149 @@
+// Package access decides what a user may do: which role has which permission, which
+// objects a scope covers, and which settings reach beyond a container. It is pure, and
+// whatever it does not list is denied.
+package access
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// Permission is a verb and a kind of object, such as "update service". Each method that
+// users may call names one in its proto file.
+type Permission string
+
+// Permissions that are asked for by code, beside those that methods name.
+const (
+	ReadService   Permission = "read service"
+	UpdateService Permission = "update service"
+	ExecService   Permission = "exec service"
+	ReadStack     Permission = "read stack"
+	DeployStack   Permission = "deploy stack"
+	ReadFile      Permission = "read file"
+	UpdateFile    Permission = "update file"
+	UseFile       Permission = "use file"
+	ReadNetwork   Permission = "read network"
+	CreateNetwork Permission = "create network"
+	RemoveNetwork Permission = "remove network"
+	UseNetwork    Permission = "use network"
+	ReadVolume    Permission = "read volume"
+	UpdateVolume  Permission = "update volume"
+	UseVolume     Permission = "use volume"
+	ReadImage     Permission = "read image"
+	ReadSystem    Permission = "read system"
+	ManageUser    Permission = "manage user"
+)
+
+// reach is how scopes bear on a permission.
+type reach int
+
+const (
+	// perObject permissions hold for the objects in the scope of the grant.
+	perObject reach = iota + 1
+	// anyScope permissions hold whatever the scope is.
+	anyScope
+	// clusterWide permissions need a grant without a scope.
+	clusterWide
+)
+
+// policy lists every permission with the lowest role that has it.
+var policy = []struct { //nolint:gochecknoglobals // a constant
+	role        clusterpb.Role
+	reach       reach
+	permissions []Permission
+}{
+	{noRole, anyScope, []Permission{"read self", "revoke self"}},
+	{Viewer, anyScope, []Permission{"read cluster", "read node", "read event"}},
+	{Viewer, perObject, []Permission{ReadService, "logs service", ReadStack, ReadFile, ReadNetwork, ReadVolume}},
+	{Viewer, clusterWide, []Permission{ReadImage, ReadSystem}},
+	{Deployer, anyScope, []Permission{"resolve image"}},
+	{Deployer, perObject, []Permission{
+		"create service", UpdateService, "remove service", ExecService, DeployStack, "remove stack",
+		"create file", UpdateFile, "remove file", UseFile,
+		CreateNetwork, RemoveNetwork, UseNetwork,
+		"create volume", UpdateVolume, "remove volume", UseVolume,
+	}},
+	{Deployer, clusterWide, []Permission{"trace network"}},
+	{Operator, perObject, []Permission{"move volume"}},
+	{Operator, clusterWide, []Permission{"update node", "operate cluster", "prune system"}},
+	// Who can load or tag an image decides what a privileged service runs.
+	{Admin, clusterWide, []Permission{"manage cluster", "remove node", "manage image", ManageUser, "read audit"}},
+}
+
+// rule returns the line of the policy; reach is 0 for a permission that does not exist.
+func (p Permission) rule() (clusterpb.Role, reach) {
+	for _, line := range policy {
+		if slices.Contains(line.permissions, p) {
+			return line.role, line.reach
+		}
+	}
+	return Admin, 0
+}
+
+// Role returns the lowest role that has the permission.
+func (p Permission) Role() clusterpb.Role {
+	role, _ := p.rule()
+	return role
+}
+
+// PerObject reports whether the permission holds only for the objects in a scope.
+func (p Permission) PerObject() bool {
+	_, r := p.rule()
+	return r == perObject
+}
+
+// Verb returns the first word.
+func (p Permission) Verb() string {
+	verb, _, _ := strings.Cut(string(p), " ")
+	return verb
+}
+
+// Kinds returns what people call the objects of the permission: a file is a secret or a config.
+func (p Permission) Kinds() []string {
+	if _, kind, _ := strings.Cut(string(p), " "); kind != "file" {
+		return []string{kind}
+	}
+	return []string{"secret", "config"}
+}
+
+// Verbs returns what a role without a scope may do, by kind of object.
+func Verbs(role clusterpb.Role) map[string][]string {
+	verbs := make(map[string][]string)
+	for _, line := range policy {
+		for _, p := range line.permissions {
+			for _, kind := range p.Kinds() {
+				if line.role <= role {
+					verbs[kind] = append(verbs[kind], p.Verb())
+				}
+			}
+		}
+	}
+	return verbs
+}
+
+// ParsePermission returns the permission that people mean. The error is an InvalidArgument.
+func ParsePermission(verb, kind string) (Permission, error) {
+	for _, line := range policy {
+		for _, p := range line.permissions {
+			if p.Verb() == verb && slices.Contains(p.Kinds(), kind) {
+				return p, nil
+			}
+		}
+	}
+	all := Verbs(Admin)
+	if verbs, ok := all[kind]; ok {
+		return "", invalid("verb %s: with %s, use one of %s", text.Quote(verb), kind, strings.Join(verbs, ", "))
+	}
+	return "", invalid("kind of object %s: use one of %s", text.Quote(kind), strings.Join(slices.Sorted(maps.Keys(all)), ", "))
+}
+
+func invalid(format string, args ...any) error {
+	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), errdefs.ErrInvalidArgument)
+}

@@ -1,0 +1,104 @@
+package access
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/userkey"
+)
+
+const (
+	// DefaultTTL is how long a credential is valid unless its maker says otherwise.
+	DefaultTTL = 30 * 24 * time.Hour
+	maxTTL     = 3650 * 24 * time.Hour
+
+	maxName, maxDescription   = 100, 200 // bytes
+	maxGrants, maxCredentials = 64, 100  // of one user
+)
+
+// ValidateUser refuses, as InvalidArgument, a user whose name or grants cannot be stored.
+func ValidateUser(u *clusterpb.User) error {
+	switch name := u.GetName(); {
+	case len(name) > maxName || !isWord(name, "_.@:+-") || !isWord(name[:1], ""):
+		return invalid("user name %s: use 1 to %d letters, digits and _.@:+-, a letter or digit first", text.Quote(name), maxName)
+	case name == "root" || name == "manager" || strings.HasPrefix(name, "root@") || strings.HasPrefix(name, "cert:"):
+		return invalid("user name %s is reserved: events use it for callers that are no users", text.Quote(name))
+	case len(u.GetGrants()) > maxGrants:
+		return invalid("user %s would have %d roles: at most %d are allowed", name, len(u.GetGrants()), maxGrants)
+	}
+	for _, g := range u.GetGrants() {
+		if err := ValidateGrant(g); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// WithCredential returns a copy of u that has c, valid from now for ttl, and none of the
+// credentials that have expired.
+func WithCredential(u *clusterpb.User, c *clusterpb.Credential, ttl time.Duration, now time.Time) (*clusterpb.User, error) {
+	switch {
+	case !userkey.IsID(c.GetId()):
+		return nil, invalid("the id of a credential must be the SHA-256 of its public key, in lower-case hex")
+	case c.GetKind() != clusterpb.Credential_KIND_TOKEN && c.GetKind() != clusterpb.Credential_KIND_CERTIFICATE:
+		return nil, invalid("kind of credential %s: use token or certificate", c.GetKind())
+	case len(c.GetDescription()) > maxDescription:
+		return nil, invalid("a description of %d bytes: at most %d are allowed", len(c.GetDescription()), maxDescription)
+	case ttl < time.Second || ttl > maxTTL:
+		return nil, invalid("ttl %s: use 1s to %dh", ttl, maxTTL/time.Hour)
+	}
+	u, c = proto.CloneOf(u), proto.CloneOf(c)
+	c.CreatedAt, c.ExpiresAt = timestamppb.New(now), timestamppb.New(now.Add(ttl))
+	u.Credentials = append(slices.DeleteFunc(u.GetCredentials(), func(old *clusterpb.Credential) bool {
+		return old.GetId() == c.GetId() || Expired(old, now)
+	}), c)
+	if len(u.GetCredentials()) > maxCredentials {
+		return nil, fmt.Errorf("user %s has %d credentials already: revoke one: %w", u.GetName(), maxCredentials, errdefs.ErrResourceExhausted)
+	}
+	return u, ValidateUser(u)
+}
+
+// Credential returns the user's credential with that id, or nil.
+func Credential(u *clusterpb.User, id string) *clusterpb.Credential {
+	for _, c := range u.GetCredentials() {
+		if c.GetId() == id {
+			return c
+		}
+	}
+	return nil
+}
+
+// CredentialKind returns "token" or "certificate".
+func CredentialKind(c *clusterpb.Credential) string {
+	return strings.ToLower(strings.TrimPrefix(c.GetKind().String(), "KIND_"))
+}
+
+// Expired reports whether a credential's time is over.
+func Expired(c *clusterpb.Credential, now time.Time) bool {
+	return !now.Before(c.GetExpiresAt().AsTime())
+}
+
+// CheckCredential refuses, as Unauthenticated, a credential that is not valid at now. u is
+// its owner, or nil if it has none.
+func CheckCredential(u *clusterpb.User, id string, now time.Time) error {
+	var why string
+	switch c := Credential(u, id); {
+	case c == nil:
+		why = fmt.Sprintf("credential %.12s is unknown to this cluster or was revoked; get a new one", id)
+	case Expired(c, now):
+		why = fmt.Sprintf("%s %.12s of user %s expired on %s; get a new one", CredentialKind(c), id, u.GetName(), c.GetExpiresAt().AsTime().Format(time.RFC3339))
+	case u.GetDisabled():
+		why = fmt.Sprintf("user %s is disabled", u.GetName())
+	default:
+		return nil
+	}
+	return errdefs.ErrUnauthenticated.WithMessage(why)
+}

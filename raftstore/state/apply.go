@@ -88,6 +88,10 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // as long as ther
 		return tx.putFile(k.PutFile)
 	case *raftpb.Change_DeleteFile:
 		return tx.deleteFile(k.DeleteFile)
+	case *raftpb.Change_PutUser:
+		return putUser(tx, k.PutUser.GetUser())
+	case *raftpb.Change_DeleteUser:
+		return deleteUser(tx, k.DeleteUser.GetName())
 	case *raftpb.Change_CreateVolume:
 		return createVolume(tx, k.CreateVolume)
 	case *raftpb.Change_UpdateVolume:

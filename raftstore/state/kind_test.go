@@ -26,7 +26,7 @@ func oneof(m proto.Message) (fields []protoreflect.FieldDescriptor) {
 func itemOf(field protoreflect.FieldDescriptor) *raftpb.SnapshotItem {
 	item := new(raftpb.SnapshotItem)
 	object := item.ProtoReflect().NewField(field)
-	for _, name := range []protoreflect.Name{"id", "request_id"} {
+	for _, name := range []protoreflect.Name{"id", "request_id", "name"} {
 		if id := field.Message().Fields().ByName(name); id != nil {
 			object.Message().Set(id, protoreflect.ValueOfString("x"))
 		}

@@ -18,6 +18,7 @@ type objects struct {
 	services table[*clusterpb.Service]
 	stacks   table[*clusterpb.Stack]
 	tasks    table[*clusterpb.Task]
+	users    table[*clusterpb.User]
 	requests table[*raftpb.AppliedRequest]
 }
 
@@ -33,6 +34,7 @@ func newObjects() objects {
 		services: newTable(serviceKind()),
 		stacks:   newTable(stackKind()),
 		tasks:    newTable(taskKind()),
+		users:    newTable(userKind()),
 		requests: newTable(requestKind()),
 	}
 }
@@ -40,5 +42,5 @@ func newObjects() objects {
 // tables lists every table, in the order in which snapshots hold them: what
 // refers to another comes after it.
 func (o *objects) tables() []anyTable {
-	return []anyTable{&o.cluster, &o.secrets, &o.networks, &o.files, &o.contents, &o.volumes, &o.nodes, &o.services, &o.stacks, &o.tasks, &o.requests}
+	return []anyTable{&o.cluster, &o.secrets, &o.networks, &o.files, &o.contents, &o.volumes, &o.nodes, &o.services, &o.stacks, &o.tasks, &o.users, &o.requests}
 }

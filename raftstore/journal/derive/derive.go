@@ -71,6 +71,8 @@ func (d *diff) compare(o object) {
 		compareBy(d, o.id, state.Stack, stackEvents)
 	case state.KindTask:
 		compareBy(d, o.id, (*state.State).Task, taskEvents)
+	case state.KindUser:
+		compareBy(d, o.id, userNamed, userEvents)
 	case state.KindVolume:
 		compareBy(d, o.id, (*state.State).Volume, volumeEvents)
 	default: // a kind without a rule of its own must not change unseen

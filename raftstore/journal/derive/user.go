@@ -1,0 +1,42 @@
+package derive
+
+import (
+	"cmp"
+	"strconv"
+
+	"github.com/muster/muster/proto/access"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/event"
+	"github.com/muster/muster/raftstore/state"
+)
+
+func userNamed(s *state.State, name string) (*clusterpb.User, bool) {
+	return state.UsersOf(s).Named(name)
+}
+
+func userEvents(d *diff, old, now *clusterpb.User) {
+	name := cmp.Or(now, old).GetName()
+	s := subject{kind: event.User, id: name, name: name}
+	switch {
+	case old == nil:
+		d.add(s, event.Create, "", attributes{"roles": access.FormatGrants(now)})
+	case now == nil:
+		d.add(s, event.Remove, "", nil)
+	default:
+		a := attributes{}
+		a.compare("roles", access.FormatGrants(old), access.FormatGrants(now))
+		a.compare("disabled", strconv.FormatBool(old.GetDisabled()), strconv.FormatBool(now.GetDisabled()))
+		d.update(s, "", a)
+	}
+	credentialEvents(d, s, "credential-add", now, old)
+	credentialEvents(d, s, "credential-remove", old, now)
+}
+
+// credentialEvents adds an event for each credential that only the first user has.
+func credentialEvents(d *diff, s subject, action string, has, lacks *clusterpb.User) {
+	for _, c := range has.GetCredentials() {
+		if access.Credential(lacks, c.GetId()) == nil {
+			d.add(s, action, "", attributes{access.CredentialKind(c): c.GetId()})
+		}
+	}
+}

@@ -1,0 +1,100 @@
+package state
+
+import (
+	"cmp"
+	"iter"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+)
+
+// KindUser is of users. Their id is their name.
+const KindUser Kind = "user"
+
+const userByCredential = 0
+
+// maxUsers bounds the users: an identity provider can add one with each login.
+const maxUsers = 10_000
+
+func userKind() *kind[*clusterpb.User] {
+	return &kind[*clusterpb.User]{
+		name: KindUser,
+		key:  (*clusterpb.User).GetName,
+		indexes: []func(*clusterpb.User) []string{
+			userByCredential: func(u *clusterpb.User) (ids []string) {
+				for _, c := range u.GetCredentials() {
+					ids = append(ids, c.GetId())
+				}
+				return ids
+			},
+		},
+		item: func(u *clusterpb.User) *raftpb.SnapshotItem {
+			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_User{User: u}}
+		},
+		object:  (*raftpb.SnapshotItem).GetUser,
+		answers: true,
+	}
+}
+
+// Users are the users in one state.
+type Users struct{ table *table[*clusterpb.User] }
+
+// UsersOf returns the users in s.
+func UsersOf(s *State) Users { return Users{&s.users} }
+
+// All yields every user, ordered by name.
+func (u Users) All() iter.Seq[*clusterpb.User] { return u.table.all() }
+
+// Named returns the user with that name.
+func (u Users) Named(name string) (*clusterpb.User, bool) { return u.table.get(name) }
+
+// Owner returns the user who has the credential with that id, valid or not; else nil.
+func (u Users) Owner(credentialID string) *clusterpb.User {
+	for owner := range u.table.with(userByCredential, credentialID) {
+		return owner
+	}
+	return nil
+}
+
+// PutUser creates a user of version 0, or replaces the one of its version.
+func PutUser(u *clusterpb.User) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_PutUser{PutUser: &raftpb.PutUser{User: u}}}
+}
+
+// DeleteUser removes a user with its credentials.
+func DeleteUser(name string) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_DeleteUser{DeleteUser: &raftpb.DeleteUser{Name: name}}}
+}
+
+func putUser(tx *tx, next *clusterpb.User) error {
+	if next.GetName() == "" {
+		return refuse(invalid, "a user needs a name")
+	}
+	old, exists := tx.users.get(next.GetName())
+	if err := checkVersion("user "+next.GetName(), old.GetVersion(), next.GetVersion()); err != nil {
+		return err
+	}
+	if !exists && tx.users.len() >= maxUsers {
+		return refuse(exhausted, "there are %d users already: remove one", maxUsers)
+	}
+	for _, c := range next.GetCredentials() {
+		if owner := (Users{&tx.users}).Owner(c.GetId()); owner != nil && owner != old {
+			return refuse(alreadyExists, "credential %.12s belongs to another user", c.GetId())
+		}
+	}
+	u, now := shallow(next), timestamppb.New(tx.now)
+	u.Version, u.CreatedAt, u.UpdatedAt = tx.index, cmp.Or(old.GetCreatedAt(), now), now
+	set(tx, &tx.users, u)
+	return nil
+}
+
+func deleteUser(tx *tx, name string) error {
+	u, ok := tx.users.get(name)
+	if !ok {
+		return refuse(notFound, "no user %q", name)
+	}
+	remove(tx, &tx.users, u)
+	return nil
+}

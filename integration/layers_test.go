@@ -77,6 +77,7 @@ const layers = `
 	manager/ca, manager/gossipkeys, manager/allocator/* < manager/founding;
 	raftstore < manager/api/once, manager/api/lookup < manager/api/* < manager/api;
 	manager/allocator/* < manager/api/*;
+	manager/api/*, dispatcher/mtls < manager/authz < manager/api/user < manager/api;
 	PROTO < manager/api/stack/fields;
 	manager/api/*, manager/api/stack/fields < manager/api/stack/plan < manager/api/stack < manager/api;
 	manager/*, manager/api, manager/founding, manager/orchestrator/*, manager/scheduler, dispatcher < manager;

@@ -31,13 +31,14 @@ const (
 	UseFile       Permission = "use file"
 	ReadNetwork   Permission = "read network"
 	CreateNetwork Permission = "create network"
-	RemoveNetwork Permission = "remove network"
 	UseNetwork    Permission = "use network"
 	ReadVolume    Permission = "read volume"
 	UpdateVolume  Permission = "update volume"
 	UseVolume     Permission = "use volume"
 	ReadImage     Permission = "read image"
 	ReadSystem    Permission = "read system"
+	UpdateNode    Permission = "update node"
+	RevokeSelf    Permission = "revoke self"
 	ManageUser    Permission = "manage user"
 )
 
@@ -59,7 +60,7 @@ var policy = []struct { //nolint:gochecknoglobals // a constant
 	reach       reach
 	permissions []Permission
 }{
-	{noRole, anyScope, []Permission{"read self", "revoke self"}},
+	{noRole, anyScope, []Permission{"read self", RevokeSelf}},
 	{Viewer, anyScope, []Permission{"read cluster", "read node", "read event"}},
 	{Viewer, perObject, []Permission{ReadService, "logs service", ReadStack, ReadFile, ReadNetwork, ReadVolume}},
 	{Viewer, clusterWide, []Permission{ReadImage, ReadSystem}},
@@ -67,12 +68,12 @@ var policy = []struct { //nolint:gochecknoglobals // a constant
 	{Deployer, perObject, []Permission{
 		"create service", UpdateService, "remove service", ExecService, DeployStack, "remove stack",
 		"create file", UpdateFile, "remove file", UseFile,
-		CreateNetwork, RemoveNetwork, UseNetwork,
+		CreateNetwork, "remove network", UseNetwork,
 		"create volume", UpdateVolume, "remove volume", UseVolume,
 	}},
 	{Deployer, clusterWide, []Permission{"trace network"}},
 	{Operator, perObject, []Permission{"move volume"}},
-	{Operator, clusterWide, []Permission{"update node", "operate cluster", "prune system"}},
+	{Operator, clusterWide, []Permission{UpdateNode, "operate cluster", "prune system"}},
 	// Who can load or tag an image decides what a privileged service runs.
 	{Admin, clusterWide, []Permission{"manage cluster", "remove node", "manage image", ManageUser, "read audit"}},
 }

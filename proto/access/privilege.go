@@ -3,6 +3,7 @@ package access
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -86,15 +87,29 @@ func NetworkPrivilege(n *clusterpb.NetworkSpec) string {
 	return ""
 }
 
-// NetworkSetting names what only admins may create or remove a network with.
+// NetworkSetting names what only admins may create a network with.
 func NetworkSetting(n *clusterpb.NetworkSpec) string {
-	switch {
-	case n.GetIngress():
-		return "the published ports"
-	case len(n.GetSubnets()) > 0: // it could draw traffic that is meant for other machines
+	if len(n.GetSubnets()) > 0 { // it could draw traffic that is meant for other machines
 		return "a chosen subnet"
 	}
 	return NetworkPrivilege(n)
+}
+
+// NodeSetting names a change of a node that gives the node more of the cluster.
+func NodeSetting(old, next *clusterpb.Node) string {
+	wanted := func(n *clusterpb.Node) clusterpb.NodeRole { return cmp.Or(n.GetSpec().GetRole(), n.GetRole()) }
+	own := func(n *clusterpb.Node) map[string]string {
+		labels := maps.Clone(n.GetSpec().GetLabels())
+		maps.DeleteFunc(labels, func(key, _ string) bool { return !strings.HasPrefix(key, "muster.") })
+		return labels
+	}
+	switch {
+	case old.GetRole() != next.GetRole() || wanted(old) != wanted(next):
+		return "changing the role of a node"
+	case !maps.Equal(own(old), own(next)):
+		return `changing a node label that begins with "muster."`
+	}
+	return ""
 }
 
 // ServiceSetting names what next has and old, which may be nil, has not, and only admins

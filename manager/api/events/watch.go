@@ -1,6 +1,7 @@
 package events
 
 import (
+	"context"
 	"fmt"
 	"math"
 	"slices"
@@ -26,7 +27,7 @@ const leadPeriod = time.Second
 // WatchEvents streams events. A follower is only a cursor into the journal: nothing is
 // queued for it, and one that falls too far behind is told of the gap.
 func (s *Server) WatchEvents(r *eventspb.WatchEventsRequest, stream eventspb.EventService_WatchEventsServer) error {
-	w, err := s.newWatch(r, call.From(stream.Context()), stream.Send)
+	w, err := s.newWatch(stream.Context(), r, stream.Send)
 	if err != nil {
 		return err
 	}
@@ -55,13 +56,15 @@ type watch struct {
 	request *eventspb.WatchEventsRequest
 	filter  event.Filter
 	caller  call.Principal
+	visible func(*eventspb.Event) bool
 	send    func(*eventspb.WatchEventsResponse) error
 
 	cursor  *eventspb.Position
 	skipped int // events that did not match since the last response
 }
 
-func (s *Server) newWatch(r *eventspb.WatchEventsRequest, caller call.Principal, send func(*eventspb.WatchEventsResponse) error) (*watch, error) {
+func (s *Server) newWatch(ctx context.Context, r *eventspb.WatchEventsRequest, send func(*eventspb.WatchEventsResponse) error) (*watch, error) {
+	caller := call.From(ctx)
 	// A worker must say that it wants its own, so that nobody takes them for the cluster's.
 	if own := event.Node + "=" + caller.NodeID; caller.Kind == call.Worker && !slices.Contains(r.GetFilters(), own) {
 		return nil, fmt.Errorf("a worker may follow only its own events, with the filter %s: %w", own, errdefs.ErrPermissionDenied)
@@ -73,7 +76,7 @@ func (s *Server) newWatch(r *eventspb.WatchEventsRequest, caller call.Principal,
 	if err != nil {
 		return nil, err
 	}
-	w := &watch{journal: s.Journal, request: r, filter: filter, caller: caller, send: send, cursor: new(eventspb.Position)}
+	w := &watch{journal: s.Journal, request: r, filter: filter, caller: caller, visible: event.Visible(ctx), send: send, cursor: new(eventspb.Position)}
 	switch {
 	case r.GetTail() > 0:
 		if w.cursor, err = w.view().Tail(r.GetTail(), w.match); err != nil {
@@ -120,7 +123,7 @@ func (w *watch) tooEarly(t *timestamppb.Timestamp) bool {
 }
 
 func (w *watch) match(e *eventspb.Event) bool {
-	if w.caller.Kind == call.Worker && !event.LocalTo(e, w.caller.NodeID) {
+	if !w.visible(e) || w.caller.Kind == call.Worker && !event.LocalTo(e, w.caller.NodeID) {
 		return false
 	}
 	until := w.request.GetUntil()

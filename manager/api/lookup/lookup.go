@@ -58,15 +58,19 @@ func Task(s *state.State, ref string) (*clusterpb.Task, error) {
 		return t, nil
 	}
 	if strings.Contains(ref, ".") {
-		tasks := pod.Named(s.Tasks(), ref, func(nodeID string) string {
-			n, _ := s.Node(nodeID)
-			return n.GetDescription().GetHostname()
-		})
-		if len(tasks) > 0 {
+		if tasks := Tasks(s, ref); len(tasks) > 0 {
 			return slices.MinFunc(tasks, lifecycle.NewestFirst), nil
 		}
 	}
 	return find("task", ref, s.Tasks(), (*clusterpb.Task).GetId, pod.Name)
+}
+
+// Tasks returns all tasks that TASK or SERVICE[.SLOT] may stand for.
+func Tasks(s *state.State, ref string) []*clusterpb.Task {
+	return pod.Named(s.Tasks(), ref, func(nodeID string) string {
+		n, _ := s.Node(nodeID)
+		return n.GetDescription().GetHostname()
+	})
 }
 
 func find[T any](kind, ref string, all iter.Seq[T], id, name func(T) string) (none T, err error) {

@@ -84,6 +84,11 @@ func (w Write[T]) attempt(ctx context.Context, store Store, r state.Request) (ob
 	if err != nil || change == nil {
 		return "", false, err
 	}
+	if check, ok := ctx.Value(checkKey{}).(Check); ok {
+		if err := check(s, change); err != nil {
+			return "", false, err
+		}
+	}
 	if w.Before != nil {
 		if err := w.Before(ctx, s, change); err != nil {
 			return "", false, err
@@ -91,6 +96,16 @@ func (w Write[T]) attempt(ctx context.Context, store Store, r state.Request) (ob
 	}
 	objectID, err = store.ProposeRequest(ctx, r, change)
 	return objectID, errdefs.IsConflict(err), err
+}
+
+// Check refuses a change that was decided on a state.
+type Check func(*state.State, *raftpb.Change) error
+
+type checkKey struct{}
+
+// WithCheck returns the context of a call whose writes must pass check, in each attempt.
+func WithCheck(ctx context.Context, check Check) context.Context {
+	return context.WithValue(ctx, checkKey{}, check)
 }
 
 // ID answers a write with the id of what it touched; for removals.

@@ -1,0 +1,77 @@
+package user
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/proto/access"
+	accesspb "github.com/muster/muster/proto/access/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// AddCredential lets a key that the client made authenticate as a user.
+func (s *Server) AddCredential(ctx context.Context, r *accesspb.AddCredentialRequest) (*accesspb.AddCredentialResponse, error) {
+	ttl := access.DefaultTTL
+	if r.GetTtl() != nil {
+		ttl = r.GetTtl().AsDuration()
+	}
+	return once.Write[*accesspb.AddCredentialResponse]{
+		Decide: func(st *state.State) (*raftpb.Change, error) {
+			u, err := find(st, r.GetUser())
+			if err != nil {
+				return nil, err
+			}
+			u, err = access.WithCredential(u, &clusterpb.Credential{Id: r.GetId(), Kind: r.GetKind(), Description: r.GetDescription()}, ttl, time.Now())
+			return state.PutUser(u), err
+		},
+		Answer: func(st *state.State, _ string) (*accesspb.AddCredentialResponse, error) {
+			_, c, err := findCredential(state.UsersOf(st).All(), r.GetId())
+			return &accesspb.AddCredentialResponse{Credential: c}, err
+		},
+	}.Do(ctx, s.Store)
+}
+
+// RevokeCredential removes a credential. Only admins find those of others.
+func (s *Server) RevokeCredential(ctx context.Context, r *accesspb.RevokeCredentialRequest) (*accesspb.RevokeCredentialResponse, error) {
+	return &accesspb.RevokeCredentialResponse{}, s.write(ctx, func(st *state.State) (*raftpb.Change, error) {
+		among := state.UsersOf(st).All()
+		if self := caller(ctx, st); !access.AllowsAll(self, access.ManageUser) {
+			among = slices.Values([]*clusterpb.User{self})
+		}
+		u, revoked, err := findCredential(among, r.GetId())
+		if err != nil {
+			return nil, err
+		}
+		u = proto.CloneOf(u)
+		u.Credentials = slices.DeleteFunc(u.GetCredentials(), func(c *clusterpb.Credential) bool { return c.GetId() == revoked.GetId() })
+		return state.PutUser(u), nil
+	})
+}
+
+func findCredential(among iter.Seq[*clusterpb.User], prefix string) (owner *clusterpb.User, found *clusterpb.Credential, err error) {
+	for u := range among {
+		for _, c := range u.GetCredentials() {
+			if !strings.HasPrefix(c.GetId(), prefix) {
+				continue
+			}
+			if found != nil {
+				return nil, nil, fmt.Errorf("credential %.12q is ambiguous: use more of its id: %w", prefix, errdefs.ErrInvalidArgument)
+			}
+			owner, found = u, c
+		}
+	}
+	if found == nil {
+		return nil, nil, fmt.Errorf("no credential %.12q: %w", prefix, errdefs.ErrNotFound)
+	}
+	return owner, found, nil
+}

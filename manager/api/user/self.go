@@ -1,0 +1,60 @@
+package user
+
+import (
+	"context"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/manager/authz"
+	"github.com/muster/muster/proto/access"
+	accesspb "github.com/muster/muster/proto/access/v1"
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// WhoAmI describes the caller.
+func (s *Server) WhoAmI(ctx context.Context, _ *accesspb.WhoAmIRequest) (*accesspb.WhoAmIResponse, error) {
+	p := call.From(ctx)
+	if p.Kind != call.Person {
+		return &accesspb.WhoAmIResponse{}, nil
+	}
+	u := caller(ctx, s.Store.State())
+	return &accesspb.WhoAmIResponse{User: u, Credential: access.Credential(u, p.CredentialID)}, access.CheckCredential(u, p.CredentialID, time.Now())
+}
+
+// CheckAccess tells whether a user has a permission.
+func (s *Server) CheckAccess(ctx context.Context, r *accesspb.CheckAccessRequest) (*accesspb.CheckAccessResponse, error) {
+	p, err := access.ParsePermission(r.GetVerb(), r.GetKind())
+	if err != nil {
+		return nil, err
+	}
+	st := s.Store.State()
+	u := caller(ctx, st)
+	if r.GetUser() != "" {
+		if err := access.Check(u, access.ManageUser); err != nil {
+			return nil, err
+		}
+		if u, err = find(st, r.GetUser()); err != nil {
+			return nil, err
+		}
+	}
+	if u.GetDisabled() {
+		return &accesspb.CheckAccessResponse{Reason: "user " + u.GetName() + " is disabled"}, nil
+	}
+	err = authz.NewScope(st, u).Named(p, r.GetKind(), r.GetName())
+	if errdefs.IsPermissionDenied(err) {
+		return &accesspb.CheckAccessResponse{Reason: err.Error()}, nil
+	}
+	return &accesspb.CheckAccessResponse{Allowed: err == nil}, err
+}
+
+// caller returns the user who makes the call. Root on a manager counts as an admin.
+func caller(ctx context.Context, st *state.State) *clusterpb.User {
+	p := call.From(ctx)
+	if p.Kind&(call.Local|call.Manager) != 0 {
+		return &clusterpb.User{Name: "root", Grants: []*clusterpb.Grant{{Role: access.Admin}}}
+	}
+	return state.UsersOf(st).Owner(p.CredentialID)
+}

@@ -1,0 +1,105 @@
+// Package user answers what is asked about users, their roles and their credentials.
+package user
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/proto/access"
+	accesspb "github.com/muster/muster/proto/access/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/page"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Server implements UserService.
+type Server struct {
+	accesspb.UnimplementedUserServiceServer
+	Store once.Store
+}
+
+// ListUsers lists the users by name.
+func (s *Server) ListUsers(_ context.Context, r *accesspb.ListUsersRequest) (*accesspb.ListUsersResponse, error) {
+	p, err := page.Of("users", r)
+	if err != nil {
+		return nil, err
+	}
+	users, next := page.Cut(p, state.UsersOf(s.Store.State()).All(), (*clusterpb.User).GetName, func(u *clusterpb.User) *clusterpb.User { return u })
+	return &accesspb.ListUsersResponse{Users: users, NextPageToken: next}, nil
+}
+
+// GetUser returns one user.
+func (s *Server) GetUser(_ context.Context, r *accesspb.GetUserRequest) (*accesspb.GetUserResponse, error) {
+	u, err := find(s.Store.State(), r.GetName())
+	return &accesspb.GetUserResponse{User: u}, err
+}
+
+// CreateUser creates a user without credentials.
+func (s *Server) CreateUser(ctx context.Context, r *accesspb.CreateUserRequest) (*accesspb.CreateUserResponse, error) {
+	return &accesspb.CreateUserResponse{}, s.write(ctx, func(st *state.State) (*raftpb.Change, error) {
+		u := &clusterpb.User{Name: r.GetName()}
+		return state.PutUser(u), cmp.Or(grant(u, r.GetGrants()), format.Require(st.Cluster(), format.Second, "creating users"))
+	})
+}
+
+// UpdateUser changes the grants of a user, or disables or enables it.
+func (s *Server) UpdateUser(ctx context.Context, r *accesspb.UpdateUserRequest) (*accesspb.UpdateUserResponse, error) {
+	return &accesspb.UpdateUserResponse{}, s.write(ctx, func(st *state.State) (*raftpb.Change, error) {
+		u, err := find(st, r.GetName())
+		if err != nil {
+			return nil, err
+		}
+		for _, g := range r.GetRemoveGrants() {
+			if !access.HasGrant(u.GetGrants(), g) {
+				return nil, fmt.Errorf("user %s does not have the role %s, but %s: %w",
+					u.GetName(), text.Quote(access.FormatGrant(g)), cmp.Or(access.FormatGrants(u), "none"), errdefs.ErrNotFound)
+			}
+		}
+		u = proto.CloneOf(u)
+		u.Grants = slices.DeleteFunc(u.GetGrants(), func(g *clusterpb.Grant) bool { return access.HasGrant(r.GetRemoveGrants(), g) })
+		if r.Disabled != nil {
+			u.Disabled = r.GetDisabled()
+		}
+		return state.PutUser(u), grant(u, r.GetAddGrants())
+	})
+}
+
+// RemoveUser removes a user and revokes its credentials.
+func (s *Server) RemoveUser(ctx context.Context, r *accesspb.RemoveUserRequest) (*accesspb.RemoveUserResponse, error) {
+	return &accesspb.RemoveUserResponse{}, s.write(ctx, func(st *state.State) (*raftpb.Change, error) {
+		_, err := find(st, r.GetName())
+		return state.DeleteUser(r.GetName()), err
+	})
+}
+
+func (s *Server) write(ctx context.Context, decide func(*state.State) (*raftpb.Change, error)) error {
+	_, err := once.Write[string]{Decide: decide, Answer: once.ID}.Do(ctx, s.Store)
+	return err
+}
+
+// grant adds the grants that u lacks, and validates it.
+func grant(u *clusterpb.User, grants []*clusterpb.Grant) error {
+	for _, g := range grants {
+		if !access.HasGrant(u.GetGrants(), g) {
+			u.Grants = append(u.Grants, g)
+		}
+	}
+	return access.ValidateUser(u)
+}
+
+func find(st *state.State, name string) (*clusterpb.User, error) {
+	u, ok := state.UsersOf(st).Named(name)
+	if !ok {
+		return nil, fmt.Errorf("no user %s: %w", text.Quote(name), errdefs.ErrNotFound)
+	}
+	return u, nil
+}

@@ -1,0 +1,164 @@
+package authz
+
+import (
+	"cmp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	volumeapi "github.com/muster/muster/manager/api/volume"
+	"github.com/muster/muster/proto/access"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/event"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/job"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Change checks what a change would do, by applying it to a copy of the state and comparing
+// each object that it touches. An update, a rollback and a stack are thus held to the same
+// rules, with all that follows from them. If the state machine refuses the change, that is
+// the error. p is the permission of the method that makes it.
+func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
+	cmd := &raftpb.Command{ProposedAt: timestamppb.New(s.st.Time), Changes: []*raftpb.Change{proto.CloneOf(change)}}
+	after, outcome := s.st.Apply(s.st.Index+1, cmd)
+	if outcome.Err != nil {
+		return outcome.Err
+	}
+	d := diff{before: s, after: NewScope(after, s.user)}
+	if name := change.GetRemoveVolume().GetName(); name != "" { // without a record it need not be touched
+		return s.volume(p, name)
+	}
+	return each(outcome.Touched, func(ref state.Ref) error {
+		switch ref.Kind {
+		case state.KindService:
+			return d.service(ref.ID)
+		case state.KindTask:
+			return d.task(ref.ID)
+		case state.KindFile:
+			return d.file(ref.ID)
+		case state.KindFileContent:
+			return nil // it goes with its file
+		case state.KindNetwork:
+			return d.network(ref.ID)
+		case state.KindVolume:
+			return d.volume(ref.ID)
+		case state.KindStack:
+			return s.check(access.DeployStack, access.Stack(ref.ID))
+		case state.KindNode:
+			return d.node(ref.ID)
+		default:
+			if p == access.RevokeSelf && ref.Kind == state.KindUser && ref.ID == s.user.GetName() {
+				return nil
+			}
+			return access.CheckAdmin(s.user, "a change of the "+string(ref.Kind))
+		}
+	})
+}
+
+// diff is the user's scope before and after a change. An object must be in both.
+type diff struct{ before, after *Scope }
+
+// both returns an object before and after the change, nil where it does not exist, and
+// checks a permission for each.
+func both[T any](d diff, p access.Permission, get func(*state.State, string) (*T, bool), key string, object func(*T) access.Object) (old, next *T, err error) {
+	old, _ = get(d.before.st, key)
+	next, _ = get(d.after.st, key)
+	for _, version := range []*T{old, next} {
+		if version != nil {
+			err = cmp.Or(err, d.before.check(p, object(version)))
+		}
+	}
+	return old, next, err
+}
+
+func (d diff) service(serviceID string) error {
+	old, next, err := both(d, access.UpdateService, (*state.State).Service, serviceID, serviceObject)
+	if err != nil || next == nil {
+		return err
+	}
+	o := serviceObject(next)
+	if err := d.after.adminOnly(o, access.ServiceSetting(old, next)); err != nil || runsTheSame(old, next) {
+		return err
+	}
+	return d.after.code(o, old.GetSpec().GetTask(), next.GetSpec().GetTask())
+}
+
+// runsTheSame reports whether a change only scales, restarts or pauses a service. Anything
+// else in a spec may bear on its code: labels feed templates, ports let callers in.
+func runsTheSame(old, next *clusterpb.Service) bool {
+	scaled := proto.CloneOf(next.GetSpec())
+	scaled.Mode = old.GetSpec().GetMode()
+	newArgs := slices.ContainsFunc(job.All(next.GetJob()), func(run *clusterpb.JobRun) bool {
+		return len(run.GetArgs()) > 0 && run.GetNumber() > old.GetJob().GetLastNumber()
+	})
+	return equal(scaled, old.GetSpec()) && !newArgs &&
+		slices.EqualFunc(old.GetImages(), next.GetImages(), equal) && slices.EqualFunc(old.GetFiles(), next.GetFiles(), equal)
+}
+
+func (d diff) task(taskID string) error {
+	object := func(t *clusterpb.Task) access.Object { return taskObject(d.before.st, t) }
+	old, next, err := both(d, access.UpdateService, (*state.State).Task, taskID, object)
+	return cmp.Or(err, each(next.GetAttachments(), func(a *clusterpb.Attachment) error {
+		if contains(old.GetAttachments(), a) {
+			return nil
+		}
+		return cmp.Or(d.after.network(access.UseNetwork, a.GetNetworkId()), d.before.container(access.ExecService, taskID))
+	}))
+}
+
+func (d diff) file(fileID string) error {
+	old, next, err := both(d, access.UpdateFile, (*state.State).File, fileID, fileObject)
+	newContent := file.Present(old).GetNumber() != file.Present(next).GetNumber()
+	switch {
+	case old != nil && !newContent && equal(old.GetSpec(), next.GetSpec()):
+		return nil // a revision that nobody has any more was dropped
+	case err != nil || next == nil:
+		return err
+	case next.GetSpec().GetDriver() != "": // its name and labels choose what the driver fetches
+		return d.after.adminOnly(fileObject(next), "a driver")
+	}
+	for v := range d.after.st.Volumes() {
+		if newContent && volume.HasSecret(v, fileID) {
+			return d.after.adminOnly(fileObject(next), "the mount options of a volume")
+		}
+	}
+	return nil // the services that get the content are touched too
+}
+
+func (d diff) network(networkID string) error {
+	old, next, err := both(d, access.CreateNetwork, (*state.State).Network, networkID, networkObject)
+	if equal(old.GetSpec(), next.GetSpec()) && old.GetRemoved() == next.GetRemoved() {
+		return nil // a service got an address in it
+	}
+	n := cmp.Or(next, old)
+	if isCommon(n) {
+		return access.CheckAdmin(d.after.user, "the network of published ports")
+	}
+	return cmp.Or(err, d.after.adminOnly(networkObject(n), access.NetworkSetting(next.GetSpec())))
+}
+
+func (d diff) volume(name string) error {
+	get := func(st *state.State, name string) (*clusterpb.Volume, bool) {
+		v := volumeapi.Named(st, name)
+		return v, v != nil
+	}
+	object := func(v *clusterpb.Volume) access.Object { return volumeObject(v.GetSpec()) }
+	old, next, err := both(d, access.UpdateVolume, get, name, object)
+	if err != nil || old != nil || next == nil {
+		return err
+	}
+	if len(next.GetSecretIds()) > 0 {
+		return d.after.adminOnly(object(next), "secrets")
+	}
+	return cmp.Or(d.after.adminOnly(object(next), access.VolumeSetting(next.GetSpec())), d.before.newVolume(next.GetSpec()))
+}
+
+func (d diff) node(nodeID string) error {
+	object := func(n *clusterpb.Node) access.Object { return access.Object{Kind: event.Node, Name: n.GetId()} }
+	old, next, err := both(d, access.UpdateNode, (*state.State).Node, nodeID, object)
+	return cmp.Or(err, access.CheckAdmin(d.after.user, access.NodeSetting(old, next)))
+}

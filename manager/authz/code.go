@@ -1,0 +1,159 @@
+package authz
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/internal/text"
+	volumeapi "github.com/muster/muster/manager/api/volume"
+	"github.com/muster/muster/proto/access"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// code checks that the user may decide what runs in the tasks of service o. Who can do so
+// has whatever the tasks have: their privileges, secrets, configs and volumes. was is the
+// spec that the service has so far, or nil; the networks in it may be kept, which is how
+// an admin shares one.
+func (s *Scope) code(o access.Object, was, next *clusterpb.TaskSpec) error {
+	if err := s.adminOnly(o, cmp.Or(privilege(s.st, o.Name, was), privilege(s.st, o.Name, next))); err != nil {
+		return err
+	}
+	return cmp.Or(
+		each(next.GetNetworks(), func(a *clusterpb.AttachmentSpec) error {
+			if a.GetNetwork() == network.None || contains(was.GetNetworks(), a) {
+				return nil
+			}
+			return s.network(access.UseNetwork, a.GetNetwork())
+		}),
+		each(next.GetContainers(), func(c *clusterpb.ContainerSpec) error {
+			return each(c.GetFiles(), func(f *clusterpb.FileReference) error { return s.file(access.UseFile, f.GetKind(), f.GetName()) })
+		}),
+		each(volumesOf(o.Name, next), func(v *clusterpb.VolumeSpec) error { return s.mount(v, contains(volumesOf(o.Name, was), v)) }),
+	)
+}
+
+// mount checks one result of volumesOf.
+func (s *Scope) mount(v *clusterpb.VolumeSpec, kept bool) error {
+	existing := volumeapi.Named(s.st, v.GetName())
+	if !kept && !maps.Equal(v.GetOptions(), existing.GetSpec().GetOptions()) {
+		if err := s.adminOnly(volumeObject(v), access.VolumeSetting(v)); err != nil {
+			return err
+		}
+	}
+	if v.GetName() == "" {
+		return nil // it is the task's own
+	}
+	err := each(existingVolumes(s.st, v.GetName()), func(name string) error {
+		return s.check(access.UseVolume, volumeObject(volumeapi.Named(s.st, name).GetSpec()))
+	})
+	switch {
+	case err != nil || kept:
+		return err
+	case existing == nil:
+		return s.newVolume(v)
+	}
+	return s.sharing(v.GetName())
+}
+
+// newVolume checks that the user may bring a volume into being. It must not be one that
+// another's service is about to mount.
+func (s *Scope) newVolume(v *clusterpb.VolumeSpec) error {
+	o := volumeObject(v)
+	o.Unclaimed = true
+	return cmp.Or(s.check(access.UseVolume, o), s.sharing(v.GetName()), each(mounters(s.st, v.GetName()), func(svc *clusterpb.Service) error {
+		if err := s.check(access.UpdateService, serviceObject(svc)); err != nil {
+			return fmt.Errorf("another service mounts volume %s: %w", text.Quote(v.GetName()), err)
+		}
+		return nil
+	}))
+}
+
+// sharing refuses a volume that a service with privileges mounts, which trusts what is in it.
+func (s *Scope) sharing(pattern string) error {
+	return each(mounters(s.st, pattern), func(svc *clusterpb.Service) error {
+		if privilege(s.st, svc.GetSpec().GetName(), svc.GetSpec().GetTask()) == "" {
+			return nil
+		}
+		return access.CheckAdmin(s.user, fmt.Sprintf("sharing volume %s with the privileged service %s", text.Quote(pattern), svc.GetSpec().GetName()))
+	})
+}
+
+// privilege is [access.TaskPrivilege] with the networks and volumes that the spec refers to.
+func privilege(st *state.State, service string, t *clusterpb.TaskSpec) string {
+	what := access.TaskPrivilege(t)
+	for _, a := range t.GetNetworks() {
+		n, _ := st.NetworkByName(a.GetNetwork())
+		what = cmp.Or(what, access.NetworkPrivilege(n.GetSpec()))
+	}
+	for _, v := range volumesOf(service, t) {
+		what = cmp.Or(what, access.VolumePrivilege(v))
+		for _, name := range existingVolumes(st, v.GetName()) {
+			what = cmp.Or(what, volumePrivilege(st, name))
+		}
+	}
+	return what
+}
+
+// volumePrivilege looks at every copy of a volume: nodes may have made it with different options.
+func volumePrivilege(st *state.State, name string) string {
+	v, _ := st.Volume(name)
+	what := access.VolumePrivilege(v.GetSpec())
+	for _, n := range state.VolumeHolders(st, name) {
+		what = cmp.Or(what, access.VolumePrivilege(volume.On(n, name).GetSpec()))
+	}
+	return what
+}
+
+// volumesOf returns the volumes that the tasks of a service mount. A name with a template
+// becomes a pattern: the text before the template, and a * for whatever that may yield.
+func volumesOf(service string, t *clusterpb.TaskSpec) (all []*clusterpb.VolumeSpec) {
+	for _, m := range pod.Mounts(t) {
+		v := m.GetVolume().GetVolume()
+		if v == nil {
+			continue
+		}
+		name, _, open := strings.Cut(strings.ReplaceAll(v.GetName(), "{{.Service.Name}}", service), "{{")
+		if open {
+			name = strings.TrimSpace(name) + "*" // "{{-" takes the spaces before it away
+		}
+		all = append(all, &clusterpb.VolumeSpec{Name: name, Labels: v.GetLabels(), Options: v.GetOptions()})
+	}
+	return all
+}
+
+// overlap reports whether two names or patterns of volumesOf can stand for the same volume.
+func overlap(a, b string) bool {
+	startA, openA := strings.CutSuffix(a, "*")
+	startB, openB := strings.CutSuffix(b, "*")
+	return a != "" && b != "" && (a == b || openA && strings.HasPrefix(startB, startA) || openB && strings.HasPrefix(startA, startB))
+}
+
+func existingVolumes(st *state.State, pattern string) []string {
+	return volumeapi.Names(st, func(v *clusterpb.VolumeSpec) bool { return overlap(pattern, v.GetName()) })
+}
+
+// mounters returns the services that may mount a volume of the pattern.
+func mounters(st *state.State, pattern string) (found []*clusterpb.Service) {
+	for svc := range st.Services() {
+		mounted := volumesOf(svc.GetSpec().GetName(), svc.GetSpec().GetTask())
+		if slices.ContainsFunc(mounted, func(v *clusterpb.VolumeSpec) bool { return overlap(pattern, v.GetName()) }) {
+			found = append(found, svc)
+		}
+	}
+	return found
+}
+
+func contains[M proto.Message](all []M, m M) bool {
+	return slices.ContainsFunc(all, func(other M) bool { return equal(other, m) })
+}
+
+func equal[M proto.Message](a, b M) bool { return proto.Equal(a, b) }

@@ -1,0 +1,141 @@
+package authz
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/manager/api/lookup"
+	volumeapi "github.com/muster/muster/manager/api/volume"
+	"github.com/muster/muster/proto/access"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	containerspb "github.com/muster/muster/proto/containers/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/event"
+	"github.com/muster/muster/proto/id"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+	statspb "github.com/muster/muster/proto/stats/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
+)
+
+// Request checks a permission for the objects that a request names. A request that is not
+// known here needs it for all objects.
+func (s *Scope) Request(p access.Permission, request proto.Message) error {
+	if !p.PerObject() {
+		return nil
+	}
+	for _, check := range []func(access.Permission, proto.Message) error{s.serviceRequest, s.containerRequest, s.objectRequest} {
+		if err := check(p, request); !errors.Is(err, errUnknownRequest) {
+			return err
+		}
+	}
+	if request != nil && access.AllowsAll(s.user, p) {
+		return nil
+	}
+	return errUnknownRequest
+}
+
+var errUnknownRequest = fmt.Errorf("this call is not available to a role with a scope: %w", errdefs.ErrPermissionDenied)
+
+func (s *Scope) serviceRequest(p access.Permission, request proto.Message) error {
+	switch r := request.(type) {
+	case *controlpb.ListServicesRequest, *controlpb.ListTasksRequest:
+		return nil // the response is filtered
+	case *controlpb.CreateServiceRequest:
+		if svc, ok := s.st.ServiceByName(r.GetSpec().GetName()); ok { // a repetition is answered with it
+			return s.check(p, serviceObject(svc))
+		}
+		return s.check(p, access.ObjectOf(event.Service, r.GetSpec()))
+	case *controlpb.SubscribeLogsRequest:
+		if err := cmp.Or(id.Few("services", r.GetServiceIds()), id.Few("tasks", r.GetTaskIds())); err != nil {
+			return err
+		}
+		return errors.Join(
+			each(r.GetServiceIds(), func(ref string) error { return s.service(p, ref) }),
+			each(r.GetTaskIds(), func(ref string) error { return s.container(p, ref) }),
+		)
+	case *whypb.WhyRequest:
+		switch r.GetKind() {
+		case whypb.Kind_KIND_SERVICE:
+			return s.service(p, r.GetName())
+		case whypb.Kind_KIND_TASK:
+			return s.task(p, r.GetName())
+		default:
+			return access.Check(s.user, access.ReadSystem)
+		}
+	case interface{ GetService() string }:
+		return s.service(p, r.GetService())
+	case interface{ GetTask() string }:
+		return s.task(p, r.GetTask())
+	}
+	return errUnknownRequest
+}
+
+func (s *Scope) containerRequest(p access.Permission, request proto.Message) error {
+	const debug = "a debug container" // it may trace processes, and its caller says where the node gets the image
+	switch r := request.(type) {
+	case *containerspb.ListContainersRequest, *containerspb.LocateContainerRequest, *statspb.ListStatsRequest:
+		return nil // the response is filtered
+	case *insidepb.ResizeSessionRequest, *insidepb.SignalSessionRequest:
+		return nil // the node takes them only from who opened the session
+	case *insidepb.FindContainerRequest:
+		name, _, _ := strings.Cut(r.GetTarget(), ":")
+		return each(lookup.Tasks(s.st, name), func(t *clusterpb.Task) error { return s.check(p, taskObject(s.st, t)) })
+	case *insidepb.FindImageRequest:
+		return access.CheckAdmin(s.user, debug)
+	case *insidepb.OpenSessionRequest:
+		switch {
+		case r.GetStart().GetDebug() != nil:
+			return access.CheckAdmin(s.user, debug)
+		case r.GetStart().GetExec().GetCommand().GetPrivileged():
+			return access.CheckAdmin(s.user, "a privileged command")
+		}
+		return s.container(p, r.GetStart().GetContainerId())
+	case *insidepb.PauseTaskRequest:
+		return s.container(p, r.GetTaskId())
+	case interface{ GetContainerId() string }:
+		return s.container(p, r.GetContainerId())
+	}
+	return errUnknownRequest
+}
+
+type fileRequest interface {
+	GetKind() clusterpb.FileKind
+	GetFile() string
+}
+
+func (s *Scope) objectRequest(p access.Permission, request proto.Message) error {
+	switch r := request.(type) {
+	case *controlpb.ListStacksRequest, *controlpb.ListFilesRequest, *controlpb.ListNetworksRequest, *controlpb.ListVolumesRequest:
+		return nil // the response is filtered
+	case *controlpb.CreateFileRequest, *controlpb.CreateNetworkRequest, *controlpb.CreateVolumeRequest:
+		return nil // the change and the response are checked
+	case *controlpb.ApplyRequest: // its plan compares volumes whoever they belong to
+		return cmp.Or(s.check(p, access.Stack(r.GetStack())), each(r.GetObjects().GetVolumes(), func(v *clusterpb.DeclaredVolume) error {
+			return ifExists(s.volume(p, v.GetSpec().GetName()))
+		}))
+	case *controlpb.MoveVolumesRequest:
+		return each(r.GetNames(), func(name string) error { return s.volume(p, name) })
+	case *controlpb.RestoreVolumeRequest:
+		if volumeapi.Named(s.st, r.GetName()) == nil {
+			return s.newVolume(&clusterpb.VolumeSpec{Name: r.GetName()})
+		}
+		return s.volume(p, r.GetName())
+	case interface{ GetStack() string }:
+		return s.check(p, access.Stack(r.GetStack()))
+	case interface{ GetNetwork() string }:
+		return s.network(p, r.GetNetwork())
+	case fileRequest:
+		return s.file(p, r.GetKind(), r.GetFile())
+	case interface{ GetName() string }:
+		if slices.Contains(p.Kinds(), event.Volume) {
+			return s.volume(p, r.GetName())
+		}
+	}
+	return errUnknownRequest
+}

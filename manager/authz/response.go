@@ -1,0 +1,136 @@
+package authz
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/proto/access"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	containerspb "github.com/muster/muster/proto/containers/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
+	statspb "github.com/muster/muster/proto/stats/v1"
+)
+
+// Response removes from a response what the user may not read, or refuses it. It edits
+// lists and views, which are the response's own, and never the objects of the state.
+func (s *Scope) Response(response any) error {
+	f := filter{s}
+	switch r := response.(type) {
+	case *controlpb.ListServicesResponse:
+		keep(&r.Services, func(v *controlpb.ServiceView) bool { return f.sees(serviceObject(v.GetService())) })
+		if f.scoped() {
+			r.StateEtag = "" // caches would share the list with other users
+		}
+	case *controlpb.ListTasksResponse:
+		keep(&r.Tasks, f.seesTask)
+	case *controlpb.ListStacksResponse:
+		keep(&r.Stacks, func(v *controlpb.StackView) bool { return f.sees(access.Stack(v.GetStack().GetId())) })
+	case *controlpb.ListNetworksResponse:
+		keep(&r.Networks, func(v *controlpb.NetworkView) bool {
+			return isCommon(v.GetNetwork()) || f.sees(networkObject(v.GetNetwork()))
+		})
+	case *controlpb.GetNetworkResponse:
+		keep(&r.Users, func(u *controlpb.NetworkUser) bool { return f.seesService(u.GetServiceId()) })
+	case *controlpb.CreateNetworkResponse:
+		return s.check(access.ReadNetwork, networkObject(r.GetNetwork()))
+	case *controlpb.ListFilesResponse:
+		keep(&r.Files, func(v *controlpb.FileView) bool { return f.sees(f.fileView(v)) })
+	case interface{ GetFile() *controlpb.FileView }:
+		return s.check(access.ReadFile, f.fileView(r.GetFile()))
+	case *controlpb.ListVolumesResponse:
+		keep(&r.Volumes, func(v *controlpb.VolumeView) bool { return f.sees(f.volumeView(v)) })
+	case interface{ GetVolume() *controlpb.VolumeView }:
+		return s.check(access.ReadVolume, f.volumeView(r.GetVolume()))
+	case *controlpb.ListNodesResponse:
+		for _, v := range r.GetNodes() {
+			f.nodeView(v)
+		}
+	case *controlpb.GetNodeResponse:
+		f.nodeView(r.GetNode())
+	case *statspb.ListStatsResponse:
+		keep(&r.Tasks, func(t *statspb.TaskStats) bool { return f.seesService(t.GetServiceId()) })
+	case *containerspb.ListContainersResponse:
+		keep(&r.Containers, func(c *containerspb.Container) bool { return f.seesTask(c.GetTask()) })
+	case interface{ GetContainerId() string }:
+		return s.container(access.ReadService, r.GetContainerId())
+	case interface{ GetService() *clusterpb.Service }: // a repeated write is answered by id, whatever its name stands for by now
+		if svc := r.GetService(); svc != nil {
+			return s.check(access.ReadService, serviceObject(svc))
+		}
+	}
+	return nil
+}
+
+// SeesEvent reports whether a user may see an event, by what its object was at the time.
+func SeesEvent(u *clusterpb.User, e *eventspb.Event) bool {
+	o := access.Object{Kind: e.GetType(), Name: e.GetName(), Labels: e.GetLabels()}
+	switch e.GetType() {
+	case event.Cluster, event.Node:
+		return true
+	case event.Image:
+		return access.AllowsAll(u, access.ReadImage)
+	case event.Task:
+		o.Kind, o.Name = event.Service, e.GetServiceName()
+	}
+	return reads(u, o)
+}
+
+// reads leaves objects of other kinds than those that scopes cover to admins.
+func reads(u *clusterpb.User, o access.Object) bool {
+	switch o.Kind {
+	case event.Service:
+		return access.Allows(u, access.ReadService, o)
+	case event.Stack:
+		return access.Allows(u, access.ReadStack, o)
+	case event.Secret, event.Config:
+		return access.Allows(u, access.ReadFile, o)
+	case event.Network:
+		return access.Allows(u, access.ReadNetwork, o)
+	case event.Volume:
+		return access.Allows(u, access.ReadVolume, o)
+	}
+	return access.IsAdmin(u)
+}
+
+// filter tells what of a response the user may read.
+type filter struct{ *Scope }
+
+func (f filter) scoped() bool { return !access.AllowsAll(f.user, access.ReadService) }
+
+func (f filter) sees(o access.Object) bool { return reads(f.user, o) }
+
+func (f filter) seesTask(t *clusterpb.Task) bool { return f.sees(taskObject(f.st, t)) }
+
+func (f filter) seesService(serviceID string) bool {
+	svc, _ := f.st.Service(serviceID) // one that is gone is in no scope
+	return f.sees(serviceObject(svc))
+}
+
+// fileView filters a view and returns what it is of.
+func (f filter) fileView(v *controlpb.FileView) access.Object {
+	keep(&v.Users, func(u *controlpb.FileUser) bool { return f.seesService(u.GetServiceId()) })
+	return fileObject(v.GetFile())
+}
+
+// volumeView filters a view and returns what it is of.
+func (f filter) volumeView(v *controlpb.VolumeView) access.Object {
+	keep(&v.Services, func(name string) bool {
+		svc, _ := f.st.ServiceByName(name)
+		return f.sees(serviceObject(svc))
+	})
+	return volumeObject(v.GetVolume().GetSpec())
+}
+
+func (f filter) nodeView(v *controlpb.NodeView) {
+	if f.scoped() {
+		v.Node = proto.CloneOf(v.GetNode())
+		v.Node.Images, v.Node.Volumes = nil, nil
+	}
+}
+
+func keep[T any](list *[]T, wanted func(T) bool) {
+	*list = slices.DeleteFunc(*list, func(item T) bool { return !wanted(item) })
+}

@@ -1,0 +1,185 @@
+package authz
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/manager/api/lookup"
+	volumeapi "github.com/muster/muster/manager/api/volume"
+	"github.com/muster/muster/proto/access"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/event"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Scope answers what one user may do with the objects of one state. It is pure. Its errors
+// are PermissionDenied, or those of [lookup] for a name that stands for no single object.
+type Scope struct {
+	st   *state.State
+	user *clusterpb.User
+}
+
+// NewScope returns the scope of a user in a state.
+func NewScope(st *state.State, u *clusterpb.User) *Scope { return &Scope{st, u} }
+
+// Named checks a permission for the object that people call so. One that does not exist is
+// judged as if it were created without labels. Permissions that change what a service runs
+// are refused if it has privileges.
+func (s *Scope) Named(p access.Permission, kind, name string) error {
+	err := access.Check(s.user, p)
+	if err != nil || name == "" || !p.PerObject() {
+		return err
+	}
+	switch kind {
+	case event.Service:
+		if err = s.service(p, name); p == access.UpdateService || p == access.ExecService {
+			err = cmp.Or(err, s.serviceCode(name))
+		}
+	case event.Network:
+		err = s.network(p, name)
+	case event.Secret:
+		err = s.file(p, file.Secret, name)
+	case event.Config:
+		err = s.file(p, file.Config, name)
+	case event.Volume:
+		err = s.volume(p, name)
+	default:
+		err = s.check(p, access.Stack(name))
+	}
+	if errdefs.IsNotFound(err) {
+		return s.check(p, access.Object{Kind: kind, Name: name})
+	}
+	return err
+}
+
+func (s *Scope) check(p access.Permission, o access.Object) error {
+	return access.CheckObject(s.user, p, o)
+}
+
+// adminOnly refuses an object that has a setting for admins, unless setting is empty.
+func (s *Scope) adminOnly(o access.Object, setting string) error {
+	if setting == "" {
+		return nil
+	}
+	return access.CheckAdmin(s.user, fmt.Sprintf("%s %s with %s", o.Kind, text.Quote(o.Name), setting))
+}
+
+func (s *Scope) service(p access.Permission, ref string) error {
+	svc, err := lookup.Service(s.st, ref)
+	return cmp.Or(err, s.check(p, serviceObject(svc)))
+}
+
+// serviceCode checks that the user may run code of their own in a service.
+func (s *Scope) serviceCode(ref string) error {
+	svc, err := lookup.Service(s.st, ref)
+	if err != nil {
+		return err
+	}
+	return s.code(serviceObject(svc), svc.GetSpec().GetTask(), svc.GetSpec().GetTask())
+}
+
+func (s *Scope) task(p access.Permission, ref string) error {
+	t, err := lookup.Task(s.st, ref)
+	return cmp.Or(err, s.check(p, taskObject(s.st, t)))
+}
+
+// container takes a whole id, as nodes do.
+func (s *Scope) container(p access.Permission, containerID string) error {
+	t, ok := s.st.Task(pod.TaskID(containerID))
+	if !ok {
+		return fmt.Errorf("no container %s: %w", text.Quote(containerID), errdefs.ErrNotFound)
+	}
+	o := taskObject(s.st, t)
+	if err := s.check(p, o); err != nil || p != access.ExecService {
+		return err
+	}
+	// The task counts, not its service: it may be of an older spec, or connected by hand.
+	return cmp.Or(s.code(o, t.GetSpec(), t.GetSpec()), each(t.GetAttachments(), func(a *clusterpb.Attachment) error {
+		n, _ := s.st.Network(a.GetNetworkId())
+		if isCommon(n) {
+			return nil // every task is in it
+		}
+		return s.adminOnly(o, access.NetworkPrivilege(n.GetSpec()))
+	}))
+}
+
+func (s *Scope) network(p access.Permission, ref string) error {
+	n, err := lookup.Network(s.st, ref)
+	switch o := networkObject(n); {
+	case err != nil || p == access.ReadNetwork && isCommon(n):
+		return err
+	case p == access.UseNetwork:
+		return cmp.Or(s.check(p, o), s.adminOnly(o, access.NetworkPrivilege(n.GetSpec())))
+	default:
+		return s.check(p, o)
+	}
+}
+
+// isCommon reports whether a network belongs to nobody in particular.
+func isCommon(n *clusterpb.Network) bool {
+	return n.GetId() == network.Ingress || network.IsPredefined(n.GetId())
+}
+
+func (s *Scope) file(p access.Permission, kind clusterpb.FileKind, ref string) error {
+	f, err := lookup.File(s.st, kind, ref)
+	return cmp.Or(err, s.check(p, fileObject(f)))
+}
+
+func (s *Scope) volume(p access.Permission, name string) error {
+	v := volumeapi.Named(s.st, name)
+	if v == nil {
+		return fmt.Errorf("no volume %s: %w", text.Quote(name), errdefs.ErrNotFound)
+	}
+	if err := s.check(p, volumeObject(v.GetSpec())); err != nil || p != access.UseVolume {
+		return err
+	}
+	return cmp.Or(s.adminOnly(volumeObject(v.GetSpec()), volumePrivilege(s.st, name)), s.sharing(name))
+}
+
+func serviceObject(svc *clusterpb.Service) access.Object {
+	return access.ObjectOf(event.Service, svc.GetSpec())
+}
+
+func networkObject(n *clusterpb.Network) access.Object {
+	return access.ObjectOf(event.Network, n.GetSpec())
+}
+
+func volumeObject(v *clusterpb.VolumeSpec) access.Object { return access.ObjectOf(event.Volume, v) }
+
+func fileObject(f *clusterpb.File) access.Object {
+	return access.ObjectOf(file.Word(f.GetSpec().GetKind()), f.GetSpec())
+}
+
+// taskObject is a task's service, or what the task remembers of it.
+func taskObject(st *state.State, t *clusterpb.Task) access.Object {
+	if svc, ok := st.Service(t.GetServiceId()); ok {
+		return serviceObject(svc)
+	}
+	return access.Object{Kind: event.Service, Name: t.GetServiceName(), Labels: t.GetServiceLabels()}
+}
+
+// each checks all items. A refusal goes before other errors, which callers may let pass.
+func each[T any](items []T, check func(T) error) (first error) {
+	for _, item := range items {
+		err := check(item)
+		if errdefs.IsPermissionDenied(err) {
+			return err
+		}
+		first = cmp.Or(first, err)
+	}
+	return first
+}
+
+// ifExists drops the error that there is no such object.
+func ifExists(err error) error {
+	if errdefs.IsNotFound(err) {
+		return nil
+	}
+	return err
+}

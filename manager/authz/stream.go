@@ -1,0 +1,125 @@
+package authz
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/proto/access"
+	"github.com/muster/muster/proto/call"
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Stream implements [mtls.Users].
+func (g Guard) Stream(in grpc.ServerStream, rule call.Rule, handler func(grpc.ServerStream) error) error {
+	c, err := g.admit(in.Context(), rule)
+	if err != nil {
+		return err
+	}
+	ctx, end := context.WithCancelCause(in.Context())
+	defer end(nil)
+	if rule.Stream { // not a single write on its way to the leader, which may revoke its own credential
+		go func() { end(c.watch(ctx)) }()
+	}
+	err = handler(&stream{ServerStream: in, admitted: c, end: end, ctx: event.WithVisible(ctx, func(e *eventspb.Event) bool {
+		return SeesEvent(c.user, e)
+	})})
+	if ctx.Err() != nil && in.Context().Err() == nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+// watch returns when ctx is done, the credential is no longer valid, or the user has lost
+// one of the roles with which the call began.
+func (c admitted) watch(ctx context.Context) error {
+	credentialID := call.From(ctx).CredentialID
+	changes := c.store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindUser && r.ID == c.user.GetName() })
+	defer changes.Close()
+	for ctx.Err() == nil {
+		u, err := owner(c.store.State(), credentialID)
+		if err != nil {
+			return err
+		}
+		for _, g := range c.user.GetGrants() {
+			if !access.HasGrant(u.GetGrants(), g) {
+				return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("user %s has lost the role %s", u.GetName(), access.FormatGrant(g)))
+			}
+		}
+		select {
+		case <-changes.C:
+			changes.Take()
+		case <-time.After(time.Until(access.Credential(u, credentialID).GetExpiresAt().AsTime())):
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err()
+}
+
+// stream checks the messages of a call. A refusal also cancels the call's context, since
+// a handler may take a failed receive for a caller that has gone.
+type stream struct {
+	grpc.ServerStream
+	admitted
+	ctx context.Context //nolint:containedctx // this is how gRPC lets a stream's context be replaced
+	end context.CancelCauseFunc
+
+	mu      sync.Mutex
+	request proto.Message // the first message, which names the objects of the call
+	index   uint64        // of the state that request was last checked against
+}
+
+// Context implements grpc.ServerStream.
+func (s *stream) Context() context.Context { return s.ctx }
+
+// RecvMsg implements grpc.ServerStream.
+func (s *stream) RecvMsg(m any) error {
+	if err := s.ServerStream.RecvMsg(m); err != nil || !s.inspected {
+		return err
+	}
+	return s.endOn(s.check(m))
+}
+
+// SendMsg implements grpc.ServerStream.
+func (s *stream) SendMsg(m any) error {
+	if s.inspected {
+		if err := s.endOn(cmp.Or(s.check(nil), s.on(s.store.State()).Response(m))); err != nil {
+			return err
+		}
+	}
+	return s.ServerStream.SendMsg(m)
+}
+
+// check takes the first message received as the request, and checks that again whenever
+// the state has changed: an object may leave the scope while it is being followed.
+func (s *stream) check(received any) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.request == nil {
+		first, _ := received.(proto.Message)
+		s.request = proto.Clone(first)
+		return s.checkRequest(first)
+	}
+	st := s.store.State()
+	if st.Index == s.index {
+		return nil
+	}
+	s.index = st.Index
+	return s.recheck(st, s.request)
+}
+
+// endOn ends the call if err is not nil, and returns why the call has ended.
+func (s *stream) endOn(err error) error {
+	if err != nil {
+		s.end(err)
+	}
+	return context.Cause(s.ctx)
+}

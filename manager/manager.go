@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/manager/api/events"
 	"github.com/muster/muster/manager/api/service"
 	"github.com/muster/muster/manager/api/system"
+	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/manager/autoscale"
 	"github.com/muster/muster/manager/ca"
 	"github.com/muster/muster/manager/control"
@@ -85,7 +86,7 @@ func New(cfg Config) (*Manager, error) {
 	m.broker = logbroker.New(logbroker.Config{Store: cfg.Store, Nodes: m.dispatcher, Log: cfg.Log.With("part", "logs")})
 	m.autoscaler = autoscale.New(autoscale.Config{Store: cfg.Store, Node: cfg.Node, Connect: cfg.Connect, Log: cfg.Log.With("part", "autoscale")})
 	var err error
-	if m.inside, err = forward.NewInside(m.register, m.Standing); err != nil {
+	if m.inside, err = forward.NewInside(m.register, m.Standing, authz.Guard{Store: func() *raftstore.Store { return cfg.Store }}); err != nil {
 		return nil, err
 	}
 	m.director.inside = m.inside.Conn

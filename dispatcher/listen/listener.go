@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/internal/quota"
 	"github.com/muster/muster/internal/repeat"
 )
@@ -47,6 +48,7 @@ type Listener struct {
 	// strangers takes gRPC connections of peers that showed no certificate; they
 	// go to byALPN when it is nil.
 	strangers *protocolListener
+	users     *users // nil where none are served
 
 	handshakes, anonymous *quota.Quota
 	open                  *open
@@ -103,6 +105,9 @@ func (l *Listener) Run(ctx context.Context) error {
 		}
 		if l.strangers != nil {
 			_ = l.strangers.Close()
+		}
+		if l.users != nil {
+			_ = l.users.Close()
 		}
 		handshakes.Wait()
 	}()
@@ -169,7 +174,7 @@ func (l *Listener) handOver(ctx context.Context, conn *closing) error {
 		}
 		return fmt.Errorf("handshake: %w", err)
 	}
-	p, protocol, err := l.partOf(secure.ConnectionState(), conn)
+	p, protocol, err := l.partOf(ctx, secure.ConnectionState(), conn)
 	if err != nil {
 		return err
 	}
@@ -185,9 +190,15 @@ func (l *Listener) handOver(ctx context.Context, conn *closing) error {
 }
 
 // partOf returns who serves a connection.
-func (l *Listener) partOf(state tls.ConnectionState, conn *closing) (p *protocolListener, protocol string, err error) {
+func (l *Listener) partOf(ctx context.Context, state tls.ConnectionState, conn *closing) (p *protocolListener, protocol string, err error) {
 	protocol = state.NegotiatedProtocol
-	if protocol == ProtocolGRPC && len(state.PeerCertificates) == 0 && l.strangers != nil {
+	credentialID, hasKey := mtls.UserKey(state)
+	if hasKey && l.users != nil {
+		if isUser, err := l.users.admit(ctx, credentialID, conn); isUser {
+			return l.users.protocolListener, protocol, err
+		}
+	}
+	if protocol == ProtocolGRPC && (hasKey || len(state.PeerCertificates) == 0) && l.strangers != nil {
 		release, ok := l.anonymous.Take(quota.Source(conn))
 		if !ok {
 			return nil, protocol, errors.New("too many connections without a certificate at once")

@@ -30,6 +30,8 @@ type Gate struct {
 	Peer func(ctx context.Context) (call.Principal, error)
 	// Standing tells what nodes are by now; nil where nobody knows.
 	Standing Standing
+	// Users knows the users. Where it is nil, only a manager can bring in a call of one.
+	Users Users
 }
 
 // ServerOptions make a server ask the gate before every call.
@@ -55,6 +57,8 @@ func (g Gate) ServerOptions() []grpc.ServerOption {
 			}
 			return handler(srv, enteredStream{ss, ctx, !info.IsClientStream})
 		}),
+		grpc.ChainUnaryInterceptor(g.authorizeUnary),
+		grpc.ChainStreamInterceptor(g.authorizeStream),
 	}
 }
 
@@ -102,10 +106,15 @@ func (g Gate) enterForwarded(ctx context.Context, by call.Principal, method stri
 }
 
 func (g Gate) peer(ctx context.Context) (call.Principal, error) {
-	if g.Peer == nil {
-		return PeerPrincipal(ctx)
+	find := g.Peer
+	if find == nil {
+		find = PeerPrincipal
 	}
-	return g.Peer(ctx)
+	p, err := find(ctx)
+	if err != nil {
+		return p, err
+	}
+	return g.authenticate(ctx, p)
 }
 
 // standing returns the caller as what it is by now and all that it may call as, and
@@ -124,6 +133,9 @@ func (g Gate) standing(p call.Principal, now time.Time) (call.Principal, call.Ca
 
 // permit refuses a caller that may not call a method.
 func permit(rule call.Rule, method string, p call.Principal, may call.Callers) error {
+	if p.Kind == call.Person && rule.Permission != "" {
+		return nil // whether the user has it is up to Gate.Users
+	}
 	if rule.Callers&may == 0 {
 		return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("%s is for %s, not for %s", method, rule.Callers, p))
 	}

@@ -2,6 +2,7 @@ package mtls
 
 import (
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 
 	"google.golang.org/grpc/credentials"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/userkey"
 )
 
 // LocalInfo marks a connection over the daemon's own unix socket.
@@ -25,7 +27,7 @@ func ClientCredentials(current func() *Credentials, want Peer) credentials.Trans
 // PeerPrincipal returns who is at the other end of the connection that a call
 // came in on: the node of a certificate, verified when the connection was
 // made, else a local or an anonymous caller. Of a local one it does not know
-// the node.
+// the node, and of a person only the key.
 func PeerPrincipal(ctx context.Context) (call.Principal, error) {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
@@ -47,6 +49,10 @@ func PeerPrincipal(ctx context.Context) (call.Principal, error) {
 }
 
 func ofCertificate(caller call.Principal, cert *x509.Certificate) (call.Principal, error) {
+	if userkey.IsUser(cert) {
+		caller.Kind, caller.CredentialID = call.Person, userkey.ID(cert)
+		return caller, nil
+	}
 	id, err := FromCertificate(cert)
 	if err != nil {
 		return call.Principal{}, err
@@ -60,4 +66,13 @@ func kindOf(id Identity) call.Callers {
 		return call.Manager
 	}
 	return call.Worker
+}
+
+// UserKey returns the credential that the peer of a connection has shown, if its
+// certificate is a user's. Whether the cluster knows it is another question.
+func UserKey(cs tls.ConnectionState) (credentialID string, ok bool) {
+	if len(cs.PeerCertificates) == 0 || !userkey.IsUser(cs.PeerCertificates[0]) {
+		return "", false
+	}
+	return userkey.ID(cs.PeerCertificates[0]), true
 }

@@ -55,6 +55,9 @@ func (s Server) verify(cs tls.ConnectionState) error {
 		return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(
 			"peer asked for no protocol, it must be one of %q", slices.Sorted(maps.Keys(s.Protocols))))
 	}
+	if _, ok := UserKey(cs); ok { // the gate looks it up: unlike TLS, it can say why it refuses
+		return s.allow(cs.NegotiatedProtocol, call.Person, "a user")
+	}
 	if len(cs.PeerCertificates) > 0 {
 		c := s.Credentials()
 		if c == nil {

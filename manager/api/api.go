@@ -21,7 +21,9 @@ import (
 	"github.com/muster/muster/manager/api/service"
 	"github.com/muster/muster/manager/api/stack"
 	"github.com/muster/muster/manager/api/task"
+	"github.com/muster/muster/manager/api/user"
 	"github.com/muster/muster/manager/api/volume"
+	accesspb "github.com/muster/muster/proto/access/v1"
 	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -67,6 +69,7 @@ type API struct {
 	service *service.Server
 	stack   *stack.Server
 	task    *task.Server
+	user    *user.Server
 	volume  *volume.Server
 
 	autoscale *autoscale.Server
@@ -83,6 +86,7 @@ func New(c Config) *API {
 			Store: c.Store, Images: c.Images, Preview: c.Preview, Explain: c.Explain, Moves: c.Moves, Tally: c.Tally, LowWaterMark: c.LowWaterMark,
 		},
 		task:   &task.Server{Store: c.Store, OutOfDate: c.OutOfDate},
+		user:   &user.Server{Store: c.Store},
 		volume: &volume.Server{Store: c.Store, Objections: c.Objections, Node: c.Node},
 
 		autoscale: &autoscale.Server{Store: c.Store, Status: c.Autoscaling},
@@ -93,6 +97,7 @@ func New(c Config) *API {
 
 // Register registers every noun.
 func (a *API) Register(r grpc.ServiceRegistrar) {
+	accesspb.RegisterUserServiceServer(r, a.user)
 	autoscalepb.RegisterAutoscaleServiceServer(r, a.autoscale)
 	controlpb.RegisterClusterServiceServer(r, a.cluster)
 	controlpb.RegisterFileServiceServer(r, a.file)

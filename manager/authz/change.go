@@ -29,7 +29,7 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 		return outcome.Err
 	}
 	d := diff{before: s, after: NewScope(after, s.user)}
-	if name := change.GetRemoveVolume().GetName(); name != "" { // without a record it need not be touched
+	if name := change.GetRemoveVolume().GetName(); name != "" { // one that only nodes knew of loses its labels by it
 		return s.volume(p, name)
 	}
 	return each(outcome.Touched, func(ref state.Ref) error {

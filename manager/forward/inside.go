@@ -25,10 +25,11 @@ type Inside struct {
 	server   *grpc.Server
 }
 
-// NewInside returns a server of the services that register registers.
-func NewInside(register func(grpc.ServiceRegistrar), standing mtls.Standing) (*Inside, error) {
+// NewInside returns a server of the services that register registers. users is nil if
+// the calls of users were authorized before they are forwarded.
+func NewInside(register func(grpc.ServiceRegistrar), standing mtls.Standing, users mtls.Users) (*Inside, error) {
 	in := &Inside{listener: bufconn.Listen(1 << 18)}
-	gate := mtls.Gate{Peer: call.Forwarded, Standing: standing}
+	gate := mtls.Gate{Peer: call.Forwarded, Standing: standing, Users: users}
 	opts := append(append(rpcerror.ServerOptions(), gate.ServerOptions()...), grpc.MaxRecvMsgSize(call.MaxMessage))
 	in.server = grpc.NewServer(opts...)
 	register(in.server)

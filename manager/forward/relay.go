@@ -46,6 +46,9 @@ func (r Relay) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 		if !rule.Target {
 			return rest(srv, in)
 		}
+		if call.From(ctx).Kind == call.Person && !call.IsForwarded(ctx) {
+			in = decoded{in, call.Describe(method)}
+		}
 		if !rule.Stream {
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithTimeout(ctx, answerTimeout)

@@ -81,6 +81,11 @@ func CredentialKind(c *clusterpb.Credential) string {
 	return strings.ToLower(strings.TrimPrefix(c.GetKind().String(), "KIND_"))
 }
 
+// DescribeCredential returns a credential's kind, short id and end, for people.
+func DescribeCredential(c *clusterpb.Credential) string {
+	return fmt.Sprintf("%s %.12s, valid until %s", CredentialKind(c), c.GetId(), c.GetExpiresAt().AsTime().Format(time.RFC3339))
+}
+
 // Expired reports whether a credential's time is over.
 func Expired(c *clusterpb.Credential, now time.Time) bool {
 	return !now.Before(c.GetExpiresAt().AsTime())

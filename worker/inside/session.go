@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/event"
 	"github.com/muster/muster/proto/id"
 	insidepb "github.com/muster/muster/proto/inside/v1"
@@ -25,6 +26,7 @@ const maxReason = 1 << 10
 type session struct {
 	server *Server
 	id     string
+	opener call.Principal
 	in     container
 	start  *insidepb.Start
 	out    output
@@ -51,6 +53,7 @@ func (s *Server) OpenSession(stream insidepb.InsideService_OpenSessionServer) er
 		return err
 	}
 	one := &session{server: s, id: id.New(), in: c, start: r.GetStart(), out: output{stream: stream, lastProgress: time.Now()}}
+	one.opener = call.From(stream.Context())
 	defer one.out.close()
 	ended, err := one.open(stream.Context())
 	if failure, ok := errors.AsType[*executor.NotExecuted](err); ok {
@@ -173,7 +176,7 @@ func (s *Server) ResizeSession(ctx context.Context, r *insidepb.ResizeSessionReq
 	if err := checkSize(r.GetSize()); err != nil {
 		return nil, err
 	}
-	one, err := s.sessions.started(r.GetSessionId())
+	one, err := s.sessions.started(call.From(ctx), r.GetSessionId())
 	if err != nil {
 		return nil, err
 	}
@@ -186,7 +189,7 @@ func (s *Server) SignalSession(ctx context.Context, r *insidepb.SignalSessionReq
 	if err != nil {
 		return nil, err
 	}
-	one, err := s.sessions.started(r.GetSessionId())
+	one, err := s.sessions.started(call.From(ctx), r.GetSessionId())
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/call"
 )
 
 const (
@@ -66,11 +67,12 @@ func (all *sessions) has(id string) bool {
 	return all.byID[id] != nil
 }
 
-// started returns a session that has a process.
-func (all *sessions) started(id string) (*session, error) {
+// started returns a session that has a process. Users find only their own: the ids of
+// sessions are in events.
+func (all *sessions) started(by call.Principal, id string) (*session, error) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if s := all.byID[id]; s != nil && s.started.Load() {
+	if s := all.byID[id]; s != nil && s.started.Load() && (by.Kind != call.Person || by.String() == s.opener.String()) {
 		return s, nil
 	}
 	return nil, fmt.Errorf("no session %s: %w", text.Quote(id), errdefs.ErrNotFound)

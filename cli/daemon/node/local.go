@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/dispatcher/rpcerror"
+	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/manager/forward"
 	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -34,7 +35,7 @@ func (n *Node) ServeLocal(ctx context.Context, l net.Listener, s Answers) error 
 	case <-ctx.Done():
 		return l.Close()
 	}
-	opts := append(rpcerror.ServerOptions(), mtls.Gate{Peer: socket{n}.principal}.ServerOptions()...)
+	opts := append(rpcerror.ServerOptions(), mtls.Gate{Peer: socket{n}.principal, Users: authz.Guard{Store: n.Store, Forwards: true}}.ServerOptions()...)
 	server := grpc.NewServer(append(opts,
 		grpc.Creds(listen.ServerCredentials()),
 		grpc.ForceServerCodecV2(forward.Codec()),
@@ -59,6 +60,9 @@ func (n socket) principal(ctx context.Context) (call.Principal, error) {
 	m, err := n.member.Await(ctx)
 	if err != nil {
 		return p, err
+	}
+	if person, named := call.PersonOf(ctx); named {
+		return person, nil
 	}
 	if m != nil {
 		id := m.identity()

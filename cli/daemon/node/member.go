@@ -110,7 +110,7 @@ func (m *member) assemble(ctx context.Context) (run func(context.Context) error,
 	if err != nil {
 		return nil, errors.Join(err, m.closeStore(ctx))
 	}
-	if m.targets, err = forward.NewInside(func(s grpc.ServiceRegistrar) { registerTargets(s, m) }, (controlPort{m}).standing); err != nil {
+	if m.targets, err = forward.NewInside(func(s grpc.ServiceRegistrar) { registerTargets(s, m) }, (controlPort{m}).standing, nil); err != nil {
 		return nil, errors.Join(err, db.Close(), m.closeStore(ctx))
 	}
 	return func(ctx context.Context) error {
@@ -178,14 +178,16 @@ func (m *member) run(ctx context.Context) error {
 	base, _ := errgroup.WithContext(inner)
 	g, gctx := errgroup.WithContext(ctx)
 	// Before the listener runs, which reads whom to serve.
-	calls, server := m.listener.For(listen.ProtocolGRPC), controlPort{m}.server(ofNodes()) //nolint:contextcheck // each call has its own
-	asked, strangers := m.listener.ForStrangers(), controlPort{m}.server(ofStrangers())    //nolint:contextcheck // each call has its own
+	calls, server := m.listener.For(listen.ProtocolGRPC), controlPort{m}.server(ofNodes())        //nolint:contextcheck // each call has its own
+	asked, strangers := m.listener.ForStrangers(), controlPort{m}.server(ofStrangers())           //nolint:contextcheck // each call has its own
+	known, users := m.listener.ForUsers(controlPort{m}.users()), controlPort{m}.server(ofUsers()) //nolint:contextcheck // each call has its own
 	base.Go(func() error { return m.listener.Run(inner) })
 	if m.manager != nil {
-		base.Go(func() error { return m.listener.Watch(inner, controlPort{m}.entrance().Stands) })
+		base.Go(func() error { return m.listener.Watch(inner, controlPort{m}.stands) })
 	}
 	base.Go(func() error { return listen.Serve(inner, server, calls) })
 	base.Go(func() error { return listen.Serve(inner, strangers, asked) })
+	base.Go(func() error { return listen.Serve(inner, users, known) })
 	g.Go(func() error { return m.targets.Run(gctx) })
 	g.Go(func() error { return m.inside.Run(gctx) })
 	g.Go(func() error { return m.machine.Run(gctx) })

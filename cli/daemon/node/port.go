@@ -1,6 +1,7 @@
 package node
 
 import (
+	"crypto/tls"
 	"slices"
 	"time"
 
@@ -11,11 +12,14 @@ import (
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/dispatcher/rpcerror"
+	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/manager/forward"
 	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
 	"github.com/muster/muster/proto/call"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	systempb "github.com/muster/muster/proto/system/v1"
+	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/state"
 	"github.com/muster/muster/worker/volumes"
 )
 
@@ -51,11 +55,24 @@ func (m controlPort) standingFor(protocol string) mtls.Standing {
 // entrance is how the control port proves who this node is and finds out who
 // calls.
 func (m controlPort) entrance() mtls.Server {
-	protocols := map[string]call.Callers{listen.ProtocolGRPC: call.Anyone}
+	protocols := map[string]call.Callers{listen.ProtocolGRPC: call.Anyone | call.Person}
 	if m.isManager() {
 		protocols[listen.ProtocolRaft] = call.Manager
 	}
 	return mtls.Server{Credentials: m.holder.Current, Protocols: protocols, Standing: m.standingFor}
+}
+
+// users authenticates and authorizes the users who call this node.
+func (m controlPort) users() authz.Guard {
+	return authz.Guard{Store: func() *raftstore.Store { return m.store }, Forwards: true}
+}
+
+// stands returns why the node or user at the other end may keep a connection no longer, or nil.
+func (m controlPort) stands(cs tls.ConnectionState) error {
+	if credentialID, ok := mtls.UserKey(cs); ok {
+		return m.users().Valid(credentialID)
+	}
+	return m.entrance().Stands(cs)
 }
 
 // maxStreams is how many calls may be under way on one connection of a node:
@@ -70,6 +87,12 @@ func ofNodes() []grpc.ServerOption {
 		// A peer that lost its power says nothing; what waits for it ends.
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 10 * time.Second, Timeout: 3 * time.Second}),
 	}
+}
+
+// ofUsers are those of nodes, but for the size of a request: the largest is a stack, which
+// has to fit into one command.
+func ofUsers() []grpc.ServerOption {
+	return append(ofNodes(), grpc.MaxRecvMsgSize(4*state.MaxCommand), grpc.MaxHeaderListSize(16<<10))
 }
 
 // ofStrangers are the limits of connections of whoever comes: a node that joins
@@ -91,7 +114,7 @@ func ofStrangers() []grpc.ServerOption {
 // server is the gRPC side of the control port, for peers of which little or much
 // is taken.
 func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
-	opts := append(rpcerror.ServerOptions(), mtls.Gate{Standing: m.standing}.ServerOptions()...)
+	opts := append(rpcerror.ServerOptions(), mtls.Gate{Standing: m.standing, Users: m.users()}.ServerOptions()...)
 	opts = append(opts, limits...)
 	opts = append(opts,
 		grpc.Creds(listen.ServerCredentials()),

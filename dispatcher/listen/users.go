@@ -1,0 +1,48 @@
+package listen
+
+import (
+	"context"
+	"fmt"
+	"net"
+
+	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/internal/quota"
+	"github.com/muster/muster/proto/call"
+)
+
+// maxUsers are the connections at once of users, in all and of one.
+const maxUsers, maxUsersEach = 2048, 128
+
+// users takes the connections of peers with a valid credential.
+type users struct {
+	*protocolListener
+	known mtls.Users
+	quota *quota.Quota
+}
+
+// ForUsers returns the listener of gRPC connections whose peers showed a valid credential
+// of a user. Anybody can make a key, so who shows another is a stranger. Call it before
+// Run, once.
+func (l *Listener) ForUsers(known mtls.Users) net.Listener {
+	l.users = &users{l.part(), known, quota.New(maxUsers, maxUsersEach)}
+	return l.users
+}
+
+// admit reports whether a connection is a user's, and counts it.
+func (u *users) admit(ctx context.Context, credentialID string, conn *closing) (bool, error) {
+	name, valid := u.name(ctx, credentialID)
+	if !valid {
+		return false, nil
+	}
+	release, ok := u.quota.Take(name)
+	if !ok {
+		return true, fmt.Errorf("too many connections of user %s, or of all users, at once", name)
+	}
+	conn.then(release)
+	return true, nil
+}
+
+func (u *users) name(ctx context.Context, credentialID string) (name string, valid bool) {
+	p, err := u.known.Authenticate(ctx, call.Principal{Kind: call.Person, CredentialID: credentialID})
+	return p.User, err == nil
+}

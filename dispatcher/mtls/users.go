@@ -1,0 +1,54 @@
+package mtls
+
+import (
+	"context"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/proto/call"
+)
+
+// Users is what a gate asks about a [call.Person], whose certificate proves a key and
+// nothing else.
+type Users interface {
+	// Authenticate returns p with the user and the cluster that its credential belongs to.
+	// The error is why that is not valid.
+	Authenticate(ctx context.Context, p call.Principal) (call.Principal, error)
+	// Unary and Stream serve a call as far as the user's roles allow.
+	Unary(ctx context.Context, rule call.Rule, request any, handler grpc.UnaryHandler) (any, error)
+	Stream(in grpc.ServerStream, rule call.Rule, handler func(grpc.ServerStream) error) error
+}
+
+// authenticate names a person, unless a manager has done so before handing the call on.
+func (g Gate) authenticate(ctx context.Context, p call.Principal) (call.Principal, error) {
+	switch {
+	case p.Kind != call.Person || p.User != "":
+		return p, nil
+	case g.Users == nil:
+		return p, errdefs.ErrPermissionDenied.WithMessage("this server takes no calls of users")
+	}
+	return g.Users.Authenticate(ctx, p)
+}
+
+// authorizes reports whether a call that has entered goes through g.Users. One that another
+// manager hands on was authorized there, or will be by the leader's inner gate.
+func (g Gate) authorizes(ctx context.Context) bool {
+	return g.Users != nil && call.From(ctx).Kind == call.Person && !call.IsForwarded(ctx)
+}
+
+func (g Gate) authorizeUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	if !g.authorizes(ctx) {
+		return handler(ctx, req)
+	}
+	rule, _ := call.Lookup(info.FullMethod)
+	return g.Users.Unary(ctx, rule, req, handler)
+}
+
+func (g Gate) authorizeStream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	if !g.authorizes(ss.Context()) {
+		return handler(srv, ss)
+	}
+	rule, _ := call.Lookup(info.FullMethod)
+	return g.Users.Stream(ss, rule, func(checked grpc.ServerStream) error { return handler(srv, checked) })
+}

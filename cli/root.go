@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/muster/muster/cli/auth"
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/dashboard"
 	"github.com/muster/muster/cli/file"
@@ -23,6 +24,7 @@ import (
 	"github.com/muster/muster/cli/swarm"
 	"github.com/muster/muster/cli/system"
 	"github.com/muster/muster/cli/taskcmd"
+	"github.com/muster/muster/cli/user"
 	"github.com/muster/muster/cli/volume"
 	"github.com/muster/muster/internal/text"
 )
@@ -35,6 +37,7 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 		logs.NewCommand(env), taskcmd.NewCommand(env), taskcmd.NewWaitCommand(env), newInspectCommand(env),
 		system.New(env), system.NewEventsCommand(env), system.NewInfoCommand(env), newVersionCommand(env),
 		stack.New(env), stats.New(env),
+		user.New(env), user.NewRole(env), user.NewToken(env), auth.New(env),
 		dashboard.NewCommand(env),
 	)
 	root.AddCommand(inside.Commands(env)...)

@@ -1,0 +1,69 @@
+package user
+
+import (
+	"context"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/proto/access"
+	accesspb "github.com/muster/muster/proto/access/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+func newInspectCommand(env *command.Env) *cobra.Command {
+	return noun.Inspect[client, *clusterpb.User]{Connect: connect(env), Get: get, Shape: shape, Pretty: pretty}.Command(env, &cobra.Command{
+		Use:               "inspect [OPTIONS] USER [USER...]",
+		Short:             "Show details of users",
+		Args:              command.MinArgs(1),
+		ValidArgsFunction: command.Complete(env, 0, names),
+	})
+}
+
+func get(ctx context.Context, users client, name string) (*clusterpb.User, error) {
+	r, err := users.GetUser(ctx, &accesspb.GetUserRequest{Name: name})
+	return r.GetUser(), err
+}
+
+type userShape struct {
+	Name                 string
+	CreatedAt, UpdatedAt time.Time
+	Disabled             bool
+	Roles                []string
+	Credentials          []credentialShape
+}
+
+type credentialShape struct {
+	ID, Kind, Description string
+	CreatedAt, ExpiresAt  time.Time
+}
+
+func shape(u *clusterpb.User) any {
+	s := userShape{
+		Name: u.GetName(), CreatedAt: u.GetCreatedAt().AsTime(), UpdatedAt: u.GetUpdatedAt().AsTime(), Disabled: u.GetDisabled(),
+		Roles: strings.Fields(access.FormatGrants(u)), Credentials: []credentialShape{},
+	}
+	for _, c := range u.GetCredentials() {
+		s.Credentials = append(s.Credentials, credentialShape{
+			ID: c.GetId(), Kind: access.CredentialKind(c), Description: c.GetDescription(),
+			CreatedAt: c.GetCreatedAt().AsTime(), ExpiresAt: c.GetExpiresAt().AsTime(),
+		})
+	}
+	return s
+}
+
+func pretty(w io.Writer, u *clusterpb.User, now time.Time) {
+	line := render.Fields(w)
+	line("Name", u.GetName())
+	line("Status", status(u))
+	line("Created", render.Ago(u.GetCreatedAt(), now))
+	line("Roles", access.FormatGrants(u))
+	for _, c := range u.GetCredentials() {
+		line("Credential", access.DescribeCredential(c))
+	}
+}

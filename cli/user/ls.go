@@ -1,0 +1,73 @@
+package user
+
+import (
+	"context"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/proto/access"
+	accesspb "github.com/muster/muster/proto/access/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/page"
+)
+
+func newListCommand(env *command.Env) *cobra.Command {
+	return noun.List[client, *clusterpb.User]{
+		Connect: connect(env),
+		Table: func() render.Table {
+			return render.Table{
+				{Field: "Name", Header: "NAME"},
+				{Field: "Status", Header: "STATUS"},
+				{Field: "Credentials", Header: "CREDENTIALS"},
+				{Field: "Roles", Header: "ROLES"},
+				{Field: "ID", Header: "ID", Hidden: true}, // its name: what --quiet shows
+			}
+		},
+		Find: func(ctx context.Context, users client, _ []string, _ render.Filters) ([]*clusterpb.User, error) {
+			return list(ctx, users)
+		},
+		Rows: noun.Each(func(u *clusterpb.User) render.Row {
+			valid := slices.DeleteFunc(u.GetCredentials(), func(c *clusterpb.Credential) bool { return access.Expired(c, env.Now()) })
+			return render.Row{
+				"ID": u.GetName(), "Name": u.GetName(), "Status": status(u),
+				"Credentials": strconv.Itoa(len(valid)), "Roles": access.FormatGrants(u),
+			}
+		}),
+	}.Command(env, &cobra.Command{
+		Use:     "ls [OPTIONS]",
+		Aliases: []string{"list"},
+		Short:   "List users and their roles",
+		Args:    command.NoArgs,
+	})
+}
+
+func status(u *clusterpb.User) string {
+	if u.GetDisabled() {
+		return "disabled"
+	}
+	return "enabled"
+}
+
+func list(ctx context.Context, users client) ([]*clusterpb.User, error) {
+	return page.All(func(token string) ([]*clusterpb.User, string, error) {
+		r, err := users.ListUsers(ctx, &accesspb.ListUsersRequest{PageToken: token})
+		return r.GetUsers(), r.GetNextPageToken(), err
+	})
+}
+
+func names(ctx context.Context, env *command.Env) (all []string, err error) {
+	users, err := connect(env)()
+	if err != nil {
+		return nil, err
+	}
+	found, err := list(ctx, users)
+	for _, u := range found {
+		all = append(all, u.GetName())
+	}
+	return all, err
+}

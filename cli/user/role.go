@@ -1,0 +1,118 @@
+package user
+
+import (
+	"context"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/proto/access"
+	accesspb "github.com/muster/muster/proto/access/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+const roleHelp = `A role is viewer, deployer, operator or admin. All but admin can be limited to
+the objects that match every part of a scope; * stands for any characters:
+
+  deployer,stack=shop
+  deployer,stack=preview-*
+  viewer,label=team=payments
+  operator,name=db-*,label=env=test`
+
+var descriptions = map[clusterpb.Role]string{
+	access.Viewer:   "reads specs, logs, statistics and events",
+	access.Deployer: "also changes and enters unprivileged services and what they use",
+	access.Operator: "also drains and labels nodes, moves volumes and prunes",
+	access.Admin:    "does everything, which amounts to root on every node",
+}
+
+// NewRole returns the role command.
+func NewRole(env *command.Env) *cobra.Command {
+	return command.Group("role", "Manage the roles of users",
+		newGrantCommand(env, "grant", "Give a user roles", func(r *accesspb.UpdateUserRequest, g *clusterpb.Grant) {
+			r.AddGrants = append(r.AddGrants, g)
+		}),
+		newRoleInspectCommand(env),
+		newRoleListCommand(env),
+		newGrantCommand(env, "revoke", "Take roles from a user", func(r *accesspb.UpdateUserRequest, g *clusterpb.Grant) {
+			r.RemoveGrants = append(r.RemoveGrants, g)
+		}),
+	)
+}
+
+func newGrantCommand(env *command.Env, verb, short string, add func(*accesspb.UpdateUserRequest, *clusterpb.Grant)) *cobra.Command {
+	return &cobra.Command{
+		Use:               verb + " USER ROLE [ROLE...]",
+		Short:             short,
+		Long:              short + ".\n\n" + roleHelp,
+		Args:              command.MinArgs(2),
+		ValidArgsFunction: command.Complete(env, 1, names),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			request := &accesspb.UpdateUserRequest{Name: args[0]}
+			for _, arg := range args[1:] {
+				g, err := access.ParseGrant(arg)
+				if err != nil {
+					return err
+				}
+				add(request, g)
+			}
+			return forEach(env, func(ctx context.Context, users client, _ string) error {
+				_, err := users.UpdateUser(ctx, request)
+				return err
+			})(cmd, args[:1])
+		},
+	}
+}
+
+// offline is the client of commands about the roles themselves, which are built in.
+func offline() (struct{}, error) { return struct{}{}, nil }
+
+func newRoleListCommand(env *command.Env) *cobra.Command {
+	return noun.List[struct{}, clusterpb.Role]{
+		Connect: offline,
+		Table: func() render.Table {
+			return render.Table{{Field: "Name", Header: "NAME"}, {Field: "Description", Header: "DESCRIPTION"}}
+		},
+		Find: func(context.Context, struct{}, []string, render.Filters) ([]clusterpb.Role, error) {
+			return access.Roles(), nil
+		},
+		Rows: noun.Each(func(r clusterpb.Role) render.Row {
+			return render.Row{"Name": access.RoleName(r), "Description": descriptions[r]}
+		}),
+	}.Command(env, &cobra.Command{
+		Use:     "ls [OPTIONS]",
+		Aliases: []string{"list"},
+		Short:   "List the roles",
+		Args:    command.NoArgs,
+	})
+}
+
+func newRoleInspectCommand(env *command.Env) *cobra.Command {
+	return noun.Inspect[struct{}, clusterpb.Role]{
+		Connect: offline,
+		Get: func(_ context.Context, _ struct{}, name string) (clusterpb.Role, error) {
+			return access.ParseRole(name)
+		},
+		Shape: func(r clusterpb.Role) any {
+			return map[string]any{"Name": access.RoleName(r), "Description": descriptions[r], "Permissions": access.Verbs(r)}
+		},
+		Pretty: func(w io.Writer, r clusterpb.Role, _ time.Time) {
+			line, verbs := render.Fields(w), access.Verbs(r)
+			line("Name", access.RoleName(r))
+			for _, kind := range slices.Sorted(maps.Keys(verbs)) {
+				line(kind, strings.Join(verbs[kind], " "))
+			}
+		},
+	}.Command(env, &cobra.Command{
+		Use:   "inspect [OPTIONS] ROLE [ROLE...]",
+		Short: "Show the permissions of roles",
+		Args:  command.MinArgs(1),
+	})
+}

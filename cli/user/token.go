@@ -1,0 +1,142 @@
+package user
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/proto/access"
+	accesspb "github.com/muster/muster/proto/access/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/userkey"
+)
+
+// NewToken returns the token command.
+func NewToken(env *command.Env) *cobra.Command {
+	return command.Group("token", "Manage the tokens and certificates of users",
+		newTokenCreateCommand(env), newTokenListCommand(env), newTokenRevokeCommand(env),
+	)
+}
+
+func newTokenCreateCommand(env *command.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:               "create [OPTIONS] USER",
+		Short:             "Create a token and print it, once",
+		Args:              command.ExactArgs(1),
+		ValidArgsFunction: command.Complete(env, 1, names),
+	}
+	request := credentialFlags(cmd, clusterpb.Credential_KIND_TOKEN)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		token := userkey.NewToken()
+		request.User, request.Id = args[0], token.ID()
+		if err := register(cmd.Context(), env, request); err != nil {
+			return err
+		}
+		fmt.Fprintln(env.Out, token.Secret())
+		return nil
+	}
+	return cmd
+}
+
+// credentialFlags returns the request that the flags of a new credential fill in.
+func credentialFlags(cmd *cobra.Command, kind clusterpb.Credential_Kind) *accesspb.AddCredentialRequest {
+	request := &accesspb.AddCredentialRequest{Kind: kind, Ttl: durationpb.New(access.DefaultTTL)}
+	ttl := flags.Var(cmd.Flags(), "ttl", "", "how long it is valid", flags.AtLeast(time.Second), flags.Into(&request.Ttl))
+	flags.Default(ttl, fmt.Sprintf("%dh", access.DefaultTTL/time.Hour))
+	cmd.Flags().StringVar(&request.Description, "description", "", "what it is for")
+	return request
+}
+
+func register(ctx context.Context, env *command.Env, request *accesspb.AddCredentialRequest) error {
+	users, err := connect(env)()
+	if err != nil {
+		return err
+	}
+	r, err := users.AddCredential(ctx, request)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(env.Err, "Added %s.\n", access.DescribeCredential(r.GetCredential()))
+	return nil
+}
+
+func newTokenListCommand(env *command.Env) *cobra.Command {
+	return noun.List[client, *clusterpb.User]{
+		Connect: connect(env),
+		Table: func() render.Table {
+			return render.Table{
+				{Field: "ID", Header: "ID"},
+				{Field: "User", Header: "USER"},
+				{Field: "Kind", Header: "KIND"},
+				{Field: "Expires", Header: "EXPIRES"},
+				{Field: "Description", Header: "DESCRIPTION"},
+			}
+		},
+		Find: owners,
+		Rows: func(all []*clusterpb.User) (rows []render.Row) {
+			for _, u := range all {
+				for _, c := range u.GetCredentials() {
+					expires := c.GetExpiresAt().AsTime().Format(time.RFC3339)
+					if access.Expired(c, env.Now()) {
+						expires += " (expired)"
+					}
+					rows = append(rows, render.Row{
+						"ID": render.ID(c.GetId(), false), "User": u.GetName(), "Kind": access.CredentialKind(c),
+						"Expires": expires, "Description": c.GetDescription(),
+					})
+				}
+			}
+			return rows
+		},
+	}.Command(env, &cobra.Command{
+		Use:               "ls [OPTIONS] [USER]",
+		Aliases:           []string{"list"},
+		Short:             "List tokens and certificates; only admins see those of others",
+		Args:              command.MaxArgs(1),
+		ValidArgsFunction: command.Complete(env, 1, names),
+	})
+}
+
+// owners returns the user named, or all that the caller may see.
+func owners(ctx context.Context, users client, args []string, _ render.Filters) ([]*clusterpb.User, error) {
+	r, err := users.WhoAmI(ctx, &accesspb.WhoAmIRequest{})
+	u := r.GetUser()
+	switch {
+	case err != nil:
+		return nil, err
+	case len(args) == 0 && (u == nil || access.AllowsAll(u, access.ManageUser)):
+		return list(ctx, users)
+	case len(args) > 0 && args[0] != u.GetName():
+		if u, err = get(ctx, users, args[0]); err != nil {
+			return nil, err
+		}
+	}
+	return []*clusterpb.User{u}, nil
+}
+
+func newTokenRevokeCommand(env *command.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:     "revoke ID [ID...]",
+		Aliases: []string{"rm"},
+		Short:   "Revoke tokens or certificates, and end the calls made with them",
+		Args:    command.MinArgs(1),
+		RunE: func(cmd *cobra.Command, ids []string) error {
+			for i, arg := range ids { // a token that has leaked may be all that one has
+				if token, err := userkey.ParseToken(arg); err == nil {
+					ids[i] = token.ID()
+				}
+			}
+			return forEach(env, func(ctx context.Context, users client, id string) error {
+				_, err := users.RevokeCredential(ctx, &accesspb.RevokeCredentialRequest{Id: id})
+				return err
+			})(cmd, ids)
+		},
+	}
+}

@@ -1,0 +1,97 @@
+// Package user implements the commands that manage access: user, role and token.
+package user
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/proto/access"
+	accesspb "github.com/muster/muster/proto/access/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+type client = accesspb.UserServiceClient
+
+func connect(env *command.Env) func() (client, error) {
+	return command.Client(env, accesspb.NewUserServiceClient)
+}
+
+// New returns the user command.
+func New(env *command.Env) *cobra.Command {
+	return command.Group("user", "Manage users",
+		newCertCommand(env),
+		newCreateCommand(env),
+		newSwitchCommand(env, "disable", "Refuse all credentials of users until they are enabled", true),
+		newSwitchCommand(env, "enable", "Accept the credentials of disabled users again", false),
+		newInspectCommand(env),
+		newListCommand(env),
+		newRemoveCommand(env),
+	)
+}
+
+func newCreateCommand(env *command.Env) *cobra.Command {
+	request := &accesspb.CreateUserRequest{}
+	cmd := &cobra.Command{
+		Use:   "create [OPTIONS] USER",
+		Short: "Create a user",
+		Long:  "Create a user. Give it a credential with \"muster token create\" or \"muster user cert\".\n\n" + roleHelp,
+		Args:  command.ExactArgs(1),
+		RunE: forEach(env, func(ctx context.Context, users client, name string) error {
+			request.Name = name
+			_, err := users.CreateUser(ctx, request)
+			return err
+		}),
+	}
+	kind := flags.Kind[*clusterpb.Grant]{Name: "role", Parse: access.ParseGrant}
+	flags.Repeatable(flags.Var(cmd.Flags(), "role", "", "grant a role, such as viewer or deployer,stack=shop", kind, flags.Append(&request.Grants)))
+	return cmd
+}
+
+func newSwitchCommand(env *command.Env, verb, short string, disabled bool) *cobra.Command {
+	return &cobra.Command{
+		Use:               verb + " USER [USER...]",
+		Short:             short,
+		Args:              command.MinArgs(1),
+		ValidArgsFunction: command.Complete(env, 0, names),
+		RunE: forEach(env, func(ctx context.Context, users client, name string) error {
+			_, err := users.UpdateUser(ctx, &accesspb.UpdateUserRequest{Name: name, Disabled: &disabled})
+			return err
+		}),
+	}
+}
+
+func newRemoveCommand(env *command.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:               "rm USER [USER...]",
+		Aliases:           []string{"remove"},
+		Short:             "Remove users and revoke their credentials",
+		Args:              command.MinArgs(1),
+		ValidArgsFunction: command.Complete(env, 0, names),
+		RunE: forEach(env, func(ctx context.Context, users client, name string) error {
+			_, err := users.RemoveUser(ctx, &accesspb.RemoveUserRequest{Name: name})
+			return err
+		}),
+	}
+}
+
+// forEach returns a command that does the same to each argument, and prints those that succeeded.
+func forEach(env *command.Env, do func(ctx context.Context, users client, name string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		users, err := connect(env)()
+		if err != nil {
+			return err
+		}
+		return noun.ForEach(args, func(name string) error {
+			if err := do(cmd.Context(), users, name); err != nil {
+				return err
+			}
+			fmt.Fprintln(env.Out, name)
+			return nil
+		})
+	}
+}

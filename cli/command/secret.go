@@ -1,0 +1,49 @@
+package command
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"golang.org/x/term"
+)
+
+// maxSecret is how many bytes [ReadSecret] reads at most.
+const maxSecret = 4 << 10
+
+// ReadSecret reads a line from standard input. At a terminal it shows the prompt, and not
+// what is typed.
+func ReadSecret(ctx context.Context, env *Env, prompt string) (string, error) {
+	read := func() ([]byte, error) { return bufio.NewReader(io.LimitReader(env.In, maxSecret)).ReadBytes('\n') }
+	if f, ok := env.In.(*os.File); ok {
+		fd := int(f.Fd())
+		if before, err := term.GetState(fd); err == nil {
+			fmt.Fprint(env.Err, prompt)
+			read = func() ([]byte, error) { return term.ReadPassword(fd) }
+			defer func() {
+				_ = term.Restore(fd, before) // after an interrupt, echo is still off
+				fmt.Fprintln(env.Err)
+			}()
+		}
+	}
+	var line []byte
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		line, err = read()
+		done <- err
+	}()
+	select {
+	case <-ctx.Done():
+		return "", context.Cause(ctx)
+	case err := <-done:
+		if err != nil && !errors.Is(err, io.EOF) {
+			return "", fmt.Errorf("read standard input: %w", err)
+		}
+		return strings.TrimRight(string(line), "\r\n"), nil
+	}
+}

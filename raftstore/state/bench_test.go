@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/digest"
 	"github.com/muster/muster/raftstore/state"
 	"github.com/muster/muster/raftstore/storetest"
 )
@@ -43,6 +44,16 @@ func populate(t testing.TB, tasks int) *state.State {
 		s = storetest.Apply(t, s, c...)
 	}
 	return s
+}
+
+// BenchmarkDigest hashes a state of 100,000 tasks, as a busy manager does once a minute.
+func BenchmarkDigest(b *testing.B) {
+	s := populate(b, 100_000)
+	for b.Loop() {
+		if _, err := digest.Of(s); err != nil {
+			b.Fatal(err)
+		}
+	}
 }
 
 func taskID(i int) string { return fmt.Sprintf("%025d", i) }

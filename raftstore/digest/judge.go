@@ -1,0 +1,53 @@
+package digest
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+)
+
+// Verdict is what a replica concludes from the digests of others.
+type Verdict struct {
+	// Differ are the replicas whose state is not this one's at some index, sorted.
+	Differ []string
+	// Outvoted is an index at which a majority of the voters has another state than this
+	// replica, all the same one; 0 if there is none.
+	Outvoted uint64
+}
+
+// Judge compares a replica's digests with those of the other voters that answered, by
+// their names. voters counts all, also those that did not.
+//
+// The majority must agree at every index that its members share. Otherwise replicas that
+// were odd at different indexes could outvote each other until no quorum is left.
+func Judge(own Set, others map[string]Set, voters int) (v Verdict) {
+	for _, name := range slices.Sorted(maps.Keys(others)) {
+		if own.conflicts(others[name]) {
+			v.Differ = append(v.Differ, name)
+		}
+	}
+	for _, index := range slices.Sorted(maps.Keys(own)) {
+		camps := make(map[string][]Set) // by digest
+		for _, name := range v.Differ {
+			set := others[name]
+			sum := string(set[index])
+			if sum == "" || sum == string(own[index]) || slices.ContainsFunc(camps[sum], set.conflicts) {
+				continue
+			}
+			if camps[sum] = append(camps[sum], set); len(camps[sum]) > voters/2 {
+				v.Outvoted = index
+				return v
+			}
+		}
+	}
+	return v
+}
+
+func (s Set) conflicts(other Set) bool {
+	for index, sum := range s {
+		if theirs, ok := other[index]; ok && !bytes.Equal(sum, theirs) {
+			return true
+		}
+	}
+	return false
+}

@@ -45,7 +45,8 @@ const layers = `
 	NOTHING < internal/thread;
 	internal/text, internal/thread < internal/archive < worker/*, cli/*;
 	NOTHING < internal/chunk < worker/*, manager/api/*, cli/command;
-	NOTHING < internal/boltfile < raftstore, worker/*;
+	NOTHING < internal/atomicfile < dispatcher/mtls, internal/sealdb;
+	NOTHING < internal/boltfile, internal/seal < internal/sealdb < raftstore/storage, worker/*;
 	NOTHING < internal/histogram < raftstore, ingress/dns;
 	NOTHING < internal/quota < cli/dashboard, dispatcher/listen, ingress/gossip, manager/*;
 	NOTHING < internal/repeat < raftstore, dispatcher/listen, cli/daemon/metrics;
@@ -55,6 +56,7 @@ const layers = `
 	# The replicated state. What it is knows nothing of how it is replicated.
 	PROTO < raftstore/state < raftstore;
 	raftstore/state < raftstore/journal, raftstore/journal/derive < raftstore;
+	raftstore/state < raftstore/digest, raftstore/storage < raftstore;
 	NOTHING < raftstore/transport < raftstore;
 
 	# The wire between managers and workers. The worker's half knows no state.

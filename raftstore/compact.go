@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,18 +10,27 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 	"github.com/hashicorp/raft"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
 )
 
-// compactor keeps the log short in bytes; in entries raft does so itself.
+// compactor keeps the log short in bytes, and follows the snapshot settings of the
+// cluster's spec. Raft counts entries too, but looks only every few minutes.
 type compactor struct {
-	raft      *raft.Raft
-	log       *measuredLog
-	snapshots raft.SnapshotStore
-	logger    *slog.Logger
+	raft   *raft.Raft
+	log    *measuredLog
+	fsm    *FSM
+	disk   *disk
+	logger *slog.Logger
 
 	keep     int    // bytes of entries that stay behind a snapshot
 	trailing uint64 // … and how many they are at most
 	due      int    // bytes of the log that make a snapshot due
+
+	threshold uint64 // entries between snapshots where the spec names none
+	taken     uint64 // index of the newest snapshot that is known
 }
 
 // run compacts the log whenever it has grown too large, until ctx is done.
@@ -28,11 +38,15 @@ func (c *compactor) run(ctx context.Context) {
 	retry := backoff.NewExponentialBackOff()
 	retry.InitialInterval, retry.MaxInterval = time.Second, time.Minute
 	c.due = 2 * c.keep
+	settings := c.fsm.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindCluster })
+	defer settings.Close()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-c.log.grown:
+		case <-settings.C:
+			settings.Take()
 		}
 		for {
 			err := c.step()
@@ -53,13 +67,17 @@ func (c *compactor) run(ctx context.Context) {
 
 // step takes a snapshot if one is due.
 func (c *compactor) step() error {
-	if err := c.trail(); err != nil || c.log.bytes() <= c.due {
+	now := c.fsm.State()
+	if err := c.configure(now.Cluster().GetSpec()); err != nil {
 		return err
+	}
+	if c.log.bytes() <= c.due && !c.intervalPassed(now) {
+		return nil
 	}
 	if err := c.raft.Snapshot().Error(); err != nil {
 		return fmt.Errorf("take a snapshot: %w", err)
 	}
-	metas, err := c.snapshots.List()
+	metas, err := c.disk.snapshots.List()
 	if err != nil || len(metas) == 0 {
 		return errors.Join(err, errors.New("the snapshot that was taken is not there"))
 	}
@@ -68,14 +86,31 @@ func (c *compactor) step() error {
 	return nil
 }
 
-// trail tells raft how many entries to leave behind the next snapshot, whoever
-// takes it.
-func (c *compactor) trail() error {
-	rc := c.raft.ReloadableConfig()
-	n := c.log.newest(c.keep, c.trailing)
-	if rc.TrailingLogs == n {
+// intervalPassed reports whether the spec names an interval, and as many entries were
+// applied since the newest snapshot.
+func (c *compactor) intervalPassed(now *state.State) bool {
+	interval := now.Cluster().GetSpec().GetSnapshotInterval()
+	if interval == 0 || now.Index < c.taken+interval {
+		return false
+	}
+	if metas, err := c.disk.snapshots.List(); err == nil && len(metas) > 0 {
+		c.taken = metas[0].Index
+	}
+	return now.Index >= c.taken+interval
+}
+
+// configure says when the next snapshot is due, and how many entries and snapshots it
+// leaves behind, whoever takes it.
+func (c *compactor) configure(settings *clusterpb.ClusterSpec) error {
+	if files := c.disk.files; files != nil {
+		files.Snapshots.Retain(1 + int(spec.MaxSnapshots(settings)))
+	}
+	old := c.raft.ReloadableConfig()
+	rc := old
+	rc.TrailingLogs = c.log.newest(c.keep, c.trailing)
+	rc.SnapshotThreshold = cmp.Or(settings.GetSnapshotInterval(), c.threshold)
+	if rc == old {
 		return nil
 	}
-	rc.TrailingLogs = n
 	return c.raft.ReloadConfig(rc)
 }

@@ -7,6 +7,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/muster/muster/internal/seal"
+	"github.com/muster/muster/proto/spec"
 )
 
 // Config says how a member of the store runs. All but ID and one of Stream
@@ -16,6 +19,8 @@ type Config struct {
 	ID string
 	// Dir is the directory of log and snapshots; empty keeps them in memory.
 	Dir string
+	// Keys seal the files in Dir; nil leaves them in clear text.
+	Keys *seal.Keyring
 	// Memory is used when Dir is empty, and made when it is nil. What it holds
 	// outlives the store: for tests of restarts.
 	Memory *Memory
@@ -35,7 +40,8 @@ type Config struct {
 	// 250 ms when 0, at most HeartbeatTimeout.
 	LeaderLease time.Duration
 
-	// SnapshotThreshold is how many entries make a snapshot due; 8192 when 0.
+	// SnapshotThreshold is how many entries make a snapshot due, unless the cluster's
+	// spec says so; spec.DefaultSnapshotInterval when 0.
 	SnapshotThreshold uint64
 	// SnapshotInterval is how often that is looked at; 2 min when 0.
 	SnapshotInterval time.Duration
@@ -71,7 +77,7 @@ func (c *Config) raftConfig(notify chan<- bool) (*raft.Config, error) {
 	rc.HeartbeatTimeout = cmp.Or(c.HeartbeatTimeout, 500*time.Millisecond)
 	rc.ElectionTimeout = rc.HeartbeatTimeout
 	rc.LeaderLeaseTimeout = cmp.Or(c.LeaderLease, 250*time.Millisecond)
-	rc.SnapshotThreshold = cmp.Or(c.SnapshotThreshold, rc.SnapshotThreshold)
+	rc.SnapshotThreshold = cmp.Or(c.SnapshotThreshold, spec.DefaultSnapshotInterval)
 	rc.SnapshotInterval = cmp.Or(c.SnapshotInterval, rc.SnapshotInterval)
 	rc.TrailingLogs = cmp.Or(c.TrailingLogs, rc.TrailingLogs)
 	rc.NotifyCh = notify

@@ -5,26 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
-	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/muster/muster/internal/boltfile"
 	"github.com/muster/muster/raftstore/state"
-)
-
-const (
-	logFile       = "raft.db"
-	keepSnapshots = 2
+	"github.com/muster/muster/raftstore/storage"
 )
 
 // disk is where a member keeps its log, its vote and its snapshots.
 type disk struct {
-	dir       string // empty in memory
+	dir       string       // empty in memory
+	files     *storage.Dir // nil in memory
 	log       raft.LogStore
 	stable    raft.StableStore
 	snapshots raft.SnapshotStore
@@ -62,22 +55,15 @@ func openDisk(ctx context.Context, c Config, log hclog.Logger) (*disk, error) {
 		}
 		return c.wrap(&disk{log: mem.Log, stable: mem.Log, snapshots: mem.Snapshots, close: func() error { return nil }}), nil
 	}
-	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make raft directory: %w", err)
+	if err := ctx.Err(); err != nil {
+		return nil, fmt.Errorf("open %s: %w", c.Dir, err)
 	}
-	snapshots, err := raft.NewFileSnapshotStoreWithLogger(c.Dir, keepSnapshots, log)
+	d := &disk{dir: c.Dir}
+	files, err := storage.Open(c.Dir, c.Keys, log)
 	if err != nil {
-		return nil, fmt.Errorf("open snapshots in %s: %w", c.Dir, err)
+		return nil, d.openError(err)
 	}
-	d := &disk{dir: c.Dir, snapshots: snapshots}
-	bolt, err := d.openBolt(ctx)
-	if err != nil {
-		return nil, err
-	}
-	d.log, d.stable, d.close = &recentLog{LogStore: bolt}, bolt, bolt.Close
-	if err := d.checkUnlisted(); err != nil {
-		return nil, errors.Join(d.damaged(err), bolt.Close())
-	}
+	d.files, d.log, d.stable, d.snapshots, d.close = files, &recentLog{LogStore: files.Log}, files.Log, files.Snapshots, files.Log.Close
 	return c.wrap(d), nil
 }
 
@@ -91,24 +77,6 @@ func (c *Config) wrap(d *disk) *disk {
 	return d
 }
 
-func (d *disk) openBolt(ctx context.Context) (*raftboltdb.BoltStore, error) {
-	path := filepath.Join(d.dir, logFile)
-	if err := boltfile.Check(path); err != nil {
-		return nil, d.openError(err)
-	}
-	if err := ctx.Err(); err != nil {
-		return nil, fmt.Errorf("open %s: %w", path, err)
-	}
-	bolt, err := raftboltdb.New(raftboltdb.Options{
-		Path:        path,
-		BoltOptions: boltfile.Options(),
-	})
-	if err != nil {
-		return nil, d.openError(boltfile.Explain(path, err))
-	}
-	return bolt, nil
-}
-
 func (d *disk) openError(err error) error {
 	switch {
 	case errdefs.IsFailedPrecondition(err):
@@ -116,7 +84,7 @@ func (d *disk) openError(err error) error {
 	case errdefs.IsDataLoss(err):
 		return d.damaged(err)
 	}
-	return fmt.Errorf("open the raft log: %w", err)
+	return fmt.Errorf("open the raft directory: %w", err)
 }
 
 // damaged says what to do about state that cannot be read.
@@ -124,7 +92,8 @@ func (d *disk) damaged(err error) error {
 	if !errdefs.IsDataLoss(err) {
 		err = fmt.Errorf("%w: %w", err, errdefs.ErrDataLoss)
 	}
-	return fmt.Errorf("the raft state in %s cannot be used (restore the directory, or remove it and join the cluster again): %w", d.dir, err)
+	return fmt.Errorf("the raft state in %s cannot be used (delete it and the directory identity beside it; "+
+		`then run "muster node rm --force" on another manager and join again, or restore a backup if there is none): %w`, d.dir, err)
 }
 
 // checkSnapshots says what is wrong with those that cannot be restored, for
@@ -143,23 +112,4 @@ func (d *disk) checkSnapshots() error {
 		}
 	}
 	return errors.Join(errs...)
-}
-
-// checkUnlisted refuses a directory all of whose snapshots lack a description:
-// raft passes over those, and would begin with an empty state.
-func (d *disk) checkUnlisted() error {
-	metas, err := d.snapshots.List()
-	if err != nil || len(metas) > 0 {
-		return err
-	}
-	entries, err := os.ReadDir(filepath.Join(d.dir, "snapshots"))
-	if err != nil {
-		return err
-	}
-	for _, e := range entries {
-		if e.IsDir() && !strings.HasSuffix(e.Name(), ".tmp") {
-			return fmt.Errorf("snapshot %s has no readable meta.json", e.Name())
-		}
-	}
-	return nil
 }

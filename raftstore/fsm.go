@@ -10,6 +10,7 @@ import (
 
 	eventspb "github.com/muster/muster/proto/events/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/digest"
 	"github.com/muster/muster/raftstore/journal"
 	"github.com/muster/muster/raftstore/journal/derive"
 	"github.com/muster/muster/raftstore/state"
@@ -18,8 +19,9 @@ import (
 // FSM folds committed log entries into a state.State. Raft calls Apply from a single
 // goroutine, so the only lock here guards the subscriber set.
 type FSM struct {
-	state  atomic.Pointer[state.State]
-	events journal.Journal
+	state   atomic.Pointer[state.State]
+	events  journal.Journal
+	digests digest.Recorder
 
 	mu   sync.Mutex
 	subs map[*Subscription]struct{}
@@ -59,6 +61,7 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 		}
 		after, out := next.Apply(l.Index, cmd)
 		events = append(events, derive.Events(next, after, cmd, out)...)
+		f.digests.Applied(next, after)
 		next, answers[i] = after, out
 		touched = append(touched, out.Touched...)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/muster/muster/raftstore/digest"
 	"github.com/muster/muster/raftstore/journal"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -26,6 +27,10 @@ const (
 type Store struct {
 	// Events are those of the commands that this member applied. Only the store writes them.
 	Events *journal.Journal
+	// Digests are hashes of this member's state, for comparison with those of others.
+	Digests *digest.Recorder
+	// Files are what this member has on disk. Reseal seals them with the current key.
+	Files interface{ Reseal() error }
 
 	fsm     *FSM
 	id      string
@@ -71,7 +76,7 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 		stall: newStall(),
 		room:  semaphore.NewWeighted(underWay),
 	}
-	s.Events = &s.fsm.events
+	s.Events, s.Digests, s.Files = &s.fsm.events, &s.fsm.digests, d.files
 	measured, err := measure(d.log)
 	if err != nil {
 		return nil, errors.Join(d.damaged(err), s.link.Close(), d.close())
@@ -81,8 +86,8 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 		return nil, errors.Join(err, s.link.Close(), d.close())
 	}
 	s.compact = compactor{
-		raft: s.raft, log: measured, snapshots: d.snapshots, logger: s.log,
-		keep: cmp.Or(c.LogBytes, 64<<20), trailing: rc.TrailingLogs,
+		raft: s.raft, log: measured, fsm: s.fsm, disk: d, logger: s.log,
+		keep: cmp.Or(c.LogBytes, 64<<20), trailing: rc.TrailingLogs, threshold: rc.SnapshotThreshold,
 	}
 	return s, nil
 }

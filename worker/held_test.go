@@ -77,7 +77,7 @@ func TestApply(t *testing.T) {
 
 // What a daemon remembers after a restart is what it held before.
 func TestDiskTakesAssignmentsInAsMemoryDoes(t *testing.T) {
-	db, err := state.Open(filepath.Join(t.TempDir(), "worker.db"))
+	db, err := state.Open(filepath.Join(t.TempDir(), "worker.db"), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -75,7 +75,7 @@ func (m *machine) lead() {
 
 func (m *machine) start() {
 	m.stop = m.run(func(ctx context.Context) error {
-		db, err := state.Open(m.path)
+		db, err := state.Open(m.path, nil)
 		if err != nil {
 			return err
 		}

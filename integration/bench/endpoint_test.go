@@ -19,6 +19,7 @@ import (
 	"github.com/muster/muster/ingress/dns"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/integration/needs"
+	"github.com/muster/muster/internal/seal"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -187,7 +188,7 @@ func startNode(b *testing.B, i int, wire *dispatchertest.Network) *dns.Feed {
 	netns, socket := filepath.Join(dir, "node"), filepath.Join(dir, "resolver.sock")
 	newNetns(b, netns, "ip link add e0 type veth", "ip link set e0 up", "ip addr add "+dataAddr(i)+"/24 dev e0")
 	newNetns(b, filepath.Join(dir, fmt.Sprint("t", i)), "ip link set lo up")
-	db, err := workerstate.Open(filepath.Join(dir, "worker.db"))
+	db, err := workerstate.Open(filepath.Join(dir, "worker.db"), seal.NewKeyring(seal.NewKey()))
 	if err != nil {
 		b.Fatal(err)
 	}

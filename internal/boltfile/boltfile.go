@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"runtime/debug"
+	"syscall"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -18,36 +19,25 @@ import (
 // lockTimeout is how long another daemon may take to let go of a file.
 const lockTimeout = 2 * time.Second
 
-// Options are those to open a file with. The list of free pages is found by a
-// scan at the start instead of being written with every change.
-func Options() *bbolt.Options {
-	return &bbolt.Options{Timeout: lockTimeout, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType}
-}
-
 // Open checks the file at path and opens it, or creates one. Errors are those
 // of [Explain].
 func Open(path string) (*bbolt.DB, error) {
-	if err := Check(path); err != nil {
-		return nil, err
+	if err := readThrough(path); err != nil {
+		return nil, Explain(path, err)
 	}
-	db, err := bbolt.Open(path, 0o600, Options())
+	// The list of free pages is found by a scan at the start instead of being written
+	// with every change.
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockTimeout, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType})
 	if err != nil {
 		return nil, Explain(path, err)
 	}
 	return db, nil
 }
 
-// Check reads the file at path through before it is used; one that is empty
+// readThrough checks the file at path before it is used; one that is empty
 // or not there is fine. Bolt trusts what it has mapped: a page that is gone or
 // garbled would end the process, in a goroutine where nothing can be done
-// about it. Errors are those of [Explain].
-func Check(path string) error {
-	if err := readThrough(path); err != nil {
-		return Explain(path, err)
-	}
-	return nil
-}
-
+// about it.
 func readThrough(path string) (err error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && info.Size() == 0) {
@@ -70,9 +60,14 @@ func readThrough(path string) (err error) {
 		if info.Size() < tx.Size() {
 			return fmt.Errorf("it was cut off: it has %d of %d bytes", info.Size(), tx.Size())
 		}
-		return tx.ForEach(func(_ []byte, b *bbolt.Bucket) error {
-			return b.ForEach(func(_, _ []byte) error { return nil })
-		})
+		file, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		pageSize := int64(db.Info().PageSize)
+		pages := tree{file: file, pageSize: uint64(pageSize), seen: make([]bool, tx.Size()/pageSize)}
+		return pages.check(uint64(tx.Cursor().Bucket().Root()), nil, nil)
 	})
 }
 
@@ -82,7 +77,7 @@ func readThrough(path string) (err error) {
 // fails. Anything else is DataLoss: then the error's text is
 // "PATH is damaged (WHY): data loss", and the caller says what can be done.
 func Explain(path string, err error) error {
-	_, system := errors.AsType[*fs.PathError](err)
+	_, system := errors.AsType[syscall.Errno](err)
 	switch {
 	case errors.Is(err, berrors.ErrTimeout):
 		return fmt.Errorf("open %s: another daemon uses it: %w", path, errdefs.ErrFailedPrecondition)

@@ -8,10 +8,41 @@ import (
 	"github.com/muster/muster/proto/constraint"
 )
 
+// Defaults and bounds of the snapshot settings.
+const (
+	// DefaultMaxSnapshots leaves a manager one snapshot to fall back on; Docker keeps none.
+	DefaultMaxSnapshots     = 1
+	MaxSnapshotsLimit       = 100
+	DefaultSnapshotInterval = 10_000
+	SnapshotIntervalLimit   = 1_000_000_000
+)
+
+// MaxSnapshots is how many older raft snapshots a manager keeps beside the newest.
+func MaxSnapshots(c *clusterpb.ClusterSpec) uint64 {
+	if c == nil || c.MaxSnapshots == nil {
+		return DefaultMaxSnapshots
+	}
+	return c.GetMaxSnapshots()
+}
+
+// SnapshotInterval is the number of log entries between raft snapshots.
+func SnapshotInterval(c *clusterpb.ClusterSpec) uint64 {
+	if c == nil || c.SnapshotInterval == nil {
+		return DefaultSnapshotInterval
+	}
+	return c.GetSnapshotInterval()
+}
+
 // ValidateCluster refuses settings the cluster could not work with.
 func ValidateCluster(c *clusterpb.ClusterSpec) error {
 	if d := HeartbeatPeriod(c); d < 100*time.Millisecond || d > time.Minute {
 		return invalid("heartbeat period %s: use 100ms to 1m", d)
+	}
+	if n := MaxSnapshots(c); n > MaxSnapshotsLimit {
+		return invalid("max snapshots %d: use 0 to %d", n, MaxSnapshotsLimit)
+	}
+	if n := SnapshotInterval(c); n < 1 || n > SnapshotIntervalLimit {
+		return invalid("snapshot interval %d: use 1 to %d log entries", n, SnapshotIntervalLimit)
 	}
 	if d := CertExpiry(c); d < time.Hour {
 		return invalid("certificate expiry %s: at least 1h", d)

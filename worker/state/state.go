@@ -4,16 +4,16 @@
 package state
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/containerd/errdefs"
-	"go.etcd.io/bbolt"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/internal/boltfile"
+	"github.com/muster/muster/internal/seal"
+	"github.com/muster/muster/internal/sealdb"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/port"
@@ -40,47 +40,42 @@ const (
 func ServiceKey(s *dispatchpb.MeshService) string { return s.GetServiceId() + "/" + s.GetNetworkId() }
 
 // DB is the open file.
-type DB struct{ bolt *bbolt.DB }
+type DB struct{ file *sealdb.DB }
 
-// Open opens or creates the file at path. FailedPrecondition when another
-// process has it open, or when a newer version of muster wrote it; DataLoss
+// Open opens or creates the file at path, sealed with keys. FailedPrecondition when
+// another process has it open, or when a newer version of muster wrote it; DataLoss
 // when it is damaged.
-func Open(path string) (*DB, error) {
-	b, err := boltfile.Open(path)
+func Open(path string, keys *seal.Keyring) (*DB, error) {
+	file, err := sealdb.Open(path, keys)
 	if errdefs.IsDataLoss(err) {
 		return nil, fmt.Errorf("the worker's memory cannot be used (remove it: the managers tell this node again what to run): %w", err)
 	} else if err != nil {
 		return nil, fmt.Errorf("open the worker's memory: %w", err)
 	}
-	// Statuses of many tasks that change together share one sync to disk.
-	b.MaxBatchDelay = 2 * time.Millisecond
-	db := &DB{bolt: b}
-	if err := db.init(); err != nil {
-		return nil, errors.Join(fmt.Errorf("open the worker's memory %s: %w", path, err), b.Close())
+	if err := file.Update(checkFormat); err != nil {
+		return nil, errors.Join(fmt.Errorf("open the worker's memory %s: %w", path, err), file.Close())
 	}
-	return db, nil
+	return &DB{file}, nil
 }
 
-func (db *DB) init() error {
-	return db.bolt.Update(func(tx *bbolt.Tx) error {
-		for _, name := range []string{bucketMeta, bucketTasks, bucketStatuses, bucketPeers, bucketPorts, bucketServices} {
-			if _, err := tx.CreateBucketIfNotExists([]byte(name)); err != nil {
-				return err
-			}
-		}
-		meta := tx.Bucket([]byte(bucketMeta))
-		if v := meta.Get([]byte(keyFormat)); v != nil {
-			if got := binary.BigEndian.Uint32(v); got != format {
-				return fmt.Errorf("it has format %d, this version reads %d: %w", got, format, errdefs.ErrFailedPrecondition)
-			}
-			return nil
-		}
-		return meta.Put([]byte(keyFormat), binary.BigEndian.AppendUint32(nil, format))
-	})
+// checkFormat refuses a file of another format, and marks a new one.
+func checkFormat(tx *sealdb.Tx) error {
+	want := binary.BigEndian.AppendUint32(nil, format)
+	got, err := tx.Get(bucketMeta, keyFormat)
+	if err != nil {
+		return err
+	}
+	if got != nil && !bytes.Equal(got, want) {
+		return fmt.Errorf("it has format %#x, this version reads %#x: %w", got, want, errdefs.ErrFailedPrecondition)
+	}
+	return tx.Put(bucketMeta, keyFormat, want)
 }
 
 // Close closes the file.
-func (db *DB) Close() error { return db.bolt.Close() }
+func (db *DB) Close() error { return db.file.Close() }
+
+// Reseal seals the file with the current key: see [sealdb.DB.Reseal].
+func (db *DB) Reseal() error { return db.file.Reseal() }
 
 // Saved is everything a node remembers.
 type Saved struct {
@@ -96,8 +91,12 @@ type Saved struct {
 // Load reads everything.
 func (db *DB) Load() (*Saved, error) {
 	s := &Saved{Tasks: make(map[string]*dispatchpb.TaskAssignment), Statuses: make(map[string]*clusterpb.TaskStatus)}
-	err := db.bolt.View(func(tx *bbolt.Tx) error {
-		if v := tx.Bucket([]byte(bucketMeta)).Get([]byte(keySettings)); v != nil {
+	err := db.file.View(func(tx *sealdb.Tx) error {
+		v, err := tx.Get(bucketMeta, keySettings)
+		if err != nil {
+			return err
+		}
+		if v != nil {
 			s.Settings = &dispatchpb.Settings{}
 			if err := proto.Unmarshal(v, s.Settings); err != nil {
 				return fmt.Errorf("read settings: %w", err)
@@ -121,13 +120,13 @@ func (db *DB) Load() (*Saved, error) {
 func each[T any, M interface {
 	*T
 	proto.Message
-}](tx *bbolt.Tx, bucket string, f func(key string, m M)) error {
-	return tx.Bucket([]byte(bucket)).ForEach(func(k, v []byte) error {
+}](tx *sealdb.Tx, bucket string, f func(key string, m M)) error {
+	return tx.ForEach(bucket, func(k string, v []byte) error {
 		m := M(new(T))
 		if err := proto.Unmarshal(v, m); err != nil {
 			return fmt.Errorf("read %s %s: %w", bucket, k, err)
 		}
-		f(string(k), m)
+		f(k, m)
 		return nil
 	})
 }
@@ -135,7 +134,7 @@ func each[T any, M interface {
 // SaveStatus remembers what was last observed of a task. It returns once that
 // is on disk.
 func (db *DB) SaveStatus(taskID string, status *clusterpb.TaskStatus) error {
-	err := db.bolt.Batch(func(tx *bbolt.Tx) error { return put(tx, bucketStatuses, taskID, status) })
+	err := db.file.Batch(func(tx *sealdb.Tx) error { return put(tx, bucketStatuses, taskID, status) })
 	if err != nil {
 		return fmt.Errorf("save status of task %s: %w", taskID, err)
 	}
@@ -145,10 +144,11 @@ func (db *DB) SaveStatus(taskID string, status *clusterpb.TaskStatus) error {
 // Apply remembers what the managers sent, by the rules of the message: a full
 // set replaces everything, a difference changes what was there.
 func (db *DB) Apply(a *dispatchpb.Assignments) error {
-	err := db.bolt.Update(func(tx *bbolt.Tx) error {
+	err := db.file.Update(func(tx *sealdb.Tx) error {
 		if a.GetFull() {
 			for _, name := range []string{bucketTasks, bucketPeers, bucketPorts, bucketServices} {
-				if err := empty(tx, name); err != nil {
+				first, last := tx.Bounds(name)
+				if err := tx.DeleteRange(name, first, last); err != nil {
 					return err
 				}
 			}
@@ -161,62 +161,54 @@ func (db *DB) Apply(a *dispatchpb.Assignments) error {
 	return nil
 }
 
-func empty(tx *bbolt.Tx, bucket string) error {
-	if err := tx.DeleteBucket([]byte(bucket)); err != nil {
-		return err
-	}
-	_, err := tx.CreateBucket([]byte(bucket))
-	return err
-}
-
-func applyTasks(tx *bbolt.Tx, a *dispatchpb.Assignments) error {
+func applyTasks(tx *sealdb.Tx, a *dispatchpb.Assignments) error {
 	var errs []error
 	for _, t := range a.GetTasks() {
 		errs = append(errs, put(tx, bucketTasks, t.GetTask().GetId(), t))
 	}
 	for _, id := range a.GetGoneTasks() {
-		errs = append(errs, tx.Bucket([]byte(bucketTasks)).Delete([]byte(id)))
+		errs = append(errs, tx.Delete(bucketTasks, id))
 	}
 	return errors.Join(errs...)
 }
 
-func applyMesh(tx *bbolt.Tx, a *dispatchpb.Assignments) error {
+func applyMesh(tx *sealdb.Tx, a *dispatchpb.Assignments) error {
 	var errs []error
 	for _, p := range a.GetPeers() {
 		errs = append(errs, put(tx, bucketPeers, p.GetId(), p))
 	}
 	for _, id := range a.GetGonePeers() {
-		errs = append(errs, tx.Bucket([]byte(bucketPeers)).Delete([]byte(id)))
+		errs = append(errs, tx.Delete(bucketPeers, id))
 	}
 	for _, p := range a.GetPorts() {
 		errs = append(errs, put(tx, bucketPorts, port.Of(p).String(), p))
 	}
 	for _, p := range a.GetGonePorts() {
-		errs = append(errs, tx.Bucket([]byte(bucketPorts)).Delete([]byte(port.Of(p).String())))
+		errs = append(errs, tx.Delete(bucketPorts, port.Of(p).String()))
 	}
 	for _, s := range a.GetServices() {
 		errs = append(errs, put(tx, bucketServices, ServiceKey(s), s))
 	}
 	for _, s := range a.GetGoneServices() {
-		errs = append(errs, tx.Bucket([]byte(bucketServices)).Delete([]byte(ServiceKey(s))))
+		errs = append(errs, tx.Delete(bucketServices, ServiceKey(s)))
 	}
 	return errors.Join(errs...)
 }
 
-func put(tx *bbolt.Tx, bucket, key string, m proto.Message) error {
+func put(tx *sealdb.Tx, bucket, key string, m proto.Message) error {
 	data, err := proto.Marshal(m)
 	if err != nil {
 		return fmt.Errorf("encode %s %s: %w", bucket, key, err)
 	}
-	return tx.Bucket([]byte(bucket)).Put([]byte(key), data)
+	return tx.Put(bucket, key, data)
 }
 
 // Forget drops a task and its status.
 func (db *DB) Forget(taskID string) error {
-	err := db.bolt.Batch(func(tx *bbolt.Tx) error {
+	err := db.file.Batch(func(tx *sealdb.Tx) error {
 		return errors.Join(
-			tx.Bucket([]byte(bucketTasks)).Delete([]byte(taskID)),
-			tx.Bucket([]byte(bucketStatuses)).Delete([]byte(taskID)),
+			tx.Delete(bucketTasks, taskID),
+			tx.Delete(bucketStatuses, taskID),
 		)
 	})
 	if err != nil {

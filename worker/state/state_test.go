@@ -10,17 +10,20 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/google/go-cmp/cmp"
-	"go.etcd.io/bbolt"
 	"google.golang.org/protobuf/testing/protocmp"
 
+	"github.com/muster/muster/internal/seal"
+	"github.com/muster/muster/internal/sealdb"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/lifecycle"
 )
 
+var keys = seal.NewKeyring(seal.NewKey())
+
 func open(t *testing.T, path string) *DB {
 	t.Helper()
-	db, err := Open(path)
+	db, err := Open(path, keys)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,11 +108,11 @@ func TestSurvivesReopening(t *testing.T) {
 func TestOpenRefuses(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "worker.db")
 	db := open(t, path)
-	if _, err := Open(path); !errdefs.IsFailedPrecondition(err) {
+	if _, err := Open(path, keys); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("open a file in use: %v, want failed precondition", err)
 	}
-	err := db.bolt.Update(func(tx *bbolt.Tx) error {
-		return tx.Bucket([]byte(bucketMeta)).Put([]byte(keyFormat), []byte{0, 0, 0, 99})
+	err := db.file.Update(func(tx *sealdb.Tx) error {
+		return tx.Put(bucketMeta, keyFormat, []byte{0, 0, 0, 99})
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -117,7 +120,7 @@ func TestOpenRefuses(t *testing.T) {
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(path); !errdefs.IsFailedPrecondition(err) {
+	if _, err := Open(path, keys); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("open a newer format: %v, want failed precondition", err)
 	}
 }
@@ -151,7 +154,7 @@ func TestDamagedFile(t *testing.T) {
 			if err := os.WriteFile(path, content, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			db, err := Open(path)
+			db, err := Open(path, keys)
 			if err == nil {
 				_ = db.Close()
 			}
@@ -160,7 +163,7 @@ func TestDamagedFile(t *testing.T) {
 			}
 		})
 	}
-	if _, err := Open(filepath.Join(t.TempDir(), "none", "worker.db")); err == nil || errdefs.IsDataLoss(err) {
+	if _, err := Open(filepath.Join(t.TempDir(), "none", "worker.db"), keys); err == nil || errdefs.IsDataLoss(err) {
 		t.Errorf("a file that cannot be opened: %v", err)
 	}
 	if err := os.WriteFile(path, nil, 0o600); err != nil {

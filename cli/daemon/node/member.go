@@ -158,7 +158,7 @@ func (m *member) assembleWorker() (*state.DB, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make directory of the worker: %w", err)
 	}
-	db, err := state.Open(filepath.Join(dir, "tasks.db"))
+	db, err := state.Open(filepath.Join(dir, "tasks.db"), nil)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,89 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/containerd/errdefs"
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/muster/muster/internal/seal"
+)
+
+const logFile = "raft.db"
+
+// Dir is an open raft directory.
+type Dir struct {
+	Log       *Log
+	Snapshots *Snapshots
+}
+
+// Open opens or creates a raft directory. FailedPrecondition when another process uses
+// it. DataLoss when it is damaged, or holds less than it did: a member that has forgotten
+// entries or its vote must not vote.
+func Open(path string, keys *seal.Keyring, log hclog.Logger) (d *Dir, err error) {
+	if err := os.MkdirAll(path, 0o700); err != nil {
+		return nil, err
+	}
+	if lostLog(path) {
+		return nil, fmt.Errorf("%s is missing or empty: %w", logFile, errdefs.ErrDataLoss)
+	}
+	d = new(Dir)
+	if d.Log, err = OpenLog(filepath.Join(path, logFile), keys); err != nil {
+		return nil, err
+	}
+	if d.Snapshots, err = OpenSnapshots(path, keys, log); err == nil {
+		err = d.checkNewestSnapshot()
+	}
+	if err != nil {
+		return nil, errors.Join(err, d.Log.Close())
+	}
+	return d, nil
+}
+
+// lostLog goes by the directory of snapshots, which is made after the log.
+func lostLog(path string) bool {
+	_, snapshotsErr := os.Stat(filepath.Join(path, snapshotsDir))
+	info, err := os.Stat(filepath.Join(path, logFile))
+	return snapshotsErr == nil && (errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0)
+}
+
+// checkNewestSnapshot keeps raft from falling back to an older snapshot if the log
+// ends before the newest, as it does after a leader has sent one.
+func (d *Dir) checkNewestSnapshot() error {
+	metas, unlisted, err := d.Snapshots.scan()
+	if err != nil || len(metas) == 0 {
+		return err
+	}
+	last, err := d.Log.LastIndex()
+	if err != nil {
+		return err
+	}
+	for _, name := range unlisted {
+		var term, index uint64
+		if _, err := fmt.Sscanf(name, "%d-%d", &term, &index); err == nil && index > max(last, metas[0].Index) {
+			return errNoMeta(name)
+		}
+	}
+	if last >= metas[0].Index {
+		return nil
+	}
+	if err := d.Snapshots.verify(metas[0]); err != nil {
+		return errdefs.ErrDataLoss.WithMessage(fmt.Sprintf("snapshot %s: %v", metas[0].ID, err))
+	}
+	return nil
+}
+
+func errNoMeta(snapshot string) error {
+	return fmt.Errorf("snapshot %s has no readable meta.json: %w", snapshot, errdefs.ErrDataLoss)
+}
+
+// Reseal seals all files with the current key. A nil Dir has none.
+func (d *Dir) Reseal() error {
+	if d == nil {
+		return nil
+	}
+	return errors.Join(d.Log.Reseal(), d.Snapshots.Reseal())
+}

@@ -20,6 +20,7 @@ import (
 // cluster's spec. Raft counts entries too, but looks only every few minutes.
 type compactor struct {
 	raft   *raft.Raft
+	tuning *tuning
 	log    *measuredLog
 	fsm    *FSM
 	disk   *disk
@@ -105,12 +106,8 @@ func (c *compactor) configure(settings *clusterpb.ClusterSpec) error {
 	if files := c.disk.files; files != nil {
 		files.Snapshots.Retain(1 + int(spec.MaxSnapshots(settings)))
 	}
-	old := c.raft.ReloadableConfig()
-	rc := old
-	rc.TrailingLogs = c.log.newest(c.keep, c.trailing)
-	rc.SnapshotThreshold = cmp.Or(settings.GetSnapshotInterval(), c.threshold)
-	if rc == old {
-		return nil
-	}
-	return c.raft.ReloadConfig(rc)
+	return c.tuning.change(func(rc *raft.ReloadableConfig) {
+		rc.TrailingLogs = c.log.newest(c.keep, c.trailing)
+		rc.SnapshotThreshold = cmp.Or(settings.GetSnapshotInterval(), c.threshold)
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -37,7 +38,7 @@ type Config struct {
 	// stands for election; 500 ms when 0. Elections time out after the same.
 	HeartbeatTimeout time.Duration
 	// LeaderLease is how long a leader acts without hearing from a quorum;
-	// 250 ms when 0, at most HeartbeatTimeout.
+	// 250 ms when 0, less than HeartbeatTimeout.
 	LeaderLease time.Duration
 
 	// SnapshotThreshold is how many entries make a snapshot due, unless the cluster's
@@ -57,6 +58,10 @@ type Config struct {
 	// around what is kept beside it, the vote and the term: for tests of failures.
 	WrapLog    func(raft.LogStore) raft.LogStore
 	WrapStable func(raft.StableStore) raft.StableStore
+	// WrapTransport is put around the transport likewise.
+	WrapTransport func(Transport) Transport
+	// Now is the clock that commands are stamped by; the machine's when nil.
+	Now func() time.Time
 }
 
 // Transport is what raft needs of a transport to run without stale leaders
@@ -94,4 +99,29 @@ func (c *Config) log() *slog.Logger {
 		return slog.New(slog.DiscardHandler)
 	}
 	return c.Log
+}
+
+func (c *Config) clock() func() time.Time {
+	if c.Now == nil {
+		return time.Now
+	}
+	return c.Now
+}
+
+// tuning changes the configuration of a running raft. Raft replaces all of it at once, so
+// changes have to take turns.
+type tuning struct {
+	mu   sync.Mutex
+	raft *raft.Raft
+}
+
+func (t *tuning) change(edit func(*raft.ReloadableConfig)) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	old := t.raft.ReloadableConfig()
+	next := old
+	if edit(&next); next == old {
+		return nil
+	}
+	return t.raft.ReloadConfig(next)
 }

@@ -32,7 +32,7 @@ type Memory struct {
 
 // NewMemory returns the memory of a member that has no state yet.
 func NewMemory() *Memory {
-	return &Memory{Log: raft.NewInmemStore(), Snapshots: raft.NewInmemSnapshotStore()}
+	return &Memory{Log: raft.NewInmemStore(), Snapshots: &memorySnapshots{latest: raft.NewInmemSnapshotStore()}}
 }
 
 // Wipe removes all that a member has kept in its directory or its memory. Its

@@ -14,8 +14,7 @@ type leadership struct {
 	terms  chan context.Context // the present term of leadership, when not taken yet
 
 	mu      sync.Mutex
-	term    uint64        // counts terms; 0 while not leading
-	last    uint64        // highest term given
+	term    uint64        // raft's; 0 while not leading
 	changed chan struct{} // closed when term changes
 }
 
@@ -23,14 +22,10 @@ func newLeadership(notify <-chan bool) leadership {
 	return leadership{notify: notify, terms: make(chan context.Context, 1), changed: make(chan struct{})}
 }
 
-func (l *leadership) set(leading bool) {
+func (l *leadership) set(term uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.term = 0
-	if leading {
-		l.last++
-		l.term = l.last
-	}
+	l.term = term
 	close(l.changed)
 	l.changed = make(chan struct{})
 }
@@ -90,18 +85,18 @@ func (s *Store) watchLeadership(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
-			s.lead.set(false)
+			s.lead.set(0)
 			end()
 			return
 		case leading := <-s.lead.notify:
 			// Lost and gained again is lost: who acts as leader starts anew.
-			s.lead.set(false)
+			s.lead.set(0)
 			end()
 			if end = func() {}; leading {
 				end = s.begin(ctx)
 			}
 		case <-s.stall.changed:
-			s.lead.set(false)
+			s.lead.set(0)
 			end()
 			end = func() {}
 			if hangs, _ := s.stall.now(); hangs {
@@ -116,6 +111,7 @@ func (s *Store) watchLeadership(ctx context.Context) {
 // begin starts a term, and returns what ends it, once this member has applied all that came before it:
 // who decides on an older state would do again what was done.
 func (s *Store) begin(ctx context.Context) func() {
+	raftTerm := s.raft.CurrentTerm() // read first, so that the barrier is of no earlier term
 	if err := s.raft.Barrier(0).Error(); err != nil {
 		// Leadership is lost again already, and raft is about to say so.
 		s.log.DebugContext(ctx, "leadership lost at once", "err", err)
@@ -127,18 +123,12 @@ func (s *Store) begin(ctx context.Context) func() {
 	case <-s.lead.terms: // over before it was taken
 	default:
 	}
-	s.lead.set(true)
+	s.lead.set(raftTerm)
 	s.lead.terms <- term
 	return func() {
 		cancel()
 		s.log.InfoContext(ctx, "this manager leads no more", "node", s.id)
 	}
-}
-
-// VerifyLeader asks a quorum whether this member still leads; nil means that
-// it did when it was called.
-func (s *Store) VerifyLeader(ctx context.Context) error {
-	return s.call(ctx, "verify leadership", func(context.Context) error { return s.raft.VerifyLeader().Error() })
 }
 
 // TransferLeadership hands leadership to the voter that is most up to date.

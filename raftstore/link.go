@@ -3,9 +3,12 @@ package raftstore
 import (
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/muster/muster/raftstore/transport"
 )
 
 // Raft keeps a few connections to each member open, and waits this long for
@@ -25,6 +28,9 @@ const maxAppend = 4 << 20
 // the disk hangs.
 type link struct {
 	Transport
+	inbox     *transport.Inbox
+	raft      atomic.Pointer[raft.Raft] // nil until it has started
+	acks      acks
 	handOvers gate
 	// stall silences a leader whose disk hangs, so that others elect one.
 	stall *stall
@@ -62,7 +68,20 @@ func newLink(c Config, rc *raft.Config) *link {
 			Logger:          rc.Logger,
 		})}
 	}
+	if c.WrapTransport != nil {
+		l.Transport = c.WrapTransport(l.Transport)
+	}
+	l.inbox, l.acks.latest = transport.NewInbox(l.Transport.Consumer()), make(map[string]ack)
 	return l
+}
+
+// Consumer implements raft.Transport.
+func (l *link) Consumer() <-chan raft.RPC { return l.inbox.Requests() }
+
+// Close implements raft.WithClose.
+func (l *link) Close() error {
+	l.inbox.Close()
+	return l.Transport.Close()
 }
 
 // AppendEntries implements raft.Transport.
@@ -74,8 +93,12 @@ func (l *link) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *
 		// Raft takes for sent what args say after the call, and sends the rest next.
 		args.Entries = fit
 	}
+	sent := ack{args.Term, l.acks.reads.Load()}
 	err := l.Transport.AppendEntries(id, target, args, resp)
 	if err == nil {
+		if resp.Success {
+			l.acks.record(string(id), sent)
+		}
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.heard[id] = contact{at: time.Now(), lastLog: resp.LastLog}
@@ -94,11 +117,17 @@ func fitting(entries []*raft.Log, limit int) []*raft.Log {
 }
 
 // SetHeartbeatHandler implements raft.Transport. Heartbeats do not queue behind
-// other requests, but the first one of a term waits until that is on the disk.
+// other requests, unless they change this member's term or role. Raft would do that
+// behind the back of its main loop: a deposed leader would go on writing entries,
+// now under its successor's term, and apply them in place of the successor's.
 func (l *link) SetHeartbeatHandler(handle func(raft.RPC)) {
 	l.Transport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
 			l.follow(leader{a.Term, string(a.ID), string(l.DecodePeer(a.Addr))})
+			if r := l.raft.Load(); r == nil || r.State() != raft.Follower || r.CurrentTerm() < a.Term {
+				l.inbox.Put(rpc)
+				return
+			}
 		}
 		handle(rpc)
 	})

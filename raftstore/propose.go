@@ -47,7 +47,7 @@ func (s *Store) ProposeRequest(ctx context.Context, request state.Request, chang
 		}
 	}
 	data, err := proto.Marshal(&raftpb.Command{
-		ProposedAt: timestamppb.New(time.Now()),
+		ProposedAt: timestamppb.New(s.now()),
 		Changes:    changes,
 		RequestId:  request.ID,
 		RequestOf:  request.Of,
@@ -101,6 +101,7 @@ func (s *Store) call(ctx context.Context, what string, f func(ctx context.Contex
 	defer cancel()
 	hangs, stalled := s.stall.now()
 	if hangs {
+		s.calls.leave()
 		return fmt.Errorf("%s: %w: %w", what, errStalled, errdefs.ErrUnavailable)
 	}
 	done := make(chan error, 1)

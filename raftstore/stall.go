@@ -44,10 +44,16 @@ func newStall() *stall {
 
 // watch is called before a write; what it returns, after it.
 func (s *stall) watch() (done func()) {
-	timer := time.AfterFunc(maxWrite, func() { s.set(true) })
+	told := make(chan struct{})
+	timer := time.AfterFunc(maxWrite, func() {
+		s.set(true)
+		close(told)
+	})
 	return func() {
-		timer.Stop()
-		s.set(false)
+		if !timer.Stop() {
+			<-told // or a write that ends just then would count as hanging ever after
+			s.set(false)
+		}
 	}
 }
 

@@ -43,6 +43,8 @@ type Store struct {
 	calls   gate
 	members sync.Mutex // one change of membership at a time
 	compact compactor
+	elect   electionTimer
+	now     func() time.Time
 	// room is for the bytes that proposals under way take.
 	room *semaphore.Weighted
 
@@ -74,6 +76,7 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 		log:   c.log(),
 		lead:  newLeadership(notify),
 		stall: newStall(),
+		now:   c.clock(),
 		room:  semaphore.NewWeighted(underWay),
 	}
 	s.Events, s.Digests, s.Files = &s.fsm.events, &s.fsm.digests, d.files
@@ -85,8 +88,11 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 	if s.raft, err = startRaft(rc, s.fsm, d, s.link); err != nil {
 		return nil, errors.Join(err, s.link.Close(), d.close())
 	}
+	s.link.raft.Store(s.raft)
+	tune := &tuning{raft: s.raft}
+	s.elect = electionTimer{store: s, tuning: tune, timeout: rc.HeartbeatTimeout}
 	s.compact = compactor{
-		raft: s.raft, log: measured, fsm: s.fsm, disk: d, logger: s.log,
+		raft: s.raft, tuning: tune, log: measured, fsm: s.fsm, disk: d, logger: s.log,
 		keep: cmp.Or(c.LogBytes, 64<<20), trailing: rc.TrailingLogs, threshold: rc.SnapshotThreshold,
 	}
 	return s, nil
@@ -124,11 +130,12 @@ func (s *Store) SubscribeTo(match func(state.Ref) bool) *Subscription {
 // Run tells of leadership until ctx is done, then hands it over, and closes
 // the store.
 func (s *Store) Run(ctx context.Context) error {
-	var compacting sync.WaitGroup
-	compacting.Go(func() { s.compact.run(ctx) })
+	var loops sync.WaitGroup
+	loops.Go(func() { s.elect.run(ctx) })
+	loops.Go(func() { s.compact.run(ctx) })
 	s.watchLeadership(ctx)
 	err := s.close(context.WithoutCancel(ctx))
-	compacting.Wait() // raft answers it when it stops
+	loops.Wait() // raft answers the compactor when it stops
 	return errors.Join(err, s.disk.close())
 }
 

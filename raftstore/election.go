@@ -1,0 +1,64 @@
+package raftstore
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// electionTimer starts an election as soon as the leader has been silent for the heartbeat
+// timeout. Raft itself looks only at random intervals, so that a follower takes up to three
+// timeouts to notice, and votes for nobody until it has.
+type electionTimer struct {
+	store   *Store
+	tuning  *tuning
+	timeout time.Duration
+}
+
+// run watches the leader until ctx is done.
+func (e electionTimer) run(ctx context.Context) {
+	timer := time.NewTimer(e.timeout)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C:
+		}
+		wait := e.remaining()
+		if wait <= 0 {
+			wait = e.timeout
+			if err := e.expire(); err != nil {
+				e.store.log.WarnContext(ctx, "start an election early", "err", err)
+			}
+		}
+		timer.Reset(wait)
+	}
+}
+
+// remaining returns how much longer the leader may be silent. Followers take turns in the
+// order of their ids, more than a heartbeat's interval apart, so that they do not split the vote.
+func (e electionTimer) remaining() time.Duration {
+	s, wait := e.store, e.timeout
+	_, leader := s.raft.LeaderWithID()
+	if leader == "" || s.raft.State() != raft.Follower {
+		return wait
+	}
+	for _, m := range s.Members() {
+		if m.Voter && m.ID != string(leader) && m.ID < s.id {
+			wait += e.timeout * 3 / 10
+		}
+	}
+	return wait - time.Since(s.raft.LastContact())
+}
+
+// expire makes raft check now when it last heard of the leader. It has no call for that,
+// but does so whenever its timeout is lowered.
+func (e electionTimer) expire() error {
+	return errors.Join(
+		e.tuning.change(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout = e.timeout - time.Nanosecond }),
+		e.tuning.change(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout = e.timeout }),
+	)
+}

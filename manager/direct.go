@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/proto/call"
+	"github.com/muster/muster/raftstore/state"
 )
 
 const (
@@ -18,12 +19,16 @@ const (
 	// leader, before its caller is told to ask again: asking would find the
 	// leader later.
 	electionPatience = time.Second
-	// electionPeriod is how often such a call looks.
+	// electionPeriod is how often such a call looks; at first more often, since a
+	// planned change of leader takes milliseconds.
 	electionPeriod = 20 * time.Millisecond
 )
 
 // errElecting says that there will be a leader in a moment, or none for long.
-var errElecting = fmt.Errorf("the managers have no leader now: fewer than a majority of them can be reached, or they are electing one: %w", errdefs.ErrUnavailable)
+var errElecting = call.ErrNoLeader()
+
+// errNoState refuses a stale read, which would show an empty cluster.
+var errNoState = fmt.Errorf("this manager has nothing to show: it has no snapshot, and has heard no leader since it started; ask another one: %w", errdefs.ErrFailedPrecondition)
 
 // election is what a manager knows of who leads.
 type election interface {
@@ -32,6 +37,9 @@ type election interface {
 	IsLeader() bool
 	// Leader is the manager that was elected, as far as this one knows.
 	Leader() (id, addr string)
+	// VerifyLeader returns nil if a quorum confirms that this manager leads.
+	VerifyLeader(ctx context.Context) error
+	State() *state.State
 }
 
 // director finds the way to the manager that leads.
@@ -41,24 +49,44 @@ type director struct {
 	leader   leaderConn
 }
 
-// direct names the connection to the manager that leads, and waits a moment
-// while none does.
+// direct names the connection to the manager that answers a call: this one if the
+// answer may be stale, or else the leader.
 func (d *director) direct(ctx context.Context) (*grpc.ClientConn, error) {
-	patience := time.NewTimer(electionPatience)
-	defer patience.Stop()
-	look := time.NewTicker(electionPeriod)
-	defer look.Stop()
-	for {
-		conn, err := d.route(ctx)
-		if !errors.Is(err, errElecting) {
-			return conn, err
+	switch {
+	case !call.MayBeStale(ctx):
+		return d.await(ctx, nil)
+	case d.election.State().Cluster() == nil:
+		return nil, errNoState
+	}
+	return d.inside, nil
+}
+
+// successor is a [forward.Successor].
+func (d *director) successor(ctx context.Context, failed *grpc.ClientConn) *grpc.ClientConn {
+	conn, _ := d.await(ctx, failed) // the call's own error says more
+	return conn
+}
+
+// await waits a moment for a leader, other than the one that except leads to.
+//
+// This is the only place that makes calls linearizable: none reaches a handler before a
+// quorum has confirmed this manager. That goes for writes too, because one that is refused
+// or has nothing to change is answered from the state, like a read.
+func (d *director) await(ctx context.Context, except *grpc.ClientConn) (*grpc.ClientConn, error) {
+	ctx, cancel := context.WithTimeout(ctx, electionPatience)
+	defer cancel()
+	for pause := time.Millisecond; ; pause = min(pause*3/2, electionPeriod) {
+		switch conn, err := d.route(ctx); {
+		case errors.Is(err, errElecting):
+		case err != nil:
+			return nil, err
+		case conn != except && (conn != d.inside || d.election.VerifyLeader(ctx) == nil):
+			return conn, nil
 		}
 		select {
-		case <-look.C:
-		case <-patience.C:
-			return nil, err
+		case <-time.After(pause):
 		case <-ctx.Done():
-			return nil, err
+			return nil, errElecting
 		}
 	}
 }
@@ -125,8 +153,8 @@ func (l *leaderConn) to(addr string) (*grpc.ClientConn, error) {
 	if old != nil {
 		// Calls under way go to a manager that no longer leads; they fail, and
 		// their callers ask again. Closing may take seconds when that manager is
-		// gone, so no other call waits for it.
-		_ = old.Close()
+		// gone, so no call waits for it.
+		go old.Close()
 	}
 	return conn, err
 }

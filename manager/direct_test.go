@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/muster/muster/proto/call"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // vote is what manager m1 knows of who leads.
@@ -22,7 +23,12 @@ type vote struct {
 	mu       sync.Mutex
 	leads    bool
 	id, addr string
+	deposed  error // what a quorum says of it
 }
+
+func (v *vote) VerifyLeader(context.Context) error { return v.deposed }
+
+func (*vote) State() *state.State { return state.NewState() }
 
 func (*vote) ID() string { return "m1" }
 
@@ -181,4 +187,16 @@ func TestCallsAreCutOff(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDeposedLeaderAnswersNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, v := directing(t)
+		v.turns("m1", true)
+		v.deposed = errdefs.ErrUnavailable
+		time.AfterFunc(300*time.Millisecond, func() { v.turns("m2", false) })
+		if conn, err := d.direct(t.Context()); err != nil || conn == d.inside {
+			t.Errorf("the call did not go to the new leader: %v", err)
+		}
+	})
 }

@@ -132,7 +132,9 @@ func tally(st *state.State, svc *clusterpb.Service) (desired, completed uint32) 
 }
 
 // Handler hands calls on to the leader, which may be this manager.
-func (m *Manager) Handler() grpc.StreamHandler { return forward.Handler(m.director.direct) }
+func (m *Manager) Handler() grpc.StreamHandler {
+	return forward.Handler(m.director.direct, m.director.successor)
+}
 
 // Metrics returns a new exporter of this manager's figures.
 func (m *Manager) Metrics() *metrics.Exporter {

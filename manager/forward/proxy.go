@@ -14,6 +14,9 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
+// leaderChanged is the usual reason why a call to the leader is cut off.
+const leaderChanged = "another manager takes the lead"
+
 // Director names the connection that a call goes out on.
 type Director func(ctx context.Context) (*grpc.ClientConn, error)
 
@@ -21,22 +24,27 @@ type Director func(ctx context.Context) (*grpc.ClientConn, error)
 // grpc.UnknownServiceHandler. It returns the error of the server that
 // answered, unchanged, unless that is a cancellation that the caller did not
 // ask for: then the other manager no longer leads, and the caller may ask again.
+// A call that is safe to repeat moves to the successor without that.
 //
 // A method that the leader does not answer is not handed on: NotImplemented.
-func Handler(direct Director) grpc.StreamHandler {
+func Handler(direct Director, successor Successor) grpc.StreamHandler {
 	return func(_ any, in grpc.ServerStream) error {
 		method, ok := grpc.Method(in.Context())
 		if !ok {
 			return fmt.Errorf("a call without a method: %w", errdefs.ErrInvalidArgument)
 		}
-		if rule, _ := call.Lookup(method); !rule.Leader {
+		rule, _ := call.Lookup(method)
+		if !rule.Leader {
 			return fmt.Errorf("this node does not answer %s: %w", method, errdefs.ErrNotImplemented)
 		}
 		conn, err := direct(in.Context())
 		if err != nil {
 			return err
 		}
-		return proxy(in.Context(), in, conn, method, "another manager takes the lead")
+		if replayable(in.Context(), rule) {
+			return replay(in.Context(), in, conn, method, successor)
+		}
+		return proxy(in.Context(), in, conn, method, leaderChanged)
 	}
 }
 
@@ -55,6 +63,11 @@ func proxy(ctx context.Context, in grpc.ServerStream, conn *grpc.ClientConn, met
 	if err == nil {
 		err = pipe(in, out)
 	}
+	return cutOff(in, err, usually)
+}
+
+// cutOff turns a cancellation that the caller did not ask for into Unavailable.
+func cutOff(in grpc.ServerStream, err error, usually string) error {
 	if status.Code(err) == codes.Canceled && in.Context().Err() == nil {
 		return status.Errorf(codes.Unavailable, "the call was cut off, as when %s: %s", usually, status.Convert(err).Message())
 	}

@@ -83,8 +83,10 @@ func front(t *testing.T, peer call.Principal, next Director) *grpc.ClientConn {
 	t.Helper()
 	gate := mtls.Gate{Peer: func(context.Context) (call.Principal, error) { return peer, nil }}
 	return serve(t, func(*grpc.Server) {},
-		append(gate.ServerOptions(), grpc.ForceServerCodecV2(Codec()), grpc.UnknownServiceHandler(Handler(next)))...)
+		append(gate.ServerOptions(), grpc.ForceServerCodecV2(Codec()), grpc.UnknownServiceHandler(Handler(next, noSuccessor)))...)
 }
+
+func noSuccessor(context.Context, *grpc.ClientConn) *grpc.ClientConn { return nil }
 
 func to(conn *grpc.ClientConn) Director {
 	return func(context.Context) (*grpc.ClientConn, error) { return conn, nil }

@@ -7,11 +7,12 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// An error keeps only its kind and text on the wire, so the refusals of a node that is no
-// manager are recognised by these words.
+// An error keeps only its kind and text on the wire, so these refusals are recognised by
+// their words.
 const (
 	noCluster = "this node is in no cluster"
 	onWorker  = "this node is a worker"
+	noLeader  = "the managers have no leader now: fewer than a majority of them can be reached, or they are electing one"
 )
 
 // ErrNoCluster is how a node outside any cluster refuses a call that needs one.
@@ -32,4 +33,15 @@ func IsNoCluster(err error) bool {
 // IsOnWorker reports whether a node's socket answered with [ErrOnWorker].
 func IsOnWorker(err error) bool {
 	return errdefs.IsFailedPrecondition(err) && strings.Contains(err.Error(), onWorker)
+}
+
+// ErrNoLeader is how a manager refuses a call that it could hand to no leader. Unlike
+// other errors of kind Unavailable, it promises that nothing was done.
+func ErrNoLeader() error {
+	return fmt.Errorf("%s; muster's ls, ps and inspect work without one if given --stale: %w", noLeader, errdefs.ErrUnavailable)
+}
+
+// IsNoLeader reports whether a manager answered with [ErrNoLeader].
+func IsNoLeader(err error) bool {
+	return errdefs.IsUnavailable(err) && strings.Contains(err.Error(), noLeader)
 }

@@ -57,9 +57,14 @@ func NewContent(ctx context.Context, m proto.Message) context.Context {
 // RequestID returns the request id of the call that a handler serves, or a
 // new one when the caller gave none that can be kept: 1 to 128 bytes of UTF-8.
 func RequestID(ctx context.Context) string {
-	md, _ := metadata.FromIncomingContext(ctx)
-	if ids := md.Get(RequestIDKey); len(ids) > 0 && ids[0] != "" && len(ids[0]) <= maxRequestID && utf8.ValidString(ids[0]) {
-		return ids[0]
+	if HasRequestID(ctx) {
+		return metadata.ValueFromIncomingContext(ctx, RequestIDKey)[0]
 	}
 	return id.New()
+}
+
+// HasRequestID reports whether [RequestID] is the caller's own.
+func HasRequestID(ctx context.Context) bool {
+	ids := metadata.ValueFromIncomingContext(ctx, RequestIDKey)
+	return len(ids) > 0 && ids[0] != "" && len(ids[0]) <= maxRequestID && utf8.ValidString(ids[0])
 }

@@ -18,6 +18,8 @@ type Rule struct {
 	// is asked; Target methods by the node that the call names ([To]); others
 	// by the node that is asked.
 	Leader, Target bool
+	// Stale methods are reads that any manager answers on request: see [AcceptStale].
+	Stale bool
 	// Stream methods send or receive any number of messages.
 	Stream bool
 	// Callers are those who may call it.
@@ -66,6 +68,7 @@ func ruleOf(method protoreflect.MethodDescriptor) (r Rule, ok bool) {
 	r.Permission, _ = proto.GetExtension(options, callpb.E_Permission).(string)
 	r.Write = effect == callpb.Effect_EFFECT_WRITE
 	r.Leader, r.Target = answer == callpb.Answer_ANSWER_LEADER, answer == callpb.Answer_ANSWER_TARGET
+	r.Stale, _ = proto.GetExtension(options, callpb.E_Stale).(bool)
 	r.Stream = method.IsStreamingClient() || method.IsStreamingServer()
 	known := effect != callpb.Effect_EFFECT_UNSPECIFIED && answer != callpb.Answer_ANSWER_UNSPECIFIED && r.Callers != 0
 	return r, known

@@ -93,7 +93,7 @@ func TestLookup(t *testing.T) {
 		"/ca.v1.CAService/IssueNodeCertificate":      {Write: true, Leader: true, Callers: call.Anyone},
 		"/control.v1.ClusterService/GetJoinToken":    {Leader: true, Callers: users, Permission: "manage cluster"},
 		"/control.v1.ClusterService/RotateJoinToken": {Write: true, Leader: true, Callers: users, Permission: "manage cluster"},
-		"/control.v1.NodeService/ListNodes":          {Leader: true, Callers: users | call.Reader, Permission: "read node"},
+		"/control.v1.NodeService/ListNodes":          {Leader: true, Stale: true, Callers: users | call.Reader, Permission: "read node"},
 		"/control.v1.NodeService/RemoveNode":         {Write: true, Leader: true, Callers: users, Permission: "remove node"},
 		"/control.v1.ServiceService/FollowService":   {Leader: true, Stream: true, Callers: users, Permission: "read service"},
 		"/control.v1.ServiceService/ControlRollout":  {Write: true, Leader: true, Callers: users, Permission: "update service"},

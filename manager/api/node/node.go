@@ -19,7 +19,8 @@ import (
 type Members interface {
 	// Leader returns the node that leads and its raft address, empty when none does.
 	Leader() (nodeID, addr string)
-	// Reachable tells for each voter whether the leader reaches it.
+	// Reachable tells for each voter whether the leader reaches it; nil on a
+	// follower, which does not know.
 	Reachable() map[string]bool
 	// RemoveMember takes a voter out; it refuses to lose the quorum.
 	RemoveMember(ctx context.Context, nodeID string) error
@@ -63,7 +64,7 @@ func (s *Server) viewer() func(*clusterpb.Node) *controlpb.NodeView {
 	reachable, gossip := s.Members.Reachable(), s.Gossip()
 	return func(n *clusterpb.Node) *controlpb.NodeView {
 		v := &controlpb.NodeView{Node: n, Leader: n.GetId() == leader, Gossip: gossip[n.GetId()]}
-		if n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER {
+		if n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER && reachable != nil {
 			v.Manager = controlpb.NodeView_REACHABILITY_UNREACHABLE
 			if reachable[n.GetId()] {
 				v.Manager = controlpb.NodeView_REACHABILITY_REACHABLE

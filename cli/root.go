@@ -51,7 +51,9 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	root.SetOut(env.Out)
 	root.SetErr(env.Err)
 	addCompletion(root)
+	addStale(root)
 	plainUse(root)
+	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return makeRepeatable(cmd, env) }
 	root.SetFlagErrorFunc(command.BadFlag)
 	fs := root.PersistentFlags()
 	// Both are empty unless given, since the environment comes before the default.
@@ -61,6 +63,18 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	flags.Default(fs.Lookup("identity"), command.DefaultIdentity)
 	help.Install(root, func() int { return help.Width(env.Getenv("COLUMNS"), env.Width) })
 	return root
+}
+
+// makeRepeatable lets a command be run again after an unknown outcome, unless it is a server.
+func makeRepeatable(cmd *cobra.Command, env *command.Env) error {
+	if name := cmd.Name(); name == "daemon" || name == "dashboard" {
+		return nil
+	}
+	ctx, err := command.Repeatable(cmd.Context(), env)
+	if err == nil {
+		cmd.SetContext(ctx)
+	}
+	return err
 }
 
 // addCompletion adds cobra's commands for the scripts of shells, without that of a

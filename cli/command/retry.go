@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/proto/call"
-	"github.com/muster/muster/proto/id"
 )
 
 const (
@@ -27,7 +26,7 @@ const (
 func identify() grpc.UnaryClientInterceptor {
 	return func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 		if rule, _ := call.Lookup(method); rule.Leader && rule.Write {
-			ctx = call.WithRequestID(ctx, id.New())
+			ctx = call.WithRequestID(ctx, requestID(ctx))
 		}
 		return invoke(ctx, method, req, reply, cc, opts...)
 	}
@@ -37,18 +36,23 @@ func identify() grpc.UnaryClientInterceptor {
 // during a change of leader, and tells on w what it waits for.
 func retryUnavailable(w io.Writer) grpc.UnaryClientInterceptor {
 	return func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-		if rule, _ := call.Lookup(method); !rule.Leader {
-			return invoke(ctx, method, req, reply, cc, opts...)
+		ask := func() error { return invoke(ctx, method, req, reply, cc, opts...) }
+		switch rule, _ := call.Lookup(method); {
+		case !rule.Leader:
+			return ask()
+		case !rule.Write:
+			return awaitLeader(ctx, w, ask)
 		}
-		return awaitLeader(ctx, w, func() error { return invoke(ctx, method, req, reply, cc, opts...) })
+		var write outcome
+		return write.explain(ctx, awaitLeader(ctx, w, func() error { return write.note(ask()) }))
 	}
 }
 
 // awaitLeader repeats ask for as long as it is Unavailable, up to retryLimit.
 func awaitLeader(ctx context.Context, w io.Writer, ask func() error) error {
 	delays := backoff.NewExponentialBackOff()
-	// Slowly at first: an election is over within a second or two.
-	delays.InitialInterval, delays.Multiplier, delays.MaxInterval = 100*time.Millisecond, 1.2, 2*time.Second
+	// The pauses are short, because the manager that is asked waits for a leader itself.
+	delays.InitialInterval, delays.Multiplier, delays.MaxInterval = 100*time.Millisecond, 1.2, 500*time.Millisecond
 	start, told := time.Now(), false
 	for {
 		err := ask()

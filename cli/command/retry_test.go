@@ -103,3 +103,14 @@ func TestWhatIsNotRetried(t *testing.T) {
 		})
 	}
 }
+
+func TestOutcomeOfAWriteIsTold(t *testing.T) {
+	for want, answer := range map[string]error{"changed nothing": call.ErrNoLeader(), "it is unknown whether": errdefs.ErrUnavailable} {
+		synctest.Test(t, func(t *testing.T) {
+			_, _, err := attempts(t.Context(), createMethod, 1<<30, answer, new(strings.Builder))
+			if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want %q", err, want)
+			}
+		})
+	}
+}

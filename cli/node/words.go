@@ -9,7 +9,7 @@ import (
 // managerStatus is Leader, Reachable or Unreachable; "" for a worker.
 func managerStatus(m *swarm.ManagerStatus) string {
 	switch {
-	case m == nil, m.Reachability == swarm.ReachabilityUnknown && !m.Leader:
+	case m == nil:
 		return ""
 	case m.Leader:
 		return "Leader"

@@ -1,0 +1,42 @@
+package cli
+
+import (
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/proto/call"
+)
+
+// staleReads are the commands that only show the cluster's state, by their parent.
+var staleReads = map[string][]string{
+	"muster":         {"inspect"},
+	"muster config":  {"ls", "inspect"},
+	"muster network": {"ls", "inspect"},
+	"muster node":    {"ls", "inspect", "ps"},
+	"muster secret":  {"ls", "inspect"},
+	"muster service": {"ls", "inspect", "ps", "history", "runs"},
+	"muster stack":   {"ls", "ps", "services", "history"},
+	"muster task":    {"ls", "inspect"},
+	"muster volume":  {"ls", "inspect"},
+}
+
+// addStale gives those commands below parent the flag --stale.
+func addStale(parent *cobra.Command) {
+	for _, cmd := range parent.Commands() {
+		if !slices.Contains(staleReads[parent.CommandPath()], cmd.Name()) {
+			addStale(cmd)
+			continue
+		}
+		var stale bool
+		flags.On(cmd.Flags(), &stale, "stale", "", "show what the manager that is asked knows, which may be out of date; works without a quorum")
+		run := cmd.RunE
+		cmd.RunE = func(cmd *cobra.Command, args []string) error {
+			if stale {
+				cmd.SetContext(call.AcceptStale(cmd.Context()))
+			}
+			return run(cmd, args)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -25,17 +26,18 @@ const (
 type line struct {
 	addr   string
 	conn   *grpc.ClientConn
+	reused bool // conn is from an earlier attempt
 	stream client
 	cancel context.CancelFunc // ends the stream
 }
 
 type client = grpc.BidiStreamingClient[dispatchpb.SessionRequest, dispatchpb.SessionResponse]
 
-// dial connects to a manager. The line outlives ctx, for the moment that a
-// good-bye takes.
-func dial(ctx context.Context, cfg Config, addr string) (*line, error) {
+// dial connects to a manager, unless it is given a connection. The line outlives
+// ctx, for the moment that a good-bye takes.
+func dial(ctx context.Context, cfg Config, addr string, conn *grpc.ClientConn) (*line, error) {
 	own, end := context.WithCancel(context.WithoutCancel(ctx))
-	l := &line{addr: addr, cancel: end}
+	l := &line{addr: addr, conn: conn, reused: conn != nil, cancel: end}
 	waiting, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	stop := context.AfterFunc(waiting, l.cancel)
@@ -51,8 +53,10 @@ func dial(ctx context.Context, cfg Config, addr string) (*line, error) {
 }
 
 func (l *line) open(ctx context.Context, cfg Config) (err error) {
-	if l.conn, err = cfg.Dial(ctx, l.addr); err != nil {
-		return err
+	if !l.reused {
+		if l.conn, err = cfg.Dial(ctx, l.addr); err != nil {
+			return err
+		}
 	}
 	l.stream, err = dispatchpb.NewDispatcherServiceClient(l.conn).Session(ctx, grpc.MaxCallRecvMsgSize(call.MaxMessage))
 	return err
@@ -71,6 +75,7 @@ type connection struct {
 
 	cfg   Config
 	taker *taker
+	idle  *idle
 }
 
 // run registers and talks until either side ends it, and closes the line.
@@ -78,9 +83,14 @@ type connection struct {
 func (c *connection) run(ctx context.Context, registered func()) error {
 	defer c.close()
 	reg, err := c.register(ctx)
+	if errors.As(err, &redirected{}) {
+		c.idle.put(c.addr, c.conn)
+		c.conn = nil
+	}
 	if err != nil {
 		return fmt.Errorf("register with manager %s: %w", c.addr, err)
 	}
+	c.idle.clear()
 	registered()
 	c.cfg.Log.InfoContext(ctx, "connected to the cluster", "addr", c.addr)
 	connected, over := context.WithCancel(context.WithoutCancel(ctx))
@@ -105,12 +115,16 @@ func (c *connection) run(ctx context.Context, registered func()) error {
 // register says who the node is and returns how it was accepted. Nobody needs a
 // good-bye before, so ctx ends the line.
 func (c *connection) register(ctx context.Context) (*dispatchpb.Registered, error) {
-	waiting, cancel := context.WithTimeout(ctx, answerTimeout)
+	limit := answerTimeout
+	if c.reused {
+		limit = connectTimeout // nothing has shown yet that the manager is still there
+	}
+	waiting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	stop := context.AfterFunc(waiting, c.cancel)
 	reg, err := c.introduce(waiting)
 	if !stop() {
-		err = fmt.Errorf("no answer within %v: %w", answerTimeout, errdefs.ErrUnavailable)
+		err = fmt.Errorf("no answer within %v: %w", limit, errdefs.ErrUnavailable)
 	}
 	return reg, err
 }

@@ -25,6 +25,7 @@ func Run(ctx context.Context, cfg Config) error {
 	retry := backoff.NewExponentialBackOff()
 	retry.InitialInterval, retry.Multiplier, retry.MaxInterval = retryMin, 2, retryMax
 	f := &finder{cfg: cfg, taker: t, told: make(map[string]string)}
+	defer f.idle.clear()
 	known := false
 	for ctx.Err() == nil {
 		began := time.Now()

@@ -14,6 +14,7 @@ const maxRedirects = 3
 type finder struct {
 	cfg   Config
 	taker *taker
+	idle  idle
 
 	silent string            // the manager that did not answer last
 	told   map[string]string // the last reason logged, by manager
@@ -27,7 +28,9 @@ var errNoManager = errors.New("no manager is known")
 func (f *finder) round(ctx context.Context) (ok bool, err error) {
 	dialing, settle := context.WithCancel(ctx)
 	defer settle()
-	connect := func(ctx context.Context, addr string) (*line, error) { return dial(ctx, f.cfg, addr) }
+	connect := func(ctx context.Context, addr string) (*line, error) {
+		return dial(ctx, f.cfg, addr, f.idle.take(addr))
+	}
 	err = errNoManager
 	for a := range Beside(dialing, order(f.cfg.Local, f.silent, f.cfg.Managers()), connect, (*line).close) {
 		if ok, err = f.follow(ctx, a, settle); ok {
@@ -45,7 +48,7 @@ func (f *finder) round(ctx context.Context) (ok bool, err error) {
 func (f *finder) follow(ctx context.Context, a Attempt[*line], settled func()) (ok bool, err error) {
 	for asked := 1; ; asked++ {
 		if err = a.Err; err == nil {
-			c := &connection{line: a.Conn, cfg: f.cfg, taker: f.taker}
+			c := &connection{line: a.Conn, cfg: f.cfg, taker: f.taker, idle: &f.idle}
 			err = c.run(ctx, func() {
 				ok = true
 				clear(f.told)
@@ -58,7 +61,7 @@ func (f *finder) follow(ctx context.Context, a Attempt[*line], settled func()) (
 			return ok, err
 		}
 		a.Addr = r.leader
-		a.Conn, a.Err = dial(ctx, f.cfg, a.Addr)
+		a.Conn, a.Err = dial(ctx, f.cfg, a.Addr, f.idle.take(a.Addr))
 	}
 }
 

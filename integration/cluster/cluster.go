@@ -41,6 +41,11 @@ type Config struct {
 	// KeepStats has nodes keep a history of what tasks use, as real ones do. Without
 	// it they measure only when asked, so that fake days pass faster.
 	KeepStats bool
+	// Faults makes [Node.Faults] and [Cluster.Invariants] work.
+	Faults bool
+	// LogBytes has managers compact their logs to that size. [Cluster.History] then
+	// begins at the last snapshot.
+	LogBytes int
 	// Seed of what the harness itself leaves to chance: which manager a client
 	// asks.
 	Seed uint64
@@ -50,6 +55,8 @@ type Config struct {
 type Cluster struct {
 	// WorkDir is where commands find compose files.
 	WorkDir string
+	// Environment has the variables that commands look up.
+	Environment map[string]string
 
 	// Nodes by name: m1…, w1… and i1….
 	Nodes map[string]*Node
@@ -61,6 +68,8 @@ type Cluster struct {
 	network *network
 	// Registry is the one that every image comes from.
 	Registry *Registry
+	// Invariants are checked on request.
+	Invariants *Invariants
 
 	mu       sync.Mutex
 	rand     *rand.Rand
@@ -99,6 +108,7 @@ func newCluster(t *testing.T, cfg Config, dir string) *Cluster {
 		Nodes: make(map[string]*Node), t: t, cfg: cfg, log: logger(t), network: newNetwork(), Registry: newRegistry(),
 		rand: rand.New(rand.NewPCG(cfg.Seed, 1)),
 	}
+	c.Invariants = newInvariants(c)
 	for i := range cfg.Managers {
 		c.machine(nameOf(manager, i), dir)
 	}
@@ -132,6 +142,7 @@ func (c *Cluster) machine(name, dir string) {
 		Name: name, Runtime: executortest.New(), Kernel: newKernel(), Names: newNames(), cluster: c,
 		addr: netip.AddrFrom4([4]byte{192, 0, 2, byte(len(c.Nodes) + 1)}), dir: filepath.Join(dir, name), disk: raftstore.NewMemory(),
 	}
+	n.Faults = &Faults{node: n, changed: make(chan struct{})}
 	c.must(os.MkdirAll(n.dir, 0o700))
 	c.Nodes[name] = n
 }

@@ -19,7 +19,7 @@ type Output struct {
 }
 
 // Muster runs a command line as a user of the machine does, by its own socket
-// and without any environment variable.
+// and with no variable but those of [Cluster.Environment].
 func (n *Node) Muster(ctx context.Context, args ...string) Output {
 	n.cluster.t.Helper()
 	return n.MusterWith(ctx, "", args...)
@@ -35,7 +35,10 @@ func (n *Node) MusterWith(ctx context.Context, input string, args ...string) Out
 	env.Dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return outside.dial(ctx, n.Name, socketOf(n.Name))
 	}
-	env.LookupEnv = func(string) (string, bool) { return "", false }
+	env.LookupEnv = func(name string) (string, bool) {
+		value, ok := c.Environment[name]
+		return value, ok
+	}
 	env.Environ, env.Dir = nil, c.WorkDir
 	var stdout, stderr bytes.Buffer
 	env.Out, env.Err, env.Screen = &stdout, &stderr, nil

@@ -18,7 +18,7 @@ type end struct {
 	owner         *host // the life whose end it is
 	local, remote peer
 
-	in, out chan packet
+	in, out chan *packet
 	rest    []byte // of what was received; used by the reader only
 	drained bool   // the last packet has come; used by the reader only
 	reading deadline
@@ -51,7 +51,7 @@ type packet struct {
 
 // pair returns a new connection of a host to a port.
 func (n *network) pair(from *host, to *listener) (client, server *end, err error) {
-	up, down := make(chan packet, window), make(chan packet, window)
+	up, down := make(chan *packet, window), make(chan *packet, window)
 	a, b := peer{from.name, netAddr(from.addr.String() + ":50000")}, peer{to.host.name, to.addr}
 	client, server = newEnd(from, a, b, down, up), newEnd(to.host, b, a, up, down)
 	client.over, server.over = server.gone, client.gone
@@ -68,7 +68,7 @@ func (n *network) pair(from *host, to *listener) (client, server *end, err error
 	return client, server, nil
 }
 
-func newEnd(owner *host, local, remote peer, in, out chan packet) *end {
+func newEnd(owner *host, local, remote peer, in, out chan *packet) *end {
 	closed := make(chan struct{})
 	return &end{
 		network: owner.network, owner: owner, local: local, remote: remote, in: in, out: out,
@@ -84,7 +84,7 @@ func (e *end) Read(b []byte) (int, error) {
 		}
 	}
 	late := e.reading.expired()
-	if err := e.network.pass(e.local.name, e.remote.name, e.closed, late); err != nil {
+	if err := e.network.pass(e.remote.name, e.local.name, e.closed, late); err != nil {
 		select {
 		case <-late:
 			return 0, os.ErrDeadlineExceeded
@@ -117,7 +117,7 @@ func (e *end) receive() error {
 	return nil
 }
 
-func (e *end) next() (p packet, err error) {
+func (e *end) next() (p *packet, err error) {
 	select {
 	case p = <-e.in:
 		return p, nil
@@ -151,7 +151,7 @@ func (e *end) Write(b []byte) (int, error) {
 	default:
 	}
 	select {
-	case e.out <- packet{data: append([]byte(nil), b...), at: time.Now().Add(latency)}:
+	case e.out <- &packet{data: append([]byte(nil), b...), at: time.Now().Add(e.network.transit(e.local.name, e.remote.name))}:
 		return len(b), nil
 	case <-e.closed:
 		return 0, net.ErrClosed

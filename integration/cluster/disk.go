@@ -20,7 +20,7 @@ const (
 // in the copy.
 func survives(m *raftstore.Memory) (*raftstore.Memory, error) {
 	next := raftstore.NewMemory()
-	next.Snapshots = m.Snapshots // the harness lets none be made
+	next.Snapshots = m.Snapshots // one that is finished later holds only what was committed
 	for _, key := range []string{currentTerm, lastVoteTerm} {
 		v, err := m.Log.GetUint64([]byte(key))
 		if err != nil {
@@ -50,8 +50,8 @@ func eachEntry(m *raftstore.Memory, f func(*raft.Log) error) error {
 	}
 	for i := first; i <= last; i++ {
 		l := new(raft.Log)
-		if err := m.Log.GetLog(i, l); err != nil {
-			return err
+		if m.Log.GetLog(i, l) != nil {
+			continue // a snapshot from the leader leaves a gap
 		}
 		if err := f(l); err != nil {
 			return err

@@ -47,7 +47,7 @@ type halfCloser struct{ *end }
 
 // CloseWrite has the other end read io.EOF after what was written.
 func (h halfCloser) CloseWrite() error {
-	h.out <- packet{at: time.Now(), last: true}
+	h.out <- &packet{at: time.Now(), last: true}
 	return nil
 }
 

@@ -38,7 +38,7 @@ func (n witness) history() iter.Seq[*state.State] {
 			return
 		}
 		_ = eachEntry(n.disk, func(l *raft.Log) error {
-			if l.Type != raft.LogCommand || l.Index > n.upTo {
+			if l.Type != raft.LogCommand || l.Index <= s.Index || l.Index > n.upTo {
 				return nil
 			}
 			cmd := new(raftpb.Command)
@@ -88,7 +88,7 @@ func (c *Cluster) witness() (w witness) {
 // check looks for what must hold in every state.
 func (c *Cluster) check(w witness) {
 	c.t.Helper()
-	checked := checker{before: state.NewState(), drained: make(map[string]bool)}
+	checked := newChecker()
 	for s := range w.history() {
 		problems := checked.next(s)
 		for _, problem := range problems {
@@ -107,6 +107,8 @@ type checker struct {
 	// what runs there: what moved off them ran beside its replacement.
 	drained map[string]bool
 }
+
+func newChecker() checker { return checker{before: state.NewState(), drained: make(map[string]bool)} }
 
 // next returns what is wrong with the next state.
 func (c *checker) next(now *state.State) (problems []string) {

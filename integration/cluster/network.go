@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -26,26 +27,36 @@ var errReset = errors.New("connection reset by peer")
 // network connects machines, which are known by their names. A machine always
 // reaches itself.
 type network struct {
-	mu    sync.Mutex
-	names map[netip.Addr]string
-	cut   map[string]bool // machines that reach nobody else
-	moved chan struct{}   // closed when cut changes
-	ports map[string]*listener
-	conns map[*end]bool
-	nears map[string][]ingress.Nearby // what machines reach by themselves, beside the network
+	mu      sync.Mutex
+	names   map[netip.Addr]string
+	cut     map[string]bool // machines that reach nobody else
+	uplinks map[string]uplink
+	moved   chan struct{} // closed when cut or uplinks change
+	ports   map[string]*listener
+	conns   map[*end]bool
+	nears   map[string][]ingress.Nearby // what machines reach by themselves, beside the network
+}
+
+// uplink is what happens to the bytes that a machine sends to others.
+type uplink struct {
+	unreached []string
+	delay     time.Duration
 }
 
 func newNetwork() *network {
 	return &network{
-		names: make(map[netip.Addr]string), cut: make(map[string]bool), moved: make(chan struct{}),
+		names: make(map[netip.Addr]string), cut: make(map[string]bool), uplinks: make(map[string]uplink), moved: make(chan struct{}),
 		ports: make(map[string]*listener), conns: make(map[*end]bool), nears: make(map[string][]ingress.Nearby),
 	}
 }
 
 // isolate cuts a machine off or connects it again.
-func (n *network) isolate(name string, cut bool) {
+func (n *network) isolate(name string, cut bool) { n.rewire(func() { n.cut[name] = cut }) }
+
+// rewire makes a change to who reaches whom.
+func (n *network) rewire(change func()) {
 	n.mu.Lock()
-	n.cut[name] = cut
+	change()
 	close(n.moved)
 	n.moved = make(chan struct{})
 	var late []*end
@@ -61,9 +72,33 @@ func (n *network) isolate(name string, cut bool) {
 	}
 }
 
-func (n *network) apartLocked(a, b string) bool { return a != b && (n.cut[a] || n.cut[b]) }
+func (n *network) apartLocked(from, to string) bool {
+	return from != to && (n.cut[from] || n.cut[to] || slices.Contains(n.uplinks[from].unreached, to))
+}
 
-// pass waits until bytes flow between a and b, or one of the others happens.
+// transit is how long bytes take from one machine to another.
+func (n *network) transit(from, to string) time.Duration {
+	if from == to {
+		return latency
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return latency + n.uplinks[from].delay
+}
+
+// reset closes the connections of a machine to others.
+func (n *network) reset(name string) {
+	n.mu.Lock()
+	conns := slices.Collect(maps.Keys(n.conns))
+	n.mu.Unlock()
+	for _, e := range conns {
+		if e.local.name == name && e.remote.name != name {
+			_ = e.Close()
+		}
+	}
+}
+
+// pass waits until bytes flow from a to b, or one of the others happens.
 func (n *network) pass(a, b string, quit, dead <-chan struct{}) error {
 	for {
 		n.mu.Lock()
@@ -231,7 +266,7 @@ func (h *host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 // dial connects to a port of the machine with the name.
 func (h *host) dial(ctx context.Context, name, addr string) (net.Conn, error) {
 	n := h.network
-	if err := n.pass(h.name, name, ctx.Done(), h.dead); err != nil {
+	if n.pass(h.name, name, ctx.Done(), h.dead) != nil || n.pass(name, h.name, ctx.Done(), h.dead) != nil {
 		return nil, fmt.Errorf("dial %s: no answer: %w", addr, errdefs.ErrUnavailable)
 	}
 	n.mu.Lock()

@@ -29,6 +29,8 @@ type Node struct {
 	Runtime *executortest.Fake
 	Kernel  *Kernel
 	Names   *Names
+	// Faults are those of its disk, network and clock.
+	Faults *Faults
 	// Meter has what its tasks use.
 	Meter Meter
 	// GossipPortTaken: another process has the gossip port.
@@ -155,8 +157,7 @@ func (l *life) config() node.Config {
 	n := l.of
 	return node.Config{
 		Name: n.Name, Version: "test", Generic: n.offer(), StateDir: n.dir, Memory: n.disk,
-		// The whole log is what history is read from.
-		Raft:       raftstore.Config{SnapshotThreshold: 1 << 30, TrailingLogs: 1 << 30},
+		Raft:       l.raftConfig(),
 		Network:    l.host,
 		GossipPort: gossipPort,
 		Gossip:     n.gossip,

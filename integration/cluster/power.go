@@ -35,7 +35,9 @@ func (c *Cluster) Crash(n *Node) {
 		return
 	}
 	l.host.kill()
+	n.Faults.writing.Lock()
 	disk, err := survives(n.disk)
+	n.Faults.writing.Unlock()
 	c.must(err)
 	n.disk = disk
 	l.stop()

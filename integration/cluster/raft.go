@@ -1,0 +1,139 @@
+package cluster
+
+import (
+	"errors"
+	"io"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/muster/muster/raftstore"
+)
+
+// raftConfig stands raft on the machine's disk, network and clock.
+func (l *life) raftConfig() raftstore.Config {
+	cfg := l.of.cluster.cfg
+	// History is read from the log, so all of it is kept unless a test says otherwise.
+	c := raftstore.Config{SnapshotThreshold: 1 << 30, TrailingLogs: 1 << 30, LogBytes: cfg.LogBytes}
+	if cfg.Faults {
+		c.Now = l.of.Faults.now
+		c.WrapLog = func(s raft.LogStore) raft.LogStore { return faultyLog{s, l} }
+		c.WrapStable = func(s raft.StableStore) raft.StableStore { return faultyStable{s, l} }
+		c.WrapTransport = func(t raftstore.Transport) raftstore.Transport { return faultyTransport{t, l} }
+	}
+	return c
+}
+
+// awaitDisk takes as long as a write does, and returns the condition in which it is made.
+func (l *life) awaitDisk() Condition {
+	for {
+		c, changed := l.of.Faults.get()
+		if !c.DiskStalls {
+			time.Sleep(c.DiskDelay)
+			return c
+		}
+		select {
+		case <-changed:
+		case <-l.host.dead:
+			return Condition{DiskFails: true}
+		}
+	}
+}
+
+type faultyLog struct {
+	raft.LogStore
+	life *life
+}
+
+func (s faultyLog) write(do func() error) error {
+	if s.life.awaitDisk().DiskFails {
+		return syscall.ENOSPC
+	}
+	s.life.of.Faults.writing.Lock()
+	defer s.life.of.Faults.writing.Unlock()
+	return do()
+}
+
+// StoreLog implements raft.LogStore.
+func (s faultyLog) StoreLog(entry *raft.Log) error { return s.StoreLogs([]*raft.Log{entry}) }
+
+// StoreLogs implements raft.LogStore.
+func (s faultyLog) StoreLogs(entries []*raft.Log) error {
+	return s.write(func() error { return s.LogStore.StoreLogs(entries) })
+}
+
+// DeleteRange implements raft.LogStore.
+func (s faultyLog) DeleteRange(first, last uint64) error {
+	return s.write(func() error { return s.LogStore.DeleteRange(first, last) })
+}
+
+// faultyStable is slow or stalls, but never fails: raft would end the process.
+type faultyStable struct {
+	raft.StableStore
+	life *life
+}
+
+// SetUint64 implements raft.StableStore.
+func (s faultyStable) SetUint64(key []byte, value uint64) error {
+	s.life.awaitDisk()
+	return s.StableStore.SetUint64(key, value)
+}
+
+// faultyTransport loses and repeats whole requests: TCP would hide that of packets.
+type faultyTransport struct {
+	raftstore.Transport
+	life *life
+}
+
+var errLost = errors.New("the message was lost")
+
+// chance returns a number from 0 to 1.
+func (t faultyTransport) chance() float64 {
+	c := t.life.of.cluster
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.rand.Float64()
+}
+
+// deliver sends a request unless it is lost, and perhaps its duplicate, which may be nil.
+func (t faultyTransport) deliver(send, duplicate func() error) error {
+	c, _ := t.life.of.Faults.get()
+	if duplicate != nil && t.chance() < c.Duplication {
+		time.AfterFunc(time.Duration(t.chance()*float64(time.Second)), func() { _ = duplicate() })
+	}
+	switch lot := t.chance(); {
+	case lot < c.Loss/2:
+		return errLost
+	case lot < c.Loss:
+		return errors.Join(send(), errLost)
+	}
+	return send()
+}
+
+// AppendEntries implements raft.Transport.
+func (t faultyTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	t.life.of.cluster.Invariants.sent(args)
+	again := *args // raft reuses args
+	again.Entries = slices.Clone(args.Entries)
+	return t.deliver(
+		func() error { return t.Transport.AppendEntries(id, to, args, resp) },
+		func() error { return t.Transport.AppendEntries(id, to, &again, new(raft.AppendEntriesResponse)) })
+}
+
+// RequestVote implements raft.Transport.
+func (t faultyTransport) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	return t.deliver(
+		func() error { return t.Transport.RequestVote(id, to, args, resp) },
+		func() error { return t.Transport.RequestVote(id, to, args, new(raft.RequestVoteResponse)) })
+}
+
+// InstallSnapshot implements raft.Transport.
+func (t faultyTransport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	err := t.deliver(func() error { return t.Transport.InstallSnapshot(id, to, args, resp, data) }, nil)
+	if resp.Success {
+		t.life.of.cluster.Invariants.Snapshots.Add(1)
+	}
+	return err
+}

@@ -158,7 +158,7 @@ const layers = `
 	integration/nodes, integration/pack < integration/nodes/fleet, integration/pack/packimage, integration/demo;
 	integration/load < integration/nodes/fleet;
 	integration/nodes < integration/browser;
-	NOTHING < integration, integration/bench, integration/nodes/soak, integration/nodes/stories, integration/scripts;
+	NOTHING < integration, integration/bench, integration/faults, integration/nodes/soak, integration/nodes/stories, integration/scripts;
 
 	NOTHING < tools/source < tools/figures;
 `

@@ -1,0 +1,127 @@
+package faults
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/integration/cluster"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	quorumpb "github.com/muster/muster/proto/quorum/v1"
+)
+
+// fault is a kind of step. What it does lasts until the node is repaired or the schedule ends.
+type fault struct {
+	name string
+	do   func(step)
+}
+
+// step is a fault about to hit a node.
+type step struct {
+	*trial
+	node *cluster.Node
+	rand *rand.Rand
+}
+
+var faults = []fault{
+	{"crash", func(s step) { s.Crash(s.node) }},
+	{"crash within a write", func(s step) {
+		s.clients.start(s.ctx, s.rand, s.node)
+		s.CrashAtEntry(s.node, 1, 5*time.Millisecond)
+	}},
+	{"crash of all nodes", func(s step) {
+		for _, n := range s.nodes {
+			s.Crash(n)
+		}
+		s.repair(s.nodes...)
+	}},
+	{"power loss", func(s step) { s.PowerOff(s.node) }},
+	{"restart", func(s step) {
+		s.node.Faults.Clear() // a daemon whose disk stalls cannot stop
+		s.StopGracefully(s.node)
+		s.Restart(s.node)
+	}},
+
+	{"isolation", func(s step) { s.Isolate(s.node) }},
+	{"nothing gets out", func(s step) { cut(s.node, s.nodes...) }},
+	{"nothing gets in", func(s step) {
+		for _, n := range s.nodes {
+			cut(n, s.node)
+		}
+	}},
+	{"one link cut one way", func(s step) {
+		cut(s.node, pickWhere(s.rand, s.nodes, func(n *cluster.Node) bool { return n != s.node }))
+	}},
+	{"connections reset", func(s step) { s.node.Faults.ResetConnections() }},
+	{"delay", condition(func(c *cluster.Condition, r *rand.Rand) { c.Delay = upTo(r, 300*time.Millisecond) })},
+	{"loss", condition(func(c *cluster.Condition, r *rand.Rand) { c.Loss = 0.6 * r.Float64() })},
+	{"duplication", condition(func(c *cluster.Condition, r *rand.Rand) { c.Duplication = r.Float64() })},
+
+	{"disk stall", stall},
+	{"slow disk", condition(func(c *cluster.Condition, r *rand.Rand) { c.DiskDelay = upTo(r, 400*time.Millisecond) })},
+	{"failed writes", condition(func(c *cluster.Condition, _ *rand.Rand) { c.DiskFails = true })},
+	// A leader that is stuck in a write does not notice that it is deposed, like a suspended machine.
+	{"isolation within a stalled write", func(s step) {
+		stall(s)
+		s.clients.start(s.ctx, s.rand, s.node)
+		time.Sleep(10 * time.Millisecond)
+		s.Isolate(s.node)
+	}},
+
+	{"clock jump", condition(func(c *cluster.Condition, r *rand.Rand) { c.ClockOffset = upTo(r, 12*time.Hour) - 6*time.Hour })},
+
+	{"leader transfer", func(s step) {
+		s.request(func(ctx context.Context, conn *grpc.ClientConn) error {
+			_, err := quorumpb.NewLeaderServiceClient(conn).TransferLeadership(ctx, &quorumpb.TransferLeadershipRequest{})
+			return err
+		})
+	}},
+	{"membership change", changeMembership},
+	{"scaling", func(s step) {
+		scale := &controlpb.ScaleServiceRequest{Service: workload, Replicas: 1 + s.rand.Uint32N(3)}
+		s.request(func(ctx context.Context, conn *grpc.ClientConn) error {
+			_, err := controlpb.NewServiceServiceClient(conn).ScaleService(ctx, scale)
+			return err
+		})
+	}},
+}
+
+var stall = condition(func(c *cluster.Condition, _ *rand.Rand) { c.DiskStalls = true })
+
+func condition(edit func(*cluster.Condition, *rand.Rand)) func(step) {
+	return func(s step) { s.node.Faults.Set(func(c *cluster.Condition) { edit(c, s.rand) }) }
+}
+
+func cut(from *cluster.Node, to ...*cluster.Node) {
+	from.Faults.Set(func(c *cluster.Condition) { c.Unreached = append(c.Unreached, to...) })
+}
+
+// changeMembership promotes a worker, or demotes the node if there is none.
+func changeMembership(s step) {
+	update := &controlpb.UpdateNodeRequest{Node: s.node.ID, Spec: &clusterpb.NodeSpec{
+		Availability: clusterpb.NodeSpec_AVAILABILITY_ACTIVE, Role: clusterpb.NodeRole_NODE_ROLE_WORKER,
+	}}
+	for n := range s.State().Nodes() {
+		if n.GetRole() == clusterpb.NodeRole_NODE_ROLE_WORKER {
+			update.Node, update.Spec.Role = n.GetId(), clusterpb.NodeRole_NODE_ROLE_MANAGER
+		}
+	}
+	s.request(func(ctx context.Context, conn *grpc.ClientConn) error {
+		_, err := controlpb.NewNodeServiceClient(conn).UpdateNode(ctx, update)
+		return err
+	})
+}
+
+// request makes an operator's call in the background. The cluster may refuse it as unsafe.
+func (s step) request(ask func(context.Context, *grpc.ClientConn) error) {
+	s.clients.calls.Go(func() {
+		err := s.clients.retry(s.ctx, s.rand, func(ctx context.Context, n *cluster.Node) error { return ask(ctx, s.clients.conns[n]) })
+		if err != nil && !errdefs.IsFailedPrecondition(err) && !errdefs.IsNotImplemented(err) {
+			s.T().Errorf("an operator's request: %v", err)
+		}
+	})
+}

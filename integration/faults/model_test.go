@@ -1,0 +1,93 @@
+package faults
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+
+	"github.com/anishathalye/porcupine"
+)
+
+// Clients share two numbers, each kept in the service of that name.
+const (
+	register = "register" // a label; no value is written twice
+	counter  = "counter"  // how often it was restarted, which shows a write that is applied twice
+)
+
+type verb string
+
+const (
+	read      verb = "read"
+	write     verb = "write"
+	swap      verb = "swap" // compare-and-swap
+	increment verb = "increment"
+)
+
+// operation is a call and its result.
+type operation struct {
+	object  string
+	verb    verb
+	value   uint64 // that was read or written
+	old     uint64 // that a swap expects
+	refused bool   // a swap found another
+}
+
+// step is the sequential specification: whether op can happen to a number, and what it is then.
+func (op operation) step(now uint64) (possible bool, next uint64) {
+	switch {
+	case op.verb == read:
+		return op.value == now, now
+	case op.verb == increment:
+		return true, now + 1
+	case op.verb == write:
+		return true, op.value
+	case op.refused:
+		return op.old != now, now
+	}
+	return op.old == now, op.value
+}
+
+var errNotLinearizable = errors.New("not linearizable")
+
+// history is what clients were told about one number.
+type history struct {
+	mu sync.Mutex
+	// clock orders calls and returns: many of them fall on one instant of the fake clock.
+	clock      int64
+	initial    uint64
+	operations []porcupine.Operation
+}
+
+// begin notes a call, and returns what notes its result.
+func (h *history) begin() (end func(operation)) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.clock++
+	called := h.clock
+	return func(op operation) {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.clock++
+		h.operations = append(h.operations, porcupine.Operation{Input: op, Call: called, Return: h.clock})
+	}
+}
+
+// check looks for an order of the operations that explains them all, and starts a new
+// history from final. No call may be under way.
+func (h *history) check(final uint64) error {
+	initial, operations := h.initial, h.operations
+	h.initial, h.operations = final, nil
+	model := porcupine.Model{
+		Init: func() any { return initial },
+		Step: func(now, op, _ any) (bool, any) { return op.(operation).step(now.(uint64)) },
+	}
+	if porcupine.CheckOperations(model, operations) {
+		return nil
+	}
+	var lines strings.Builder
+	for _, op := range operations {
+		fmt.Fprintf(&lines, "\n  called %d, returned %d: %+v", op.Call, op.Return, op.Input)
+	}
+	return fmt.Errorf("%w, starting from %d:%s", errNotLinearizable, initial, &lines)
+}

@@ -1,0 +1,124 @@
+package faults
+
+import (
+	"context"
+	"math/rand/v2"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/id"
+)
+
+// TestCallsDuringAnOutage follows single calls through chosen faults.
+func TestCallsDuringAnOutage(t *testing.T) {
+	withTrial(t, cluster.Config{Managers: 3}, func(tr *trial) {
+		r := rand.New(rand.NewPCG(1, 0))
+		for _, story := range []func(*trial){deposedLeaderShowsNothing, callMovesToTheNewLeader, staleReadsNeedNoQuorum, unknownOutcomeIsSafeToRetry} {
+			story(tr)
+			tr.repair(tr.nodes...)
+			if err := tr.clients.write(tr.ctx, r, operation{object: register, verb: write}); err != nil {
+				tr.T().Fatal(err)
+			}
+			if err := tr.await(tr.replicated); err != nil {
+				tr.T().Fatal(err)
+			}
+		}
+	})
+}
+
+// restartCounter asks one node, once.
+func (tr *trial) restartCounter(n *cluster.Node) error {
+	_, err := controlpb.NewServiceServiceClient(tr.On(n)).ControlRollout(call.WithRequestID(tr.ctx, id.New()),
+		&controlpb.ControlRolloutRequest{Service: counter, Action: controlpb.ControlRolloutRequest_ACTION_RESTART})
+	return err
+}
+
+// A leader that is stuck in a write is cut off. It takes itself for the leader for a while.
+func deposedLeaderShowsNothing(tr *trial) {
+	old := tr.Leader()
+	stall(step{node: old})
+	tr.clients.calls.Go(func() { _ = tr.restartCounter(old) })
+	time.Sleep(10 * time.Millisecond)
+	tr.Isolate(old)
+	tr.clients.calls.Go(func() {
+		_, err := controlpb.NewServiceServiceClient(tr.On(old)).RemoveService(tr.ctx, &controlpb.RemoveServiceRequest{Service: "new"})
+		if !call.IsNoLeader(err) {
+			tr.T().Errorf("it judges a write by its own state: %v", err)
+		}
+	})
+	if _, err := tr.clients.read(tr.ctx, old, counter); !call.IsNoLeader(err) {
+		tr.T().Errorf("it answers a read: %v", err)
+	}
+	tr.clients.calls.Wait()
+}
+
+func callMovesToTheNewLeader(tr *trial) {
+	old := tr.Leader()
+	asked := tr.Others(old)[0]
+	if err := tr.restartCounter(asked); err != nil { // so that they are connected
+		tr.T().Fatal(err)
+	}
+	tr.Isolate(old)
+	if err := tr.restartCounter(asked); err != nil {
+		tr.T().Errorf("a call that was handed to the lost leader: %v", err)
+	}
+}
+
+// muster runs a command, and gives up on it after a while.
+func (tr *trial) muster(n *cluster.Node, line string) cluster.Output {
+	ctx, cancel := context.WithTimeout(tr.ctx, 4*time.Second)
+	defer cancel()
+	return n.Muster(ctx, strings.Fields(line)...)
+}
+
+func staleReadsNeedNoQuorum(tr *trial) {
+	alone := tr.Others(tr.Leader())[0]
+	tr.Isolate(alone)
+	time.Sleep(time.Second) // it has given up on the leader
+	if got := tr.muster(alone, "service ls"); got.Status == 0 || !strings.Contains(got.Err, "--stale") {
+		tr.T().Errorf("service ls: %+v", got)
+	}
+	for line, want := range map[string]string{
+		"node ls": "Unknown", "node inspect m1": "m1", "node ps m1": "NAME", "inspect counter": "counter",
+		"service ls": "counter", "service inspect counter": "counter", "service ps counter": "NAME", "service history counter": "v1",
+		"network ls": "ingress", "network inspect ingress": "ingress", "secret ls": "NAME", "stack ls": "NAME", "volume ls": "NAME",
+	} {
+		if got := tr.muster(alone, line+" --stale"); got.Status != 0 || !strings.Contains(got.Out, want) {
+			tr.T().Errorf("%s --stale: %+v", line, got)
+		}
+	}
+	token := &controlpb.GetJoinTokenRequest{Role: clusterpb.NodeRole_NODE_ROLE_WORKER}
+	if _, err := controlpb.NewClusterServiceClient(tr.On(alone)).GetJoinToken(call.AcceptStale(tr.ctx), token); !call.IsNoLeader(err) {
+		tr.T().Errorf("a stale read of a secret: %v", err)
+	}
+}
+
+// The write reaches every log, but only after its caller has given up.
+func unknownOutcomeIsSafeToRetry(tr *trial) {
+	for _, line := range []string{"service restart -d counter", "service update -d --force counter"} {
+		leader, before := tr.Leader(), tr.Service(counter).GetVersion()
+		for _, n := range tr.Others(leader) {
+			stall(step{node: n})
+		}
+		first := tr.muster(leader, line)
+		hint := regexp.MustCompile(`it is unknown whether .* (MUSTER_RETRY)=(\w+) `).FindStringSubmatch(first.Err)
+		if hint == nil {
+			tr.T().Fatalf("%s: %+v", line, first)
+		}
+		tr.repair(tr.nodes...)
+		tr.Eventually("the write to be applied", func() bool { return tr.Service(counter).GetVersion() > before })
+		applied := tr.Service(counter).GetVersion()
+		tr.Environment = map[string]string{hint[1]: hint[2]}
+		again := tr.muster(leader, line)
+		tr.Environment = nil
+		if tr.Service(counter).GetVersion() != applied || again.Status != 0 && !strings.Contains(again.Err, "nothing was repeated") {
+			tr.T().Errorf("%s, repeated: %+v", line, again)
+		}
+	}
+}

@@ -1,0 +1,27 @@
+package faults
+
+import (
+	"math/rand/v2"
+	"time"
+)
+
+// fork returns a source of its own for something that draws more or less often from one
+// run to the next, which would otherwise change all later choices of r.
+func fork(r *rand.Rand) *rand.Rand { return rand.New(rand.NewPCG(r.Uint64(), 0)) }
+
+func pick[T any](r *rand.Rand, from []T) T { return from[r.IntN(len(from))] }
+
+// pickWhere picks one that fits, or any if none does.
+func pickWhere[T any](r *rand.Rand, from []T, fits func(T) bool) T {
+	order := r.Perm(len(from))
+	for _, i := range order {
+		if fits(from[i]) {
+			return from[i]
+		}
+	}
+	return from[order[0]]
+}
+
+func upTo(r *rand.Rand, limit time.Duration) time.Duration {
+	return time.Duration(r.Int64N(int64(limit)))
+}

@@ -1,0 +1,119 @@
+// The post-quantum key exchange is most of a handshake under the race detector.
+//go:debug tlsmlkem=0
+
+package faults
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strconv"
+	"sync/atomic"
+	"testing"
+
+	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/proto/call"
+)
+
+// schedulesPerCluster is enough for every fault to hit each cluster.
+const schedulesPerCluster = 10
+
+// TestSchedules runs MUSTER_SCHEDULES schedules, rounded up to whole clusters. The first
+// cluster has the seed MUSTER_TEST_SEED, and each draws the seed of the next.
+func TestSchedules(t *testing.T) {
+	seed, want := setting(t, "MUSTER_TEST_SEED", rand.Uint64N(1e9)), setting(t, "MUSTER_SCHEDULES", 2*schedulesPerCluster)
+	t.Logf("SEED=%d SCHEDULES=%d", seed, want)
+	var sum totals
+	t.Cleanup(func() { t.Log(&sum) })
+	for planned := uint64(0); planned < want; planned += schedulesPerCluster {
+		own := seed
+		t.Run(fmt.Sprint("seed ", own), func(t *testing.T) {
+			t.Parallel()
+			runCluster(t, own, &sum)
+		})
+		seed = rand.New(rand.NewPCG(seed, 2)).Uint64N(1e9)
+	}
+}
+
+func runCluster(t *testing.T, seed uint64, sum *totals) {
+	t.Helper()
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("to replay it: make fault-schedules SEED=%d SCHEDULES=%d COUNT=20", seed, schedulesPerCluster)
+		}
+	})
+	r := rand.New(rand.NewPCG(seed, 0))
+	cfg := pick(r, []cluster.Config{{Managers: 3}, {Managers: 3, Workers: 1}, {Managers: 3, Workers: 1}, {Managers: 5}})
+	// With a log of a few entries, a manager that was away needs a snapshot.
+	cfg.Seed, cfg.LogBytes = seed, pick(r, []int{0, 1 << 10})
+	withTrial(t, cfg, func(tr *trial) {
+		defer sum.add(tr)
+		tr.CreateService(workload, 2)
+		for i := range schedulesPerCluster {
+			if err := tr.schedule(r); err != nil || tr.T().Failed() {
+				tr.T().Fatalf("schedule %d failed: %v", i+1, err)
+			}
+			sum.schedules.Add(1)
+		}
+		if err := errors.Join(tr.await(tr.converged), tr.Invariants.CompareReplicas()); err != nil {
+			tr.T().Error(err)
+		}
+	})
+}
+
+// totals show what a run has exercised.
+type totals struct{ schedules, reads, writes, terms, snapshots atomic.Int64 }
+
+func (s *totals) add(tr *trial) {
+	s.reads.Add(tr.clients.reads.Load())
+	s.writes.Add(tr.clients.writes.Load())
+	s.terms.Add(tr.Invariants.Terms.Load())
+	s.snapshots.Add(tr.Invariants.Snapshots.Load())
+}
+
+func (s *totals) String() string {
+	return fmt.Sprintf("%d schedules passed: %d writes, %d reads, %d leaders, %d snapshots installed",
+		s.schedules.Load(), s.writes.Load(), s.reads.Load(), s.terms.Load(), s.snapshots.Load())
+}
+
+func setting(t *testing.T, name string, otherwise uint64) uint64 {
+	t.Helper()
+	if os.Getenv(name) == "" {
+		return otherwise
+	}
+	n, err := strconv.ParseUint(os.Getenv(name), 10, 64)
+	if err != nil {
+		t.Fatalf("%s: %v", name, err)
+	}
+	return n
+}
+
+// TestSuiteCanFail breaks the promises on purpose.
+func TestSuiteCanFail(t *testing.T) {
+	withTrial(t, cluster.Config{Managers: 3}, func(tr *trial) {
+		t, r := tr.T(), rand.New(rand.NewPCG(1, 0))
+		caught := func(what string) {
+			tr.repair(tr.nodes...)
+			if err := tr.clients.check(tr.ctx, r); !errors.Is(err, errNotLinearizable) {
+				t.Errorf("%s went unnoticed: %v", what, err)
+			}
+		}
+
+		old := tr.Leader()
+		tr.Isolate(old)
+		tr.clients.start(call.AcceptStale(tr.ctx), r, old)
+		tr.clients.calls.Wait()
+		caught("a stale read")
+
+		before := tr.State().Index
+		if err := tr.clients.write(tr.ctx, r, operation{object: register, verb: write}); err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range tr.nodes {
+			tr.Crash(n)
+			n.Faults.LoseEntriesAfter(before)
+		}
+		caught("a lost write")
+	})
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/format"
 )
 
 type stream = grpc.BidiStreamingServer[dispatchpb.SessionRequest, dispatchpb.SessionResponse]
@@ -29,6 +30,8 @@ type session struct {
 	wake   chan struct{}
 	// lives receives whenever the node said something.
 	lives chan struct{}
+	// format is the cluster's state format before the node registered.
+	format uint32
 
 	mu  sync.Mutex
 	out outbox
@@ -94,11 +97,12 @@ func (t *term) serve(str stream, nodeID string) error {
 	if err := t.maySay(nodeID, reg.GetDescription()); err != nil {
 		return err
 	}
+	s := newSession(nodeID, by)
+	s.format = format.Of(t.cfg.Store.State().Cluster())
 	if err := t.register(ctx, nodeID, reg, by); err != nil {
 		return err
 	}
 
-	s := newSession(nodeID, by)
 	t.nodes.admit(s, connected(reg.GetDescription(), by, time.Now()))
 	defer t.nodes.dismiss(s)
 	t.log.DebugContext(ctx, "node connected", "node", nodeID)
@@ -215,6 +219,9 @@ func receive(str stream, in chan<- *dispatchpb.SessionRequest) error {
 // handle takes one message of the worker. It never waits for the network or
 // for raft, so that heartbeats behind it are seen in time.
 func (t *term) handle(s *session, msg *dispatchpb.SessionRequest) {
+	if s.format != format.Of(t.cfg.Store.State().Cluster()) {
+		s.kick() // it registers again, with the fields that the old format had no room for
+	}
 	// Whatever the node says, it lives.
 	t.nodes.heard(s.nodeID)
 	wake(s.lives)

@@ -12,6 +12,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -161,7 +162,7 @@ func (q *statusQueue) take(st *state.State, now time.Time) taken {
 				}
 				bytes[key.nodeID] += proto.Size(status)
 			}
-			t.changes = append(t.changes, state.ObserveTask(key.taskID, status))
+			t.changes = append(t.changes, state.ObserveTask(key.taskID, format.Strip(st.Cluster(), status)))
 		}
 		delete(q.tasks, key)
 	}
@@ -170,7 +171,7 @@ func (q *statusQueue) take(st *state.State, now time.Time) taken {
 			continue
 		}
 		bytes[id] += proto.Size(n.seen)
-		t.changes = append(t.changes, state.ObserveNode(n.seen))
+		t.changes = append(t.changes, state.ObserveNode(format.Strip(st.Cluster(), n.seen)))
 		t.written = append(t.written, n.written)
 		delete(q.nodes, id)
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/muster/muster/manager/ca"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/network"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
@@ -31,6 +32,7 @@ func clusterOf(st *state.State) (ca.Cluster, bool) {
 	}
 	return ca.Cluster{
 		Subnets:       subnets,
+		Format:        format.Of(c),
 		ID:            c.GetId(),
 		RootCert:      c.GetRootCa(),
 		RootKey:       secrets.GetRootCaKey(),

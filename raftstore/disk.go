@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/raftstore/state"
 	"github.com/muster/muster/raftstore/storage"
 )
@@ -89,6 +90,9 @@ func (d *disk) openError(err error) error {
 
 // damaged says what to do about state that cannot be read.
 func (d *disk) damaged(err error) error {
+	if newer, ok := errors.AsType[*format.UnreadableError](err); ok {
+		return newer // the state is intact: nobody should be told to remove it
+	}
 	if !errdefs.IsDataLoss(err) {
 		err = fmt.Errorf("%w: %w", err, errdefs.ErrDataLoss)
 	}

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/digest"
 	"github.com/muster/muster/raftstore/journal"
@@ -58,6 +59,10 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 		if err := proto.Unmarshal(l.Data, cmd); err != nil {
 			// Skipping the entry would make this replica differ from the others.
 			panic(fmt.Sprintf("raftstore: entry %d is not a command: %v", l.Index, err))
+		}
+		if err := format.CheckReadable(formatSetBy(cmd)); err != nil {
+			// So would ignoring fields of the entries that follow.
+			panic(fmt.Sprintf("raftstore: entry %d: %v", l.Index, err))
 		}
 		after, out := next.Apply(l.Index, cmd)
 		events = append(events, derive.Events(next, after, cmd, out)...)

@@ -28,7 +28,7 @@ type entrySize struct {
 	bytes int
 }
 
-// measure reads all of a log once.
+// measure reads all of a log once, and refuses one of a newer state format.
 func measure(log raft.LogStore) (*measuredLog, error) {
 	l := &measuredLog{LogStore: log, grown: make(chan struct{}, 1)}
 	first, err := log.FirstIndex()
@@ -44,6 +44,9 @@ func measure(log raft.LogStore) (*measuredLog, error) {
 		// A snapshot that a leader sent leaves a gap before it. One that matters
 		// raft finds itself.
 		if log.GetLog(i, &entry) == nil {
+			if err := checkReadable(&entry); err != nil {
+				return nil, err
+			}
 			l.add(&entry)
 		}
 	}

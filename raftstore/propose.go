@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/proto/event"
+	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -27,7 +28,8 @@ const callTimeout = 30 * time.Second
 // An error of kind Unavailable means that the outcome is unknown or nothing
 // happened: another member leads, leadership was lost on the way, or the store
 // stops. Retry with a request id if twice would hurt. Other kinds are the
-// state machine's refusals; nothing was changed.
+// state machine's refusals, or say that a change is newer than the cluster's state
+// format; nothing was changed.
 func (s *Store) Propose(ctx context.Context, changes ...*raftpb.Change) error {
 	_, err := s.ProposeRequest(ctx, state.Request{}, changes...)
 	return err
@@ -46,13 +48,18 @@ func (s *Store) ProposeRequest(ctx context.Context, request state.Request, chang
 			return "", fmt.Errorf("change %d says nothing: %w", i+1, errdefs.ErrInvalidArgument)
 		}
 	}
-	data, err := proto.Marshal(&raftpb.Command{
+	cluster := s.State().Cluster()
+	cmd := &raftpb.Command{
 		ProposedAt: timestamppb.New(s.now()),
 		Changes:    changes,
 		RequestId:  request.ID,
 		RequestOf:  request.Of,
-		Origin:     event.OriginOf(ctx),
-	})
+		Origin:     format.Strip(cluster, event.OriginOf(ctx)),
+	}
+	if err := checkWritable(cluster, cmd); err != nil {
+		return "", err
+	}
+	data, err := proto.Marshal(cmd)
 	if err != nil {
 		return "", fmt.Errorf("encode command: %w", err)
 	}

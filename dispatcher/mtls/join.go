@@ -16,6 +16,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/rpcerror"
 	capb "github.com/muster/muster/proto/ca/v1"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/jointoken"
 )
 
@@ -116,7 +117,7 @@ func requestCertificate(ctx context.Context, addr string, rootPEM []byte, secret
 	client := capb.NewCAServiceClient(cc)
 	var last error // why the cluster was not ready when last asked
 	for {
-		resp, err := client.IssueNodeCertificate(ctx, &capb.IssueNodeCertificateRequest{CsrPem: csr, Token: secret})
+		resp, err := client.IssueNodeCertificate(ctx, &capb.IssueNodeCertificateRequest{CsrPem: csr, Token: secret, MaxFormat: format.Newest})
 		if err == nil {
 			return resp, nil
 		}

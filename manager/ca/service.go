@@ -14,6 +14,7 @@ import (
 	capb "github.com/muster/muster/proto/ca/v1"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/jointoken"
 )
 
@@ -26,6 +27,8 @@ type Cluster struct {
 	WorkerSecret, ManagerSecret string
 	// Subnets of all networks of tasks.
 	Subnets []string
+	// Format is the state format, which a manager must read to join.
+	Format uint32
 	// Expiry of node certificates; DefaultExpiry when zero.
 	Expiry time.Duration
 }
@@ -118,6 +121,11 @@ func (s *Service) join(ctx context.Context, c Cluster, req *capb.IssueNodeCertif
 		s.log.WarnContext(ctx, "join with a wrong token refused", "addr", from)
 		return "", 0, errdefs.ErrPermissionDenied.WithMessage(
 			`the join token's secret is not valid: it was rotated or mistyped; "muster swarm join-token" on a manager prints the current ones`)
+	}
+	if role == clusterpb.NodeRole_NODE_ROLE_MANAGER {
+		if err := format.CheckReader("the new manager", req.GetMaxFormat(), c.Format); err != nil {
+			return "", 0, err
+		}
 	}
 	nodeID, err := nodeIDOf(req.GetCsrPem())
 	if err != nil {

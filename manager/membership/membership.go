@@ -13,6 +13,7 @@ import (
 
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/lifecycle"
 	memberpb "github.com/muster/muster/proto/member/v1"
@@ -61,6 +62,9 @@ func (s *Server) AddManager(ctx context.Context, r *memberpb.AddManagerRequest) 
 	}
 	if n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER {
 		return nil, fmt.Errorf("node %s is a worker: only managers vote: %w", n.GetId(), errdefs.ErrPermissionDenied)
+	}
+	if err := format.CheckReader("the new manager", r.GetMaxFormat(), format.Of(s.Store.State().Cluster())); err != nil {
+		return nil, err
 	}
 	if err := s.reach(ctx, r.GetAddr()); err != nil {
 		return nil, err

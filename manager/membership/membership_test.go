@@ -148,6 +148,16 @@ func (m *member) calls() map[string]func(context.Context) error {
 	}
 }
 
+func TestManagerThatCannotReadTheFormatGetsNoVote(t *testing.T) {
+	m := serverFor(t, manager)
+	m.store.state = storetest.State(t,
+		state.CreateCluster(&raftpb.CreateCluster{Id: "c", Format: 2}), state.PutNode(&raftpb.PutNode{Id: "n1", Role: manager}))
+	_, err := m.AddManager(by(t, "n1"), &memberpb.AddManagerRequest{Addr: "192.0.2.9:2377"})
+	if !errdefs.IsFailedPrecondition(err) || len(m.store.voters) > 0 {
+		t.Errorf("%v; voters are %v", err, m.store.voters)
+	}
+}
+
 func TestReachableManagerGetsItsVoteAndIsKnownByItsAddress(t *testing.T) {
 	m := serverFor(t, manager)
 	for range 2 { // one whose answer was lost is asked again

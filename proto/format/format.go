@@ -31,3 +31,31 @@ func Require(c *clusterpb.Cluster, needed uint32, feature string) error {
 		`%s needs state format %d, but the cluster has format %d: upgrade all nodes, then run "muster swarm upgrade --finalize"`,
 		feature, needed, Of(c)))
 }
+
+// UnreadableError says that a version of muster is too old for a state. Its kind is
+// FailedPrecondition.
+type UnreadableError struct {
+	reader     string
+	reads, has uint32
+}
+
+// Error implements error.
+func (e *UnreadableError) Error() string {
+	return fmt.Sprintf("the cluster has state format %d, but %s reads only up to format %d: install a newer version of muster",
+		e.has, e.reader, e.reads)
+}
+
+// Unwrap returns the kind of the error.
+func (*UnreadableError) Unwrap() error { return errdefs.ErrFailedPrecondition }
+
+// CheckReader returns an [UnreadableError] unless a program whose newest format is reads
+// can read a state of the format has. 0 means First. reader names it in the message.
+func CheckReader(reader string, reads, has uint32) error {
+	if reads = max(reads, First); reads < has {
+		return &UnreadableError{reader, reads, has}
+	}
+	return nil
+}
+
+// CheckReadable is CheckReader for this program.
+func CheckReadable(has uint32) error { return CheckReader("this program", Newest, has) }

@@ -74,6 +74,8 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // as long as ther
 		return nil
 	case *raftpb.Change_CreateCluster:
 		return tx.createCluster(k.CreateCluster)
+	case *raftpb.Change_RaiseFormat:
+		return raiseFormat(tx, k.RaiseFormat)
 	case *raftpb.Change_PutClusterSpec:
 		return tx.putClusterSpec(k.PutClusterSpec)
 	case *raftpb.Change_RotateJoinSecret:

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
 )
@@ -81,6 +82,31 @@ func (tx *tx) putClusterSpec(p *raftpb.PutClusterSpec) error {
 	}
 	c.Version = tx.index
 	c.UpdatedAt = timestamppb.New(tx.now)
+	set(tx, &tx.cluster, c)
+	return nil
+}
+
+// RaiseFormat moves the cluster to a newer state format, provided that all managers are
+// among the readers, which are node ids.
+func RaiseFormat(to uint32, readers []string) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_RaiseFormat{RaiseFormat: &raftpb.RaiseFormat{Format: to, Readers: readers}}}
+}
+
+func raiseFormat(tx *tx, r *raftpb.RaiseFormat) error {
+	old := tx.cluster.one()
+	if old == nil {
+		return noCluster()
+	}
+	if r.GetFormat() <= format.Of(old) {
+		return nil
+	}
+	for n := range tx.nodes.all() {
+		if n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER && !slices.Contains(r.GetReaders(), n.GetId()) {
+			return refuse(conflict, "manager %s is not known to read state format %d", n.GetId(), r.GetFormat())
+		}
+	}
+	c := shallow(old)
+	c.Format, c.UpdatedAt = r.GetFormat(), timestamppb.New(tx.now)
 	set(tx, &tx.cluster, c)
 	return nil
 }

@@ -13,13 +13,9 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
-
-// A snapshot is a SnapshotHeader and SnapshotItems, each preceded by its
-// length as a varint, and closed by an item that counts the others. The same
-// State always gives the same bytes.
-const snapshotFormat = 1
 
 // MaxCommand is how long a command may be once encoded, in bytes: followers get
 // log entries whole, and a long one holds up heartbeats and memory.
@@ -29,13 +25,15 @@ const MaxCommand = 3 << 19 // 1.5 MiB
 // of the size that fits a command.
 const maxItem = 16 * MaxCommand
 
-// WriteSnapshot writes the state.
+// WriteSnapshot writes the state: a SnapshotHeader and SnapshotItems, each preceded by
+// its length as a varint, and closed by an item that counts the others. The same State
+// always gives the same bytes.
 func WriteSnapshot(to io.Writer, s *State) error { return WriteSnapshotWithEvents(to, s, nil) }
 
 // WriteSnapshotWithEvents writes the state and the events that led to it.
 func WriteSnapshotWithEvents(to io.Writer, s *State, events *eventspb.Journal) error {
 	w := snapshotWriter{to: bufio.NewWriter(to)}
-	w.write(&raftpb.SnapshotHeader{Format: snapshotFormat, Index: s.Index, Time: timestamppb.New(s.Time), Events: events})
+	w.write(&raftpb.SnapshotHeader{Format: format.Of(s.Cluster()), Index: s.Index, Time: timestamppb.New(s.Time), Events: events})
 	for item := range s.items() {
 		w.write(item)
 		w.items++
@@ -79,8 +77,11 @@ func ReadSnapshotWithEvents(from io.Reader) (*State, *eventspb.Journal, error) {
 	if err := r.read(&header); err != nil {
 		return nil, nil, fmt.Errorf("read snapshot header: %w", err)
 	}
-	if header.GetFormat() != snapshotFormat {
-		return nil, nil, fmt.Errorf("snapshot has format %d; this version of muster reads format %d", header.GetFormat(), snapshotFormat)
+	if header.GetFormat() == 0 {
+		return nil, nil, errors.New("snapshot names no format")
+	}
+	if err := format.CheckReadable(header.GetFormat()); err != nil {
+		return nil, nil, err
 	}
 	tx := NewState().begin(header.GetIndex(), header.GetTime().AsTime())
 	for n := uint64(0); ; n++ {

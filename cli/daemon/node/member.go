@@ -22,6 +22,7 @@ import (
 	"github.com/muster/muster/manager/forward"
 	"github.com/muster/muster/manager/founding"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	memberpb "github.com/muster/muster/proto/member/v1"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/transport"
@@ -259,7 +260,7 @@ func (m *member) askForVote(ctx context.Context, managers func() []string) error
 	defer cancel()
 	err := m.connect.AskAny(ctx, managers, func(_ context.Context, conn *grpc.ClientConn) error {
 		// In all of the time: the log may be long. Keepalive finds who is silent.
-		_, err := memberpb.NewMemberServiceClient(conn).AddManager(ctx, &memberpb.AddManagerRequest{Addr: m.settings.Advertise.String()})
+		_, err := memberpb.NewMemberServiceClient(conn).AddManager(ctx, &memberpb.AddManagerRequest{Addr: m.settings.Advertise.String(), MaxFormat: format.Newest})
 		return err
 	})
 	if err != nil {

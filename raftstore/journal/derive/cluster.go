@@ -6,6 +6,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
+	"github.com/muster/muster/proto/format"
 )
 
 func clusterEvents(d *diff, old, now *clusterpb.Cluster) {
@@ -15,6 +16,7 @@ func clusterEvents(d *diff, old, now *clusterpb.Cluster) {
 		return
 	}
 	a := attributes{}
+	a.compare("format", number(format.Of(old)), number(format.Of(now)))
 	a.changed(fields(old.GetSpec(), now.GetSpec()))
 	d.update(s, "", a)
 }

@@ -1,0 +1,39 @@
+package dispatcher_test
+
+import (
+	"testing"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/raftstore/state"
+)
+
+func TestNewFieldsOfANodeWaitForTheFormat(t *testing.T) {
+	run(t, func(c *cluster) {
+		register := func() (*wire, *clusterpb.NodeDescription) {
+			w := c.speak("n1", "m1")
+			w.say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: &dispatchpb.Register{
+				Description: &clusterpb.NodeDescription{Hostname: "one", RunsManager: true},
+			}}})
+			if _, err := w.until(isRegistered); err != nil {
+				c.t.Fatal(err)
+			}
+			n, _ := c.store.State().Node("n1")
+			return w, n.GetDescription()
+		}
+		c.propose(known("n1"))
+		w, d := register()
+		if d.GetHostname() != "one" || d.GetRunsManager() {
+			c.t.Errorf("in format 1 it is described as %v", d)
+		}
+		c.propose(state.RaiseFormat(format.Second, nil))
+		w.beat()
+		if err := w.ended(); c.state("n1") != clusterpb.NodeStatus_STATE_READY {
+			c.t.Errorf("the session lasted until the node was down: %v", err)
+		}
+		if _, d := register(); !d.GetRunsManager() {
+			c.t.Errorf("in format 2 it is described as %v", d)
+		}
+	})
+}

@@ -1,0 +1,39 @@
+package raftstore
+
+import (
+	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/proto"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+)
+
+// checkWritable refuses a command that is newer than the cluster's state format. A command
+// that sets the format is judged by that one. Formats only rise, so a stale c is safe.
+func checkWritable(c *clusterpb.Cluster, cmd *raftpb.Command) error {
+	if next := formatSetBy(cmd); next != 0 {
+		return format.CheckReadable(next)
+	}
+	if c == nil {
+		return nil
+	}
+	return format.Check(c, cmd)
+}
+
+// checkReadable refuses a log entry that sets a format which this program cannot read.
+func checkReadable(entry *raft.Log) error {
+	var cmd raftpb.Command
+	if entry.Type == raft.LogCommand && proto.Unmarshal(entry.Data, &cmd) == nil {
+		return format.CheckReadable(formatSetBy(&cmd))
+	}
+	return nil
+}
+
+// formatSetBy returns the state format that a command gives the cluster; 0 for most.
+func formatSetBy(cmd *raftpb.Command) (n uint32) {
+	for _, c := range cmd.GetChanges() {
+		n = max(n, c.GetCreateCluster().GetFormat(), c.GetRaiseFormat().GetFormat())
+	}
+	return n
+}

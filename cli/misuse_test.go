@@ -138,8 +138,8 @@ var misuses = map[string]string{
 	"node update --wait --timeout soon alpha":   `--timeout "soon": must be a duration`,
 	"node ps -f desired-state=whatever":         `no task state "whatever"`,
 	"node ls --format {{":                       `--format "{{"`,
-	"node promote alpha":                        `unknown command "muster node promote"`,
-	"node update --availability=drain --role=x": "unknown flag: --role",
+	"node promote":                              "NODE",
+	"node update --availability=drain --role=x": "must be manager or worker",
 
 	"swarm init --advertise-addr 192.0.2.1:99999":     `--advertise-addr "192.0.2.1:99999": must be an IP address or the name of an interface`,
 	"swarm init --advertise-addr 192.0.2":             `--advertise-addr "192.0.2"`,

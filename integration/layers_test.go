@@ -38,6 +38,8 @@ const layers = `
 	proto/*, internal/text < proto/configtree < proto/spec;
 	proto/spec < proto/autoscale < proto/dependency;
 	proto/spec, proto/stack < proto/access < PROTO;
+	proto/* < proto/role < proto/spec;
+	proto/call/v1 < proto/quorum/v1 < proto/*/v1;
 	WIRE < proto/docker/dockertest;
 	proto/*, internal/text < proto/usage < PROTO;
 

@@ -24,7 +24,6 @@ var larger = map[string]exception{
 	"integration/cluster.Cluster":         {38, "is the vocabulary that stories are written in"},
 	"integration/nodes.Node":              {34, "is the vocabulary that stories are written in"},
 	"manager/orchestrator/update.planner": {36, "asks one question of a rollout in each method; none changes it"},
-	"raftstore.Store":                     {27, "is the door of the replicated state"},
 	"raftstore/state.tx":                  {41, "has a method for each command of the log"},
 	"worker/executor/containerd.Executor": {37, "has a method for each step that containerd takes a container through"},
 	"worker/task.Controller":              {28, "has a method for each state of a task"},

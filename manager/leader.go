@@ -59,6 +59,7 @@ func (m *Manager) lead(term context.Context) error {
 	g, term := errgroup.WithContext(term)
 	g.Go(func() error { return control.Run(term, m.cfg.Store, m.cfg.Log, running...) })
 	g.Go(func() error { return m.dispatcher.Lead(term) })
+	g.Go(func() error { return m.roles.Lead(term) })
 	g.Go(func() error {
 		return whereabouts.Run(term, whereabouts.Config{Store: m.cfg.Store, Node: m.cfg.Node, Log: m.cfg.Log.With("part", "whereabouts")})
 	})

@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/dispatcher/plan"
 	"github.com/muster/muster/manager/api"
 	"github.com/muster/muster/manager/api/events"
+	"github.com/muster/muster/manager/api/node"
 	"github.com/muster/muster/manager/api/service"
 	"github.com/muster/muster/manager/api/system"
 	"github.com/muster/muster/manager/authz"
@@ -36,6 +37,7 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 	logspb "github.com/muster/muster/proto/logs/v1"
 	memberpb "github.com/muster/muster/proto/member/v1"
+	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	systempb "github.com/muster/muster/proto/system/v1"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
@@ -69,6 +71,7 @@ type Manager struct {
 	dispatcher *dispatcher.Server
 	broker     *logbroker.Broker
 	autoscaler *autoscale.Autoscaler
+	roles      *membership.Reconciler
 	inside     *forward.Inside // what only the leader answers
 	director   director
 	// running are the controllers of the last term that this manager led.
@@ -85,6 +88,7 @@ func New(cfg Config) (*Manager, error) {
 	})
 	m.broker = logbroker.New(logbroker.Config{Store: cfg.Store, Nodes: m.dispatcher, Log: cfg.Log.With("part", "logs")})
 	m.autoscaler = autoscale.New(autoscale.Config{Store: cfg.Store, Node: cfg.Node, Connect: cfg.Connect, Log: cfg.Log.With("part", "autoscale")})
+	m.roles = &membership.Reconciler{Store: cfg.Store, Lock: membership.NewLock(), Log: cfg.Log.With("part", "roles")}
 	var err error
 	if m.inside, err = forward.NewInside(m.register, m.Standing, authz.Guard{Store: func() *raftstore.Store { return cfg.Store }}); err != nil {
 		return nil, err
@@ -113,7 +117,8 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	logspb.RegisterLogsServiceServer(s, m.broker)
 	capb.RegisterCAServiceServer(s, ca.NewService(caState{m.cfg.Store}, m.cfg.Log.With("part", "ca")))
 	dispatchpb.RegisterInventoryServiceServer(s, &dispatcher.Inventory{Store: m.cfg.Store, Driver: secretdriver.In(m.cfg.PluginDir).Get})
-	memberpb.RegisterMemberServiceServer(s, &membership.Server{Store: m.cfg.Store, Dial: m.cfg.Connect, Nodes: users})
+	memberpb.RegisterMemberServiceServer(s, &membership.Server{Store: m.cfg.Store, Dial: m.cfg.Connect, Nodes: users, Lock: m.roles.Lock})
+	quorumpb.RegisterLeaderServiceServer(s, &node.LeaderServer{Store: m.cfg.Store})
 }
 
 // preview asks the orchestrators, which the API does not know.

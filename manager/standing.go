@@ -35,16 +35,19 @@ func standing(st *state.State, leads bool, nodeID string, kind call.Callers) (ca
 	return kind, nil
 }
 
-// RaftStanding is Standing for raft between managers. A follower does not hear
-// a manager that neither its state nor its membership has, unless that may be
-// because it fell behind: it hears no leader, or hears this one.
-func (m *Manager) RaftStanding(nodeID string, kind call.Callers) (call.Callers, error) {
-	kind, err := m.Standing(nodeID, kind)
-	if err != nil || m.votes(nodeID) {
+// RaftStanding is Standing for raft between managers. A follower does not hear a node
+// that is a manager neither in its state nor in its membership, unless that may be because
+// it missed a join or a promotion: it hears no leader, or hears this one.
+func (m *Manager) RaftStanding(nodeID string, certified call.Callers) (call.Callers, error) {
+	kind, err := m.Standing(nodeID, certified)
+	if err != nil {
 		return kind, err
 	}
 	leader, _ := m.cfg.Store.Leader()
-	if _, known := m.cfg.Store.State().Node(nodeID); known || leader == "" || leader == nodeID {
+	if leader == "" || leader == nodeID || m.votes(nodeID) {
+		return certified, nil
+	}
+	if _, known := m.cfg.Store.State().Node(nodeID); known {
 		return kind, nil
 	}
 	return 0, fmt.Errorf("manager %s has no vote, as far as this one and the leader %s know: %w", nodeID, leader, errdefs.ErrPermissionDenied)

@@ -130,8 +130,3 @@ func (s *Store) begin(ctx context.Context) func() {
 		s.log.InfoContext(ctx, "this manager leads no more", "node", s.id)
 	}
 }
-
-// TransferLeadership hands leadership to the voter that is most up to date.
-func (s *Store) TransferLeadership(ctx context.Context) error {
-	return s.call(ctx, "transfer leadership", func(context.Context) error { return s.raft.LeadershipTransfer().Error() })
-}

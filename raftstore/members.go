@@ -10,6 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/raft"
+	"golang.org/x/sync/semaphore"
 )
 
 const (
@@ -50,18 +51,28 @@ func lone(id string, t raft.Transport) raft.Configuration {
 	return raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(id), Address: t.LocalAddr()}}}
 }
 
+// Group is the part of a store that knows and changes who its members are.
+type Group struct {
+	store    *Store
+	changing *semaphore.Weighted // one change at a time
+}
+
+func errBusy(ctx context.Context) error {
+	return fmt.Errorf("wait for another change of the managers: %w: %w", context.Cause(ctx), errdefs.ErrUnavailable)
+}
+
 // Members returns the members as far as this one knows, ordered by id.
-func (s *Store) Members() []Member {
+func (g *Group) Members() []Member {
 	var members []Member
-	for _, m := range s.raft.GetConfiguration().Configuration().Servers {
+	for _, m := range g.store.raft.GetConfiguration().Configuration().Servers {
 		members = append(members, Member{ID: string(m.ID), Addr: string(m.Address), Voter: m.Suffrage == raft.Voter})
 	}
 	slices.SortFunc(members, func(a, b Member) int { return strings.Compare(a.ID, b.ID) })
 	return members
 }
 
-func (s *Store) member(id string) (Member, bool) {
-	members := s.Members()
+func (g *Group) member(id string) (Member, bool) {
+	members := g.Members()
 	i := slices.IndexFunc(members, func(m Member) bool { return m.ID == id })
 	if i < 0 {
 		return Member{}, false
@@ -80,13 +91,13 @@ func voters(members []Member) (n int) {
 
 // Reachable tells which members answered the leader in the last second. It is
 // nil on others, who do not know.
-func (s *Store) Reachable() map[string]bool {
-	if s.raft.State() != raft.Leader {
+func (g *Group) Reachable() map[string]bool {
+	if g.store.raft.State() != raft.Leader {
 		return nil
 	}
 	reachable := make(map[string]bool)
-	for _, m := range s.Members() {
-		reachable[m.ID] = m.ID == s.id || time.Since(s.link.contact(m.ID).at) < reachableFor
+	for _, m := range g.Members() {
+		reachable[m.ID] = m.ID == g.store.id || time.Since(g.store.link.contact(m.ID).at) < reachableFor
 	}
 	return reachable
 }
@@ -94,115 +105,68 @@ func (s *Store) Reachable() map[string]bool {
 // AddVoter adds the member, or changes its address. It first receives the log
 // without a vote, so that a member which cannot be reached never counts: a
 // cluster of one would lose its quorum by it. The member must run its store.
-func (s *Store) AddVoter(ctx context.Context, id, addr string) error {
-	s.members.Lock()
-	defer s.members.Unlock()
-	have, known := s.member(id)
+func (g *Group) AddVoter(ctx context.Context, id, addr string) error {
+	if err := g.changing.Acquire(ctx, 1); err != nil {
+		return errBusy(ctx)
+	}
+	defer g.changing.Release(1)
+	have, known := g.member(id)
 	if known && have.Voter && have.Addr == addr {
 		return nil
 	}
-	for _, other := range s.Members() {
+	for _, other := range g.Members() {
 		if other.Addr == addr && other.ID != id {
-			s.log.WarnContext(ctx, "a manager that is none asks for the vote of one at its address", "node", id, "addr", addr, "member", other.ID)
+			g.store.log.WarnContext(ctx, "a manager that is none asks for the vote of one at its address", "node", id, "addr", addr, "member", other.ID)
 			return fmt.Errorf("manager %s has the address %s: if that was this machine before it was set up anew, remove it with \"muster node rm --force %s\" and join again: %w",
 				other.ID, addr, other.ID, errdefs.ErrFailedPrecondition)
 		}
 	}
 	if !known || !have.Voter {
-		if err := s.stage(ctx, id, addr); err != nil {
+		if err := g.stage(ctx, id, addr); err != nil {
 			return err
 		}
 	}
-	return s.call(ctx, "add manager "+id, func(ctx context.Context) error {
-		return s.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(addr), 0, left(ctx)).Error()
+	return g.store.call(ctx, "add manager "+id, func(ctx context.Context) error {
+		return g.store.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(addr), 0, left(ctx)).Error()
 	})
 }
 
 // stage adds a member without a vote and waits until it has the log, or
 // removes it again.
-func (s *Store) stage(ctx context.Context, id, addr string) error {
-	s.link.forget(id)
-	err := s.call(ctx, "add manager "+id, func(ctx context.Context) error {
-		return s.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(addr), 0, left(ctx)).Error()
+func (g *Group) stage(ctx context.Context, id, addr string) error {
+	g.store.link.forget(id)
+	err := g.store.call(ctx, "add manager "+id, func(ctx context.Context) error {
+		return g.store.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(addr), 0, left(ctx)).Error()
 	})
 	if err != nil {
 		return err
 	}
-	if err = s.awaitLog(ctx, id, s.raft.LastIndex()); err == nil {
+	if err = g.awaitLog(ctx, id, g.store.raft.LastIndex()); err == nil {
 		return nil
 	}
 	err = fmt.Errorf("manager %s at %s: %w", id, addr, err)
 	// ctx may be done, which must not leave the member behind.
-	undo := s.call(context.WithoutCancel(ctx), "remove manager "+id, func(ctx context.Context) error {
-		return s.raft.RemoveServer(raft.ServerID(id), 0, left(ctx)).Error()
+	undo := g.store.call(context.WithoutCancel(ctx), "remove manager "+id, func(ctx context.Context) error {
+		return g.store.raft.RemoveServer(raft.ServerID(id), 0, left(ctx)).Error()
 	})
 	return errors.Join(err, undo)
 }
 
-func (s *Store) awaitLog(ctx context.Context, id string, index uint64) error {
+func (g *Group) awaitLog(ctx context.Context, id string, index uint64) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, catchUpTimeout,
 		fmt.Errorf("it did not answer on its port or did not receive the log within %s: %w", catchUpTimeout, errdefs.ErrUnavailable))
 	defer cancel()
 	tick := time.NewTicker(catchUpPoll)
 	defer tick.Stop()
-	for s.link.contact(id).lastLog < index {
+	for g.store.link.contact(id).lastLog < index {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			return fmt.Errorf("wait until it has the log: %w", context.Cause(ctx))
 		}
-		if s.raft.State() != raft.Leader {
+		if g.store.raft.State() != raft.Leader {
 			return fmt.Errorf("leadership was lost: %w", errdefs.ErrUnavailable)
 		}
-	}
-	return nil
-}
-
-// RemoveMember takes a member's vote and log away. It is refused when the
-// members that remain and can be reached would be no quorum, and for the last
-// one. A leader that removes itself steps down once that is committed; to
-// avoid an election, transfer leadership first and let the new leader do it.
-func (s *Store) RemoveMember(ctx context.Context, id string) error {
-	s.members.Lock()
-	defer s.members.Unlock()
-	if err := s.Removable(id); err != nil {
-		return err
-	}
-	return s.call(ctx, "remove manager "+id, func(ctx context.Context) error {
-		return s.raft.RemoveServer(raft.ServerID(id), 0, left(ctx)).Error()
-	})
-}
-
-// Removable returns why RemoveMember would refuse to remove the member now, or
-// nil.
-func (s *Store) Removable(id string) error {
-	if !s.IsLeader() {
-		return s.raftError("remove manager "+id, raft.ErrNotLeader)
-	}
-	return checkRemoval(s.Members(), s.Reachable(), id)
-}
-
-// checkRemoval decides whether the member may go.
-func checkRemoval(members []Member, reachable map[string]bool, id string) error {
-	if !slices.ContainsFunc(members, func(m Member) bool { return m.ID == id }) {
-		return fmt.Errorf("%s is no manager: %w", id, errdefs.ErrNotFound)
-	}
-	remain, answer := 0, 0
-	for _, m := range members {
-		if m.ID == id || !m.Voter {
-			continue
-		}
-		remain++
-		if reachable[m.ID] {
-			answer++
-		}
-	}
-	switch {
-	case remain == 0:
-		return fmt.Errorf("%s is the last manager and cannot be removed: %w", id, errdefs.ErrFailedPrecondition)
-	case answer < remain/2+1:
-		return fmt.Errorf("without %s only %d of %d managers can be reached, which is no quorum: %w",
-			id, answer, remain, errdefs.ErrFailedPrecondition)
 	}
 	return nil
 }

@@ -30,7 +30,10 @@ func TestCheckRemoval(t *testing.T) {
 		"the last":                   {"A", "A", errdefs.IsFailedPrecondition},
 		"the last but a newcomer":    {"A b", "A", errdefs.IsFailedPrecondition},
 		"a newcomer":                 {"A b", "b", nil},
-		"a stranger":                 {"A B", "X", errdefs.IsNotFound},
+		"a stranger":                 {"A B", "X", nil},
+		"two of three":               {"A B C", "B C", nil},
+		"two of four, one dead":      {"A B C D!", "B C", errdefs.IsFailedPrecondition},
+		"all":                        {"A B", "A B", errdefs.IsFailedPrecondition},
 		"one of five, two dead":      {"A B C D! E!", "C", errdefs.IsFailedPrecondition},
 		"a dead one of five, of two": {"A B C D! E!", "E", nil},
 	}
@@ -43,7 +46,7 @@ func TestCheckRemoval(t *testing.T) {
 				members = append(members, Member{ID: id, Voter: id == strings.ToUpper(id)})
 				reachable[id] = id == m
 			}
-			err := checkRemoval(members, reachable, tt.id)
+			err := checkRemoval(members, reachable, strings.Fields(tt.id), strings.ToLower)
 			if (tt.is == nil) != (err == nil) || (tt.is != nil && !tt.is(err)) {
 				t.Errorf("got %v", err)
 			}

@@ -25,6 +25,8 @@ const (
 
 // Store is one member of the replicated store.
 type Store struct {
+	Group
+
 	// Events are those of the commands that this member applied. Only the store writes them.
 	Events *journal.Journal
 	// Digests are hashes of this member's state, for comparison with those of others.
@@ -41,7 +43,6 @@ type Store struct {
 	lead    leadership
 	stall   *stall
 	calls   gate
-	members sync.Mutex // one change of membership at a time
 	compact compactor
 	elect   electionTimer
 	now     func() time.Time
@@ -80,6 +81,7 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 		room:  semaphore.NewWeighted(underWay),
 	}
 	s.Events, s.Digests, s.Files = &s.fsm.events, &s.fsm.digests, d.files
+	s.Group = Group{store: s, changing: semaphore.NewWeighted(1)}
 	measured, err := measure(d.log)
 	if err != nil {
 		return nil, errors.Join(d.damaged(err), s.link.Close(), d.close())

@@ -1,6 +1,9 @@
 package flags
 
-import clusterpb "github.com/muster/muster/proto/cluster/v1"
+import (
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/role"
+)
 
 // Availability is whether a node takes tasks: active, pause (no new ones) or
 // drain (none at all).
@@ -12,3 +15,6 @@ var Availability = OneOf(Availabilities(), map[string]clusterpb.NodeSpec_Availab
 
 // Availabilities are the words of Availability.
 func Availabilities() []string { return []string{"active", "pause", "drain"} }
+
+// NodeRole is the role of a node.
+var NodeRole = OneOf([]string{"manager", "worker"}, map[string]clusterpb.NodeRole{"manager": role.Manager, "worker": role.Worker})

@@ -11,9 +11,11 @@ import (
 // New returns the node command.
 func New(env *command.Env) *cobra.Command {
 	return command.Group("node", "Manage nodes",
+		newDemoteCommand(env),
 		newDoctorCommand(env),
 		newInspectCommand(env),
 		newListCommand(env),
+		newPromoteCommand(env),
 		newTasksCommand(env),
 		newRemoveCommand(env),
 		newUpdateCommand(env),

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -22,6 +23,7 @@ import (
 type updateOptions struct {
 	node         string
 	availability clusterpb.NodeSpec_Availability // unspecified: as it is
+	role         clusterpb.NodeRole              // likewise
 	labelAdd     [][2]string
 	labelRemove  []string
 	taints       []constraint.Taint
@@ -34,8 +36,8 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 	var opts updateOptions
 	cmd := &cobra.Command{
 		Use:               "update [OPTIONS] NODE",
-		Short:             "Change a node's availability, labels and taints",
-		Long:              "Change a node's availability, labels and taints, and with --wait follow a drain to its end.\n\n" + command.DrainExitHelp,
+		Short:             "Change a node's availability, role, labels and taints",
+		Long:              "Change a node's availability, role, labels and taints, and with --wait follow a drain to its end. A change of role is always waited for.\n\n" + command.DrainExitHelp,
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, command.NodeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -46,13 +48,15 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 	fs := cmd.Flags()
 	flags.Var(fs, "availability", "", "active, pause (no new tasks) or drain (no tasks)", flags.Availability, flags.Into(&opts.availability))
 	command.CompleteFlag(cmd, "availability", flags.Availabilities()...)
+	flags.Var(fs, "role", "", "manager or worker, as \"node promote\" and \"node demote\"", flags.NodeRole, flags.Into(&opts.role))
+	command.CompleteFlag(cmd, "role", "manager", "worker")
 	flags.Repeatable(flags.Var(fs, "label-add", "", "add or replace a node label", flags.Label, flags.Append(&opts.labelAdd)))
 	flags.Repeatable(flags.Var(fs, "label-rm", "", "remove a node label by its key", flags.Name, flags.Append(&opts.labelRemove)))
 	flags.Repeatable(flags.Var(fs, "taint", "", "keep off tasks that do not tolerate it: KEY[=VALUE]:no-schedule (new ones) or KEY[=VALUE]:no-execute (all)", flags.Taint, flags.Append(&opts.taints)))
 	flags.Repeatable(flags.Var(fs, "taint-rm", "", "remove a taint by its key", flags.Name, flags.Append(&opts.taintRemove)))
 	flags.On(fs, &opts.wait, "wait", "", "with --availability drain, wait until the node has no tasks left")
 	opts.timeout = 15 * time.Minute
-	flags.Default(flags.Var(fs, "timeout", "", "with --wait, wait at most this long", flags.Limit, flags.Into(&opts.timeout)), "15m")
+	flags.Default(flags.Var(fs, "timeout", "", "with --wait or --role, wait at most this long", flags.Limit, flags.Into(&opts.timeout)), "15m")
 	return cmd
 }
 
@@ -65,17 +69,15 @@ func runUpdate(ctx context.Context, env *command.Env, opts updateOptions) error 
 		return err
 	}
 	nodes := controlpb.NewNodeServiceClient(conn)
-	id := ""
-	err = noun.Update(ctx,
-		func() (*controlpb.NodeView, error) { return get(ctx, env, nodes, opts.node) },
-		func(v *controlpb.NodeView) error {
-			n := v.GetNode()
-			id = n.GetId()
-			_, err := nodes.UpdateNode(ctx, &controlpb.UpdateNodeRequest{Node: id, Version: n.GetVersion(), Spec: opts.apply(n.GetSpec())})
-			return err
-		})
+	id, err := opts.write(ctx, env, nodes)
 	if err != nil {
 		return err
+	}
+	if opts.role != clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED {
+		change := roleChange{env: env, nodes: nodes, to: opts.role, timeout: opts.timeout, self: selfID(ctx, env)}
+		if err := change.wait(ctx, id, opts.node); err != nil {
+			return err
+		}
 	}
 	fmt.Fprintln(env.Out, opts.node)
 	if !opts.wait {
@@ -88,6 +90,19 @@ func runUpdate(ctx context.Context, env *command.Env, opts updateOptions) error 
 	return waitEmpty(ctx, env, controlpb.NewTaskServiceClient(conn), names, id, opts.timeout)
 }
 
+// write changes the spec of the node, and returns its id.
+func (o updateOptions) write(ctx context.Context, env *command.Env, nodes controlpb.NodeServiceClient) (id string, err error) {
+	err = noun.Update(ctx,
+		func() (*controlpb.NodeView, error) { return get(ctx, env, nodes, o.node) },
+		func(v *controlpb.NodeView) error {
+			n := v.GetNode()
+			id = n.GetId()
+			_, err := nodes.UpdateNode(ctx, &controlpb.UpdateNodeRequest{Node: id, Version: n.GetVersion(), Spec: o.apply(n.GetSpec())})
+			return err
+		})
+	return id, err
+}
+
 // apply returns the spec with the changes.
 func (o updateOptions) apply(old *clusterpb.NodeSpec) *clusterpb.NodeSpec {
 	s := &clusterpb.NodeSpec{}
@@ -95,6 +110,7 @@ func (o updateOptions) apply(old *clusterpb.NodeSpec) *clusterpb.NodeSpec {
 	if o.availability != clusterpb.NodeSpec_AVAILABILITY_UNSPECIFIED {
 		s.Availability = o.availability
 	}
+	s.Role = cmp.Or(o.role, s.GetRole())
 	labels := make(map[string]string)
 	maps.Copy(labels, s.GetLabels())
 	for _, key := range o.labelRemove {

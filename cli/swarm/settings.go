@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/cli/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/role"
 )
 
 // settings are the flags that change the cluster's own settings.
@@ -18,6 +19,14 @@ func (s *settings) addFlags(fs *pflag.FlagSet) {
 	flags.Var(fs, "cert-expiry", "", "validity of node certificates, at least 1h", flags.AtLeast(time.Hour),
 		func(d *durationpb.Duration) {
 			*s = append(*s, func(c *clusterpb.ClusterSpec) { c.CertExpiry = d })
+		})
+	flags.Switch(fs, "auto-promote", "", "replace a dead manager by a worker with the node label "+role.SpareLabel+"="+role.SpareValue,
+		func(on bool) {
+			*s = append(*s, func(c *clusterpb.ClusterSpec) { c.AutoPromote = on })
+		})
+	flags.Var(fs, "dead-manager-timeout", "", "time after which a manager that is down is replaced, or loses its vote if three remain; 0 for never", flags.Duration,
+		func(d *durationpb.Duration) {
+			*s = append(*s, func(c *clusterpb.ClusterSpec) { c.DeadManagerTimeout = d })
 		})
 	flags.Var(fs, "dispatcher-heartbeat", "", "time between heartbeats of a node; it is down after missing three", flags.AtLeast(100*time.Millisecond),
 		func(d *durationpb.Duration) {
@@ -38,7 +47,7 @@ func (s *settings) apply(c *clusterpb.ClusterSpec) {
 
 // settingsByDefault tells what the settings of a new cluster are.
 func settingsByDefault(fs *pflag.FlagSet) {
-	for name, text := range map[string]string{"cert-expiry": "2160h", "dispatcher-heartbeat": "1s", "task-history-limit": "5"} {
+	for name, text := range map[string]string{"cert-expiry": "2160h", "dead-manager-timeout": "10m", "dispatcher-heartbeat": "1s", "task-history-limit": "5"} {
 		flags.Default(fs.Lookup(name), text)
 	}
 }

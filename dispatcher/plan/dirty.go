@@ -82,7 +82,7 @@ func (d *dirty) node(id string, before, now View) {
 	if !sameImages(b.GetImages(), n.GetImages()) {
 		d.images = true
 	}
-	if b.GetRole() != n.GetRole() || b.GetIndex() != n.GetIndex() {
+	if b.GetRole() != n.GetRole() || b.GetRaftAddr() != n.GetRaftAddr() || b.GetIndex() != n.GetIndex() {
 		d.settings = true
 	}
 	if (b == nil) != (n == nil) || lifecycle.Down(b) != lifecycle.Down(n) {

@@ -6,9 +6,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/role"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -37,7 +37,14 @@ func settingsOf(v View) *dispatchpb.Settings {
 		})
 	}
 	for n := range v.Nodes() {
-		if n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER && n.GetDescription().GetControlAddr() != "" {
+		if n.GetRole() != role.Manager {
+			continue
+		}
+		s.ManagerIds = append(s.ManagerIds, n.GetId())
+		if role.Votes(n) {
+			s.VoterIds = append(s.VoterIds, n.GetId())
+		}
+		if n.GetDescription().GetControlAddr() != "" {
 			s.Managers = append(s.Managers, n.GetDescription().GetControlAddr())
 		}
 	}

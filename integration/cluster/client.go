@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/dispatcher/rpcerror"
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/role"
 )
 
 const (
@@ -92,7 +93,7 @@ func (p patient) Invoke(ctx context.Context, method string, args, reply any, opt
 	start := time.Now()
 	for {
 		err := p.once(ctx, method, args, reply, opts...)
-		if !errdefs.IsUnavailable(err) && !errdefs.IsDeadlineExceeded(err) || time.Since(start) > clientPatience {
+		if !errdefs.IsUnavailable(err) && !errdefs.IsDeadlineExceeded(err) && !call.IsOnWorker(err) || time.Since(start) > clientPatience {
 			return err
 		}
 		select {
@@ -130,7 +131,7 @@ func (p patient) pick() (*Node, error) {
 	defer c.mu.Unlock()
 	var up []*Node
 	for _, name := range slices.Sorted(maps.Keys(c.Nodes)) {
-		if n := c.Nodes[name]; n.manages() && n.life != nil {
+		if n := c.Nodes[name]; n.life != nil && n.life.node.Role() == role.Manager {
 			up = append(up, n)
 		}
 	}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"github.com/muster/muster/cli/daemon/node"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/resource"
+	"github.com/muster/muster/proto/role"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/worker/executor/executortest"
 )
@@ -57,7 +59,19 @@ type life struct {
 	asked bool
 }
 
-func (n *Node) manages() bool { return n.role == clusterpb.NodeRole_NODE_ROLE_MANAGER }
+func (n *Node) manages() bool {
+	n.cluster.mu.Lock()
+	defer n.cluster.mu.Unlock()
+	return n.roleLocked() == role.Manager
+}
+
+// roleLocked is what the node runs as, or did last.
+func (n *Node) roleLocked() clusterpb.NodeRole {
+	if n.life == nil {
+		return n.role
+	}
+	return cmp.Or(n.life.node.Role(), n.role)
+}
 
 // ControlAddr is where others reach the node's control port.
 func (n *Node) ControlAddr() string { return netip.AddrPortFrom(n.addr, controlPort).String() }
@@ -82,6 +96,7 @@ func (n *Node) take() *life {
 	defer n.cluster.mu.Unlock()
 	l := n.life
 	if l != nil {
+		n.role = n.roleLocked()
 		n.life, l.asked = nil, true
 	}
 	return l

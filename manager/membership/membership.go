@@ -1,5 +1,6 @@
 // Package membership lets nodes that have a certificate become voters, hand
-// their work over, and take their leave. It runs on the leader.
+// their work over, and take their leave, and brings each node to the role that it should
+// have. It runs on the leader.
 package membership
 
 import (
@@ -18,6 +19,7 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 	memberpb "github.com/muster/muster/proto/member/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/role"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -26,9 +28,8 @@ type Store interface {
 	State() *state.State
 	Propose(ctx context.Context, changes ...*raftpb.Change) error
 	AddVoter(ctx context.Context, nodeID, addr string) error
-	// Removable returns why a manager's vote could not be taken from it now:
-	// NotFound when it has none.
-	Removable(nodeID string) error
+	// Removable returns why the votes of these managers could not be taken now.
+	Removable(ctx context.Context, nodeIDs ...string) error
 }
 
 // Nodes removes nodes from the cluster; api.API does.
@@ -43,6 +44,8 @@ type Server struct {
 
 	Store Store
 	Nodes Nodes
+	// Lock is shared with the [Reconciler].
+	Lock Lock
 	// Dial connects to a port of a node, HOST:PORT, to find out whether this
 	// manager reaches it.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
@@ -60,8 +63,8 @@ func (s *Server) AddManager(ctx context.Context, r *memberpb.AddManagerRequest) 
 	if err != nil {
 		return nil, err
 	}
-	if n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER {
-		return nil, fmt.Errorf("node %s is a worker: only managers vote: %w", n.GetId(), errdefs.ErrPermissionDenied)
+	if err := mayVote(n); err != nil {
+		return nil, err
 	}
 	if err := format.CheckReader("the new manager", r.GetMaxFormat(), format.Of(s.Store.State().Cluster())); err != nil {
 		return nil, err
@@ -72,14 +75,32 @@ func (s *Server) AddManager(ctx context.Context, r *memberpb.AddManagerRequest) 
 	ctx, cancel := context.WithTimeoutCause(ctx, joinTimeout,
 		fmt.Errorf("adding manager %s took longer than %s: %w", r.GetAddr(), joinTimeout, errdefs.ErrUnavailable))
 	defer cancel()
-	if err := s.Store.AddVoter(ctx, n.GetId(), r.GetAddr()); err != nil {
-		return nil, err
-	}
-	change := state.ObserveNode(&raftpb.ObserveNode{Id: n.GetId(), RaftAddr: r.GetAddr()})
-	if err := s.Store.Propose(ctx, change); err != nil {
+	if err := s.Lock.do(ctx, func() error { return s.addVoter(ctx, r.GetAddr()) }); err != nil {
 		return nil, err
 	}
 	return &memberpb.AddManagerResponse{}, nil
+}
+
+// addVoter gives the caller its vote, unless it was demoted while it waited for the lock.
+func (s *Server) addVoter(ctx context.Context, addr string) error {
+	n, err := s.caller(ctx)
+	if err != nil {
+		return err
+	}
+	if err := mayVote(n); err != nil {
+		return err
+	}
+	if err := s.Store.AddVoter(ctx, n.GetId(), addr); err != nil {
+		return err
+	}
+	return s.Store.Propose(ctx, state.ObserveNode(&raftpb.ObserveNode{Id: n.GetId(), RaftAddr: addr}))
+}
+
+func mayVote(n *clusterpb.Node) error {
+	if n.GetRole() != role.Manager || role.Desired(n) != role.Manager {
+		return fmt.Errorf("node %s is a worker: only managers vote: %w", n.GetId(), errdefs.ErrPermissionDenied)
+	}
+	return nil
 }
 
 // reachTimeout bounds connecting to a new manager.
@@ -109,7 +130,7 @@ func (s *Server) Drain(ctx context.Context, _ *memberpb.DrainRequest) (*memberpb
 		return nil, err
 	}
 	if n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER {
-		if err := s.Store.Removable(n.GetId()); err != nil && !errdefs.IsNotFound(err) {
+		if err := s.Store.Removable(ctx, n.GetId()); err != nil {
 			return nil, err
 		}
 	}

@@ -57,7 +57,7 @@ func (s *fakeStore) AddVoter(ctx context.Context, nodeID, addr string) error {
 	return nil
 }
 
-func (s *fakeStore) Removable(string) error { return s.removable }
+func (s *fakeStore) Removable(context.Context, ...string) error { return s.removable }
 
 func (s *fakeStore) node() *clusterpb.Node {
 	n, _ := s.state.Node("n1")
@@ -117,6 +117,7 @@ func serverFor(t *testing.T, role clusterpb.NodeRole) *member {
 			return conn{closed: func() { m.open-- }}, nil
 		},
 		Nodes: m,
+		Lock:  NewLock(),
 	}
 	return m
 }
@@ -345,7 +346,6 @@ func TestDrainRefusesWhatLeaveWill(t *testing.T) {
 		refused   bool
 	}{
 		"a manager that has to stay": {manager, stays, true},
-		"a manager without a vote":   {manager, errdefs.ErrNotFound, false},
 		"a manager that may go":      {manager, nil, false},
 		"a worker":                   {worker, stays, false},
 	}

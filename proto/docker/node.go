@@ -10,6 +10,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/role"
 )
 
 // Node is a node, with the images it holds.
@@ -67,7 +68,7 @@ func NodeOf(v *controlpb.NodeView) Node {
 		Spec: NodeSpec{
 			NodeSpec: swarm.NodeSpec{
 				Annotations:  swarm.Annotations{Labels: labels(n.GetSpec().GetLabels())},
-				Role:         Role(n.GetRole()),
+				Role:         Role(role.Desired(n)),
 				Availability: cmp.Or(word[swarm.NodeAvailability](n.GetSpec().GetAvailability(), "AVAILABILITY_"), swarm.NodeAvailabilityActive),
 			},
 			Taints: n.GetSpec().GetTaints(),
@@ -75,7 +76,7 @@ func NodeOf(v *controlpb.NodeView) Node {
 		Description: nodeDescription(n.GetDescription()),
 		Status:      nodeStatus(v),
 	}
-	if out.Spec.Role == swarm.NodeRoleManager {
+	if n.GetRole() == role.Manager {
 		out.ManagerStatus = &swarm.ManagerStatus{
 			Leader:       v.GetLeader(),
 			Reachability: cmp.Or(word[swarm.Reachability](v.GetManager(), "REACHABILITY_"), swarm.ReachabilityUnknown),

@@ -6,6 +6,7 @@ import (
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
+	"github.com/muster/muster/proto/role"
 )
 
 // Defaults and bounds of the snapshot settings.
@@ -44,10 +45,26 @@ func ValidateCluster(c *clusterpb.ClusterSpec) error {
 	if n := SnapshotInterval(c); n < 1 || n > SnapshotIntervalLimit {
 		return invalid("snapshot interval %d: use 1 to %d log entries", n, SnapshotIntervalLimit)
 	}
+	switch d := DeadManagerTimeout(c); {
+	case d != 0 && d < minDeadManagerTimeout:
+		return invalid("dead manager timeout %s: at least %s, or 0 for never", d, minDeadManagerTimeout)
+	case d == 0 && c.GetAutoPromote():
+		return invalid("auto-promote needs a dead manager timeout other than 0")
+	}
 	if d := CertExpiry(c); d < time.Hour {
 		return invalid("certificate expiry %s: at least 1h", d)
 	}
 	return nil
+}
+
+const (
+	defaultDeadManagerTimeout = 10 * time.Minute
+	minDeadManagerTimeout     = 10 * time.Second
+)
+
+// DeadManagerTimeout is how long a manager may be down before it counts as dead; 0 is never.
+func DeadManagerTimeout(c *clusterpb.ClusterSpec) time.Duration {
+	return or(c.GetDeadManagerTimeout(), defaultDeadManagerTimeout)
 }
 
 // maxTaints is how many taints a node may have, and a service tolerate.
@@ -69,6 +86,9 @@ func ValidateNode(n *clusterpb.NodeSpec) error {
 			return invalid("taint %s: the node has one with that key already", t)
 		}
 		keys[t.Key] = true
+	}
+	if value, ok := n.GetLabels()[role.SpareLabel]; ok && value != role.SpareValue {
+		return invalid("label %s=%.64q: use %q, or remove the label", role.SpareLabel, value, role.SpareValue)
 	}
 	if err := call.CheckAccess(n.GetLabels()); err != nil {
 		return err

@@ -46,10 +46,7 @@ func (g *gossiper) heard(s *dispatchpb.Settings, peers []*dispatchpb.Peer) {
 	g.settings, g.seeds = s, seeds
 	g.mu.Unlock()
 	if changed {
-		select {
-		case g.news <- struct{}{}:
-		default:
-		}
+		signal(g.news)
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/raftstore"
 )
 
 // emptyTimeout bounds removing the containers that are left.
@@ -36,7 +38,7 @@ func (n *Node) leave(ctx context.Context, force bool) error {
 
 // farewell makes the cluster ready to be without this node.
 func (n *Node) farewell(ctx context.Context, m *member, force bool) error {
-	if m.manager != nil && len(m.store.Members()) == 1 {
+	if m.store != nil && alone(m.store) {
 		if !force {
 			return fmt.Errorf("this is the last manager: leaving ends the cluster and all its services; use --force if you mean it: %w", errdefs.ErrFailedPrecondition)
 		}
@@ -47,10 +49,16 @@ func (n *Node) farewell(ctx context.Context, m *member, force bool) error {
 		n.log.WarnContext(ctx, "the cluster was not told that this node leaves", "err", err)
 		return nil
 	}
-	if err != nil {
+	if err != nil && !errdefs.IsFailedPrecondition(err) { // where the quorum objects, --force is bad advice
 		return fmt.Errorf("%w; with --force this node leaves without the cluster's help", err)
 	}
-	return nil
+	return err
+}
+
+// alone reports whether the store has no member but this one.
+func alone(s *raftstore.Store) bool {
+	members := s.Members()
+	return len(members) == 1 && members[0].ID == s.ID()
 }
 
 // resign hands leadership over if this node leads: another is to take its vote.

@@ -102,18 +102,18 @@ type Local struct {
 }
 
 // GetStatus tells about the node and its place in a cluster.
-func (l *Local) GetStatus(context.Context, *nodepb.GetStatusRequest) (*nodepb.GetStatusResponse, error) {
+func (l *Local) GetStatus(ctx context.Context, _ *nodepb.GetStatusRequest) (*nodepb.GetStatusResponse, error) {
 	resp := &nodepb.GetStatusResponse{
 		State:   nodepb.GetStatusResponse_STATE_INACTIVE,
 		Version: l.Node.cfg.Version,
 	}
-	m := l.Node.member.Load()
+	m, err := l.Node.member.Await(ctx)
 	if m == nil {
-		return resp, nil
+		return resp, err
 	}
 	id := m.identity()
 	resp.State = nodepb.GetStatusResponse_STATE_ACTIVE
-	resp.NodeId, resp.ClusterId, resp.Role = id.NodeID, id.ClusterID, id.Role
+	resp.NodeId, resp.ClusterId, resp.Role = id.NodeID, id.ClusterID, m.role()
 	resp.NodeAddr = m.settings.Advertise.Addr().String()
 	resp.Managers, resp.DataPathEncrypted = m.managers(), m.gossip.encrypted()
 	if err := m.trouble(); err != nil {

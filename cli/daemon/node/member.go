@@ -42,6 +42,7 @@ type member struct {
 	log      *slog.Logger
 	settings address.Settings
 	holder   *mtls.Holder
+	renew    chan struct{} // a token has the certificate renewed at once
 	connect  connect.Connector
 
 	store   *raftstore.Store // nil on workers
@@ -50,6 +51,7 @@ type member struct {
 	inside  *inside.Server
 	machine *Machine
 	gossip  *gossiper
+	roles   *roleFollower
 	events  *audit.Recorder
 
 	stats *stats.Sampler
@@ -63,11 +65,10 @@ type member struct {
 }
 
 // startMember makes this node run as a member, in a new cluster if f is
-// given. It returns once the node takes part: a manager that founds the cluster
-// leads it, one that joins has a vote. ctx bounds only the start: the member
+// given, which it leads on return. ctx bounds only the start: the member
 // runs until stop is called.
 func (n *Node) startMember(ctx context.Context, s address.Settings, credentials *mtls.Credentials, f *founding.Founding) (*member, error) {
-	m := &member{node: n, log: n.log, settings: s, holder: &mtls.Holder{}, ended: make(chan error, 1)}
+	m := &member{node: n, log: n.log, settings: s, holder: &mtls.Holder{}, renew: make(chan struct{}, 1), ended: make(chan error, 1)}
 	m.holder.Set(credentials)
 	m.connect = connect.Connector{Dial: n.cfg.Network.Dial, Credentials: m.holder.Current}
 	n.peers.Use(m.holder.Current)
@@ -89,23 +90,29 @@ func (n *Node) startMember(ctx context.Context, s address.Settings, credentials 
 			n.failed <- fmt.Errorf("this node can no longer be a member: %w", err)
 		}
 	}()
-	if err := m.enter(ctx, f); err != nil {
-		return nil, errors.Join(err, m.stop())
+	if f != nil {
+		if err := m.found(ctx, f); err != nil {
+			return nil, errors.Join(err, m.stop())
+		}
 	}
 	return m, nil
 }
 
 // assemble makes the parts and returns what runs them all.
 func (m *member) assemble(ctx context.Context) (run func(context.Context) error, err error) {
-	m.gossip, m.uplink = newGossiper(m), newUplink(m)
+	m.gossip, m.roles, m.uplink = newGossiper(m), newRoleFollower(m), newUplink(m)
 	m.events = audit.New(m.ask, m.log.With("part", "events"))
 	if m.machine, err = m.node.cfg.Machine(func(index uint64) { m.worker.Applied(index) }, func(index uint64) { m.worker.Named(index) }); err != nil {
 		return nil, err
 	}
 	if m.isManager() {
-		if err := m.assembleManager(ctx); err != nil {
-			return nil, err
-		}
+		err = m.assembleManager(ctx)
+	} else { // it may have been demoted
+		store := m.node.cfg.raft("")
+		err = store.Wipe()
+	}
+	if err != nil {
+		return nil, err
 	}
 	db, err := m.assembleWorker()
 	if err != nil {
@@ -207,6 +214,7 @@ func (m *member) run(ctx context.Context) error {
 		return m.worker.Run(gctx)
 	})
 	g.Go(func() error { return m.gossip.run(gctx) })
+	g.Go(func() error { return m.roles.run(gctx) })
 	g.Go(func() error { return m.events.Run(gctx) })
 	g.Go(func() error { return m.renewer().Run(gctx, m.log.With("part", "certificate")) })
 	if m.manager != nil {
@@ -221,19 +229,6 @@ func (m *member) run(ctx context.Context) error {
 func (m *member) stop() error {
 	m.cancel()
 	return <-m.ended
-}
-
-// enter makes the member take part.
-func (m *member) enter(ctx context.Context, f *founding.Founding) error {
-	switch {
-	case m.store == nil:
-		return nil
-	case f != nil:
-		return m.found(ctx, f)
-	case len(m.store.Members()) == 0:
-		return m.askForVote(ctx, m.others)
-	}
-	return nil
 }
 
 // found puts the new cluster into the empty store.

@@ -30,6 +30,8 @@ type Node struct {
 	resumed chan struct{}
 	// failed receives why a member ended that nobody stopped.
 	failed chan error
+	// roleChanged holds a token once the member has a certificate of another role.
+	roleChanged chan struct{}
 }
 
 // New returns a node that does nothing until it is run.
@@ -37,6 +39,7 @@ func New(cfg Config) *Node {
 	return &Node{
 		cfg: cfg, log: cfg.Log, peers: &connect.Peers{Dial: cfg.Network.Dial},
 		changing: make(chan struct{}, 1), resumed: make(chan struct{}), failed: make(chan error, 1),
+		roleChanged: make(chan struct{}, 1),
 	}
 }
 
@@ -49,9 +52,13 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	close(n.resumed)
 	var err error
-	select {
-	case <-ctx.Done():
-	case err = <-n.failed:
+	for err == nil && ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+		case err = <-n.failed:
+		case <-n.roleChanged:
+			n.changeRole(ctx)
+		}
 	}
 	n.changing <- struct{}{} // for good: no new membership begins
 	if m := n.member.Swap(nil); m != nil {
@@ -145,6 +152,11 @@ func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls
 	// The member outlives the request that begins it.
 	if m, err = n.startMember(context.WithoutCancel(ctx), s, credentials, f); err != nil {
 		return err
+	}
+	if m.store != nil && f == nil {
+		if err := m.askForVote(context.WithoutCancel(ctx), m.others); err != nil {
+			return err
+		}
 	}
 	if err := s.Save(n.cfg.StateDir); err != nil {
 		return err

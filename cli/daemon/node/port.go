@@ -47,7 +47,7 @@ func (m controlPort) standing(nodeID string, kind call.Callers) (call.Callers, e
 // standingFor is standing, for a protocol.
 func (m controlPort) standingFor(protocol string) mtls.Standing {
 	if protocol == listen.ProtocolRaft && m.manager != nil {
-		return m.manager.RaftStanding
+		return m.roles.raftStanding
 	}
 	return m.standing
 }

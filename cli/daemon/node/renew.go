@@ -7,14 +7,17 @@ import (
 
 	"github.com/muster/muster/dispatcher/mtls"
 	capb "github.com/muster/muster/proto/ca/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
 // renewer keeps the certificate valid.
 func (m *member) renewer() *mtls.Renewer {
 	return &mtls.Renewer{
-		Holder:  m.holder,
-		Request: m.certify,
-		Save:    func(c *mtls.Credentials) error { return c.Save(m.node.cfg.identityDir()) },
+		Holder:      m.holder,
+		Request:     m.certify,
+		Soon:        m.renew,
+		RoleChanged: func(clusterpb.NodeRole) { signal(m.node.roleChanged) },
+		Save:        func(c *mtls.Credentials) error { return c.Save(m.node.cfg.identityDir()) },
 	}
 }
 

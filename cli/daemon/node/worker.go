@@ -3,12 +3,14 @@ package node
 import (
 	"context"
 	"net"
+	"slices"
 	"strconv"
 
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/dispatcher/mtls"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/worker"
 	"github.com/muster/muster/worker/describe"
@@ -39,8 +41,11 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 		},
 		Describe: m.describe,
 		Troubles: m.machine.Troubles.Changed(),
-		Heard:    m.gossip.heard,
-		Log:      m.log.With("part", "worker"),
+		Heard: func(s *dispatchpb.Settings, peers []*dispatchpb.Peer) {
+			m.gossip.heard(s, peers)
+			m.roles.heard(s)
+		},
+		Log: m.log.With("part", "worker"),
 	}
 	for _, number := range m.node.cfg.HTTPPorts {
 		cfg.Own = append(cfg.Own, port.TCP(number))
@@ -67,6 +72,7 @@ func (m *member) describe(ctx context.Context) (*clusterpb.NodeDescription, erro
 	}
 	d.HttpPorts = cfg.HTTPPorts
 	d.Troubles, d.Warnings = m.machine.Troubles.Now()
-	d.Warnings = append(d.Warnings, m.gossip.warnings()...)
+	d.Warnings = slices.Concat(d.Warnings, m.gossip.warnings(), m.roles.warnings())
+	d.RunsManager = m.manager != nil
 	return d, nil
 }

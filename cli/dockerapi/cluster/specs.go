@@ -84,13 +84,6 @@ func checkSupported(in swarm.Spec) error {
 // nodeSpec returns the spec that in asks for. The labels are replaced. What else is left
 // out is kept: Docker's clients do not know taints.
 func nodeSpec(in docker.NodeSpec, current *clusterpb.Node) (*clusterpb.NodeSpec, error) {
-	switch role := swarm.NodeRole(strings.ToLower(string(in.Role))); role {
-	case "", docker.Role(current.GetRole()):
-	case swarm.NodeRoleManager, swarm.NodeRoleWorker:
-		return nil, rest.Unsupportedf("muster cannot promote or demote a node; let it leave and join again with the %s token", role)
-	default:
-		return nil, rest.Invalidf("invalid Role %s: must be manager or worker", text.Quote(string(in.Role)))
-	}
 	if in.Name != "" && in.Name != current.GetDescription().GetHostname() {
 		return nil, rest.Unsupportedf("Name %s: a muster node is named by its daemon's --name", text.Quote(in.Name))
 	}
@@ -100,6 +93,11 @@ func nodeSpec(in docker.NodeSpec, current *clusterpb.Node) (*clusterpb.NodeSpec,
 	}
 	next := cmp.Or(proto.CloneOf(current.GetSpec()), new(clusterpb.NodeSpec))
 	next.Labels, next.Availability = in.Labels, cmp.Or(availability, next.GetAvailability())
+	if in.Role != "" {
+		if next.Role, err = flags.NodeRole.Parse(strings.ToLower(string(in.Role))); err != nil {
+			return nil, rest.Invalidf("invalid Role %s: %v", text.Quote(string(in.Role)), err)
+		}
+	}
 	if in.Taints != nil {
 		next.Taints = in.Taints
 	}

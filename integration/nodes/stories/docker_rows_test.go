@@ -117,8 +117,14 @@ var nodeRows = []dockerRow{
 		docker node update --label-add zone=b --availability pause node2
 		prints 'b pause' muster node inspect -f '{{.Spec.Labels.zone}} {{.Spec.Availability}}' node2
 		docker node update --availability active node2`},
-	{command: "node promote", refused: true, script: `docker node promote node2`},
-	{command: "node demote", refused: true, script: `docker node demote node1`},
+	{command: "node promote", script: `
+		docker node promote node2
+		prints manager docker node inspect -f '{{.Spec.Role}}' node2
+		muster node promote node2 # waits for the vote`},
+	{command: "node demote", script: `
+		docker node demote node2
+		prints worker docker node inspect -f '{{.Spec.Role}}' node2
+		muster node demote node2`},
 }
 
 var networkRows = []dockerRow{

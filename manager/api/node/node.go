@@ -22,6 +22,8 @@ type Members interface {
 	// Reachable tells for each voter whether the leader reaches it; nil on a
 	// follower, which does not know.
 	Reachable() map[string]bool
+	// Removable returns why the quorum cannot do without these managers, or nil.
+	Removable(ctx context.Context, nodeIDs ...string) error
 	// RemoveMember takes a voter out; it refuses to lose the quorum.
 	RemoveMember(ctx context.Context, nodeID string) error
 }
@@ -74,7 +76,7 @@ func (s *Server) viewer() func(*clusterpb.Node) *controlpb.NodeView {
 	}
 }
 
-// UpdateNode replaces a node's spec.
+// UpdateNode replaces a node's spec. A change of role is only begun: see package membership.
 func (s *Server) UpdateNode(ctx context.Context, r *controlpb.UpdateNodeRequest) (*controlpb.UpdateNodeResponse, error) {
 	written, err := once.Write[*clusterpb.Node]{
 		Pinned: r.GetVersion() != 0,
@@ -86,11 +88,16 @@ func (s *Server) UpdateNode(ctx context.Context, r *controlpb.UpdateNodeRequest)
 			if err := spec.ValidateNode(r.GetSpec()); err != nil {
 				return nil, err
 			}
+			next, err := withRole(st.Cluster(), n, r.GetSpec())
+			if err != nil {
+				return nil, err
+			}
 			return state.PutNode(&raftpb.PutNode{
 				Id: n.GetId(), Version: cmp.Or(r.GetVersion(), n.GetVersion()),
-				Spec: r.GetSpec(), Role: n.GetRole(), RaftAddr: n.GetRaftAddr(),
+				Spec: next, Role: n.GetRole(), RaftAddr: n.GetRaftAddr(),
 			}), nil
 		},
+		Before: s.checkDemotion,
 		Answer: lookup.Node,
 	}.Do(ctx, s.Store)
 	if err != nil {

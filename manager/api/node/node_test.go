@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/manager/api/node"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/page"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
@@ -33,11 +34,17 @@ const (
 // members are the voters m1, which leads, and m2, which does not answer.
 type members struct {
 	removed []string
+	checked []string
 	refuse  error
 }
 
 func (m *members) Leader() (string, string)   { return "m1", "192.0.2.1:2377" }
 func (m *members) Reachable() map[string]bool { return map[string]bool{"m1": true} }
+
+func (m *members) Removable(_ context.Context, ids ...string) error {
+	m.checked = ids
+	return m.refuse
+}
 
 func (m *members) RemoveMember(_ context.Context, id string) error {
 	if m.refuse != nil {
@@ -53,7 +60,7 @@ func (m *members) RemoveMember(_ context.Context, id string) error {
 // serve has managers m1 and m2 (down), and workers w1 and w2 (down).
 func serve(t *testing.T) (*apitest.Store, *members, *node.Server) {
 	t.Helper()
-	changes := []*raftpb.Change{state.CreateCluster(&raftpb.CreateCluster{Id: "c1", Spec: &clusterpb.ClusterSpec{}})}
+	changes := []*raftpb.Change{state.CreateCluster(&raftpb.CreateCluster{Id: "c1", Format: format.Newest, Spec: &clusterpb.ClusterSpec{}})}
 	for _, n := range []struct {
 		id    string
 		role  clusterpb.NodeRole
@@ -184,7 +191,7 @@ func TestRemoveNode(t *testing.T) {
 		"down worker":              {ref: "host-w2"},
 		"ready worker":             {ref: "w1", refused: `node host-w1 is connected: run "muster swarm leave" on it, or remove it with --force`},
 		"ready worker, forced":     {ref: "w1", force: true},
-		"down manager":             {ref: "m2", refused: "node host-m2 is a manager: remove it with --force"},
+		"down manager":             {ref: "m2", refused: "node host-m2 is a manager: demote it first, or remove it with --force"},
 		"down manager, forced":     {ref: "m2", force: true, vote: true},
 		"the quorum would be lost": {ref: "m2", force: true, refuse: errors.New("the quorum"), refused: "the quorum"},
 		"the leader":               {ref: "m1", force: true, refused: "node host-m1 leads the cluster"},
@@ -272,5 +279,27 @@ func TestRevokedForAsLongAsACertificateMayLive(t *testing.T) {
 	}
 	if got := spec.LongestCertExpiry(&clusterpb.Cluster{}); got != spec.DefaultCertExpiry {
 		t.Errorf("by default it lives for %s", got)
+	}
+}
+
+func TestUpdateRole(t *testing.T) {
+	_, voters, server := serve(t)
+	update := func(id string, to clusterpb.NodeRole) (*clusterpb.Node, error) {
+		r, err := server.UpdateNode(t.Context(), &controlpb.UpdateNodeRequest{Node: id, Spec: &clusterpb.NodeSpec{Role: to}})
+		return r.GetNode(), err
+	}
+	if n, err := update("m2", worker); err != nil || n.GetRole() != manager || n.GetSpec().GetRole() != worker {
+		t.Errorf("demoted: %v, %v", n, err)
+	}
+	voters.refuse = errdefs.ErrFailedPrecondition
+	if n, err := update("m2", clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED); err != nil || n.GetSpec().GetRole() != worker {
+		t.Errorf("a spec without a role: %v, %v", n, err)
+	}
+	// Docker's clients always send the role, also to a cluster whose format cannot hold it.
+	if n, err := update("w1", worker); err != nil || n.GetSpec().GetRole() != clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED {
+		t.Errorf("the role that it has: %v, %v", n, err)
+	}
+	if _, err := update("m1", worker); !errdefs.IsFailedPrecondition(err) || !slices.Equal(voters.checked, []string{"m1", "m2"}) {
+		t.Errorf("a second demotion: %v, after asking about %v", err, voters.checked)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
+	"github.com/muster/muster/proto/role"
 )
 
 func nodeSubject(n *clusterpb.Node) subject {
@@ -33,6 +34,7 @@ func nodeChanges(old, now *clusterpb.Node) attributes {
 	a.compare("state", word(old.GetStatus().GetState()), word(now.GetStatus().GetState()))
 	a.compare("availability", availability(old), availability(now))
 	a.compare("role", word(old.GetRole()), word(now.GetRole()))
+	a.compare("desiredrole", word(role.Desired(old)), word(role.Desired(now)))
 	a.compare("manager.addr", old.GetRaftAddr(), now.GetRaftAddr())
 	changed := fields(old.GetSpec(), now.GetSpec())
 	if old.GetDescription() != nil { // the first description is all new

@@ -1,0 +1,150 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+
+	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/role"
+	"github.com/muster/muster/raftstore"
+)
+
+// Bounds of the pause before the managers are asked again for a certificate or a vote.
+const roleRetryMin, roleRetryMax = time.Second, 30 * time.Second
+
+// roleFollower does a member's part in a change of its role. What managers tell in the
+// session may be out of date, so it only prompts the member to ask: the certificate that
+// it gets decides. See manager/membership/DESIGN.md.
+type roleFollower struct {
+	member *member
+	news   chan struct{} // holds a token if told has changed
+	told   atomic.Pointer[dispatchpb.Settings]
+	// refusal is why the last request for a vote failed.
+	refusal atomic.Pointer[string]
+}
+
+func newRoleFollower(m *member) *roleFollower {
+	return &roleFollower{member: m, news: make(chan struct{}, 1)}
+}
+
+// heard takes what managers tell; it does not wait.
+func (f *roleFollower) heard(s *dispatchpb.Settings) {
+	old := f.told.Swap(s)
+	if !slices.Equal(old.GetManagerIds(), s.GetManagerIds()) || !slices.Equal(old.GetVoterIds(), s.GetVoterIds()) {
+		signal(f.news)
+	}
+}
+
+// signal leaves a token in a channel with a buffer of one.
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// run asks for what the member lacks until ctx is done.
+func (f *roleFollower) run(ctx context.Context) error {
+	// A founding or a join that has started this member sees to its vote itself.
+	if end, err := f.member.node.begin(ctx); err == nil {
+		end()
+	}
+	retry := backoff.NewExponentialBackOff()
+	retry.InitialInterval, retry.MaxInterval = roleRetryMin, roleRetryMax
+	for ctx.Err() == nil {
+		var again <-chan time.Time
+		if f.ask(ctx) {
+			again = time.After(retry.NextBackOff())
+		}
+		select {
+		case <-ctx.Done():
+		case <-again:
+		case <-f.news:
+			retry.Reset()
+		}
+	}
+	return nil
+}
+
+// ask asks for the certificate or the vote that the member lacks, and reports whether it lacked one.
+func (f *roleFollower) ask(ctx context.Context) bool {
+	m, told := f.member, f.told.Load()
+	self, known := m.identity().NodeID, len(told.GetManagerIds()) > 0
+	switch {
+	case known && slices.Contains(told.GetManagerIds(), self) != m.isManager():
+		signal(m.renew)
+	case m.store != nil && m.isManager() && (len(m.store.Members()) == 0 || known && !slices.Contains(told.GetVoterIds(), self)):
+		if err := m.askForVote(ctx, m.others); err != nil && ctx.Err() == nil {
+			m.log.WarnContext(ctx, "this manager has no vote yet: will retry", "err", err)
+			f.refusal.Store(new(err.Error()))
+		}
+	default:
+		f.refusal.Store(nil)
+		return false
+	}
+	return true
+}
+
+// warnings are why this manager has no vote.
+func (f *roleFollower) warnings() []string {
+	if refusal := f.refusal.Load(); refusal != nil {
+		return []string{*refusal}
+	}
+	return nil
+}
+
+// raftStanding is the manager's, but a member without a vote hears present managers only.
+// With its empty log it would otherwise elect a former one that still counts on the vote
+// which this node once had.
+func (f *roleFollower) raftStanding(nodeID string, kind call.Callers) (call.Callers, error) {
+	store, managers := f.member.store, f.told.Load().GetManagerIds()
+	votes := slices.ContainsFunc(store.Members(), func(m raftstore.Member) bool { return m.Voter && m.ID == store.ID() })
+	if !votes && len(managers) > 0 && !slices.Contains(managers, nodeID) {
+		return call.Worker, nil
+	}
+	return f.member.manager.RaftStanding(nodeID, kind)
+}
+
+// role is what the member runs as. Its certificate may name the next role already.
+func (m *member) role() clusterpb.NodeRole {
+	if m.manager != nil {
+		return role.Manager
+	}
+	return role.Worker
+}
+
+// Role is what the node runs as; unspecified while it runs no member.
+func (n *Node) Role() clusterpb.NodeRole {
+	if m := n.member.Load(); m != nil {
+		return m.role()
+	}
+	return clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED
+}
+
+// changeRole restarts the member if its certificate names another role. That certificate
+// is on disk, so a daemon that crashes meanwhile starts in the new role too.
+func (n *Node) changeRole(ctx context.Context) {
+	end, err := n.begin(ctx)
+	if err != nil {
+		return
+	}
+	defer end()
+	m := n.member.Load()
+	if m == nil || m.role() == m.identity().Role {
+		return
+	}
+	n.log.InfoContext(ctx, "this node changes its role", "role", mtls.RoleName(m.identity().Role))
+	_, err = n.restart(ctx, m, func(ctx context.Context) (*member, error) {
+		return n.startMember(ctx, m.settings, m.holder.Current(), nil)
+	})
+	if err != nil {
+		n.log.ErrorContext(ctx, "error while restarting in the new role", "err", err)
+	}
+}

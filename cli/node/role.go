@@ -1,0 +1,175 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/docker"
+	"github.com/muster/muster/proto/role"
+)
+
+const (
+	// roleTimeout is how long a change of role is waited for by default.
+	roleTimeout = 2 * time.Minute
+	// rolePoll is how often it is looked at, and roleQuiet how long it may take without a word.
+	rolePoll  = 100 * time.Millisecond
+	roleQuiet = 3 * time.Second
+)
+
+const roleExitHelp = `Exit status:
+    0  all nodes have the role
+    1  refused or failed
+    2  a flag, an argument or a value is wrong; nothing was done
+    5  not done in time; the change goes on
+  130  interrupted; the change goes on`
+
+// roleChange gives nodes a role.
+type roleChange struct {
+	env     *command.Env
+	nodes   controlpb.NodeServiceClient
+	to      clusterpb.NodeRole
+	detach  bool
+	timeout time.Duration
+	// self is the id of the node whose daemon is asked, if that is known.
+	self string
+}
+
+func newPromoteCommand(env *command.Env) *cobra.Command {
+	return newRoleCommand(env, role.Manager, &cobra.Command{
+		Use:   "promote [OPTIONS] NODE [NODE...]",
+		Short: "Make workers managers",
+		Long:  "Make workers managers, and wait until each has the cluster's state and a vote. Their tasks keep running.",
+	})
+}
+
+func newDemoteCommand(env *command.Env) *cobra.Command {
+	return newRoleCommand(env, role.Worker, &cobra.Command{
+		Use:   "demote [OPTIONS] NODE [NODE...]",
+		Short: "Make managers workers",
+		Long: "Make managers workers, and wait until each has lost its vote and, unless it is down, deleted its copy of the cluster's state. " +
+			"Their tasks keep running. A demotion that would leave no quorum is refused.",
+	})
+}
+
+func newRoleCommand(env *command.Env, to clusterpb.NodeRole, cmd *cobra.Command) *cobra.Command {
+	c := roleChange{env: env, to: to, timeout: roleTimeout}
+	cmd.Long += "\n\n" + roleExitHelp
+	cmd.Args, cmd.ValidArgsFunction = command.MinArgs(1), command.Complete(env, 0, command.NodeNames)
+	cmd.RunE = func(cmd *cobra.Command, names []string) error { return c.run(cmd.Context(), names) }
+	flags.On(cmd.Flags(), &c.detach, "detach", "d", "do not wait for the change to be complete")
+	flags.Default(flags.Var(cmd.Flags(), "timeout", "", "wait at most this long for each node", flags.Limit, flags.Into(&c.timeout)), "2m")
+	return cmd
+}
+
+// run changes nothing unless all names are of nodes.
+func (c roleChange) run(ctx context.Context, names []string) error {
+	conn, err := c.env.Control()
+	if err != nil {
+		return err
+	}
+	c.nodes, c.self = controlpb.NewNodeServiceClient(conn), selfID(ctx, c.env)
+	var targets []*controlpb.NodeView
+	for _, name := range names {
+		v, err := get(ctx, c.env, c.nodes, name)
+		if err != nil {
+			return err
+		}
+		targets = append(targets, v)
+	}
+	slices.SortStableFunc(targets, func(a, b *controlpb.NodeView) int { return c.turn(a) - c.turn(b) })
+	return noun.ForEach(targets, func(v *controlpb.NodeView) error { return c.change(ctx, v.GetNode()) })
+}
+
+// turn orders nodes: first the managers that the quorum has lost anyway, last the one
+// through which the others are changed.
+func (c roleChange) turn(v *controlpb.NodeView) int {
+	switch {
+	case v.GetNode().GetId() == c.self:
+		return 1
+	case v.GetManager() == controlpb.NodeView_REACHABILITY_UNREACHABLE:
+		return -1
+	}
+	return 0
+}
+
+func (c roleChange) change(ctx context.Context, n *clusterpb.Node) error {
+	name, word := cmp.Or(hostname(n), n.GetId()), docker.Role(c.to)
+	if role.Desired(n) == c.to && role.Pending(n) == "" {
+		fmt.Fprintf(c.env.Out, "Node %s is already a %s.\n", name, word)
+		return nil
+	}
+	if _, err := (updateOptions{node: n.GetId(), role: c.to}).write(ctx, c.env, c.nodes); err != nil {
+		return err
+	}
+	if c.detach {
+		fmt.Fprintf(c.env.Out, "Node %s is becoming a %s.\n", name, word)
+		return nil
+	}
+	if err := c.wait(ctx, n.GetId(), name); err != nil {
+		return err
+	}
+	if c.to == role.Manager { // Docker's words
+		fmt.Fprintf(c.env.Out, "Node %s promoted to a manager in the swarm.\n", name)
+	} else {
+		fmt.Fprintf(c.env.Out, "Manager %s demoted in the swarm.\n", name)
+	}
+	return nil
+}
+
+// wait waits until the node has the role, and says what for if that takes long.
+func (c roleChange) wait(ctx context.Context, id, name string) error {
+	began, told := time.Now(), ""
+	for ctx.Err() == nil {
+		pending, err := c.pending(ctx, id)
+		switch waited := time.Since(began); {
+		case ctx.Err() != nil:
+		case err != nil || pending == "":
+			return err
+		case waited >= c.timeout:
+			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf(
+				`node %s is not a %s after %s: %s; the change goes on, see "muster swarm health"`, name, docker.Role(c.to), c.timeout, pending)}
+		case waited >= roleQuiet && pending != told:
+			told = pending
+			fmt.Fprintln(c.env.Err, command.Printable("muster: waiting for "+name+": "+pending))
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(rolePoll):
+		}
+	}
+	return &command.StatusError{Status: command.ExitInterrupted, Err: errors.New("interrupted: the change of role goes on in the background")}
+}
+
+// pending says what the change waits for; "" once it is complete.
+func (c roleChange) pending(ctx context.Context, id string) (string, error) {
+	v, err := get(ctx, c.env, c.nodes, id)
+	n, demotesSelf := v.GetNode(), c.to == role.Worker && id == c.self
+	switch {
+	case demotesSelf && call.IsOnWorker(err):
+		return "", nil
+	case demotesSelf && errdefs.IsPermissionDenied(err): // the leader treats it as a worker already
+		return "it has not restarted as a worker yet", nil
+	case err != nil:
+		return "", err
+	case role.Desired(n) != c.to:
+		return "", fmt.Errorf("the role of node %s was set back to %s meanwhile", hostname(n), docker.Role(role.Desired(n)))
+	}
+	pending := role.Pending(n)
+	if message := n.GetStatus().GetMessage(); pending != "" && message != "" {
+		pending += " (" + message + ")"
+	}
+	return pending, nil
+}

@@ -1,0 +1,47 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/lifecycle"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/role"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// withRole returns the spec to store for the one that was asked for. A spec that names no
+// role, or the present one, leaves the role alone.
+func withRole(c *clusterpb.Cluster, n *clusterpb.Node, asked *clusterpb.NodeSpec) (*clusterpb.NodeSpec, error) {
+	if want := role.Desired(n); cmp.Or(asked.GetRole(), want) == want {
+		next := cmp.Or(proto.CloneOf(asked), &clusterpb.NodeSpec{})
+		next.Role = n.GetSpec().GetRole()
+		return next, nil
+	}
+	if asked.GetRole() == role.Manager && n.GetRole() == role.Worker && lifecycle.Down(n) {
+		return nil, fmt.Errorf("node %s is down: promote it when it is back, or choose another: %w", n.GetDescription().GetHostname(), errdefs.ErrFailedPrecondition)
+	}
+	return asked, format.Require(c, format.Second, "changing the role of a node")
+}
+
+// checkDemotion refuses a demotion that, together with those under way, would leave no
+// quorum. The store checks again when it removes the vote.
+func (s *Server) checkDemotion(ctx context.Context, st *state.State, change *raftpb.Change) error {
+	put := change.GetPutNode()
+	if n, _ := st.Node(put.GetId()); put.GetSpec().GetRole() != role.Worker || role.Desired(n) == role.Worker {
+		return nil
+	}
+	leaving := []string{put.GetId()}
+	for n := range st.Nodes() {
+		if n.GetRole() == role.Manager && role.Desired(n) == role.Worker {
+			leaving = append(leaving, n.GetId())
+		}
+	}
+	return s.Members.Removable(ctx, leaving...)
+}

@@ -1,0 +1,146 @@
+package membership
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/lifecycle"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/role"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// minVoters is how many voters the clean-up of dead managers leaves. Two tolerate no more
+// failures than three of which one is dead, and that one may come back.
+const minVoters = 3
+
+// view is all that a plan depends on.
+type view struct {
+	state     *state.State
+	leader    string
+	members   []raftstore.Member
+	reachable map[string]bool
+	now       time.Time
+}
+
+// step is one thing to do about a node. Exactly one of removeVote, successors and changes is set.
+type step struct {
+	node   *clusterpb.Node
+	reason string
+
+	removeVote bool
+	// successors are the managers of which one is to take over the lead.
+	successors []string
+	changes    []*raftpb.Change
+}
+
+// plan returns the next step for each node that needs one. They are alternatives: once
+// one is taken, plan again. again is when to do so even if nothing changes; 0 for never.
+func (v view) plan() (steps []*step, again time.Duration) {
+	if format.Of(v.state.Cluster()) < format.Second {
+		return nil, 0
+	}
+	timeout := spec.DeadManagerTimeout(v.state.Cluster().GetSpec())
+	for n := range v.state.Nodes() {
+		next := v.towardsDesired(n)
+		if next == nil && timeout > 0 && role.Desired(n) == role.Manager && lifecycle.Down(n) {
+			left := n.GetStatus().GetSince().AsTime().Add(timeout).Sub(v.now)
+			if left <= 0 {
+				next, left = v.cleanUp(n), timeout // the state does not show when raft loses it
+			}
+			again = min(cmp.Or(again, left), left)
+		}
+		if next != nil {
+			steps = append(steps, next)
+		}
+	}
+	return steps, again
+}
+
+// towardsDesired returns the next step to the node's desired role, or nil. A vote is
+// removed before the role, and given after it, so every voter is a manager.
+func (v view) towardsDesired(n *clusterpb.Node) *step {
+	want := role.Desired(n)
+	member := slices.ContainsFunc(v.members, func(m raftstore.Member) bool { return m.ID == n.GetId() })
+	switch {
+	case n.GetId() == v.leader && want == role.Worker:
+		if successors := v.staying(); len(successors) > 0 {
+			return &step{node: n, reason: "the leader is demoted and hands over", successors: successors}
+		}
+		// Demotions that were accepted at the same moment, or a recovery from this manager.
+		return write(n, "the last manager stays one", put(n, role.Manager, role.Manager))
+	case member && (want == role.Worker || n.GetRole() == role.Worker):
+		return &step{node: n, reason: "a demoted manager loses its vote", removeVote: true}
+	case !member && n.GetRole() == role.Manager && (want == role.Worker || role.Votes(n)):
+		return write(n, "a manager without its vote becomes a worker", put(n, role.Worker, want))
+	case n.GetRole() == role.Worker && want == role.Manager && lifecycle.Connected(n) && !n.GetDescription().GetRunsManager():
+		return write(n, "a promoted worker becomes a manager", put(n, role.Manager, want))
+	}
+	return nil
+}
+
+// staying are the voters that are not being demoted.
+func (v view) staying() (ids []string) {
+	for _, m := range v.members {
+		if n, _ := v.state.Node(m.ID); m.Voter && role.Desired(n) == role.Manager {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
+}
+
+// cleanUp returns what to do about a node that should be a manager and has been down for
+// too long, or nil.
+func (v view) cleanUp(dead *clusterpb.Node) *step {
+	if v.reachable[dead.GetId()] {
+		return nil
+	}
+	if spare := v.spare(); spare != nil {
+		// They swap places, so the number of managers is the same when the dead one returns.
+		demoted := put(dead, dead.GetRole(), role.Worker)
+		proto.Merge(demoted.GetSpec(), &clusterpb.NodeSpec{Labels: map[string]string{role.SpareLabel: role.SpareValue}})
+		return write(dead, "a dead manager is replaced by a spare", demoted, put(spare, role.Worker, role.Manager))
+	}
+	if voters := v.staying(); len(voters) > minVoters && slices.Contains(voters, dead.GetId()) {
+		return &step{node: dead, reason: "a dead manager loses its vote", removeVote: true}
+	}
+	return nil
+}
+
+// spare returns a worker that may be promoted automatically, or nil.
+func (v view) spare() *clusterpb.Node {
+	if !v.state.Cluster().GetSpec().GetAutoPromote() {
+		return nil
+	}
+	for n := range v.state.Nodes() {
+		if role.Spare(n) {
+			return n
+		}
+	}
+	return nil
+}
+
+func write(n *clusterpb.Node, reason string, puts ...*raftpb.PutNode) *step {
+	s := &step{node: n, reason: reason}
+	for _, p := range puts {
+		s.changes = append(s.changes, state.PutNode(p))
+	}
+	return s
+}
+
+// put gives a node these roles.
+func put(n *clusterpb.Node, actual, desired clusterpb.NodeRole) *raftpb.PutNode {
+	p := &raftpb.PutNode{Id: n.GetId(), Version: n.GetVersion(), Role: actual, Spec: cmp.Or(proto.CloneOf(n.GetSpec()), &clusterpb.NodeSpec{})}
+	p.Spec.Role = desired
+	if actual == n.GetRole() {
+		p.RaftAddr = n.GetRaftAddr()
+	}
+	return p
+}

@@ -1,0 +1,103 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Bounds of the pause after a round in which no step could be taken.
+const retryMin, retryMax = 100 * time.Millisecond, 10 * time.Second
+
+// Reconciler brings nodes to their desired roles, and cleans up dead managers. It keeps
+// nothing in memory, so the next leader goes on where this one stops.
+type Reconciler struct {
+	Store *raftstore.Store
+	// Lock is shared with the [Server].
+	Lock Lock
+	Log  *slog.Logger
+}
+
+// Lead reconciles until the term is over, and returns nil then.
+func (r *Reconciler) Lead(term context.Context) error {
+	changed := r.Store.SubscribeTo(func(ref state.Ref) bool { return ref.Kind == state.KindNode || ref.Kind == state.KindCluster })
+	defer changed.Close()
+	retry := backoff.NewExponentialBackOff()
+	retry.InitialInterval, retry.MaxInterval = retryMin, retryMax
+	for {
+		var again time.Duration
+		err := r.Lock.do(term, func() (err error) {
+			again, err = r.reconcile(term)
+			return err
+		})
+		if err == nil {
+			retry.Reset()
+		} else if term.Err() == nil {
+			again = retry.NextBackOff()
+			r.Log.WarnContext(term, "a change of role has to wait", "retry_in", again, "err", err)
+		}
+		var due <-chan time.Time
+		if again > 0 {
+			due = time.After(again)
+		}
+		select {
+		case <-term.Done():
+			return nil
+		case <-due:
+		case <-changed.C:
+			changed.Take()
+		}
+	}
+}
+
+// reconcile takes steps until none is left, or all that are left fail.
+func (r *Reconciler) reconcile(ctx context.Context) (again time.Duration, err error) {
+	for err == nil {
+		v := view{state: r.Store.State(), leader: r.Store.ID(), members: r.Store.Members(), reachable: r.Store.Reachable(), now: time.Now()}
+		if v.reachable == nil { // this manager has stepped down
+			return 0, nil
+		}
+		var steps []*step
+		if steps, again = v.plan(); len(steps) == 0 {
+			break
+		}
+		err = r.takeOne(ctx, steps)
+	}
+	return again, err
+}
+
+// takeOne takes the first step that succeeds: one that the quorum does not allow yet must
+// not hold up the one that would mend it.
+func (r *Reconciler) takeOne(ctx context.Context, steps []*step) error {
+	var errs []error
+	for _, s := range steps {
+		err := r.take(ctx, s)
+		if err == nil {
+			r.Log.InfoContext(ctx, "changing the role of a node", "node", s.node.GetId(), "hostname", s.node.GetDescription().GetHostname(), "step", s.reason)
+			return nil
+		}
+		errs = append(errs, fmt.Errorf("node %s: %w", s.node.GetId(), err))
+		if errdefs.IsUnavailable(err) { // it may have happened, and the plan is out of date
+			break
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (r *Reconciler) take(ctx context.Context, s *step) error {
+	switch {
+	case s.removeVote:
+		return r.Store.RemoveMember(ctx, s.node.GetId())
+	case len(s.successors) > 0:
+		return r.Store.TransferLeadership(ctx, s.successors...)
+	}
+	return r.Store.Propose(ctx, s.changes...)
+}

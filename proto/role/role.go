@@ -1,0 +1,51 @@
+// Package role has the rules for the role of a node: what it should be, when a change is
+// complete, and which workers may replace a manager.
+package role
+
+import (
+	"cmp"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+)
+
+// The roles.
+const (
+	Worker  = clusterpb.NodeRole_NODE_ROLE_WORKER
+	Manager = clusterpb.NodeRole_NODE_ROLE_MANAGER
+)
+
+// Desired is the role that the node should have.
+func Desired(n *clusterpb.Node) clusterpb.NodeRole { return cmp.Or(n.GetSpec().GetRole(), n.GetRole()) }
+
+// Votes reports whether the node is a manager that has been given its vote.
+func Votes(n *clusterpb.Node) bool { return n.GetRole() == Manager && n.GetRaftAddr() != "" }
+
+// Pending says what a change of the node's role waits for; "" if none is under way.
+func Pending(n *clusterpb.Node) string {
+	switch want := Desired(n); {
+	case n.GetRole() == Manager && want == Worker:
+		return "its vote has not been removed yet"
+	case n.GetRole() == Manager && !Votes(n):
+		return "it has no vote yet"
+	case n.GetRole() == Manager:
+		return ""
+	case n.GetDescription().GetRunsManager() && !lifecycle.Down(n):
+		return "it has not deleted its raft data yet"
+	case want == Manager:
+		return "it has not connected yet"
+	}
+	return ""
+}
+
+// SpareLabel, with the value [SpareValue], marks a worker that may replace a dead manager.
+// It is a label of the node's spec, which a worker cannot write.
+const (
+	SpareLabel = "muster.spare"
+	SpareValue = "true"
+)
+
+// Spare reports whether the node could replace a dead manager now.
+func Spare(n *clusterpb.Node) bool {
+	return n.GetSpec().GetLabels()[SpareLabel] == SpareValue && Desired(n) == Worker && Pending(n) == "" && lifecycle.Well(n)
+}

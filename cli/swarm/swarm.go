@@ -12,6 +12,7 @@ func New(env *command.Env) *cobra.Command {
 		newInitCommand(env),
 		newJoinCommand(env),
 		newJoinTokenCommand(env),
+		newLeaderCommand(env),
 		newLeaveCommand(env),
 		newMoveCommand(env),
 		newUpdateCommand(env),

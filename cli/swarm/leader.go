@@ -1,0 +1,62 @@
+package swarm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	quorumpb "github.com/muster/muster/proto/quorum/v1"
+)
+
+func newLeaderCommand(env *command.Env) *cobra.Command {
+	return command.Group("leader", "Choose the manager that leads", &cobra.Command{
+		Use:   "transfer [OPTIONS] [NODE]",
+		Short: "Hand the lead to another manager",
+		Long: "Hand the lead to NODE, or to any other manager that is up to date. It takes some milliseconds, for which writes wait. " +
+			"A manager that is unreachable or behind is refused, and the leader stays.",
+		Args:              command.MaxArgs(1),
+		ValidArgsFunction: command.Complete(env, 1, command.NodeNamesAndSelf),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return runTransfer(cmd.Context(), env, args)
+		},
+	})
+}
+
+func runTransfer(ctx context.Context, env *command.Env, args []string) error {
+	conn, err := env.Control()
+	if err != nil {
+		return err
+	}
+	request := &quorumpb.TransferLeadershipRequest{}
+	if len(args) > 0 {
+		request.To, err = command.NodeID(ctx, env, args[0])
+	} else {
+		request.From, err = leaderID(ctx, controlpb.NewNodeServiceClient(conn))
+	}
+	if err != nil {
+		return err
+	}
+	r, err := quorumpb.NewLeaderServiceClient(conn).TransferLeadership(ctx, request)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(env.Out, "Manager %s is the leader.\n", r.GetHostname())
+	return nil
+}
+
+func leaderID(ctx context.Context, client controlpb.NodeServiceClient) (string, error) {
+	nodes, err := command.Nodes(ctx, client)
+	if err != nil {
+		return "", err
+	}
+	i := slices.IndexFunc(nodes, (*controlpb.NodeView).GetLeader)
+	if i < 0 {
+		return "", errors.New("the leader is changing right now: try again")
+	}
+	return nodes[i].GetNode().GetId(), nil
+}

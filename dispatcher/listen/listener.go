@@ -26,10 +26,6 @@ const (
 	// protocol's server to take the connection.
 	handshakeTimeout = 5 * time.Second
 
-	// maxHandshakes at once, in all and from one address: each holds a
-	// connection and some memory, for a peer that proved nothing yet.
-	maxHandshakes, maxHandshakesEach = 512, 64
-
 	// maxStrangers are the connections at once of peers without a certificate,
 	// in all and from one address.
 	maxStrangers, maxStrangersEach = 128, 16
@@ -41,6 +37,10 @@ const (
 // Listener splits one listener by protocol. Call For for each protocol, then
 // Run.
 type Listener struct {
+	// IsNode reports whether a node of the cluster has that IP address: a flood from
+	// elsewhere takes nothing from those. Set it before Run; nil knows none.
+	IsNode func(ip string) bool
+
 	inner  net.Listener
 	config *tls.Config
 	log    *slog.Logger
@@ -50,8 +50,9 @@ type Listener struct {
 	strangers *protocolListener
 	users     *users // nil where none are served
 
-	handshakes, anonymous *quota.Quota
-	open                  *open
+	admission admission
+	anonymous *quota.Quota
+	open      *open
 	// refusals are told seldom of each address: anybody can cause them.
 	refusals repeat.Filter
 }
@@ -61,9 +62,9 @@ type Listener struct {
 func New(inner net.Listener, config *tls.Config, log *slog.Logger) *Listener {
 	return &Listener{
 		inner: inner, config: config, log: log, byALPN: make(map[string]*protocolListener),
-		handshakes: quota.New(maxHandshakes, maxHandshakesEach),
-		anonymous:  quota.New(maxStrangers, maxStrangersEach),
-		open:       newOpen(),
+		admission: newAdmission(),
+		anonymous: quota.New(maxStrangers, maxStrangersEach),
+		open:      newOpen(),
 	}
 }
 
@@ -133,27 +134,32 @@ func (l *Listener) Run(ctx context.Context) error {
 			}
 			continue
 		}
-		release, ok := l.handshakes.Take(quota.Source(conn))
-		if !ok {
+		release, err := l.admission.admit(quota.Source(conn), l.IsNode != nil && l.IsNode(quota.Source(conn)))
+		if err != nil {
 			// Better to turn one away than to let stalled ones stop all.
-			l.tellRefusal(ctx, slog.LevelWarn, conn, errTooMany)
+			l.tellRefusal(ctx, slog.LevelWarn, conn, err)
 			_ = conn.Close()
 			continue
 		}
 		handshakes.Go(func() {
 			defer release()
-			below := &closing{Conn: conn}
-			if err := l.handOver(ctx, below); err != nil {
-				_ = below.Close()
-				if ctx.Err() == nil {
-					l.tellRefusal(ctx, slog.LevelInfo, conn, err)
-				}
-			}
+			l.serve(ctx, &closing{Conn: conn})
 		})
 	}
 }
 
-var errTooMany = errors.New("too many handshakes at once")
+// serve hands a connection over, or refuses it.
+func (l *Listener) serve(ctx context.Context, conn *closing) {
+	err := l.handOver(ctx, conn)
+	if err == nil {
+		return
+	}
+	l.admission.unproven.Count(quota.Source(conn), time.Now())
+	if ctx.Err() == nil {
+		l.tellRefusal(ctx, slog.LevelInfo, conn, err)
+	}
+	_ = conn.Close()
+}
 
 func (l *Listener) tellRefusal(ctx context.Context, level slog.Level, conn net.Conn, err error) {
 	if skipped, ok := l.refusals.Pass(quota.Source(conn)); ok {
@@ -204,6 +210,7 @@ func (l *Listener) partOf(ctx context.Context, state tls.ConnectionState, conn *
 			return nil, protocol, errors.New("too many connections without a certificate at once")
 		}
 		conn.then(release)
+		l.admission.unproven.Count(quota.Source(conn), time.Now())
 		return l.strangers, protocol, nil
 	}
 	p, ok := l.byALPN[protocol]

@@ -1,0 +1,68 @@
+package listen
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/internal/repeat"
+	"github.com/muster/muster/proto/call"
+)
+
+// LogRefusals makes a server log the calls that it refuses: one line in [repeat.Every]
+// for each address and kind of refusal. These options go before other interceptors.
+func LogRefusals(log *slog.Logger) []grpc.ServerOption {
+	var filter repeat.Filter
+	note := func(ctx context.Context, method string, err error) error {
+		if err == nil {
+			return nil
+		}
+		s := status.Convert(err)
+		peer, _ := mtls.PeerPrincipal(ctx)
+		if !isRefusal(s.Code(), peer.Kind) {
+			return err
+		}
+		if skipped, ok := filter.Pass(call.Host(peer.Addr) + s.Code().String()); ok {
+			log.WarnContext(ctx, "call refused", "addr", peer.Addr, "peer", peer.String(),
+				"method", fmt.Sprintf("%.100s", method), "not_logged", skipped, "err", fmt.Sprintf("%.300s", s.Message()))
+		}
+		return err
+	}
+	return []grpc.ServerOption{
+		grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+			resp, err := handler(ctx, req)
+			return resp, note(ctx, info.FullMethod, err)
+		}),
+		grpc.ChainStreamInterceptor(func(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+			noted := func(err error) error { return note(ss.Context(), info.FullMethod, err) }
+			return noted(handler(srv, notingStream{ss, noted}))
+		}),
+	}
+}
+
+// notingStream sees the refusal of an oversized message, which gRPC sends by itself.
+type notingStream struct {
+	grpc.ServerStream
+	noted func(error) error
+}
+
+// RecvMsg implements grpc.ServerStream.
+func (s notingStream) RecvMsg(m any) error { return s.noted(s.ServerStream.RecvMsg(m)) }
+
+// isRefusal leaves out the invalid requests of users, also those that managers hand
+// on: they are typing errors. No daemon sends one of its own.
+func isRefusal(code codes.Code, peer call.Callers) bool {
+	switch code {
+	case codes.PermissionDenied, codes.Unauthenticated:
+		return true
+	case codes.InvalidArgument, codes.ResourceExhausted:
+		return peer == call.Anonymous || peer == call.Worker
+	default:
+		return false
+	}
+}

@@ -84,7 +84,7 @@ func runParts(ctx context.Context, cfg Config, version string, sock, dockerSock 
 		KeepStats:  true,
 		PluginDir:  cfg.PluginDir,
 		Content:    images.NewPeerServer(r.images),
-		Images:     &resolver.Resolver{HostsDir: cfg.HostsDir},
+		Images:     &resolver.Resolver{HostsDir: cfg.HostsDir, Log: log.With("part", "images")},
 		Log:        log,
 	})
 	ctx, stop := untilStop(ctx, n, log)

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -23,6 +24,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/muster/muster/internal/repeat"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/credential"
 	"github.com/muster/muster/proto/image"
@@ -44,6 +46,10 @@ type Resolver struct {
 	HostsDir string
 	// Timeout bounds asking a registry; DefaultTimeout when 0.
 	Timeout time.Duration
+	// Log is told of the claims of workers that were ignored; may be nil.
+	Log *slog.Logger
+
+	claims repeat.Filter
 }
 
 // Resolve pins the image of that name to its content. NotFound means that neither a node nor
@@ -54,6 +60,29 @@ func (r *Resolver) Resolve(ctx context.Context, s *state.State, name, auth strin
 	if err != nil {
 		return nil, err
 	}
+	resolved, err := r.resolve(ctx, s, name, ref, auth)
+	if r.Log != nil {
+		r.logClaims(ctx, s, ref.Name(), resolved.GetPinned())
+	}
+	return resolved, err
+}
+
+// logClaims names the workers that say they were given other content under the name.
+func (r *Resolver) logClaims(ctx context.Context, s *state.State, name, pinned string) {
+	for n := range s.Nodes() {
+		for _, i := range n.GetImages() {
+			if i.GetName() != name || !image.Given(i) || n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER || strings.HasSuffix(pinned, "@"+i.GetDigest()) {
+				continue
+			}
+			if skipped, ok := r.claims.Pass(n.GetId()); ok {
+				r.Log.WarnContext(ctx, "ignored what a worker says an image name stands for", "image", name,
+					"node", n.GetId(), "hostname", n.GetDescription().GetHostname(), "digest", i.GetDigest(), "not_logged", skipped)
+			}
+		}
+	}
+}
+
+func (r *Resolver) resolve(ctx context.Context, s *state.State, name string, ref image.Ref, auth string) (*clusterpb.ResolvedImage, error) {
 	held := holding(s, ref.Name())
 	if held.loaded != nil {
 		return pin(name, ref, heldContent(held.loaded))

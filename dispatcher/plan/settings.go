@@ -9,6 +9,7 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/role"
+	"github.com/muster/muster/proto/rootca"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -24,6 +25,9 @@ func settingsOf(v View) *dispatchpb.Settings {
 		GossipKeys:      v.Secrets().GetGossipKeys(),
 		ClusterId:       c.GetId(),
 		HeartbeatPeriod: durationpb.New(spec.HeartbeatPeriod(c.GetSpec())),
+	}
+	if roots := rootca.Trusted(c); len(roots) > 0 {
+		s.RootsDigest, s.TlsSans = rootca.Digest(roots), c.GetSpec().GetTlsSans()
 	}
 	removed := c.GetRemovedNodes()
 	for _, r := range removed[max(0, len(removed)-maxRemovedNodes):] {

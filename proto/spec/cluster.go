@@ -1,8 +1,12 @@
 package spec
 
 import (
+	"net/netip"
+	"net/url"
+	"strings"
 	"time"
 
+	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
@@ -51,6 +55,9 @@ func ValidateCluster(c *clusterpb.ClusterSpec) error {
 	case d == 0 && c.GetAutoPromote():
 		return invalid("auto-promote needs a dead manager timeout other than 0")
 	}
+	if err := validateCertificates(c); err != nil {
+		return err
+	}
 	if d := CertExpiry(c); d < time.Hour {
 		return invalid("certificate expiry %s: at least 1h", d)
 	}
@@ -65,6 +72,50 @@ const (
 // DeadManagerTimeout is how long a manager may be down before it counts as dead; 0 is never.
 func DeadManagerTimeout(c *clusterpb.ClusterSpec) time.Duration {
 	return or(c.GetDeadManagerTimeout(), defaultDeadManagerTimeout)
+}
+
+// How many further names managers may have, and how many external CAs a cluster.
+const maxTLSSANs, maxExternalCAs = 32, 8
+
+func validateCertificates(c *clusterpb.ClusterSpec) error {
+	if n := len(c.GetTlsSans()); n > maxTLSSANs {
+		return invalid("%d TLS names: at most %d", n, maxTLSSANs)
+	}
+	for _, name := range c.GetTlsSans() {
+		if !isTLSSAN(name) {
+			return invalid("TLS name %s: use a DNS name in lower case or an IP address in its shortest form, without a port", text.Quote(name))
+		}
+	}
+	if n := len(c.GetExternalCas()); n > maxExternalCAs {
+		return invalid("%d external CAs: at most %d", n, maxExternalCAs)
+	}
+	for _, e := range c.GetExternalCas() {
+		switch u, err := url.Parse(e.GetUrl()); {
+		case err == nil && u.User != nil:
+			return invalid("external CA at %s: a URL must not hold a login; managers show their certificate", text.Quote(u.Host))
+		case err != nil || u.Scheme != "https" || u.Hostname() == "":
+			return invalid("external CA %s: use a URL such as https://ca.example.com/api/v1/cfssl/sign", text.Quote(e.GetUrl()))
+		}
+		for key := range e.GetOptions() {
+			if key != "profile" && key != "label" {
+				return invalid("option %s of an external CA: use profile or label", text.Quote(key))
+			}
+		}
+	}
+	return nil
+}
+
+// isTLSSAN reports whether a certificate can hold the name exactly as it is written.
+func isTLSSAN(name string) bool {
+	if ip, err := netip.ParseAddr(name); err == nil {
+		return ip.Unmap().WithZone("").String() == name
+	}
+	for label := range strings.SplitSeq(strings.TrimPrefix(name, "*."), ".") {
+		if label == "" || len(label) > 63 || strings.Trim(label, "-") != label || strings.Trim(label, "abcdefghijklmnopqrstuvwxyz0123456789-") != "" {
+			return false
+		}
+	}
+	return len(name) <= 253
 }
 
 // maxTaints is how many taints a node may have, and a service tolerate.

@@ -111,8 +111,12 @@ func HeartbeatPeriod(c *clusterpb.ClusterSpec) time.Duration {
 }
 
 // LongestCertExpiry is how long any certificate of the cluster can be valid:
-// some may have been issued before the setting was lowered.
+// some may have been issued before the setting was lowered. An external CA decides
+// that by itself, so a century stands for it.
 func LongestCertExpiry(c *clusterpb.Cluster) time.Duration {
+	if len(c.GetSpec().GetExternalCas()) > 0 {
+		return 100 * 365 * 24 * time.Hour
+	}
 	return max(c.GetLongestCertExpiry().AsDuration(), CertExpiry(c.GetSpec()))
 }
 

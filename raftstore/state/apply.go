@@ -82,6 +82,10 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // as long as ther
 		return tx.rotateJoinSecret(k.RotateJoinSecret)
 	case *raftpb.Change_RotateGossipKeys:
 		return tx.rotateGossipKeys(k.RotateGossipKeys)
+	case *raftpb.Change_StartRootRotation:
+		return startRootRotation(tx, k.StartRootRotation)
+	case *raftpb.Change_FinishRootRotation:
+		return finishRootRotation(tx, k.FinishRootRotation)
 	case *raftpb.Change_CreateNetwork:
 		return tx.createNetwork(k.CreateNetwork)
 	case *raftpb.Change_DeleteNetwork:

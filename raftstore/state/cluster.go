@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -9,6 +10,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/rootca"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -108,6 +110,51 @@ func raiseFormat(tx *tx, r *raftpb.RaiseFormat) error {
 	c := shallow(old)
 	c.Format, c.UpdatedAt = r.GetFormat(), timestamppb.New(tx.now)
 	set(tx, &tx.cluster, c)
+	return nil
+}
+
+// StartRootRotation begins to replace the root certificate.
+func StartRootRotation(r *raftpb.StartRootRotation) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_StartRootRotation{StartRootRotation: r}}
+}
+
+// FinishRootRotation makes the new root the only one, with new join secrets.
+func FinishRootRotation(workerSecret, managerSecret string) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_FinishRootRotation{
+		FinishRootRotation: &raftpb.FinishRootRotation{WorkerSecret: workerSecret, ManagerSecret: managerSecret},
+	}}
+}
+
+func startRootRotation(tx *tx, r *raftpb.StartRootRotation) error {
+	if err := tx.putClusterSpec(&raftpb.PutClusterSpec{Version: r.GetVersion(), Spec: r.GetSpec()}); err != nil {
+		return err
+	}
+	c, secrets := shallow(tx.cluster.one()), shallow(tx.secrets.one())
+	c.RootRotation, secrets.NextRootCaKey = r.GetRotation(), r.GetRootCaKey()
+	set(tx, &tx.cluster, c)
+	tx.setSecrets(secrets)
+	return nil
+}
+
+// finishRootRotation looks at the nodes itself: one may have joined, or another rotation
+// begun, since the leader looked.
+func finishRootRotation(tx *tx, f *raftpb.FinishRootRotation) error {
+	old := tx.cluster.one()
+	if !rootca.MayFinish(old, tx.nodes.all()) {
+		return nil
+	}
+	settings := shallow(cmp.Or(old.GetSpec(), new(clusterpb.ClusterSpec)))
+	settings.ExternalCas = rootca.ExternalCAs(settings, rootca.Signing(old))
+	if err := tx.putClusterSpec(&raftpb.PutClusterSpec{Version: old.GetVersion(), Spec: settings}); err != nil {
+		return err
+	}
+	c, secrets := shallow(tx.cluster.one()), shallow(tx.secrets.one())
+	c.RootCa, c.CrossSigned, c.RootRotation = rootca.Signing(old), rootca.CrossSigned(old), nil
+	secrets.RootCaKey, secrets.NextRootCaKey = secrets.GetNextRootCaKey(), nil
+	secrets.WorkerSecret, secrets.ManagerSecret = f.GetWorkerSecret(), f.GetManagerSecret()
+	set(tx, &tx.cluster, c)
+	tx.setSecrets(secrets)
+	outdateGossipKeys(tx) // they were stored beside the old root's key
 	return nil
 }
 

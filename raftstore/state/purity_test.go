@@ -26,6 +26,7 @@ func TestImportsArePure(t *testing.T) {
 		"github.com/muster/muster/proto/port",
 		"github.com/muster/muster/proto/raft/v1",
 		"github.com/muster/muster/proto/rollout",
+		"github.com/muster/muster/proto/rootca",
 		"github.com/muster/muster/proto/stack",
 		"github.com/muster/muster/proto/volume",
 		"google.golang.org/protobuf/encoding/protodelim",

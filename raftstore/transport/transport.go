@@ -4,7 +4,9 @@ package transport
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net"
 	"slices"
@@ -111,6 +113,16 @@ func (l *Layer) track(nc net.Conn) (net.Conn, error) {
 type conn struct {
 	net.Conn
 	layer *Layer
+}
+
+// Read implements net.Conn. A connection that this node has closed, such as an idle one
+// of a replaced root, is no error for raft to warn of.
+func (c *conn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if errors.Is(err, net.ErrClosed) {
+		err = io.EOF
+	}
+	return n, err
 }
 
 // Close implements net.Conn.

@@ -1,0 +1,72 @@
+// Package rootca says which root certificates the nodes of a cluster trust, and how
+// far a rotation has come. manager/ca/DESIGN.md describes the steps.
+package rootca
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"iter"
+	"slices"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// maxCrossSigned is how many rotations a client with an old root may be behind.
+const maxCrossSigned = 4
+
+// Trusted returns the PEM roots that nodes should trust: the cluster's, followed by
+// the new one during a rotation.
+func Trusted(c *clusterpb.Cluster) []byte {
+	return slices.Concat(c.GetRootCa(), c.GetRootRotation().GetRootCa())
+}
+
+// Signing returns the PEM root that signs certificates now: the last of [Trusted].
+func Signing(c *clusterpb.Cluster) []byte {
+	if r := c.GetRootRotation(); r != nil {
+		return r.GetRootCa()
+	}
+	return c.GetRootCa()
+}
+
+// CrossSigned returns the PEM certificates that lead from the [Signing] root to the
+// earlier ones, newest first.
+func CrossSigned(c *clusterpb.Cluster) [][]byte {
+	chain := c.GetCrossSigned()
+	if next := c.GetRootRotation().GetCrossSigned(); len(next) > 0 {
+		chain = slices.Concat([][]byte{next}, chain)
+	}
+	return chain[:min(len(chain), maxCrossSigned)]
+}
+
+// ExternalCAs returns those of s that sign with a root.
+func ExternalCAs(s *clusterpb.ClusterSpec, rootPEM []byte) (found []*clusterpb.ExternalCA) {
+	for _, e := range s.GetExternalCas() {
+		if bytes.Equal(e.GetCaCert(), rootPEM) {
+			found = append(found, e)
+		}
+	}
+	return found
+}
+
+// Digest stands for PEM roots in the settings that nodes are sent.
+func Digest(roots []byte) []byte {
+	sum := sha256.Sum256(roots)
+	return sum[:]
+}
+
+// UpToDate reports whether the node trusts exactly the [Trusted] roots. It then has a
+// certificate of the [Signing] root too, since it gets both together.
+func UpToDate(c *clusterpb.Cluster, n *clusterpb.Node) bool {
+	next, ok := bytes.CutPrefix(n.GetDescription().GetTrustedRoots(), c.GetRootCa())
+	return ok && bytes.Equal(next, c.GetRootRotation().GetRootCa())
+}
+
+// MayFinish reports whether a rotation is in progress and no node needs the old root.
+func MayFinish(c *clusterpb.Cluster, nodes iter.Seq[*clusterpb.Node]) bool {
+	for n := range nodes {
+		if !UpToDate(c, n) {
+			return false
+		}
+	}
+	return c.GetRootRotation() != nil
+}

@@ -80,7 +80,8 @@ const layers = `
 	manager/control, dispatcher/mtls < manager/*, manager/ca, manager/gossipkeys;
 	manager/ca, manager/gossipkeys, manager/allocator/* < manager/founding;
 	raftstore < manager/api/once, manager/api/lookup < manager/api/* < manager/api;
-	manager/allocator/* < manager/api/*;
+	manager/allocator/*, manager/ca < manager/api/*;
+	internal/quota < manager/ca;
 	manager/api/*, dispatcher/mtls < manager/authz < manager/api/user < manager/api;
 	PROTO < manager/api/stack/fields;
 	manager/api/*, manager/api/stack/fields < manager/api/stack/plan < manager/api/stack < manager/api;

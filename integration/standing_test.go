@@ -23,11 +23,7 @@ import (
 func issue(t *testing.T, c *cluster.Cluster, nodeID string, role clusterpb.NodeRole) *mtls.Credentials {
 	t.Helper()
 	st := c.State()
-	signer, err := ca.NewSigner(st.Cluster().GetId(), st.Cluster().GetRootCa(), st.Secrets().GetRootCaKey())
-	if err != nil {
-		t.Fatal(err)
-	}
-	made, err := signer.Issue(nodeID, role, 24*time.Hour)
+	made, err := ca.AuthorityOf(st.Cluster(), st.Secrets()).Issue(t.Context(), nodeID, role)
 	if err != nil {
 		t.Fatal(err)
 	}

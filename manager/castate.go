@@ -2,13 +2,14 @@ package manager
 
 import (
 	"context"
+	"fmt"
+
+	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/manager/ca"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/network"
 	raftpb "github.com/muster/muster/proto/raft/v1"
-	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -30,16 +31,7 @@ func clusterOf(st *state.State) (ca.Cluster, bool) {
 	for n := range st.Networks() {
 		subnets = append(subnets, network.Subnets(n)...)
 	}
-	return ca.Cluster{
-		Subnets:       subnets,
-		Format:        format.Of(c),
-		ID:            c.GetId(),
-		RootCert:      c.GetRootCa(),
-		RootKey:       secrets.GetRootCaKey(),
-		WorkerSecret:  secrets.GetWorkerSecret(),
-		ManagerSecret: secrets.GetManagerSecret(),
-		Expiry:        spec.CertExpiry(c.GetSpec()),
-	}, true
+	return ca.Cluster{Authority: ca.AuthorityOf(c, secrets), Subnets: subnets}, true
 }
 
 // NodeRole implements ca.State.
@@ -67,12 +59,11 @@ func removed(st *state.State, nodeID string) bool {
 // RegisterNode implements ca.State.
 func (s caState) RegisterNode(ctx context.Context, nodeID string, role clusterpb.NodeRole) error {
 	have, ok := s.store.State().Node(nodeID)
-	if ok && have.GetRole() == role {
-		return nil
+	switch {
+	case !ok:
+		return s.store.Propose(ctx, state.PutNode(&raftpb.PutNode{Id: nodeID, Spec: &clusterpb.NodeSpec{}, Role: role}))
+	case have.GetRole() != role || have.GetDescription() != nil:
+		return fmt.Errorf("this join request was used before: %w", errdefs.ErrPermissionDenied)
 	}
-	put := &raftpb.PutNode{Id: nodeID, Spec: &clusterpb.NodeSpec{}, Role: role}
-	if ok {
-		put.Version, put.Spec, put.RaftAddr = have.GetVersion(), have.GetSpec(), have.GetRaftAddr()
-	}
-	return s.store.Propose(ctx, state.PutNode(put))
+	return nil // the first answer was lost
 }

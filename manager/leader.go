@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/muster/muster/manager/ca"
 	"github.com/muster/muster/manager/clock"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/gossipkeys"
@@ -45,6 +46,7 @@ func controllers() []*control.Controller {
 		stacks.Controller(),                   // removes what stacks no longer need
 		membership.Controller(time.Now()),     // forgets nodes that joined and never connected
 		gossipkeys.Controller(),               // gives gossip new keys
+		ca.Controller(),                       // finishes a rotation of the root certificate
 	}
 }
 

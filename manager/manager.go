@@ -58,6 +58,8 @@ type Config struct {
 	Connect func(ctx context.Context, addr string) (net.Conn, error)
 	// Images finds out what image references stand for.
 	Images service.Images
+	// ExternalCA is how external certificate authorities are reached.
+	ExternalCA ca.Client
 	// PluginDir holds the sockets of secret drivers.
 	PluginDir string
 	// Gossip tells what membership gossip says of each node, by node id.
@@ -106,7 +108,8 @@ func (m *Manager) Register(s grpc.ServiceRegistrar) {
 // register registers what only the leader can answer.
 func (m *Manager) register(s grpc.ServiceRegistrar) {
 	users := api.New(api.Config{
-		Store: m.cfg.Store, Members: m.cfg.Store, Images: m.cfg.Images, Gossip: m.cfg.Gossip,
+		ExternalCA: m.cfg.ExternalCA,
+		Store:      m.cfg.Store, Members: m.cfg.Store, Images: m.cfg.Images, Gossip: m.cfg.Gossip,
 		Preview: preview, Explain: scheduler.Explain, Moves: scheduler.Moves, Tally: tally, OutOfDate: outOfDate,
 		LowWaterMark: m.dispatcher.LowWaterMark, Node: m.cfg.Node, Objections: scheduler.Objections, Autoscaling: m.autoscaler.Status,
 	})
@@ -115,7 +118,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	systempb.RegisterSystemServiceServer(s, &system.Server{Store: m.cfg.Store, Node: m.cfg.Node, NamedImages: namedImages})
 	controlpb.RegisterLogServiceServer(s, m.broker)
 	logspb.RegisterLogsServiceServer(s, m.broker)
-	capb.RegisterCAServiceServer(s, ca.NewService(caState{m.cfg.Store}, m.cfg.Log.With("part", "ca")))
+	capb.RegisterCAServiceServer(s, ca.NewService(caState{m.cfg.Store}, m.cfg.ExternalCA, m.cfg.Log.With("part", "ca")))
 	dispatchpb.RegisterInventoryServiceServer(s, &dispatcher.Inventory{Store: m.cfg.Store, Driver: secretdriver.In(m.cfg.PluginDir).Get})
 	memberpb.RegisterMemberServiceServer(s, &membership.Server{Store: m.cfg.Store, Dial: m.cfg.Connect, Nodes: users, Lock: m.roles.Lock})
 	quorumpb.RegisterLeaderServiceServer(s, &node.LeaderServer{Store: m.cfg.Store})

@@ -26,7 +26,7 @@ func (m *Manager) Reissue(ctx context.Context, csrPEM []byte) (*capb.IssueNodeCe
 	self := call.NewContext(ctx, call.Principal{
 		Kind: call.Manager, NodeID: m.cfg.Store.ID(), ClusterID: st.Cluster().GetId(),
 	})
-	return ca.NewService(recorded{st}, m.cfg.Log.With("part", "ca")).
+	return ca.NewService(recorded{st}, m.cfg.ExternalCA, m.cfg.Log.With("part", "ca")).
 		IssueNodeCertificate(self, &capb.IssueNodeCertificateRequest{CsrPem: csrPEM})
 }
 

@@ -74,6 +74,9 @@ type Config struct {
 	Describe func(ctx context.Context) (*clusterpb.NodeDescription, error)
 	// Troubles tell that Describe may return other troubles; nil if it never does.
 	Troubles <-chan struct{}
+	// Renewed returns a channel that is closed when the node next has other credentials,
+	// whose roots Describe tells; may be nil.
+	Renewed func() <-chan struct{}
 	// Heard is called with the cluster's settings and the other nodes, at the
 	// start with those remembered and whenever managers sent any. It must not
 	// block. It may be nil.

@@ -26,8 +26,9 @@ const (
 // describer tells managers what the node is, when it changes.
 type describer struct {
 	describe func(ctx context.Context) (*clusterpb.NodeDescription, error)
-	troubles <-chan struct{} // receives when they may have changed
-	stopping latch           // set once the machine shuts down
+	troubles <-chan struct{}        // receives when they may have changed
+	renewed  func() <-chan struct{} // see Config.Renewed
+	stopping latch                  // set once the machine shuts down
 	log      *slog.Logger
 	// changed is called when there is something to tell.
 	changed func()
@@ -82,12 +83,18 @@ func (d *describer) run(ctx context.Context) error {
 	look := time.NewTicker(describePeriod)
 	defer look.Stop()
 	stopping := d.stopping.closed
+	var renewed <-chan struct{}
+	if d.renewed != nil {
+		renewed = d.renewed()
+	}
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-look.C:
 		case <-d.troubles:
+		case <-renewed:
+			renewed = d.renewed()
 		case <-stopping:
 			stopping = nil
 		}

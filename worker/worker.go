@@ -64,7 +64,7 @@ func New(cfg Config) (*Worker, error) {
 	w.images = &imageReporter{images: cfg.Images, log: cfg.Log, changed: w.wake}
 	w.volumes = &volumeReporter{volumes: cfg.Volumes, log: cfg.Log, changed: w.wake}
 	w.volumes.order(w.held.settings)
-	w.describer = &describer{describe: cfg.Describe, troubles: cfg.Troubles, log: cfg.Log, changed: w.wake, stopping: newLatch()}
+	w.describer = &describer{describe: cfg.Describe, troubles: cfg.Troubles, renewed: cfg.Renewed, log: cfg.Log, changed: w.wake, stopping: newLatch()}
 	w.tasks = w.newTasks(saved)
 	w.logs = newLogPublisher(cfg, w.tasks)
 	w.sweeper = &sweeper{tasks: w.tasks, executor: cfg.Executor, log: cfg.Log, due: make(chan struct{}, 1)}

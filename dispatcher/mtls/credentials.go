@@ -8,6 +8,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -24,28 +25,53 @@ type Credentials struct {
 	// more than one only while the root is being rotated.
 	RootPEM []byte
 
-	roots *x509.CertPool
+	chain    []*x509.Certificate
+	roots    *x509.CertPool
+	verified *verified
 }
 
 // Holder gives every part of the daemon the node's current credentials. The
 // zero value holds none.
-type Holder struct{ current atomic.Pointer[Credentials] }
+type Holder struct {
+	current atomic.Pointer[Credentials]
+
+	mu      sync.Mutex
+	renewed chan struct{}
+}
 
 // Current returns the credentials to use now, nil before the node has any.
 func (h *Holder) Current() *Credentials { return h.current.Load() }
 
 // Set replaces the credentials; connections made from now on use them.
-func (h *Holder) Set(c *Credentials) { h.current.Store(c) }
+func (h *Holder) Set(c *Credentials) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.current.Store(c)
+	if h.renewed != nil {
+		close(h.renewed)
+		h.renewed = nil
+	}
+}
+
+// Renewed returns a channel that is closed when the credentials are next replaced.
+func (h *Holder) Renewed() <-chan struct{} {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.renewed == nil {
+		h.renewed = make(chan struct{})
+	}
+	return h.renewed
+}
 
 // NewCredentials puts together a key, the PEM chain issued for it (leaf
 // first) and the PEM roots, and fails unless they belong together. It does
 // not look at the clock: see [Credentials.Check].
 func NewCredentials(key crypto.Signer, chainPEM, rootPEM []byte) (*Credentials, error) {
-	chain, err := parseCertificates(chainPEM)
+	chain, err := ParseCertificates(chainPEM)
 	if err != nil {
 		return nil, fmt.Errorf("read certificate: %w", err)
 	}
-	roots, err := parseCertificates(rootPEM)
+	roots, err := ParseCertificates(rootPEM)
 	if err != nil {
 		return nil, fmt.Errorf("read root certificate: %w", err)
 	}
@@ -69,18 +95,15 @@ func newCredentials(key crypto.Signer, chain, roots []*x509.Certificate) (*Crede
 		Identity:    id,
 		Certificate: tls.Certificate{PrivateKey: key, Leaf: leaf},
 		RootPEM:     marshalCertificates(roots),
-		roots:       x509.NewCertPool(),
+		chain:       chain,
+		roots:       Pool(roots...),
+		verified:    new(verified),
 	}
 	for _, cert := range chain {
 		c.Certificate.Certificate = append(c.Certificate.Certificate, cert.Raw)
 	}
-	for _, root := range roots {
-		c.roots.AddCert(root)
-	}
-	// At the middle of its life, so that an expired one still loads and can
-	// be explained as expired.
-	middle := leaf.NotBefore.Add(leaf.NotAfter.Sub(leaf.NotBefore) / 2)
-	if err := c.verifyChain(chain, middle, x509.ExtKeyUsageAny, ""); err != nil {
+	// Not as of now, so that an expired one still loads and can be explained as expired.
+	if err := verifyChain(c.roots, chain, issuedAt(leaf), x509.ExtKeyUsageAny, ""); err != nil {
 		return nil, fmt.Errorf("the certificate of node %s is not signed by the root beside it: %w", id.NodeID, err)
 	}
 	return c, nil
@@ -107,21 +130,33 @@ func (c *Credentials) verifyPeer(chain []*x509.Certificate, usage x509.ExtKeyUsa
 	if err := checkTime(chain[0], now); err != nil {
 		return Identity{}, err
 	}
-	if err := c.verifyChain(chain, now, usage, name); err != nil {
+	if err := verifyChain(c.roots, chain, now, usage, name); err != nil {
 		return Identity{}, errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
 			"certificate of node %s is not one of cluster %s: %v", id.NodeID, c.Identity.ClusterID, err))
+	}
+	if usage == x509.ExtKeyUsageClientAuth {
+		c.verified.add(chain[0])
 	}
 	return id, nil
 }
 
-func (c *Credentials) verifyChain(chain []*x509.Certificate, now time.Time, usage x509.ExtKeyUsage, name string) error {
-	intermediates := x509.NewCertPool()
-	for _, cert := range chain[1:] {
-		intermediates.AddCert(cert)
+// issuedAt is a time at which a certificate and its issuers were all valid: a minute
+// after it was made, or somewhat later where an external CA backdates less.
+func issuedAt(cert *x509.Certificate) time.Time {
+	return cert.NotBefore.Add(min(Backdate+time.Minute, cert.NotAfter.Sub(cert.NotBefore)))
+}
+
+// needed returns the leaf and one cross-signed root. No node is more than one rotation
+// behind, and a stranger must not make a node check a long chain.
+func needed(chain []*x509.Certificate) []*x509.Certificate { return chain[:min(len(chain), 2)] }
+
+func verifyChain(roots *x509.CertPool, chain []*x509.Certificate, now time.Time, usage x509.ExtKeyUsage, name string) error {
+	if usage == x509.ExtKeyUsageClientAuth {
+		chain = needed(chain)
 	}
 	_, err := chain[0].Verify(x509.VerifyOptions{
-		Roots:         c.roots,
-		Intermediates: intermediates,
+		Roots:         roots,
+		Intermediates: Pool(chain[1:]...),
 		CurrentTime:   now,
 		DNSName:       name,
 		KeyUsages:     []x509.ExtKeyUsage{usage},
@@ -129,7 +164,22 @@ func (c *Credentials) verifyChain(chain []*x509.Certificate, now time.Time, usag
 	return err
 }
 
-func parseCertificates(data []byte) (certs []*x509.Certificate, err error) {
+// Pool returns a pool of the certificates.
+func Pool(certs ...*x509.Certificate) *x509.CertPool {
+	pool := x509.NewCertPool()
+	for _, cert := range certs {
+		pool.AddCert(cert)
+	}
+	return pool
+}
+
+// SelfSigned reports whether a certificate is a root.
+func SelfSigned(cert *x509.Certificate) bool {
+	return bytes.Equal(cert.RawIssuer, cert.RawSubject) && cert.CheckSignatureFrom(cert) == nil
+}
+
+// ParseCertificates reads PEM that holds one or more certificates and no other block.
+func ParseCertificates(data []byte) (certs []*x509.Certificate, err error) {
 	for {
 		var block *pem.Block
 		if block, data = pem.Decode(data); block == nil {

@@ -4,6 +4,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -55,6 +56,25 @@ func (id Identity) Subject() pkix.Name {
 // DNSNames are the names a certificate of the identity is good for: the
 // node's id, the name shared by all nodes of its role, and that of all nodes.
 func (id Identity) DNSNames() []string { return []string{id.NodeID, unit(id.Role), anyNode} }
+
+// Names are the DNSNames and, for a manager, the cluster's further names.
+func (id Identity) Names(tlsSANs []string) []string {
+	if id.Role != clusterpb.NodeRole_NODE_ROLE_MANAGER {
+		return id.DNSNames()
+	}
+	return slices.Concat(id.DNSNames(), tlsSANs)
+}
+
+// NamesOf returns the DNS names and IP addresses of a certificate, sorted, each once.
+func NamesOf(cert *x509.Certificate) []string {
+	names := slices.Clone(cert.DNSNames)
+	for _, ip := range cert.IPAddresses {
+		names = append(names, ip.String())
+	}
+	return sortedSet(names)
+}
+
+func sortedSet(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
 
 func unit(r clusterpb.NodeRole) string {
 	if r == clusterpb.NodeRole_NODE_ROLE_MANAGER {

@@ -3,7 +3,6 @@ package mtls
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -32,6 +31,16 @@ const (
 // the join token. It takes 10 s at most, and changes nothing on this node:
 // save what it returns. subnets are those of the cluster's tasks. The options are added to those it dials with.
 func Join(ctx context.Context, addr, token string, opts ...grpc.DialOption) (c *Credentials, subnets []string, err error) {
+	return join(ctx, addr, token, nil, opts)
+}
+
+// Rejoin is Join for a node whose credentials have expired. It keeps its id and role.
+func Rejoin(ctx context.Context, addr, token string, former *Credentials, opts ...grpc.DialOption) (*Credentials, error) {
+	c, _, err := join(ctx, addr, token, former, opts)
+	return c, err
+}
+
+func join(ctx context.Context, addr, token string, former *Credentials, opts []grpc.DialOption) (c *Credentials, subnets []string, err error) {
 	parsed, err := jointoken.Parse(token)
 	if err != nil {
 		return nil, nil, err
@@ -43,18 +52,27 @@ func Join(ctx context.Context, addr, token string, opts ...grpc.DialOption) (c *
 	if err != nil {
 		return nil, nil, err
 	}
+	req := &capb.IssueNodeCertificateRequest{CsrPem: csr, Token: parsed.Secret, MaxFormat: format.Newest}
+	if former != nil {
+		if req.Former, err = former.ProveFormer(csr); err != nil {
+			return nil, nil, err
+		}
+	}
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 
-	rootPEM, err := fetchRoot(ctx, addr, opts)
+	root, err := fetchRoot(ctx, addr, opts)
 	if err != nil {
 		return nil, nil, explainUnreachable(addr, err)
 	}
-	if !parsed.Pins(rootPEM) {
+	if !parsed.Pins(root.GetRootPem()) {
 		return nil, nil, errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
-			"this join token belongs to another cluster than the manager at %s", addr))
+			"this join token belongs to another cluster than the manager at %s, or the root certificate was rotated since", addr))
 	}
-	resp, err := requestCertificate(ctx, addr, rootPEM, parsed.Secret, csr, opts)
+	if err := checkSkew(time.Now(), root.GetNow()); err != nil {
+		return nil, nil, err
+	}
+	resp, err := requestCertificate(ctx, addr, root.GetRootPem(), req, opts)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -84,7 +102,7 @@ func trimBrackets(host string) string {
 
 // fetchRoot asks whoever answers at addr for the root certificate. The answer
 // is worth nothing until it was held against the token's digest.
-func fetchRoot(ctx context.Context, addr string, opts []grpc.DialOption) ([]byte, error) {
+func fetchRoot(ctx context.Context, addr string, opts []grpc.DialOption) (*capb.GetRootCAResponse, error) {
 	cc, err := dialJoin(addr, &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		NextProtos:         []string{"h2"},
@@ -94,14 +112,13 @@ func fetchRoot(ctx context.Context, addr string, opts []grpc.DialOption) ([]byte
 		return nil, err
 	}
 	defer func() { _ = cc.Close() }()
-	resp, err := capb.NewCAServiceClient(cc).GetRootCA(ctx, &capb.GetRootCARequest{})
-	return resp.GetRootPem(), err
+	return capb.NewCAServiceClient(cc).GetRootCA(ctx, &capb.GetRootCARequest{})
 }
 
 // requestCertificate shows the secret, to a manager of the pinned root only.
 // It asks again while the cluster is choosing a leader: the request names the
 // same key each time, so it is one node however often it arrives.
-func requestCertificate(ctx context.Context, addr string, rootPEM []byte, secret string, csr []byte, opts []grpc.DialOption) (*capb.IssueNodeCertificateResponse, error) {
+func requestCertificate(ctx context.Context, addr string, rootPEM []byte, req *capb.IssueNodeCertificateRequest, opts []grpc.DialOption) (*capb.IssueNodeCertificateResponse, error) {
 	// gRPC reports a failed handshake as text and kind Unavailable, like a
 	// cluster without a leader; the first is final.
 	var refused atomic.Pointer[error]
@@ -117,7 +134,7 @@ func requestCertificate(ctx context.Context, addr string, rootPEM []byte, secret
 	client := capb.NewCAServiceClient(cc)
 	var last error // why the cluster was not ready when last asked
 	for {
-		resp, err := client.IssueNodeCertificate(ctx, &capb.IssueNodeCertificateRequest{CsrPem: csr, Token: secret, MaxFormat: format.Newest})
+		resp, err := client.IssueNodeCertificate(ctx, req)
 		if err == nil {
 			return resp, nil
 		}
@@ -143,27 +160,22 @@ func requestCertificate(ctx context.Context, addr string, rootPEM []byte, secret
 }
 
 // pinnedTLS accepts a manager whose certificate the pinned root signed. The
-// cluster's id is not known yet; it is the root's. Whom it does not accept is
+// cluster's id is not known yet; the manager's is taken. Whom it does not accept is
 // reported to refuse.
 func pinnedTLS(rootPEM []byte, refuse func(error)) (*tls.Config, error) {
-	roots, err := parseCertificates(rootPEM)
+	roots, err := ParseCertificates(rootPEM)
 	if err != nil {
 		return nil, fmt.Errorf("read root certificate: %w", err)
 	}
 	// The token pins the first; nothing vouches for any other.
-	if len(roots[0].Subject.Organization) != 1 {
-		return nil, errors.New("the manager's root certificate is not one of a muster cluster")
-	}
-	c := &Credentials{
-		Identity: Identity{ClusterID: roots[0].Subject.Organization[0]},
-		roots:    x509.NewCertPool(),
-	}
-	c.roots.AddCert(roots[0])
+	pinned := Pool(roots[0])
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		NextProtos:         []string{"h2"},
 		InsecureSkipVerify: true, //nolint:gosec // see ClientTLS
 		VerifyConnection: func(cs tls.ConnectionState) error {
+			claimed, _ := FromCertificate(cs.PeerCertificates[0]) // verifyServer refuses what is no node's
+			c := &Credentials{Identity: Identity{ClusterID: claimed.ClusterID}, roots: pinned}
 			err := verifyServer(c, AnyManager(), cs)
 			if err != nil {
 				refuse(err)

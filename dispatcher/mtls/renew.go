@@ -15,6 +15,9 @@ const (
 	minRenewRetry = 5 * time.Second
 	maxRenewRetry = time.Hour
 	renewTimeout  = 30 * time.Second
+	// maxWantedRetry is the longest pause while the managers want other credentials:
+	// a rotation of the root waits for this node.
+	maxWantedRetry = 30 * time.Second
 
 	// maxSleep is how long the loop trusts a timer: timers stand still while
 	// a machine sleeps and clocks are put right, certificates age.
@@ -33,10 +36,12 @@ type Renewer struct {
 	// RoleChanged is called after credentials of another role came into
 	// use. May be nil. It must not wait for the Renewer.
 	RoleChanged func(clusterpb.NodeRole)
-	// Soon makes it renew at once: a manager said that the role, the root
-	// or the expiry changed. May be nil. Give it a buffer of one and send
+	// Soon makes it renew at once: a manager said that the role
+	// changed. May be nil. Give it a buffer of one and send
 	// without waiting.
 	Soon <-chan struct{}
+	// Wanted makes it renew when the roots or the names have changed. May be nil.
+	Wanted *Wanted
 }
 
 // Run renews until ctx is done. A renewal that fails is tried again after 5 s
@@ -51,6 +56,9 @@ func (r *Renewer) Run(ctx context.Context, log *slog.Logger) error {
 				return nil //nolint:nilerr // it was told to end
 			}
 			retry = min(max(2*retry, minRenewRetry), maxRenewRetry)
+			if r.outdated() {
+				retry = min(retry, maxWantedRetry)
+			}
 			at = time.Now().Add(retry)
 			r.report(ctx, log, err, retry)
 			continue
@@ -72,7 +80,7 @@ func (r *Renewer) Run(ctx context.Context, log *slog.Logger) error {
 func (r *Renewer) report(ctx context.Context, log *slog.Logger, err error, retry time.Duration) {
 	c := r.Holder.Current()
 	if expired := c.Check(time.Now()); expired != nil {
-		log.ErrorContext(ctx, "cannot renew certificate", "node", c.Identity.NodeID, "in", retry, "err", expired)
+		log.ErrorContext(ctx, "cannot renew certificate", "node", c.Identity.NodeID, "in", retry, "certificate", expired, "err", err)
 		return
 	}
 	log.WarnContext(ctx, "will retry to renew certificate", "node", c.Identity.NodeID, "in", retry,
@@ -83,6 +91,9 @@ func (r *Renewer) next(random float64) time.Time {
 	if !r.valid() {
 		return time.Now()
 	}
+	if r.outdated() {
+		return time.Now().Add(maxWantedRetry)
+	}
 	leaf := r.Holder.Current().Certificate.Leaf
 	return renewAt(leaf.NotBefore, leaf.NotAfter, random)
 }
@@ -90,6 +101,8 @@ func (r *Renewer) next(random float64) time.Time {
 // valid reports whether the certificate is, by the clock of now: that of a
 // machine may be put right at any time.
 func (r *Renewer) valid() bool { return r.Holder.Current().Check(time.Now()) == nil }
+
+func (r *Renewer) outdated() bool { return r.Wanted != nil && !r.Wanted.metBy(r.Holder.Current()) }
 
 // renewAt returns when to renew a certificate: at a point between 50 and 80 %
 // of its life, chosen by random in [0,1), so that nodes which joined together
@@ -108,6 +121,10 @@ func renewAt(notBefore, notAfter time.Time, random float64) time.Time {
 // certificate has ceased to be valid; false when ctx is done.
 func (r *Renewer) wait(ctx context.Context, at time.Time) bool {
 	was := r.valid()
+	var told <-chan struct{}
+	if r.Wanted != nil {
+		told = r.Wanted.changed
+	}
 	for {
 		// Round strips the monotonic clock: what counts is the calendar.
 		left := at.Round(0).Sub(time.Now().Round(0))
@@ -122,6 +139,11 @@ func (r *Renewer) wait(ctx context.Context, at time.Time) bool {
 		case <-r.Soon:
 			timer.Stop()
 			return true
+		case <-told:
+			timer.Stop()
+			if r.outdated() {
+				return true
+			}
 		case <-timer.C:
 			if was && !r.valid() {
 				return true
@@ -133,7 +155,6 @@ func (r *Renewer) wait(ctx context.Context, at time.Time) bool {
 func (r *Renewer) renew(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
-	old := r.Holder.Current()
 	key, csr, err := NewRequest()
 	if err != nil {
 		return err
@@ -146,6 +167,12 @@ func (r *Renewer) renew(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	return r.Adopt(next)
+}
+
+// Adopt saves new credentials of the same node and puts them to use.
+func (r *Renewer) Adopt(next *Credentials) error {
+	old := r.Holder.Current()
 	if next.Identity.NodeID != old.Identity.NodeID || next.Identity.ClusterID != old.Identity.ClusterID {
 		return fmt.Errorf("node %s of cluster %s was given the certificate of node %s of cluster %s",
 			old.Identity.NodeID, old.Identity.ClusterID, next.Identity.NodeID, next.Identity.ClusterID)

@@ -202,7 +202,7 @@ func TestExpiryIsExplained(t *testing.T) {
 		g.issuer.set(func() { g.issuer.err = errors.New("no manager") })
 		time.Sleep(lifetime + 2*time.Hour)
 		synctest.Wait()
-		for _, want := range []string{"level=WARN", "level=ERROR", "certificate of node n1 expired on", "rejoin with a new token"} {
+		for _, want := range []string{"level=WARN", "level=ERROR", "certificate of node n1 expired on", "muster swarm join"} {
 			if !strings.Contains(g.issuer.log.String(), want) {
 				g.t.Errorf("the log lacks %q", want)
 			}

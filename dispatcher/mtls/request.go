@@ -1,6 +1,7 @@
 package mtls
 
 import (
+	"cmp"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -36,7 +37,7 @@ func Accept(key crypto.Signer, resp *capb.IssueNodeCertificateResponse) (*Creden
 		return nil, fmt.Errorf("accept certificate: %w", err)
 	}
 	if err := c.Check(time.Now()); err != nil {
-		return nil, fmt.Errorf("accept certificate: %w", err)
+		return nil, fmt.Errorf("accept certificate: %w", cmp.Or(checkSkew(time.Now(), resp.GetNow()), err))
 	}
 	told := Identity{NodeID: resp.GetNodeId(), ClusterID: resp.GetClusterId(), Role: resp.GetRole()}
 	if told != c.Identity {

@@ -94,13 +94,13 @@ func unmarshal(data []byte) (*Credentials, error) {
 	if !ok {
 		return nil, fmt.Errorf("a private key of type %T cannot sign", parsed)
 	}
-	certs, err := parseCertificates(rest)
+	certs, err := ParseCertificates(rest)
 	if err != nil {
 		return nil, fmt.Errorf("read certificates: %w", err)
 	}
 	var chain, roots []*x509.Certificate
 	for _, cert := range certs {
-		if bytes.Equal(cert.RawIssuer, cert.RawSubject) && cert.CheckSignatureFrom(cert) == nil {
+		if SelfSigned(cert) {
 			roots = append(roots, cert)
 		} else {
 			chain = append(chain, cert)

@@ -23,6 +23,7 @@ import (
 	"github.com/muster/muster/manager/api/task"
 	"github.com/muster/muster/manager/api/user"
 	"github.com/muster/muster/manager/api/volume"
+	"github.com/muster/muster/manager/ca"
 	accesspb "github.com/muster/muster/proto/access/v1"
 	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -35,6 +36,8 @@ type Config struct {
 	Store   service.Store
 	Members node.Members
 	Images  service.Images
+	// ExternalCA is how external certificate authorities are reached.
+	ExternalCA ca.Client
 	// Gossip tells what membership gossip says of each node, by node id.
 	Gossip func() map[string]string
 	// Preview returns what the orchestrators would do to each slot of svc if it
@@ -78,7 +81,7 @@ type API struct {
 // New returns the servers.
 func New(c Config) *API {
 	a := &API{
-		cluster: &cluster.Server{Store: c.Store, Members: c.Members},
+		cluster: &cluster.Server{Store: c.Store, ExternalCA: c.ExternalCA, Members: c.Members},
 		file:    &file.Server{Store: c.Store},
 		network: &network.Server{Store: c.Store, Node: c.Node},
 		node:    &node.Server{Store: c.Store, Members: c.Members, Gossip: c.Gossip},

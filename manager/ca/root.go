@@ -1,24 +1,36 @@
 package ca
 
 import (
+	"bytes"
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/rsa"
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
-	"errors"
 	"fmt"
-	"math/big"
 	"time"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/proto/id"
 )
 
-// rootLife is how long a root is valid, as Docker Swarm's.
-const rootLife = 20 * 365 * 24 * time.Hour
+const (
+	// rootLife is how long a generated root is valid, and minRootLife how long one
+	// that a user brings must still be. Both are Docker Swarm's.
+	rootLife    = 20 * minRootLife
+	minRootLife = 365 * 24 * time.Hour
+	// maxRootSize bounds a root in bytes of DER: every node reports those it trusts.
+	maxRootSize = 4 << 10
+	minRSABits  = 2048
+)
 
-// NewRoot makes the root certificate and private key of a new cluster, PEM.
+// NewRoot makes a root certificate and private key for a cluster, PEM.
 func NewRoot(clusterID string) (certPEM, keyPEM []byte, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -26,8 +38,9 @@ func NewRoot(clusterID string) (certPEM, keyPEM []byte, err error) {
 	}
 	now := time.Now()
 	template := &x509.Certificate{
-		SerialNumber:          serial(),
-		Subject:               pkix.Name{CommonName: "muster-ca", Organization: []string{clusterID}},
+		// Each root has a subject of its own. Some TLS libraries would take a
+		// cross-signed certificate for a self-signed one otherwise.
+		Subject:               pkix.Name{CommonName: "muster-ca-" + id.New(), Organization: []string{clusterID}},
 		NotBefore:             now.Add(-mtls.Backdate),
 		NotAfter:              now.Add(rootLife),
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
@@ -42,39 +55,100 @@ func NewRoot(clusterID string) (certPEM, keyPEM []byte, err error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("make root key: %w", err)
 	}
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}),
-		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), nil
+	return encodeCertificate(cert), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), nil
 }
 
-// parseRoot reads the pair that NewRoot made.
-func parseRoot(certPEM, keyPEM []byte) (*x509.Certificate, *ecdsa.PrivateKey, error) {
-	block, _ := pem.Decode(certPEM)
-	if block == nil || block.Type != "CERTIFICATE" {
-		return nil, nil, errors.New("root certificate is not PEM")
-	}
-	cert, err := x509.ParseCertificate(block.Bytes)
-	if err != nil {
-		return nil, nil, fmt.Errorf("read root certificate: %w", err)
-	}
-	if block, _ = pem.Decode(keyPEM); block == nil || block.Type != "PRIVATE KEY" {
-		return nil, nil, errors.New("root key is not PEM")
-	}
-	parsed, err := x509.ParsePKCS8PrivateKey(block.Bytes)
-	if err != nil {
-		return nil, nil, fmt.Errorf("read root key: %w", err)
-	}
-	key, ok := parsed.(*ecdsa.PrivateKey)
-	if !ok || !key.PublicKey.Equal(cert.PublicKey) {
-		return nil, nil, errors.New("root key is not the root certificate's")
-	}
-	return cert, key, nil
+// root is a root certificate.
+type root struct {
+	cert *x509.Certificate
+	// pem is the canonical encoding, by which roots are compared.
+	pem []byte
+	// key is nil if only external CAs have it.
+	key crypto.PrivateKey
 }
 
-// serial returns a random serial number of 127 bits.
-func serial() *big.Int {
-	var b [16]byte
-	// crypto/rand.Read never fails since Go 1.24.
-	_, _ = rand.Read(b[:])
-	b[0] &= 0x7f
-	return new(big.Int).SetBytes(b[:])
+// parseRoot reads a certificate and, unless it is empty, its key.
+func parseRoot(certPEM, keyPEM []byte) (root, error) {
+	certs, err := mtls.ParseCertificates(certPEM)
+	if err != nil {
+		return root{}, invalid("root certificate: %v", err)
+	}
+	if len(certs) > 1 {
+		return root{}, invalid("root certificate: there are %d certificates; give the root alone", len(certs))
+	}
+	r := root{cert: certs[0], pem: encodeCertificate(certs[0].Raw)}
+	if len(keyPEM) > 0 {
+		pair, err := tls.X509KeyPair(r.pem, keyPEM)
+		if err != nil {
+			return root{}, invalid("root key: it must be the certificate's, in PEM and without a passphrase (%v)", err)
+		}
+		r.key = pair.PrivateKey
+	}
+	return r, nil
+}
+
+// check refuses a certificate that cannot become the root of a cluster.
+func (r root) check(now time.Time) error {
+	c := r.cert
+	var problem string
+	switch public, isRSA := c.PublicKey.(*rsa.PublicKey); {
+	case len(c.Raw) > maxRootSize:
+		return invalid("root certificate has %d bytes: at most %d", len(c.Raw), maxRootSize)
+	case !c.IsCA:
+		problem = "is not that of a CA: it needs the basic constraint CA:TRUE"
+	case isRSA && public.N.BitLen() < minRSABits:
+		problem = fmt.Sprintf("has an RSA key of %d bits: at least %d", public.N.BitLen(), minRSABits)
+	case !mtls.SelfSigned(c):
+		problem = "must be self-signed, with SHA-256 or stronger; an intermediate CA cannot be the root"
+	case c.MaxPathLenZero:
+		problem = "has a path length of 0, so it could never cross-sign its successor: allow at least 1"
+	case now.Before(c.NotBefore):
+		problem = "is not valid before " + c.NotBefore.UTC().Format(time.RFC3339)
+	case c.NotAfter.Before(now.Add(minRootLife)):
+		problem = fmt.Sprintf("expires on %s: it must be valid for at least another year", c.NotAfter.UTC().Format(time.DateOnly))
+	default:
+		return nil
+	}
+	return invalid("root certificate %q %s", c.Subject, problem)
+}
+
+// sign makes the PEM certificate of the template and its public key. It does not
+// outlive the root.
+func (r root) sign(template *x509.Certificate) ([]byte, error) {
+	if r.key == nil {
+		return nil, invalid("the managers have no key for the root %q: give its key, or an external CA that signs with it", r.cert.Subject)
+	}
+	if r.cert.NotAfter.Before(template.NotAfter) {
+		template.NotAfter = r.cert.NotAfter
+	}
+	der, err := x509.CreateCertificate(rand.Reader, template, r.cert, template.PublicKey, r.key)
+	if err != nil {
+		return nil, fmt.Errorf("sign certificate %q: %w", template.Subject, err)
+	}
+	return encodeCertificate(der), nil
+}
+
+// verify checks that who trusts only this root accepts a chain from clients and servers.
+func (r root) verify(chain []*x509.Certificate) error {
+	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth} {
+		opts := x509.VerifyOptions{Roots: mtls.Pool(r.cert), Intermediates: mtls.Pool(chain[1:]...), KeyUsages: []x509.ExtKeyUsage{usage}}
+		if _, err := chain[0].Verify(opts); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sameIssuer reports whether each of two roots verifies what the other signs.
+func (r root) sameIssuer(other root) bool {
+	return bytes.Equal(r.cert.RawSubject, other.cert.RawSubject) &&
+		bytes.Equal(r.cert.RawSubjectPublicKeyInfo, other.cert.RawSubjectPublicKeyInfo)
+}
+
+func encodeCertificate(der []byte) []byte {
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+}
+
+func invalid(format string, args ...any) error {
+	return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(format, args...))
 }

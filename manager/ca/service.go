@@ -5,32 +5,30 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/internal/quota"
 	capb "github.com/muster/muster/proto/ca/v1"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/jointoken"
+	"github.com/muster/muster/proto/rootca"
 )
+
+// An address may show attemptLimit wrong secrets in an attemptPeriod. A secret of 128
+// bits is not guessed; the limit keeps a misconfigured machine from taking the leader's time.
+const attemptLimit, attemptPeriod = 10, time.Minute
 
 // Cluster is what the service must know of the replicated state.
 type Cluster struct {
-	ID string
-	// RootCert and RootKey are PEM, as NewRoot made them.
-	RootCert, RootKey []byte
-	// WorkerSecret and ManagerSecret are the secrets of the join tokens.
-	WorkerSecret, ManagerSecret string
+	Authority
 	// Subnets of all networks of tasks.
 	Subnets []string
-	// Format is the state format, which a manager must read to join.
-	Format uint32
-	// Expiry of node certificates; DefaultExpiry when zero.
-	Expiry time.Duration
 }
 
 // State is the replicated state, as far as the service needs it.
@@ -43,33 +41,31 @@ type State interface {
 	// Removed reports whether a node was removed from the cluster.
 	Removed(nodeID string) bool
 	// RegisterNode records a new node, and returns once that is committed.
-	// Registering the same node again changes nothing.
+	// Registering the same node again changes nothing, and is refused once it has connected.
 	RegisterNode(ctx context.Context, nodeID string, role clusterpb.NodeRole) error
 }
 
 // Service implements capb.CAServiceServer on any manager.
 type Service struct {
 	capb.UnimplementedCAServiceServer
-	state State
-	log   *slog.Logger
-	wrong *attempts
-
-	mu     sync.Mutex
-	signer *Signer // for the root it was made of
+	state  State
+	log    *slog.Logger
+	client Client
+	wrong  *quota.Failures
 }
 
 // NewService returns the service over state.
-func NewService(state State, log *slog.Logger) *Service {
-	return &Service{state: state, log: log, wrong: newAttempts()}
+func NewService(state State, client Client, log *slog.Logger) *Service {
+	return &Service{state: state, log: log, client: client, wrong: quota.NewFailures(attemptLimit, attemptPeriod)}
 }
 
-// GetRootCA returns the root certificate to anybody.
+// GetRootCA returns the trusted roots to anybody.
 func (s *Service) GetRootCA(context.Context, *capb.GetRootCARequest) (*capb.GetRootCAResponse, error) {
 	c, err := s.cluster()
 	if err != nil {
 		return nil, err
 	}
-	return &capb.GetRootCAResponse{RootPem: c.RootCert}, nil
+	return &capb.GetRootCAResponse{RootPem: rootca.Trusted(c.cluster), Now: timestamppb.Now()}, nil
 }
 
 // IssueNodeCertificate lets a node join that shows a secret, or renews the
@@ -89,20 +85,22 @@ func (s *Service) IssueNodeCertificate(ctx context.Context, req *capb.IssueNodeC
 	if err != nil {
 		return nil, err
 	}
-	signer, err := s.signerOf(c)
-	if err != nil {
-		return nil, fmt.Errorf("use the cluster's root: %w", err)
+	// A rotation may have begun or ended while the node was recorded. From now on one
+	// waits for it.
+	if c, err = s.cluster(); err != nil {
+		return nil, err
 	}
-	cert, err := signer.Sign(req.GetCsrPem(), nodeID, role, c.Expiry)
+	cert, err := c.Via(s.client).Sign(ctx, req.GetCsrPem(), nodeID, role)
 	if err != nil {
 		return nil, err
 	}
 	s.log.InfoContext(ctx, "issued certificate", "node", nodeID, "role", mtls.RoleName(role))
 	return &capb.IssueNodeCertificateResponse{
 		CertificatePem: cert,
-		RootPem:        c.RootCert,
+		RootPem:        rootca.Trusted(c.cluster),
+		Now:            timestamppb.Now(),
 		NodeId:         nodeID,
-		ClusterId:      c.ID,
+		ClusterId:      c.cluster.GetId(),
 		Role:           role,
 		Subnets:        c.Subnets,
 	}, nil
@@ -111,21 +109,23 @@ func (s *Service) IssueNodeCertificate(ctx context.Context, req *capb.IssueNodeC
 // join admits a new node by the secret it shows, and records it.
 func (s *Service) join(ctx context.Context, c Cluster, req *capb.IssueNodeCertificateRequest) (string, clusterpb.NodeRole, error) {
 	from := callerHost(ctx)
-	if !s.wrong.allow(from, time.Now()) {
+	if !s.wrong.Allow(from, time.Now()) {
 		return "", 0, errdefs.ErrResourceExhausted.WithMessage(fmt.Sprintf(
 			"too many wrong join tokens from %s; wait %s and try again", from, attemptPeriod))
 	}
 	role := roleOf(c, req.GetToken())
 	if role == clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED {
-		s.wrong.count(from, time.Now())
-		s.log.WarnContext(ctx, "join with a wrong token refused", "addr", from)
+		s.wrong.Count(from, time.Now())
 		return "", 0, errdefs.ErrPermissionDenied.WithMessage(
 			`the join token's secret is not valid: it was rotated or mistyped; "muster swarm join-token" on a manager prints the current ones`)
 	}
 	if role == clusterpb.NodeRole_NODE_ROLE_MANAGER {
-		if err := format.CheckReader("the new manager", req.GetMaxFormat(), c.Format); err != nil {
+		if err := format.CheckReader("the new manager", req.GetMaxFormat(), format.Of(c.cluster)); err != nil {
 			return "", 0, err
 		}
+	}
+	if req.GetFormer() != nil {
+		return s.rejoin(c, req, role)
 	}
 	nodeID, err := nodeIDOf(req.GetCsrPem())
 	if err != nil {
@@ -138,6 +138,25 @@ func (s *Service) join(ctx context.Context, c Cluster, req *capb.IssueNodeCertif
 		return "", 0, fmt.Errorf("register node %s: %w", nodeID, err)
 	}
 	return nodeID, role, nil
+}
+
+// rejoin admits a node whose certificate has expired as the node that it was. Its old
+// key is not enough for that, since it may come from a discarded disk: it needs a token too.
+func (s *Service) rejoin(c Cluster, req *capb.IssueNodeCertificateRequest, invited clusterpb.NodeRole) (string, clusterpb.NodeRole, error) {
+	former, err := mtls.VerifyFormer(req.GetFormer(), req.GetCsrPem(), rootca.Trusted(c.cluster))
+	if err != nil {
+		return "", 0, err
+	}
+	role, known := s.state.NodeRole(former.NodeID)
+	switch {
+	case !known || former.ClusterID != c.cluster.GetId():
+		return "", 0, errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
+			`node %s is no longer part of this cluster; run "muster swarm leave --force" and join as a new node`, former.NodeID))
+	case role != invited:
+		return "", 0, errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
+			"node %s is a %s: it needs the %[2]s token to get back in", former.NodeID, mtls.RoleName(role)))
+	}
+	return former.NodeID, role, nil
 }
 
 // renew finds out who calls; the role is the one the state wants, which is
@@ -161,8 +180,8 @@ func (s *Service) renew(ctx context.Context) (string, clusterpb.NodeRole, error)
 // roleOf compares with both secrets, whichever fits, so that the time it
 // takes tells nothing.
 func roleOf(c Cluster, secret string) clusterpb.NodeRole {
-	manager := jointoken.Equal(secret, c.ManagerSecret)
-	worker := jointoken.Equal(secret, c.WorkerSecret)
+	manager := jointoken.Equal(secret, c.secrets.GetManagerSecret())
+	worker := jointoken.Equal(secret, c.secrets.GetWorkerSecret())
 	switch {
 	case manager:
 		return clusterpb.NodeRole_NODE_ROLE_MANAGER
@@ -178,21 +197,6 @@ func (s *Service) cluster() (Cluster, error) {
 		return Cluster{}, errdefs.ErrUnavailable.WithMessage("this manager does not know the cluster's state yet; try again")
 	}
 	return c, nil
-}
-
-// signerOf keeps the parsed root until the root changes.
-func (s *Service) signerOf(c Cluster) (*Signer, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.signer != nil && s.signer.isOf(c) {
-		return s.signer, nil
-	}
-	signer, err := NewSigner(c.ID, c.RootCert, c.RootKey)
-	if err != nil {
-		return nil, err
-	}
-	s.signer = signer
-	return signer, nil
 }
 
 // callerHost is the address of the caller without its port.

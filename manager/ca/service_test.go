@@ -12,6 +12,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
@@ -31,7 +32,8 @@ const (
 // state is a replicated state of one replica.
 type state struct {
 	mu       sync.Mutex
-	cluster  ca.Cluster
+	cluster  *clusterpb.Cluster
+	secrets  *clusterpb.ClusterSecrets
 	behind   bool
 	nodes    map[string]clusterpb.NodeRole
 	removed  map[string]bool
@@ -41,7 +43,7 @@ type state struct {
 func (s *state) Cluster() (ca.Cluster, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.cluster, !s.behind
+	return ca.Cluster{Authority: ca.AuthorityOf(s.cluster, s.secrets)}, !s.behind
 }
 
 func (s *state) NodeRole(nodeID string) (clusterpb.NodeRole, bool) {
@@ -74,7 +76,7 @@ func (s *state) set(f func()) {
 
 func (s *state) token(t *testing.T, secret string) string {
 	t.Helper()
-	token, err := jointoken.Make(s.cluster.RootCert, secret)
+	token, err := jointoken.Make(s.cluster.RootCa, secret)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,18 +91,14 @@ func serve(t *testing.T) (*state, string) {
 		t.Fatal(err)
 	}
 	s := &state{
-		cluster: ca.Cluster{
-			ID: "c1", RootCert: cert, RootKey: key, Expiry: 24 * time.Hour,
-			WorkerSecret: jointoken.NewSecret(), ManagerSecret: jointoken.NewSecret(),
+		cluster: &clusterpb.Cluster{Id: "c1", RootCa: cert, Spec: &clusterpb.ClusterSpec{CertExpiry: durationpb.New(24 * time.Hour)}},
+		secrets: &clusterpb.ClusterSecrets{
+			RootCaKey: key, WorkerSecret: jointoken.NewSecret(), ManagerSecret: jointoken.NewSecret(),
 		},
 		nodes:   map[string]clusterpb.NodeRole{"m1": manager},
 		removed: map[string]bool{},
 	}
-	signer, err := ca.NewSigner("c1", cert, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	first, err := signer.Issue("m1", manager, 0)
+	first, err := ca.AuthorityOf(s.cluster, s.secrets).Issue(t.Context(), "m1", manager)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +118,7 @@ func serve(t *testing.T) (*state, string) {
 	opts := append(rpcerror.ServerOptions(), grpc.Creds(listen.ServerCredentials()))
 	opts = append(opts, mtls.Gate{}.ServerOptions()...)
 	srv := grpc.NewServer(opts...)
-	capb.RegisterCAServiceServer(srv, ca.NewService(s, log))
+	capb.RegisterCAServiceServer(srv, ca.NewService(s, ca.Client{}, log))
 
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 2)
@@ -143,7 +141,7 @@ func TestJoin(t *testing.T) {
 	for _, tt := range []struct {
 		secret string
 		role   clusterpb.NodeRole
-	}{{s.cluster.WorkerSecret, worker}, {s.cluster.ManagerSecret, manager}} {
+	}{{s.secrets.WorkerSecret, worker}, {s.secrets.ManagerSecret, manager}} {
 		c, _, err := mtls.Join(t.Context(), addr, s.token(t, tt.secret))
 		if err != nil {
 			t.Fatal(err)
@@ -162,7 +160,7 @@ func TestJoin(t *testing.T) {
 
 func TestJoinRefused(t *testing.T) {
 	s, addr := serve(t)
-	good := s.token(t, s.cluster.WorkerSecret)
+	good := s.token(t, s.secrets.WorkerSecret)
 	tests := map[string]struct {
 		token  string
 		before func()
@@ -237,7 +235,7 @@ func renewal(t *testing.T, addr string, c *mtls.Credentials) (*mtls.Credentials,
 
 func TestRenew(t *testing.T) {
 	s, addr := serve(t)
-	c, _, err := mtls.Join(t.Context(), addr, s.token(t, s.cluster.WorkerSecret))
+	c, _, err := mtls.Join(t.Context(), addr, s.token(t, s.secrets.WorkerSecret))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -272,11 +270,7 @@ func TestForeignCannotRenew(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	signer, err := ca.NewSigner("c2", other, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	foreign, err := signer.Issue("m1", manager, 0)
+	foreign, err := ca.AuthorityOf(&clusterpb.Cluster{Id: "c2", RootCa: other}, &clusterpb.ClusterSecrets{RootCaKey: key}).Issue(t.Context(), "m1", manager)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -291,30 +285,9 @@ func TestForeignCannotRenew(t *testing.T) {
 
 func TestNeitherTokenNorCertificate(t *testing.T) {
 	s, _ := serve(t)
-	svc := ca.NewService(s, slog.New(slog.DiscardHandler))
+	svc := ca.NewService(s, ca.Client{}, slog.New(slog.DiscardHandler))
 	_, err := svc.IssueNodeCertificate(t.Context(), &capb.IssueNodeCertificateRequest{})
 	if !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "a join token or a node certificate is needed") {
 		t.Errorf("IssueNodeCertificate = %v", err)
-	}
-}
-
-// TestNewRootIsTakenUp: the parsed root is kept only as long as it is current.
-func TestNewRootIsTakenUp(t *testing.T) {
-	s, addr := serve(t)
-	c, _, err := mtls.Join(t.Context(), addr, s.token(t, s.cluster.WorkerSecret))
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert, key, err := ca.NewRoot("c1")
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.set(func() { s.cluster.RootCert, s.cluster.RootKey = cert, key })
-	next, err := renewal(t, addr, c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if string(next.RootPEM) != string(cert) {
-		t.Error("renewed by the old root")
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
-	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/proto/call"
 )
 
@@ -26,15 +25,12 @@ type Uplink struct {
 	// Reach connects to a manager, or fails as Unavailable. Calls on the connection return
 	// errdefs' kinds.
 	Reach func(ctx context.Context) (*grpc.ClientConn, error)
-	// Credentials are those that a new connection shows.
-	Credentials func() *mtls.Credentials
 
 	dials singleflight.Group
 
 	mu     sync.Mutex
 	conn   *grpc.ClientConn
-	shown  *mtls.Credentials // on conn
-	made   time.Time         // when conn was
+	made   time.Time // when conn was made
 	closed bool
 }
 
@@ -66,23 +62,20 @@ func (u *Uplink) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 	}
 }
 
-// connect returns the connection. It is replaced when the certificate has been renewed,
-// since the managers refuse it once the old one has expired.
+// connect returns the connection, and makes it if there is none.
 func (u *Uplink) connect(ctx context.Context) (*grpc.ClientConn, error) {
-	current := u.Credentials()
 	u.mu.Lock()
-	conn, shown := u.conn, u.shown
+	conn := u.conn
 	u.mu.Unlock()
-	if conn != nil && shown == current {
+	if conn != nil {
 		return conn, nil
 	}
-	u.drop(conn)
 	conn, err := u.Reach(ctx)
 	if err != nil {
 		return nil, err
 	}
 	u.mu.Lock()
-	u.conn, u.shown, u.made = conn, current, time.Now()
+	u.conn, u.made = conn, time.Now()
 	closed := u.closed
 	u.mu.Unlock()
 	if closed {

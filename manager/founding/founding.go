@@ -1,9 +1,13 @@
 package founding
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"net/netip"
 	"slices"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/manager/ca"
@@ -58,11 +62,8 @@ type Founding struct {
 // New decides what a new cluster is like. Ids, keys and secrets are random.
 // What is asked for and cannot be is ErrInvalidArgument; ErrResourceExhausted
 // when the networks in use leave no room in the pool.
-func New(r Request) (*Founding, error) {
-	clusterSpec := r.Spec
-	if clusterSpec == nil {
-		clusterSpec = &clusterpb.ClusterSpec{}
-	}
+func New(ctx context.Context, r Request) (*Founding, error) {
+	clusterSpec := cmp.Or(proto.CloneOf(r.Spec), new(clusterpb.ClusterSpec))
 	if err := spec.ValidateCluster(clusterSpec); err != nil {
 		return nil, err
 	}
@@ -80,15 +81,12 @@ func New(r Request) (*Founding, error) {
 	if err != nil {
 		return nil, err
 	}
-	rootCert, rootKey, err := ca.NewRoot(clusterID)
-	if err != nil {
-		return nil, fmt.Errorf("make the cluster's root certificate: %w", err)
-	}
-	signer, err := ca.NewSigner(clusterID, rootCert, rootKey)
+	rootCert, rootKey, err := ca.FirstRoot(clusterID, clusterSpec)
 	if err != nil {
 		return nil, err
 	}
-	credentials, err := signer.Issue(nodeID, clusterpb.NodeRole_NODE_ROLE_MANAGER, spec.CertExpiry(clusterSpec))
+	authority := ca.AuthorityOf(&clusterpb.Cluster{Id: clusterID, Spec: clusterSpec, RootCa: rootCert}, &clusterpb.ClusterSecrets{RootCaKey: rootKey})
+	credentials, err := authority.Issue(ctx, nodeID, clusterpb.NodeRole_NODE_ROLE_MANAGER)
 	if err != nil {
 		return nil, fmt.Errorf("make this node's certificate: %w", err)
 	}

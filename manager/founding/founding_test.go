@@ -15,7 +15,7 @@ import (
 )
 
 func TestFoundingIsWhole(t *testing.T) {
-	f, err := New(Request{
+	f, err := New(t.Context(), Request{
 		ControlAddr: "192.0.2.1:2377", Availability: clusterpb.NodeSpec_AVAILABILITY_DRAIN,
 		InUse: []netip.Prefix{netip.MustParsePrefix("10.128.0.0/16")},
 	})
@@ -66,7 +66,7 @@ func TestFoundingAvoids(t *testing.T) {
 		"a network of all":      {prefixes("10.0.0.0/8"), nil, ""},
 	}
 	for name, tt := range tests {
-		f, err := New(Request{InUse: tt.inUse, Routed: tt.routed})
+		f, err := New(t.Context(), Request{InUse: tt.inUse, Routed: tt.routed})
 		if refused := errdefs.IsResourceExhausted(err); refused != (tt.want == "") || err != nil && !refused {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -92,7 +92,7 @@ func TestFoundingOfPools(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			f, err := New(Request{AddrPools: strings.Fields(tt.pools), SubnetBits: tt.bits, InUse: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}})
+			f, err := New(t.Context(), Request{AddrPools: strings.Fields(tt.pools), SubnetBits: tt.bits, InUse: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -125,7 +125,7 @@ func TestFoundingRefuses(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			_, err := New(tt.request)
+			_, err := New(t.Context(), tt.request)
 			if !errdefs.IsInvalidArgument(err) || !strings.HasPrefix(err.Error(), tt.want) {
 				t.Errorf("error %v, want %s", err, tt.want)
 			}
@@ -134,7 +134,7 @@ func TestFoundingRefuses(t *testing.T) {
 }
 
 func TestTokensOpenTheirRoles(t *testing.T) {
-	f, err := New(Request{ControlAddr: "192.0.2.1:2377"})
+	f, err := New(t.Context(), Request{ControlAddr: "192.0.2.1:2377"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -73,7 +73,8 @@ func (p Principal) Check(now time.Time) error {
 		return nil
 	}
 	return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
-		"certificate of node %s expired on %s; rejoin with a new token", p.NodeID, p.Expires.UTC().Format(time.RFC3339)))
+		`certificate of node %s expired on %s and it is %s here; if the clock is right, run "muster swarm join" with a token on that node`,
+		p.NodeID, p.Expires.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339)))
 }
 
 // encode is how a principal travels with a call that is handed on.

@@ -66,7 +66,7 @@ func askingOf(t *testing.T, register func(grpc.ServiceRegistrar), answer ...stri
 		n.answer[addr] = l
 	}
 	own := ca.Issue("n1", mtlstest.Worker)
-	return Connector{n.Dial, func() *mtls.Credentials { return own }}, n
+	return Connector{Dial: n.Dial, Credentials: func() *mtls.Credentials { return own }}, n
 }
 
 // target is the address that a connection is to.

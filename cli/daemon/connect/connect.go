@@ -25,6 +25,8 @@ type Connector struct {
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// Credentials returns those that the node has now.
 	Credentials func() *mtls.Credentials
+	// Renewed is [mtls.Holder.Renewed]; nil if the credentials never change.
+	Renewed func() <-chan struct{}
 }
 
 // To prepares a connection to the control port at addr, which must be that of
@@ -51,12 +53,29 @@ func (c Connector) Relaying(nodeID, addr string) (*grpc.ClientConn, error) {
 
 // Raft opens a raft stream to the manager of that id at addr.
 func (c Connector) Raft(ctx context.Context, nodeID, addr string) (net.Conn, error) {
-	return listen.DialRaft(ctx, nodeID, addr, c.Dial, c.Credentials)
+	dial := func(ctx context.Context) (net.Conn, <-chan struct{}, error) {
+		renewed := c.nextRenewal()
+		conn, err := listen.DialRaft(ctx, nodeID, addr, c.Dial, c.Credentials)
+		return conn, renewed, err
+	}
+	conn, renewed, err := dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &raftConn{Conn: conn, dial: dial, renewed: renewed}, nil
+}
+
+func (c Connector) nextRenewal() <-chan struct{} {
+	if c.Renewed == nil {
+		return nil
+	}
+	return c.Renewed()
 }
 
 func (c Connector) client(addr string, want mtls.Peer, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
 	conn, err := grpc.NewClient("passthrough:"+addr, append(opts,
 		grpc.WithContextDialer(c.Dial),
+		grpc.WithResolvers(redialer{addr, c.nextRenewal}),
 		grpc.WithTransportCredentials(mtls.ClientCredentials(c.Credentials, want)),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(call.MaxMessage)),
 		agent.KeepaliveParams(),
@@ -73,12 +92,12 @@ type Peers struct {
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 
 	mu          sync.Mutex
-	credentials func() *mtls.Credentials // nil while in no cluster
+	credentials *mtls.Holder // nil while in no cluster
 	conns       map[string]*grpc.ClientConn
 }
 
 // Use makes connections from now on with these credentials.
-func (p *Peers) Use(credentials func() *mtls.Credentials) {
+func (p *Peers) Use(credentials *mtls.Holder) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.credentials, p.conns = credentials, make(map[string]*grpc.ClientConn)
@@ -106,7 +125,7 @@ func (p *Peers) Node(addr string) (nodepb.PeerServiceClient, error) {
 	conn, ok := p.conns[addr]
 	if !ok {
 		var err error
-		if conn, err = (Connector{p.Dial, p.credentials}).To(addr, mtls.Peer{}); err != nil {
+		if conn, err = (Connector{p.Dial, p.credentials.Current, p.credentials.Renewed}).To(addr, mtls.Peer{}); err != nil {
 			return nil, err
 		}
 		p.conns[addr] = conn

@@ -31,7 +31,7 @@ func (m *member) ask(ctx context.Context, call func(context.Context, *grpc.Clien
 // tries another one first: the last may be up, but cut off from the leader.
 func newUplink(m *member) *forward.Uplink {
 	var turn atomic.Uint64
-	return &forward.Uplink{Credentials: m.holder.Current, Reach: func(ctx context.Context) (*grpc.ClientConn, error) {
+	return &forward.Uplink{Reach: func(ctx context.Context) (*grpc.ClientConn, error) {
 		addrs := m.others()
 		first := (turn.Add(1) - 1) % uint64(len(addrs))
 		conn, _, err := m.connect.Reach(ctx, slices.Concat(addrs[first:], addrs[:first]))

@@ -30,7 +30,7 @@ func (n *Node) found(ctx context.Context, r *nodepb.InitClusterRequest) (*nodepb
 		return nil, err
 	}
 	own, routed := h.InUse()
-	f, err := founding.New(founding.Request{
+	f, err := founding.New(ctx, founding.Request{
 		Spec: r.GetSpec(), AddrPools: r.GetDefaultAddrPools(), SubnetBits: r.GetDefaultAddrPoolMaskLength(), DataPathPort: r.GetDataPathPort(),
 		EncryptDataPath: r.GetEncryptDataPath(),
 		ControlAddr:     s.Advertise.String(), Availability: r.GetAvailability(), InUse: own, Routed: routed,

@@ -22,6 +22,9 @@ func (n *Node) join(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.
 		return nil, err
 	}
 	defer end()
+	if m := n.member.Load(); m != nil && m.holder.Current().Check(time.Now()) != nil {
+		return m.rejoin(ctx, r)
+	}
 	if err := n.mustBeAlone(); err != nil {
 		return nil, err
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/manager"
+	"github.com/muster/muster/manager/ca"
 	"github.com/muster/muster/manager/forward"
 	"github.com/muster/muster/manager/founding"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -43,6 +44,7 @@ type member struct {
 	settings address.Settings
 	holder   *mtls.Holder
 	renew    chan struct{} // a token has the certificate renewed at once
+	wanted   *mtls.Wanted
 	connect  connect.Connector
 
 	store   *raftstore.Store // nil on workers
@@ -70,13 +72,15 @@ type member struct {
 func (n *Node) startMember(ctx context.Context, s address.Settings, credentials *mtls.Credentials, f *founding.Founding) (*member, error) {
 	m := &member{node: n, log: n.log, settings: s, holder: &mtls.Holder{}, renew: make(chan struct{}, 1), ended: make(chan error, 1)}
 	m.holder.Set(credentials)
-	m.connect = connect.Connector{Dial: n.cfg.Network.Dial, Credentials: m.holder.Current}
-	n.peers.Use(m.holder.Current)
+	m.wanted = mtls.NewWanted()
+	m.connect = connect.Connector{Dial: n.cfg.Network.Dial, Credentials: m.holder.Current, Renewed: m.holder.Renewed}
+	n.peers.Use(m.holder)
 	port, err := n.cfg.Network.Listen(s.Listen.String())
 	if err != nil {
 		return nil, s.ExplainListen(err)
 	}
 	m.listener = listen.New(port, controlPort{m}.entrance().TLS(), m.log.With("part", "port"))
+	m.listener.IsNode = controlPort{m}.isNode
 	run, err := m.assemble(ctx)
 	if err != nil {
 		return nil, errors.Join(err, port.Close())
@@ -145,7 +149,8 @@ func (m *member) assembleManager(ctx context.Context) error {
 		Gossip:  m.gossip.view,
 		Log:     m.log,
 
-		PluginDir: m.node.cfg.PluginDir,
+		PluginDir:  m.node.cfg.PluginDir,
+		ExternalCA: ca.Client{Dial: m.node.cfg.Network.Dial, Credentials: m.holder.Current},
 	})
 	return err
 }

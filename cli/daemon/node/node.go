@@ -161,7 +161,7 @@ func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls
 	if err := s.Save(n.cfg.StateDir); err != nil {
 		return err
 	}
-	if err := credentials.Save(n.cfg.identityDir()); err != nil {
+	if err := m.holder.Current().Save(n.cfg.identityDir()); err != nil {
 		return err
 	}
 	n.member.Store(m)

@@ -72,7 +72,20 @@ func (m controlPort) stands(cs tls.ConnectionState) error {
 	if credentialID, ok := mtls.UserKey(cs); ok {
 		return m.users().Valid(credentialID)
 	}
+	// When its root is replaced, a gRPC connection may finish the calls in progress, and the
+	// gate refuses new ones. Raft has no gate.
+	if cs.NegotiatedProtocol == listen.ProtocolRaft {
+		if err := m.holder.Current().CheckRoot(cs.PeerCertificates); err != nil {
+			return err
+		}
+	}
 	return m.entrance().Stands(cs)
+}
+
+// isNode reports whether another node advertises that IP address.
+func (m controlPort) isNode(ip string) bool {
+	_, peers := m.gossip.last()
+	return slices.ContainsFunc(peers, func(addr string) bool { return call.Host(addr) == ip })
 }
 
 // maxStreams is how many calls may be under way on one connection of a node:
@@ -114,8 +127,8 @@ func ofStrangers() []grpc.ServerOption {
 // server is the gRPC side of the control port, for peers of which little or much
 // is taken.
 func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
-	opts := append(rpcerror.ServerOptions(), mtls.Gate{Standing: m.standing, Users: m.users()}.ServerOptions()...)
-	opts = append(opts, limits...)
+	gate := mtls.Gate{Peer: m.holder.Peer, Standing: m.standing, Users: m.users()}
+	opts := slices.Concat(listen.LogRefusals(m.log.With("part", "port")), rpcerror.ServerOptions(), gate.ServerOptions(), limits)
 	opts = append(opts,
 		grpc.Creds(listen.ServerCredentials()),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),

@@ -1,13 +1,18 @@
 package node
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 
+	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/dispatcher/mtls"
 	capb "github.com/muster/muster/proto/ca/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
 // renewer keeps the certificate valid.
@@ -18,18 +23,40 @@ func (m *member) renewer() *mtls.Renewer {
 		Soon:        m.renew,
 		RoleChanged: func(clusterpb.NodeRole) { signal(m.node.roleChanged) },
 		Save:        func(c *mtls.Credentials) error { return c.Save(m.node.cfg.identityDir()) },
+		Wanted:      m.wanted,
 	}
 }
 
 // certify asks a manager for a certificate. None answers a node whose own is
-// not valid; a manager then helps itself.
+// not valid; a manager then helps itself, and a worker looks whether its clock is the cause.
 func (m *member) certify(ctx context.Context, csr []byte) (resp *capb.IssueNodeCertificateResponse, err error) {
-	if m.manager != nil && m.trouble() != nil {
-		return m.manager.Reissue(ctx, csr)
+	if m.trouble() != nil {
+		if m.manager != nil {
+			return m.manager.Reissue(ctx, csr)
+		}
+		return nil, cmp.Or(mtls.CheckClock(ctx, m.others(), grpc.WithContextDialer(m.connect.Dial)), errors.New("managers accept only a valid certificate"))
 	}
 	err = m.ask(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 		resp, err = capb.NewCAServiceClient(conn).IssueNodeCertificate(ctx, &capb.IssueNodeCertificateRequest{CsrPem: csr})
 		return err
 	})
 	return resp, err
+}
+
+// rejoin gets a member whose certificate is not valid a new one by a join token. It stays
+// the node that it was, with its tasks. A listen address is let pass, because Docker's
+// client always sends one.
+func (m *member) rejoin(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.JoinClusterResponse, error) {
+	if r.GetAdvertiseAddr() != "" || r.GetDataPathAddr() != "" || r.GetAvailability() > clusterpb.NodeSpec_AVAILABILITY_ACTIVE {
+		return nil, fmt.Errorf("this node is a member that only needs a new certificate, and keeps its addresses and availability: leave those out: %w",
+			errdefs.ErrInvalidArgument)
+	}
+	next, err := mtls.Rejoin(ctx, r.GetRemoteAddr(), r.GetToken(), m.holder.Current(), grpc.WithContextDialer(m.connect.Dial))
+	if err != nil {
+		return nil, err
+	}
+	if err := m.renewer().Adopt(next); err != nil {
+		return nil, err
+	}
+	return &nodepb.JoinClusterResponse{NodeId: next.Identity.NodeID, Role: next.Identity.Role}, nil
 }

@@ -41,8 +41,10 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 		},
 		Describe: m.describe,
 		Troubles: m.machine.Troubles.Changed(),
+		Renewed:  m.holder.Renewed,
 		Heard: func(s *dispatchpb.Settings, peers []*dispatchpb.Peer) {
 			m.gossip.heard(s, peers)
+			m.wanted.Set(s)
 			m.roles.heard(s)
 		},
 		Log: m.log.With("part", "worker"),
@@ -71,6 +73,7 @@ func (m *member) describe(ctx context.Context) (*clusterpb.NodeDescription, erro
 		return nil, err
 	}
 	d.HttpPorts = cfg.HTTPPorts
+	d.TrustedRoots = m.holder.Current().RootPEM
 	d.Troubles, d.Warnings = m.machine.Troubles.Now()
 	d.Warnings = slices.Concat(d.Warnings, m.gossip.warnings(), m.roles.warnings())
 	d.RunsManager = m.manager != nil

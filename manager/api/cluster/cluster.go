@@ -6,6 +6,7 @@ import (
 	"context"
 
 	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/manager/ca"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -25,6 +26,8 @@ type Server struct {
 
 	Store   once.Store
 	Members Members
+	// ExternalCA is how external certificate authorities are reached.
+	ExternalCA ca.Client
 }
 
 var _ controlpb.ClusterServiceServer = (*Server)(nil)
@@ -42,7 +45,11 @@ func (s *Server) UpdateCluster(ctx context.Context, r *controlpb.UpdateClusterRe
 			if err := spec.ValidateCluster(r.GetSpec()); err != nil {
 				return nil, err
 			}
-			return state.PutClusterSpec(cmp.Or(r.GetVersion(), st.Cluster().GetVersion()), r.GetSpec()), nil
+			next, err := s.authority(st).Configure(ctx, r.GetSpec())
+			if err != nil {
+				return nil, err
+			}
+			return state.PutClusterSpec(cmp.Or(r.GetVersion(), st.Cluster().GetVersion()), next), nil
 		},
 		Answer: func(st *state.State, _ string) (*clusterpb.Cluster, error) { return st.Cluster(), nil },
 	}.Do(ctx, s.Store)

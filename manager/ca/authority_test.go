@@ -12,6 +12,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/google/go-cmp/cmp"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/dispatcher/mtls"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -23,31 +24,40 @@ const (
 	manager = clusterpb.NodeRole_NODE_ROLE_MANAGER
 )
 
-func newSigner(t *testing.T) *Signer {
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func newRoot(t testing.TB) (cert, key []byte) {
 	t.Helper()
 	cert, key, err := NewRoot("c1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := NewSigner("c1", cert, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s
+	return cert, key
+}
+
+func newAuthority(t testing.TB) Authority {
+	t.Helper()
+	cert, key := newRoot(t)
+	return AuthorityOf(&clusterpb.Cluster{Id: "c1", RootCa: cert, Spec: &clusterpb.ClusterSpec{}}, &clusterpb.ClusterSecrets{RootCaKey: key})
 }
 
 func TestRoot(t *testing.T) {
-	s := newSigner(t)
-	if s.root.Subject.Organization[0] != "c1" || !s.root.IsCA || s.root.CheckSignatureFrom(s.root) != nil {
-		t.Errorf("root %v is not a self-signed CA of c1", s.root.Subject)
+	s := must(parseRoot(newRoot(t)))
+	if s.cert.Subject.Organization[0] != "c1" || !s.cert.IsCA || s.cert.CheckSignatureFrom(s.cert) != nil {
+		t.Errorf("root %v is not a self-signed CA of c1", s.cert.Subject)
 	}
-	if life := time.Until(s.root.NotAfter); life < 19*365*24*time.Hour {
+	if life := time.Until(s.cert.NotAfter); life < 19*365*24*time.Hour {
 		t.Errorf("root lives %v", life)
 	}
 }
 
 func TestSign(t *testing.T) {
-	s := newSigner(t)
+	s := newAuthority(t)
 	tests := map[string]struct {
 		role   clusterpb.NodeRole
 		expiry time.Duration
@@ -57,11 +67,15 @@ func TestSign(t *testing.T) {
 		"default":   {worker, 0, 2160 * time.Hour, []string{"n1", "muster-worker", "muster-node"}},
 		"given":     {manager, 48 * time.Hour, 48 * time.Hour, []string{"n1", "muster-manager", "muster-node"}},
 		"too short": {worker, time.Second, time.Hour, []string{"n1", "muster-worker", "muster-node"}},
-		"too long":  {worker, 100 * 365 * 24 * time.Hour, time.Until(s.root.NotAfter), []string{"n1", "muster-worker", "muster-node"}},
+		"too long":  {worker, 100 * 365 * 24 * time.Hour, rootLife, []string{"n1", "muster-worker", "muster-node"}},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			c, err := s.Issue("n1", tt.role, tt.expiry)
+			s.cluster.Spec.CertExpiry = nil
+if tt.expiry != 0 {
+s.cluster.Spec.CertExpiry = durationpb.New(tt.expiry)
+}
+c, err := s.Issue(t.Context(), "n1", tt.role)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -98,12 +112,12 @@ func TestRequestsGetNothingButTheirKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := newSigner(t)
-	cert, err := s.Sign(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}), "n1", worker, 0)
+	s := newAuthority(t)
+	cert, err := s.Sign(t.Context(), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}), "n1", worker)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := mtls.NewCredentials(key, cert, s.rootPEM)
+	c, err := mtls.NewCredentials(key, cert, s.cluster.GetRootCa())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,10 +156,10 @@ func TestBadRequests(t *testing.T) {
 		"forged":     {request(forged), "certificate request"},
 		"other kind": {request(edwards), "Ed25519 key, it must be ECDSA P-256"},
 	}
-	s := newSigner(t)
+	s := newAuthority(t)
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			_, err := s.Sign(tt.csr, "n1", worker, 0)
+			_, err := s.Sign(t.Context(), tt.csr, "n1", worker)
 			if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("Sign = %v, want invalid argument with %q", err, tt.want)
 			}
@@ -182,34 +196,16 @@ func TestRootPairsAreChecked(t *testing.T) {
 		cert, key []byte
 		want      string
 	}{
-		"swapped":     {key, cert, "root certificate is not PEM"},
-		"no key":      {cert, nil, "root key is not PEM"},
-		"another key": {cert, otherKey, "not the root certificate's"},
+		"swapped":     {key, cert, "only certificates belong"},
+		"no key":      {cert, []byte("key"), "in PEM"},
+		"another key": {cert, otherKey, "does not match"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			if _, err := NewSigner("c1", tt.cert, tt.key); err == nil || !strings.Contains(err.Error(), tt.want) {
-				t.Errorf("NewSigner = %v, want %q", err, tt.want)
+			if _, err := parseRoot(tt.cert, tt.key); err == nil || !strings.Contains(err.Error(), tt.want) {
+				t.Errorf("parseRoot = %v, want %q", err, tt.want)
 			}
 		})
 	}
 }
 
-func TestAttempts(t *testing.T) {
-	a, now := newAttempts(), time.Now()
-	for range attemptLimit {
-		if !a.allow("10.0.0.1", now) {
-			t.Fatal("refused too early")
-		}
-		a.count("10.0.0.1", now)
-	}
-	if a.allow("10.0.0.1", now) {
-		t.Error("allowed after too many wrong secrets")
-	}
-	if !a.allow("10.0.0.2", now) {
-		t.Error("another address pays for it")
-	}
-	if !a.allow("10.0.0.1", now.Add(attemptPeriod)) {
-		t.Error("refused in the next period")
-	}
-}

@@ -1,0 +1,95 @@
+package connect
+
+import (
+	"context"
+	"net"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/attributes"
+	"google.golang.org/grpc/resolver"
+)
+
+// A connection shows the certificate that it was made with, and peers refuse that once
+// it has expired or its root is replaced. So after a renewal new calls take a new
+// connection, while those in progress finish on the old one.
+
+// redialer is a gRPC resolver for one address. It announces the address with another
+// attribute after each renewal, which makes gRPC drain the connection and dial again.
+type redialer struct {
+	addr    string
+	renewed func() <-chan struct{}
+}
+
+// Scheme implements resolver.Builder.
+func (redialer) Scheme() string { return "passthrough" }
+
+// Build implements resolver.Builder.
+func (r redialer) Build(_ resolver.Target, cc resolver.ClientConn, _ resolver.BuildOptions) (resolver.Resolver, error) {
+	announce := func() <-chan struct{} {
+		renewed := r.renewed()
+		addr := resolver.Address{Addr: r.addr, Attributes: attributes.New("until", renewed)}
+		_ = cc.UpdateState(resolver.State{Addresses: []resolver.Address{addr}}) // fails only without addresses
+		return renewed
+	}
+	renewed, closed := announce(), make(redialing)
+	go func() {
+		for {
+			select {
+			case <-closed:
+				return
+			case <-renewed:
+				renewed = announce()
+			}
+		}
+	}()
+	return closed, nil
+}
+
+// redialing is a redialer at work, until it is closed.
+type redialing chan struct{}
+
+// ResolveNow implements resolver.Resolver. The address never changes.
+func (redialing) ResolveNow(resolver.ResolveNowOptions) {}
+
+// Close implements resolver.Resolver.
+func (r redialing) Close() { close(r) }
+
+// raftConn is an outgoing raft stream that dials again after a renewal. Raft sends one
+// request at a time, and sets a deadline before each: at that moment nothing is in
+// flight. Only Close is called by another goroutine.
+type raftConn struct {
+	net.Conn
+	dial    func(context.Context) (net.Conn, <-chan struct{}, error)
+	renewed <-chan struct{}
+
+	mu     sync.Mutex // guards closed, and the replacement of Conn
+	closed bool
+}
+
+// SetDeadline implements net.Conn. If dialing fails the old connection stays in use.
+func (c *raftConn) SetDeadline(t time.Time) error {
+	select {
+	case <-c.renewed:
+		ctx, cancel := context.WithTimeout(context.Background(), connectTimeout)
+		defer cancel()
+		if conn, renewed, err := c.dial(ctx); err == nil {
+			c.mu.Lock()
+			if !c.closed {
+				c.Conn, conn, c.renewed = conn, c.Conn, renewed
+			}
+			c.mu.Unlock()
+			_ = conn.Close()
+		}
+	default:
+	}
+	return c.Conn.SetDeadline(t)
+}
+
+// Close implements net.Conn.
+func (c *raftConn) Close() error {
+	c.mu.Lock()
+	c.closed = true // Conn is not replaced any more
+	c.mu.Unlock()
+	return c.Conn.Close()
+}

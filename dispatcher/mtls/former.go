@@ -1,0 +1,55 @@
+package mtls
+
+import (
+	"crypto"
+	"crypto/rand"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	capb "github.com/muster/muster/proto/ca/v1"
+)
+
+// formerMessage is what a former key signs. The prefix keeps the signature from
+// meaning anything else, and the request ties it to one new key.
+func formerMessage(csrPEM []byte) []byte {
+	return slices.Concat([]byte("muster rejoin\x00"), csrPEM)
+}
+
+// ProveFormer proves that a certificate request comes from the holder of these
+// credentials. TLS cannot do that once they have expired.
+func (c *Credentials) ProveFormer(csrPEM []byte) (*capb.FormerIdentity, error) {
+	key, ok := c.Certificate.PrivateKey.(crypto.Signer)
+	if !ok {
+		return nil, errors.New("the node's key cannot sign")
+	}
+	signature, err := crypto.SignMessage(key, rand.Reader, formerMessage(csrPEM), crypto.SHA256)
+	if err != nil {
+		return nil, fmt.Errorf("sign with the node's key: %w", err)
+	}
+	return &capb.FormerIdentity{CertificatePem: marshalCertificates(needed(c.chain)), Signature: signature}, nil
+}
+
+// VerifyFormer returns who made the proof for this request, by a certificate of one of
+// the PEM roots that may have expired. A bad proof is PermissionDenied.
+func VerifyFormer(proof *capb.FormerIdentity, csrPEM, rootPEM []byte) (Identity, error) {
+	roots, err := ParseCertificates(rootPEM)
+	if err != nil {
+		return Identity{}, fmt.Errorf("read root certificate: %w", err)
+	}
+	chain, err := ParseCertificates(proof.GetCertificatePem())
+	if err == nil {
+		err = verifyChain(Pool(roots...), chain, issuedAt(chain[0]), x509.ExtKeyUsageClientAuth, "")
+	}
+	if err == nil {
+		err = chain[0].CheckSignature(x509.ECDSAWithSHA256, formerMessage(csrPEM), proof.GetSignature())
+	}
+	if err != nil {
+		return Identity{}, errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
+			`the node's former certificate proves nothing to this cluster (%v); run "muster swarm leave --force" and join as a new node`, err))
+	}
+	return FromCertificate(chain[0])
+}

@@ -1,0 +1,67 @@
+package mtls
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/x509"
+	"fmt"
+	"sync"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/peer"
+
+	"github.com/muster/muster/proto/call"
+)
+
+// maxVerified bounds how many verified certificates are remembered.
+const maxVerified = 1 << 15
+
+// verified are the certificates that were found to lead to a node's roots, so that
+// asking at each call costs no signature check.
+type verified struct {
+	mu    sync.Mutex
+	certs map[[sha256.Size]byte]bool
+}
+
+func (v *verified) has(cert *x509.Certificate) bool {
+	sum := sha256.Sum256(cert.Raw)
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.certs[sum]
+}
+
+func (v *verified) add(cert *x509.Certificate) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.certs == nil || len(v.certs) >= maxVerified {
+		v.certs = make(map[[sha256.Size]byte]bool)
+	}
+	v.certs[sha256.Sum256(cert.Raw)] = true
+}
+
+// CheckRoot refuses, as PermissionDenied, the chain that a node showed for an open
+// connection if its root has been replaced since.
+func (c *Credentials) CheckRoot(chain []*x509.Certificate) error {
+	if c.verified.has(chain[0]) {
+		return nil
+	}
+	if verifyChain(c.roots, chain, issuedAt(chain[0]), x509.ExtKeyUsageClientAuth, "") != nil {
+		return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
+			"certificate of node %s is signed by a root that the cluster has replaced", chain[0].Subject.CommonName))
+	}
+	c.verified.add(chain[0])
+	return nil
+}
+
+// Peer is [PeerPrincipal] that refuses a node whose root is no longer trusted; for
+// [Gate.Peer].
+func (h *Holder) Peer(ctx context.Context) (call.Principal, error) {
+	caller, err := PeerPrincipal(ctx)
+	if err != nil || caller.Kind&call.AnyNode == 0 {
+		return caller, err
+	}
+	p, _ := peer.FromContext(ctx) // nodes come by TLS
+	info, _ := p.AuthInfo.(credentials.TLSInfo)
+	return caller, h.Current().CheckRoot(info.State.PeerCertificates)
+}

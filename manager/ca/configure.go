@@ -1,0 +1,119 @@
+package ca
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/dispatcher/mtls"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/rootca"
+)
+
+// FirstRoot returns the PEM root and key of a new cluster: generated ones, or the
+// root of its external CAs and no key. It completes the external CAs in s.
+func FirstRoot(clusterID string, s *clusterpb.ClusterSpec) (certPEM, keyPEM []byte, err error) {
+	if len(s.GetExternalCas()) == 0 {
+		return NewRoot(clusterID)
+	}
+	first := s.GetExternalCas()[0]
+	if len(first.GetCaCert()) == 0 {
+		return nil, nil, invalid("external CA %s: a new cluster needs the root that it signs with; add cacert=FILE", first.GetUrl())
+	}
+	r, err := parseRoot(first.GetCaCert(), nil)
+	if err == nil {
+		err = r.check(time.Now())
+	}
+	if err == nil {
+		err = assignRoots(s, r.pem)
+	}
+	return r.pem, nil, err
+}
+
+// Configure returns the settings s as they are to be stored. If they change how
+// certificates are issued it tries that out, so that a mistake shows now and not
+// when certificates expire.
+func (a Authority) Configure(ctx context.Context, s *clusterpb.ClusterSpec) (*clusterpb.ClusterSpec, error) {
+	s, old := proto.CloneOf(s), a.cluster.GetSpec()
+	if err := assignRoots(s, rootca.Signing(a.cluster), a.cluster.GetRootCa()); err != nil {
+		return nil, err
+	}
+	a.cluster = withSpec(a.cluster, s)
+	same := func(a, b *clusterpb.ExternalCA) bool { return proto.Equal(a, b) }
+	if slices.Equal(old.GetTlsSans(), s.GetTlsSans()) && slices.EqualFunc(old.GetExternalCas(), s.GetExternalCas(), same) {
+		return s, nil
+	}
+	return s, a.try(ctx)
+}
+
+// assignRoots gives each external CA of s its root in canonical form, which must be
+// one of roots. A CA that names none gets the first.
+func assignRoots(s *clusterpb.ClusterSpec, roots ...[]byte) error {
+	for _, e := range s.GetExternalCas() {
+		if len(e.GetCaCert()) == 0 {
+			e.CaCert = roots[0]
+		}
+		r, err := parseRoot(e.GetCaCert(), nil)
+		if err != nil {
+			return fmt.Errorf("external CA %s: %w", e.GetUrl(), err)
+		}
+		if !slices.ContainsFunc(roots, func(known []byte) bool { return bytes.Equal(known, r.pem) }) {
+			return invalid(`external CA %s signs with %q, which is not the cluster's root; "muster swarm ca --rotate --ca-cert" changes the root`,
+				e.GetUrl(), r.cert.Subject)
+		}
+		e.CaCert = r.pem
+	}
+	return nil
+}
+
+// withSpec returns a copy of c with the settings s. During a rotation it adds to s the
+// external CAs of the outgoing root, unless s has some: a second rotation needs them.
+func withSpec(c *clusterpb.Cluster, s *clusterpb.ClusterSpec) *clusterpb.Cluster {
+	if outgoing := c.GetRootCa(); !bytes.Equal(outgoing, rootca.Signing(c)) && len(rootca.ExternalCAs(s, outgoing)) == 0 {
+		s.ExternalCas = append(s.ExternalCas, rootca.ExternalCAs(c.GetSpec(), outgoing)...)
+	}
+	c = proto.CloneOf(c)
+	c.Spec = s
+	return c
+}
+
+// try issues a certificate for a key that is thrown away, and checks that a node
+// accepts it whichever of the roots it trusts.
+func (a Authority) try(ctx context.Context) error {
+	_, csr, err := mtls.NewRequest()
+	if err != nil {
+		return err
+	}
+	chainPEM, err := a.Sign(ctx, csr, "trial", clusterpb.NodeRole_NODE_ROLE_MANAGER)
+	if err != nil {
+		return final(err)
+	}
+	chain, err := mtls.ParseCertificates(chainPEM)
+	if err != nil {
+		return err
+	}
+	roots, err := mtls.ParseCertificates(rootca.Trusted(a.cluster))
+	if err != nil {
+		return err
+	}
+	for _, cert := range roots {
+		if err := (root{cert: cert}).verify(chain); err != nil {
+			return invalid("nodes that trust the root %q would refuse the new certificates: %v", cert.Subject, err)
+		}
+	}
+	return nil
+}
+
+// final keeps clients from repeating a call that an external CA has failed, as they
+// would one that found no leader.
+func final(err error) error {
+	if errdefs.IsUnavailable(err) {
+		return errdefs.ErrFailedPrecondition.WithMessage(err.Error())
+	}
+	return err
+}

@@ -1,0 +1,119 @@
+package ca
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/dispatcher/mtls"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/rootca"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Rotate returns the change that sets the settings s and starts a rotation to the PEM
+// root and key given, or to generated ones if both are empty. Without a key, s must
+// have an external CA for the root. If root and key are those that sign already, only
+// the settings change.
+func (a Authority) Rotate(ctx context.Context, s *clusterpb.ClusterSpec, certPEM, keyPEM []byte) (change *raftpb.Change, err error) {
+	s = cmp.Or(proto.CloneOf(s), new(clusterpb.ClusterSpec))
+	if len(certPEM) == 0 {
+		rootless := func(e *clusterpb.ExternalCA) bool { return len(e.GetCaCert()) == 0 }
+		if len(keyPEM) > 0 || slices.ContainsFunc(s.GetExternalCas(), rootless) {
+			return nil, invalid("a key or an external CA needs the root certificate that belongs to it")
+		}
+		if certPEM, keyPEM, err = NewRoot(a.cluster.GetId()); err != nil {
+			return nil, err
+		}
+	}
+	next, err := parseRoot(certPEM, keyPEM)
+	if err != nil {
+		return nil, err
+	}
+	if bytes.Equal(next.pem, rootca.Signing(a.cluster)) && bytes.Equal(keyPEM, a.signingKey()) {
+		if s, err = a.Configure(ctx, s); err != nil {
+			return nil, err
+		}
+		return state.PutClusterSpec(a.cluster.GetVersion(), s), nil
+	}
+	if err := a.checkSuccessor(next); err != nil {
+		return nil, err
+	}
+	if err := assignRoots(s, next.pem, a.cluster.GetRootCa(), rootca.Signing(a.cluster)); err != nil {
+		return nil, err
+	}
+	s.ExternalCas = slices.DeleteFunc(s.GetExternalCas(), func(e *clusterpb.ExternalCA) bool { // of an abandoned rotation
+		return !bytes.Equal(e.GetCaCert(), next.pem) && !bytes.Equal(e.GetCaCert(), a.cluster.GetRootCa())
+	})
+
+	rotating := proto.CloneOf(a.cluster)
+	rotating.RootRotation = &clusterpb.RootRotation{RootCa: next.pem}
+	a.cluster = withSpec(rotating, s)
+	a.secrets = &clusterpb.ClusterSecrets{RootCaKey: a.secrets.GetRootCaKey(), NextRootCaKey: keyPEM}
+	if a.cluster.RootRotation.CrossSigned, err = a.crossSign(ctx, next); err != nil {
+		return nil, final(err)
+	}
+	if err := a.try(ctx); err != nil {
+		return nil, err
+	}
+	return state.StartRootRotation(&raftpb.StartRootRotation{
+		Version: a.cluster.GetVersion(), Spec: s, Rotation: a.cluster.GetRootRotation(), RootCaKey: keyPEM,
+	}), nil
+}
+
+// checkSuccessor refuses a root that is unfit, or that has cross-signed another: a
+// cross-signature cannot be taken back, so that other root would stay valid.
+func (a Authority) checkSuccessor(next root) error {
+	for _, crossPEM := range rootca.CrossSigned(a.cluster) {
+		cross, err := mtls.ParseCertificates(crossPEM)
+		if err != nil {
+			return err
+		}
+		if cross[0].CheckSignatureFrom(next.cert) == nil {
+			return invalid("root certificate %q has cross-signed a successor, which would stay valid: rotate to a root with a new key", next.cert.Subject)
+		}
+	}
+	return next.check(time.Now())
+}
+
+// crossSign returns next as signed by the cluster's root, PEM; nothing if that root
+// verifies the certificates of next as it is.
+func (a Authority) crossSign(ctx context.Context, next root) ([]byte, error) {
+	old, err := parseRoot(a.cluster.GetRootCa(), a.secrets.GetRootCaKey())
+	if err != nil || old.sameIssuer(next) {
+		return nil, err
+	}
+	template := &x509.Certificate{
+		PublicKey:             next.cert.PublicKey,
+		Subject:               next.cert.Subject,
+		RawSubject:            next.cert.RawSubject,
+		SubjectKeyId:          next.cert.SubjectKeyId,
+		AuthorityKeyId:        old.cert.SubjectKeyId,
+		NotBefore:             time.Now().Add(-mtls.Backdate),
+		NotAfter:              next.cert.NotAfter,
+		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
+		BasicConstraintsValid: true,
+		IsCA:                  true,
+	}
+	servers := rootca.ExternalCAs(a.cluster.GetSpec(), old.pem)
+	if old.key != nil || len(servers) == 0 {
+		return old.sign(template)
+	}
+	if next.key == nil {
+		return nil, invalid(`one external CA cannot cross-sign another: run "muster swarm ca --rotate" first, then rotate to the new one`)
+	}
+	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{RawSubject: next.cert.RawSubject}, next.key)
+	if err != nil {
+		return nil, fmt.Errorf("make the request to cross-sign the new root: %w", err)
+	}
+	return a.client.sign(ctx, servers, old, template, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr}))
+}

@@ -9,6 +9,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/rootca"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -51,9 +52,9 @@ func ClusterInfoOf(c *clusterpb.Cluster) swarm.ClusterInfo {
 			Annotations:   swarm.Annotations{Name: ClusterName, Labels: labels(nil)},
 			Orchestration: swarm.OrchestrationConfig{TaskHistoryRetentionLimit: new(int64(spec.HistoryLimit(c.GetSpec())))},
 			Dispatcher:    swarm.DispatcherConfig{HeartbeatPeriod: spec.HeartbeatPeriod(c.GetSpec())},
-			CAConfig:      swarm.CAConfig{NodeCertExpiry: spec.CertExpiry(c.GetSpec())},
+			CAConfig:      caConfig(c.GetSpec()),
 		},
-		TLSInfo: tlsInfo(c.GetRootCa()),
+		TLSInfo: tlsInfo(rootca.Trusted(c)), RootRotationInProgress: c.GetRootRotation() != nil,
 	}
 	pools, _ := spec.AddrPools(c) // Docker has none of IPv6
 	for _, pool := range pools {
@@ -64,10 +65,32 @@ func ClusterInfoOf(c *clusterpb.Cluster) swarm.ClusterInfo {
 	return out
 }
 
-// tlsInfo describes the root, which is also the issuer of every node's certificate.
-func tlsInfo(rootPEM []byte) swarm.TLSInfo {
-	info := swarm.TLSInfo{TrustRoot: string(rootPEM)}
-	if block, _ := pem.Decode(rootPEM); block != nil {
+func caConfig(s *clusterpb.ClusterSpec) swarm.CAConfig {
+	out := swarm.CAConfig{NodeCertExpiry: spec.CertExpiry(s), ForceRotate: s.GetForceRotate()}
+	for _, e := range s.GetExternalCas() {
+		out.ExternalCAs = append(out.ExternalCAs, &swarm.ExternalCA{
+			Protocol: swarm.ExternalCAProtocolCFSSL, URL: e.GetUrl(), Options: e.GetOptions(), CACert: string(e.GetCaCert()),
+		})
+	}
+	return out
+}
+
+// NodeTLSInfo returns what a node trusts and who issued its certificate. A node that
+// does not tell has seen no rotation.
+func NodeTLSInfo(c *clusterpb.Cluster, n *clusterpb.Node) swarm.TLSInfo {
+	if roots := n.GetDescription().GetTrustedRoots(); len(roots) > 0 {
+		return tlsInfo(roots)
+	}
+	return tlsInfo(c.GetRootCa())
+}
+
+// tlsInfo describes trusted roots as Docker does: during a rotation the old one is the
+// root, and the new one the issuer.
+func tlsInfo(rootsPEM []byte) (info swarm.TLSInfo) {
+	for block, rest := pem.Decode(rootsPEM); block != nil; block, rest = pem.Decode(rest) {
+		if info.TrustRoot == "" {
+			info.TrustRoot = string(pem.EncodeToMemory(block))
+		}
 		if root, err := x509.ParseCertificate(block.Bytes); err == nil {
 			info.CertIssuerSubject, info.CertIssuerPublicKey = root.RawSubject, root.RawSubjectPublicKeyInfo
 		}

@@ -54,10 +54,9 @@ func (h handlers) nodeConverter(ctx context.Context) (func(*controlpb.NodeView) 
 	if err != nil {
 		return nil, err
 	}
-	root := docker.ClusterInfoOf(r.GetCluster()).TLSInfo
 	return func(v *controlpb.NodeView) docker.Node {
 		n := docker.NodeOf(v)
-		n.Description.TLSInfo = root
+		n.Description.TLSInfo = docker.NodeTLSInfo(r.GetCluster(), v.GetNode())
 		return n
 	}, nil
 }

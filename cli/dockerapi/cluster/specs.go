@@ -26,6 +26,9 @@ func initRequest(in swarm.InitRequest) (out *nodepb.InitClusterRequest, err erro
 		AdvertiseAddr: in.AdvertiseAddr, ListenAddr: in.ListenAddr, DataPathAddr: in.DataPathAddr, DataPathPort: in.DataPathPort,
 		ForceNewCluster: in.ForceNewCluster, DefaultAddrPoolMaskLength: in.SubnetSize,
 	}
+	if ca := in.Spec.CAConfig; ca.SigningCACert != "" || ca.SigningCAKey != "" {
+		return nil, rest.Invalidf("CAConfig.SigningCACert: create the cluster first, then rotate to that root")
+	}
 	for _, pool := range in.DefaultAddrPool {
 		out.DefaultAddrPools = append(out.DefaultAddrPools, pool.String())
 	}
@@ -55,6 +58,9 @@ func clusterSpec(in swarm.Spec, current *clusterpb.ClusterSpec) (*clusterpb.Clus
 	if expiry := in.CAConfig.NodeCertExpiry; expiry != 0 && expiry != spec.CertExpiry(current) {
 		next.CertExpiry = durationpb.New(expiry)
 	}
+	if err := setCAConfig(next, in.CAConfig); err != nil {
+		return nil, err
+	}
 	return next, spec.ValidateCluster(next)
 }
 
@@ -62,17 +68,13 @@ func checkSupported(in swarm.Spec) error {
 	if keep := in.Raft.KeepOldSnapshots; keep != nil && *keep == 0 {
 		in.Raft.KeepOldSnapshots = nil
 	}
-	switch ca, logs := in.CAConfig, in.TaskDefaults.LogDriver; {
+	switch logs := in.TaskDefaults.LogDriver; {
 	case in.Name != "" && in.Name != docker.ClusterName:
 		return rest.Invalidf("swarm spec must be named %q", docker.ClusterName)
 	case len(in.Labels) > 0:
 		return rest.Unsupportedf("Labels: a muster cluster has no labels; label its nodes or services")
 	case in.Raft != swarm.RaftConfig{}:
 		return rest.Unsupportedf("Raft: muster's snapshots and elections cannot be tuned; leave these settings out")
-	case len(ca.ExternalCAs) > 0:
-		return rest.Unsupportedf("CAConfig.ExternalCAs: muster signs the certificates of nodes itself")
-	case ca.SigningCACert != "" || ca.SigningCAKey != "" || ca.ForceRotate != 0:
-		return rest.Unsupportedf("CAConfig: muster cannot replace or rotate its root certificate")
 	case logs != nil && (logs.Name != "" || len(logs.Options) > 0):
 		return rest.Unsupportedf("TaskDefaults.LogDriver: a muster cluster has no default log driver; set it on each service")
 	case in.EncryptionConfig.AutoLockManagers:

@@ -21,8 +21,8 @@ func TestNoSettingIsIgnored(t *testing.T) {
 		`{"Spec":{"Labels":{"a":"b"}}}`:                                501,
 		`{"Spec":{"Raft":{"KeepOldSnapshots":1}}}`:                     501,
 		`{"Spec":{"Raft":{"ElectionTick":10}}}`:                        501,
-		`{"Spec":{"CAConfig":{"ForceRotate":1}}}`:                      501,
-		`{"Spec":{"CAConfig":{"ExternalCAs":[{"URL":"https://ca"}]}}}`: 501,
+		`{"Spec":{"CAConfig":{"SigningCAKey":"k"}}}`:                   400,
+		`{"Spec":{"CAConfig":{"ExternalCAs":[{"URL":"https://ca"}]}}}`: 400,
 		`{"Spec":{"TaskDefaults":{"LogDriver":{"Name":"syslog"}}}}`:    501,
 	} {
 		var in swarm.InitRequest

@@ -52,7 +52,7 @@ func (h handlers) updateSwarm(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	if _, err := h.cluster.UpdateCluster(ctx, &controlpb.UpdateClusterRequest{Version: version, Spec: next}); err != nil {
+	if err := h.putSpec(ctx, version, current.GetCluster().GetSpec(), next, body.CAConfig); err != nil {
 		return err
 	}
 	for key, role := range map[string]clusterpb.NodeRole{

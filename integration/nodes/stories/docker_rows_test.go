@@ -31,7 +31,11 @@ var swarmRows = []dockerRow{
 	{command: "swarm unlock", instead: "has nothing to do: without autolock no manager is ever locked", script: `
 		fails 'not locked' docker swarm unlock`},
 	{command: "swarm ca", want: `^-----BEGIN CERTIFICATE-----\n[^-]+-----END CERTIFICATE-----\n$`, script: `docker swarm ca`},
-	{command: "swarm ca --rotate", refused: true, script: `docker swarm ca --rotate`},
+	{command: "swarm ca --rotate", script: `
+		old=$(docker swarm ca)
+		docker swarm ca --rotate
+		test "$(muster swarm ca)" != "$old"
+		prints 'Ready,Ready' docker node ls --format '{{.TLSStatus}}'`},
 	{command: "login", want: `Login Succeeded`, script: `
 		echo wrong | fails 'Error response from daemon' docker login -u $LOGIN --password-stdin $REGISTRY
 		echo "$PASSWORD" | docker login -u $LOGIN --password-stdin $REGISTRY`},

@@ -16,10 +16,8 @@ import (
 type settings []func(*clusterpb.ClusterSpec)
 
 func (s *settings) addFlags(fs *pflag.FlagSet) {
-	flags.Var(fs, "cert-expiry", "", "validity of node certificates, at least 1h", flags.AtLeast(time.Hour),
-		func(d *durationpb.Duration) {
-			*s = append(*s, func(c *clusterpb.ClusterSpec) { c.CertExpiry = d })
-		})
+	s.addSigningFlags(fs)
+	s.addTLSSANFlag(fs)
 	flags.Switch(fs, "auto-promote", "", "replace a dead manager by a worker with the node label "+role.SpareLabel+"="+role.SpareValue,
 		func(on bool) {
 			*s = append(*s, func(c *clusterpb.ClusterSpec) { c.AutoPromote = on })

@@ -9,6 +9,7 @@ import (
 // New returns the swarm command.
 func New(env *command.Env) *cobra.Command {
 	return command.Group("swarm", "Create, join and leave a cluster",
+		newCACommand(env),
 		newInitCommand(env),
 		newJoinCommand(env),
 		newJoinTokenCommand(env),

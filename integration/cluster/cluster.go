@@ -46,6 +46,8 @@ type Config struct {
 	// LogBytes has managers compact their logs to that size. [Cluster.History] then
 	// begins at the last snapshot.
 	LogBytes int
+	// KeepLogs fills Node.Log.
+	KeepLogs bool
 	// Seed of what the harness itself leaves to chance: which manager a client
 	// asks.
 	Seed uint64

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"net"
 	"os"
 	"path/filepath"
 	"time"
@@ -16,7 +17,6 @@ import (
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/dispatcher/rpcerror"
 	"github.com/muster/muster/ingress"
-
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -114,6 +114,11 @@ func (n *Node) DialRaft(ctx context.Context, to *Node, as *mtls.Credentials) (ke
 	}
 	_, err = conn.Read(make([]byte, 1))
 	return errors.Is(err, os.ErrDeadlineExceeded)
+}
+
+// Dial opens a bare connection to another node's control port.
+func (n *Node) Dial(ctx context.Context, to *Node) (net.Conn, error) {
+	return n.cluster.network.host(n.Name, n.addr).Dial(ctx, to.ControlAddr())
 }
 
 // Near makes the machine reach another network by itself.

@@ -35,6 +35,8 @@ type Node struct {
 	Faults *Faults
 	// Meter has what its tasks use.
 	Meter Meter
+	// Log has what its daemon logged.
+	Log DaemonLog
 	// GossipPortTaken: another process has the gossip port.
 	GossipPortTaken atomic.Bool
 
@@ -180,6 +182,6 @@ func (l *life) config() node.Config {
 		KeepStats:  n.cluster.cfg.KeepStats,
 		Content:    content{},
 		Images:     n.cluster.Registry,
-		Log:        n.cluster.log.With("on", n.Name),
+		Log:        l.logger(),
 	}
 }

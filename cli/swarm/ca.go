@@ -1,0 +1,85 @@
+package swarm
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+type caOptions struct {
+	rotate, detach, quiet bool
+	cert, key             []byte
+	settings              settings
+}
+
+func newCACommand(env *command.Env) *cobra.Command {
+	opts := new(caOptions)
+	cmd := &cobra.Command{
+		Use:   "ca [OPTIONS]",
+		Short: "Show or rotate the root certificate",
+		Args:  command.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := opts.check(cmd.Flags().Changed); err != nil {
+				return err
+			}
+			return runCA(cmd.Context(), env, opts)
+		},
+	}
+	fs := cmd.Flags()
+	flags.On(fs, &opts.rotate, "rotate", "", "replace the root, the certificates of all nodes and the join tokens")
+	flags.Var(fs, "ca-cert", "", "root certificate to rotate to (default a generated one)", pemFile(), flags.Into(&opts.cert))
+	flags.Var(fs, "ca-key", "", "private key of --ca-cert", pemFile(), flags.Into(&opts.key))
+	flags.On(fs, &opts.detach, "detach", "d", "do not wait for the rotation to finish")
+	flags.On(fs, &opts.quiet, "quiet", "q", "show no progress")
+	opts.settings.addSigningFlags(fs)
+	return cmd
+}
+
+func (o *caOptions) check(given func(flag string) bool) error {
+	for _, flag := range []string{"ca-cert", "ca-key", "cert-expiry", "external-ca"} {
+		if given(flag) && !o.rotate {
+			return command.Misusef("--%s needs --rotate", flag)
+		}
+	}
+	switch signer := given("ca-key") || given("external-ca"); {
+	case signer && o.cert == nil:
+		return command.Misusef("--ca-key and --external-ca need --ca-cert, the root that they sign with")
+	case !signer && o.cert != nil:
+		return command.Misusef("--ca-cert needs --ca-key or --external-ca to sign with it")
+	}
+	return nil
+}
+
+func runCA(ctx context.Context, env *command.Env, opts *caOptions) error {
+	conn, err := env.Control()
+	if err != nil {
+		return err
+	}
+	r := rotation{env: env, cluster: controlpb.NewClusterServiceClient(conn), nodes: controlpb.NewNodeServiceClient(conn)}
+	if opts.rotate {
+		if err := r.start(ctx, opts); err != nil || opts.detach {
+			return err
+		}
+		if err := r.await(ctx, opts.quiet); err != nil {
+			return fmt.Errorf("the rotation goes on, and \"muster swarm ca\" shows how far it is: %w", err)
+		}
+	}
+	c, err := r.read(ctx)
+	if err != nil {
+		return err
+	}
+	if c.GetRootRotation() != nil && !opts.quiet {
+		p, err := r.progress(ctx)
+		if err != nil {
+			return err
+		}
+		env.Warn("this root is being replaced; " + p.String())
+	}
+	fmt.Fprintf(env.Out, "%s", c.GetRootCa())
+	return nil
+}

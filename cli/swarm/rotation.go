@@ -1,0 +1,124 @@
+package swarm
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/noun"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/rootca"
+)
+
+// rotationPoll is how often the progress of a rotation is read.
+const rotationPoll = 500 * time.Millisecond
+
+// rotation starts and follows a rotation of the root certificate.
+type rotation struct {
+	env     *command.Env
+	cluster controlpb.ClusterServiceClient
+	nodes   controlpb.NodeServiceClient
+}
+
+func (r rotation) read(ctx context.Context) (*clusterpb.Cluster, error) {
+	resp, err := r.cluster.GetCluster(ctx, &controlpb.GetClusterRequest{})
+	return resp.GetCluster(), err
+}
+
+func (r rotation) start(ctx context.Context, opts *caOptions) error {
+	return noun.Update(ctx, func() (*clusterpb.Cluster, error) { return r.read(ctx) }, func(c *clusterpb.Cluster) error {
+		s := cmp.Or(proto.CloneOf(c.GetSpec()), new(clusterpb.ClusterSpec))
+		s.ExternalCas = nil // the new root has those of the command line
+		opts.settings.apply(s)
+		_, err := r.cluster.RotateRootCA(ctx, &controlpb.RotateRootCARequest{Version: c.GetVersion(), Spec: s, CaCert: opts.cert, CaKey: opts.key})
+		return err
+	})
+}
+
+// await waits until no node that is connected trusts the old root.
+func (r rotation) await(ctx context.Context, quiet bool) error {
+	var shown string
+	for {
+		p, err := r.progress(ctx)
+		if err != nil {
+			return err
+		}
+		if line := p.String(); line != shown && !quiet {
+			fmt.Fprintln(r.env.Err, line)
+			shown = line
+		}
+		if !p.rotating && len(p.behind) == 0 {
+			break
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(rotationPoll):
+		}
+	}
+	if !quiet {
+		fmt.Fprintln(r.env.Err, "The join tokens have changed with the root. Take a new backup: earlier ones hold the old root.")
+	}
+	return nil
+}
+
+func (r rotation) progress(ctx context.Context) (rotationProgress, error) {
+	c, err := r.read(ctx)
+	if err != nil {
+		return rotationProgress{}, err
+	}
+	views, err := command.Nodes(ctx, r.nodes)
+	p := rotationProgress{rotating: c.GetRootRotation() != nil, nodes: len(views)}
+	for _, v := range views {
+		n := v.GetNode()
+		switch name := cmp.Or(n.GetDescription().GetHostname(), n.GetId()); {
+		case rootca.UpToDate(c, n):
+		case lifecycle.Connected(n):
+			p.behind = append(p.behind, name)
+		default:
+			p.down = append(p.down, name)
+		}
+	}
+	return p, err
+}
+
+// rotationProgress is how far the present step of a rotation is.
+type rotationProgress struct {
+	// rotating is the first step, in which the old root is still the cluster's.
+	rotating bool
+	nodes    int
+	// behind and down name the nodes that have not taken the step, connected or not.
+	behind, down []string
+}
+
+func (p rotationProgress) String() string {
+	step, advice := "old root dropped", "they drop it when they are back"
+	if p.rotating {
+		step, advice = "new certificates", `start them, or remove them with "muster node rm"`
+	}
+	line := fmt.Sprintf("%s: %d/%d nodes", step, p.nodes-len(p.behind)-len(p.down), p.nodes)
+	if len(p.behind) > 0 {
+		line += "; waiting for " + firstNames(p.behind)
+	}
+	if len(p.down) > 0 {
+		line += fmt.Sprintf("; nodes that are down: %s (%s)", firstNames(p.down), advice)
+	}
+	return line
+}
+
+func firstNames(names []string) string {
+	const most = 5
+	names = slices.Sorted(slices.Values(names))
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return strings.Join(names, ", ")
+}

@@ -1,0 +1,56 @@
+package integration_test
+
+import (
+	"context"
+	"io"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/muster/muster/integration/cluster"
+)
+
+// TestFloodCostsNodesNothing: strangers at many addresses hold all the handshakes that
+// they may, and a node connects all the same. One that keeps failing is turned away alone.
+func TestFloodCostsNodesNothing(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 9}, func(ctx context.Context, c *cluster.Cluster) {
+		m1, w1, i1, i9 := c.Nodes["m1"], c.Nodes["w1"], c.Nodes["i1"], c.Nodes["i9"]
+		served := func(n *cluster.Node) bool {
+			synctest.Wait()
+			conn, err := n.Connect(m1, nil)
+			if err != nil {
+				c.T().Fatal(err)
+			}
+			defer conn.Close()
+			return invoke(ctx, conn, "/ca.v1.CAService/GetRootCA") == nil
+		}
+		flood := func(from *cluster.Node, connections int, send string) {
+			for range connections {
+				conn, err := from.Dial(ctx, m1)
+				if err != nil {
+					c.T().Fatal(err)
+				}
+				c.T().Cleanup(func() { _ = conn.Close() })
+				if send != "" {
+					_, _ = io.WriteString(conn, send)
+					_, _ = io.Copy(io.Discard, conn) // until it is refused
+				}
+			}
+		}
+		time.Sleep(time.Second) // m1 learns its peers
+		flood(i1, 200, "no handshake")
+		if served(i1) || !served(i9) {
+			t.Error("the address that keeps failing is served, or another is not")
+		}
+		time.Sleep(10 * time.Second)
+		for _, n := range c.Nodes {
+			if strings.HasPrefix(n.Name, "i") && n != i9 {
+				flood(n, 64, "")
+			}
+		}
+		if served(i9) || !served(w1) {
+			t.Error("the handshakes of strangers are not bounded, or a node is not served")
+		}
+	})
+}

@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +18,9 @@ const (
 	poolSize   = 3
 	rpcTimeout = 10 * time.Second
 )
+
+// returnPoll is how often a member that failed is checked for: as often as heartbeats are sent.
+const returnPoll = 100 * time.Millisecond
 
 // maxAppend is how many bytes of entries a message has at most, if they are
 // several: a member that fell behind must get it within rpcTimeout.
@@ -71,8 +75,16 @@ func newLink(c Config, rc *raft.Config) *link {
 	if c.WrapTransport != nil {
 		l.Transport = c.WrapTransport(l.Transport)
 	}
-	l.inbox, l.acks.latest = transport.NewInbox(l.Transport.Consumer()), make(map[string]ack)
+	anchor := &transport.Anchor{Applied: l.applied}
+	l.inbox, l.acks.latest = transport.NewInbox(l.Transport.Consumer(), anchor.Amend), make(map[string]ack)
 	return l
+}
+
+func (l *link) applied() uint64 {
+	if r := l.raft.Load(); r != nil {
+		return r.AppliedIndex()
+	}
+	return 0
 }
 
 // Consumer implements raft.Transport.
@@ -95,6 +107,9 @@ func (l *link) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *
 	}
 	sent := ack{args.Term, l.acks.reads.Load()}
 	err := l.Transport.AppendEntries(id, target, args, resp)
+	if heartbeat := args.PrevLogEntry == 0 && len(args.Entries) == 0; err != nil && !heartbeat {
+		l.awaitReturn(id, args.Term)
+	}
 	if err == nil {
 		if resp.Success {
 			l.acks.record(string(id), sent)
@@ -104,6 +119,19 @@ func (l *link) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *
 		l.heard[id] = contact{at: time.Now(), lastLog: resp.LastLog}
 	}
 	return err
+}
+
+// awaitReturn waits until a member that failed answers a heartbeat again, is removed, or the
+// term ends. Raft doubles its pause with each failure to send entries, up to ten seconds, for
+// which a member that is back would be of no use to the quorum. This way it sees one failure.
+func (l *link) awaitReturn(id raft.ServerID, term uint64) {
+	failed, r := time.Now(), l.raft.Load()
+	isMember := func() bool {
+		return slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == id })
+	}
+	for r != nil && r.State() == raft.Leader && r.CurrentTerm() == term && isMember() && !l.contact(string(id)).at.After(failed) {
+		<-time.After(returnPoll)
+	}
 }
 
 // fitting returns the first entries that take limit bytes at most, one at least.

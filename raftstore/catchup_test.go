@@ -1,0 +1,73 @@
+package raftstore_test
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/muster/muster/raftstore"
+)
+
+// lossy loses the answer to the first entries that follow a snapshot.
+type lossy struct {
+	raftstore.Transport
+	snapshots atomic.Int64
+	victim    atomic.Value // a raft.ServerID
+}
+
+func (t *lossy) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	time.Sleep(time.Second)
+	err := t.Transport.InstallSnapshot(id, to, args, resp, data)
+	if err == nil && t.snapshots.Add(1) == 1 {
+		t.victim.Store(id)
+	}
+	return err
+}
+
+func (t *lossy) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	err := t.Transport.AppendEntries(id, to, args, resp)
+	if len(args.Entries) > 0 && t.victim.CompareAndSwap(id, raft.ServerID("")) {
+		return errors.New("the answer was lost")
+	}
+	return err
+}
+
+func TestAnswerIsLostAfterASnapshot(t *testing.T) {
+	run(t, 3, func(b *bubble) {
+		for _, m := range b.members {
+			m.stop()
+			m.config.SnapshotThreshold, m.config.SnapshotInterval, m.config.TrailingLogs = 10, time.Second, 2
+			m.config.WrapTransport = func(t raftstore.Transport) raftstore.Transport { return &lossy{Transport: t} }
+			m.start()
+		}
+		heal(b.members[:2])
+		l, behind := leader(b, b.members), b.members[2]
+		for i := range 10 {
+			propose(b, l, node(fmt.Sprint("n", i)))
+		}
+		time.Sleep(3 * time.Second) // a snapshot is taken
+		heal(b.members)
+		eventually(b, "snapshot on the follower", func() bool { return has(behind, "n9") })
+		propose(b, l, node("next"))
+		eventually(b, "entry after the snapshot", func() bool { return has(behind, "next") })
+	})
+}
+
+func TestFollowerCatchesUpAtOnceAfterALongAbsence(t *testing.T) {
+	run(t, 3, func(b *bubble) {
+		l, away := b.members[0], b.members[2]
+		isolate(away, b.members)
+		propose(b, l, node("missed"))
+		time.Sleep(12 * time.Second) // raft would pause for ten seconds by now
+		heal(b.members)
+		time.Sleep(time.Second)
+		if !has(away, "missed") {
+			b.Error("it is still behind")
+		}
+	})
+}

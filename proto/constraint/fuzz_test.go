@@ -1,0 +1,35 @@
+package constraint
+
+import (
+	"testing"
+)
+
+// FuzzTaint: what is accepted reads the same once it is printed.
+func FuzzTaint(f *testing.F) {
+	f.Add("gpu=yes:NoSchedule")
+	f.Add("a:NoExecute")
+	f.Fuzz(func(t *testing.T, s string) {
+		v, err := ParseTaint(s)
+		if err != nil {
+			return
+		}
+		if again, err := ParseTaint(v.String()); err != nil || again != v {
+			t.Errorf("%q is %v, and then %v: %v", s, v, again, err)
+		}
+	})
+}
+
+// FuzzToleration: what is accepted reads the same once it is printed.
+func FuzzToleration(f *testing.F) {
+	f.Add("gpu=yes:NoSchedule")
+	f.Add("gpu")
+	f.Fuzz(func(t *testing.T, s string) {
+		v, err := ParseToleration(s)
+		if err != nil {
+			return
+		}
+		if again, err := ParseToleration(v.String()); err != nil || again != v {
+			t.Errorf("%q is %v, and then %v: %v", s, v, again, err)
+		}
+	})
+}

@@ -1,0 +1,35 @@
+package event
+
+import (
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	eventspb "github.com/muster/muster/proto/events/v1"
+)
+
+// FuzzPosition: what is accepted reads the same once it is printed.
+func FuzzPosition(f *testing.F) {
+	f.Add("12.3")
+	f.Add("12")
+	f.Fuzz(func(t *testing.T, s string) {
+		v, err := ParsePosition(s)
+		if err != nil {
+			return
+		}
+		if again, err := ParsePosition(FormatPosition(v)); err != nil || !proto.Equal(again, v) {
+			t.Errorf("%q is %v, and then %v: %v", s, v, again, err)
+		}
+	})
+}
+
+// FuzzFilter: a filter that is accepted can be applied.
+func FuzzFilter(f *testing.F) {
+	f.Add("type=service label=a=b event=create")
+	f.Fuzz(func(_ *testing.T, s string) {
+		if filter, err := ParseFilter(strings.Fields(s)); err == nil {
+			filter.Match(&eventspb.Event{})
+		}
+	})
+}

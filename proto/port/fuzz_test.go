@@ -1,0 +1,20 @@
+package port
+
+import (
+	"testing"
+)
+
+// FuzzDestination: what is accepted reads the same once it is printed.
+func FuzzDestination(f *testing.F) {
+	f.Add("web:80")
+	f.Add("[fd00::1]:53/udp")
+	f.Fuzz(func(t *testing.T, s string) {
+		v, err := ParseDestination(s)
+		if err != nil {
+			return
+		}
+		if again, err := ParseDestination(v.String()); err != nil || again != v {
+			t.Errorf("%q is %v, and then %v: %v", s, v, again, err)
+		}
+	})
+}

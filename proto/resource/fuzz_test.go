@@ -1,0 +1,22 @@
+package resource
+
+import (
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+)
+
+// FuzzParse: what is accepted reads the same once it is printed.
+func FuzzParse(f *testing.F) {
+	f.Add("gpu=2")
+	f.Add("gpu=UUID1")
+	f.Fuzz(func(t *testing.T, s string) {
+		v, err := Parse(s)
+		if err != nil {
+			return
+		}
+		if again, err := Parse(Format(v)); err != nil || !proto.Equal(again, v) {
+			t.Errorf("%q is %v, and then %v: %v", s, v, again, err)
+		}
+	})
+}

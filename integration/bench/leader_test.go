@@ -9,17 +9,18 @@ import (
 
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/pack"
 )
 
-// leaderRounds is how often the leader is lost: elections are drawn by lot.
-const leaderRounds = 20
+// How often the leader is killed, its disk frozen, and a worker lost: timers are drawn by lot.
+const leaderKills, leaderRounds, nodeDeaths = 50, 20, 5
 
 // BenchmarkLeaderLoss kills the daemon of the leader and measures how long the
 // next write takes, asked of another manager at once.
 func BenchmarkLeaderLoss(b *testing.B) {
 	c := fleet.Start(b, 3, 3)
 	var took []time.Duration
-	for i := range leaderRounds {
+	for i := range leaderKills {
 		leader, others := leaderOf(b, c)
 		leader.KillDaemon()
 		took = append(took, timed(func() {
@@ -65,6 +66,29 @@ func BenchmarkLeaderDisk(b *testing.B) {
 		report(b, "next-write-at-"+at+"-s", took)
 		b.ReportMetric(slices.Max(took).Seconds(), "next-write-at-"+at+"-max-s")
 	}
+}
+
+// BenchmarkNodeDeath cuts the power of the worker that runs a service's only task, and
+// measures how long it takes until a replacement runs.
+func BenchmarkNodeDeath(b *testing.B) {
+	c := fleet.Start(b, 3, 1)
+	c.Load(pack.Nginx("nginx:latest"))
+	first := c.Nodes[0]
+	first.MustMuster("service", "create", "-q", "--name", "web", "--constraint", "node.role==worker", "nginx:latest")
+	var took []time.Duration
+	for i := range nodeDeaths {
+		on := c.Running(first, "web")[0].Node
+		victim := c.Nodes[slices.IndexFunc(c.Nodes, func(n *nodes.Node) bool { return n.Name == on })]
+		time.Sleep(time.Duration(i) * time.Second / nodeDeaths) // at different times between two heartbeats
+		took = append(took, timed(func() {
+			victim.Kill()
+			c.AwaitRunning("web", 1, victim)
+		}))
+		victim.Start()
+		c.AwaitReady(3)
+	}
+	report(b, "replaced-s", took)
+	b.ReportMetric(slices.Max(took).Seconds(), "replaced-max-s")
 }
 
 // leaderOf returns the node whose manager leads, and the others.

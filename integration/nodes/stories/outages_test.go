@@ -1,0 +1,117 @@
+package stories
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/integration/needs"
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/pack"
+)
+
+// TestOutages takes one cluster through the faults that need a closer look than the soak takes.
+func TestOutages(t *testing.T) {
+	t.Parallel()
+	c := fleet.Start(t, 4, 3)
+	c.Load(pack.Nginx("nginx:latest"))
+	c.Nodes[0].MustMuster("service", "create", "-q", "--mode", "global", "--name", "web", "-p", "8111:80", "nginx:latest")
+	t.Run("gossip port blocked", func(t *testing.T) { gossipBlocked(t, c) })
+	t.Run("addresses swapped", func(t *testing.T) { addressesSwapped(t, c) })
+	t.Run("leader suspended", func(t *testing.T) { leaderSuspended(t, c) })
+}
+
+// gossipBlocked: gossip is only a hint, so a node that it gives up on keeps its tasks.
+func gossipBlocked(t *testing.T, c *fleet.Fleet) {
+	t.Helper()
+	needs.Long(t)
+	first, blocked := c.Nodes[0], c.Nodes[3]
+	nft := func(command string) {
+		if out, err := blocked.Output(t.Context(), "nft", command); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+	await := func(liveness string) {
+		c.Eventually("gossip to call the node "+liveness, 2*fleet.Converge, func() error {
+			got := strings.TrimSpace(first.MustMuster("node", "ls", "-f", "name="+blocked.Name, "--format", "{{.Status}} {{.Gossip}}"))
+			if strings.HasPrefix(got, "Down") {
+				t.Errorf("the node is %s", got)
+			}
+			if !strings.HasSuffix(got, liveness) {
+				return fmt.Errorf("it is %s", got)
+			}
+			return nil
+		})
+	}
+	await("alive")
+	before := fleet.IDs(c.Running(first, "web"))
+	const rule = "meta l4proto { tcp, udp } th dport 7946 drop"
+	nft("table inet blocked { chain i { type filter hook input priority -300; " + rule + "; }; chain o { type filter hook output priority -300; " + rule + "; }; }")
+	await("dead")
+	if err := answersEverywhere(c, c.Nodes, 8111, len(c.Nodes)); err != nil {
+		t.Error(err)
+	}
+	nft("delete table inet blocked")
+	await("alive")
+	if after := fleet.IDs(c.Running(first, "web")); !slices.Equal(before, after) {
+		t.Errorf("the tasks were %v and are %v", before, after)
+	}
+}
+
+// addressesSwapped: a manager and a worker each come back at the other's address.
+func addressesSwapped(t *testing.T, c *fleet.Fleet) {
+	t.Helper()
+	needs.Long(t)
+	first, pair := c.Nodes[0], c.Nodes[2:]
+	before := fleet.IDs(c.Running(first, "web"))
+	for _, n := range pair {
+		n.Stop()
+	}
+	a, b := pair[0].Addr, pair[1].Addr
+	readdress(t, pair[0], b)
+	readdress(t, pair[1], a)
+	for _, n := range pair {
+		n.Start()
+	}
+	for _, n := range pair {
+		n.MustMuster("swarm", "move")
+	}
+	c.AwaitReady(len(c.Nodes))
+	c.Eventually("all tasks to answer through every node", fleet.Converge, func() error { return answersEverywhere(c, c.Nodes, 8111, len(c.Nodes)) })
+	if after := fleet.IDs(c.Running(first, "web")); !slices.Equal(before, after) {
+		t.Errorf("the tasks were %v and are %v", before, after)
+	}
+}
+
+// leaderSuspended: a leader that wakes up alone shows its old state only when asked to.
+func leaderSuspended(t *testing.T, c *fleet.Fleet) {
+	t.Helper()
+	old := leaderOf(t, c)
+	other := c.Nodes[slices.IndexFunc(c.Nodes, func(n *nodes.Node) bool { return n != old })]
+	signal := func(sig unix.Signal) {
+		daemon, err := old.Process("muster", "daemon")
+		if err == nil {
+			err = unix.Kill(daemon.PID, sig)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	signal(unix.SIGSTOP)
+	old.Isolate()
+	other.MustMuster("network", "create", "later")
+	fresh := make(chan nodes.Result, 1)
+	go func() { fresh <- old.Muster("network", "ls") }()
+	signal(unix.SIGCONT)
+	if r := old.Muster("network", "ls", "--stale"); !strings.Contains(r.Stdout, "ingress") || strings.Contains(r.Stdout, "later") {
+		t.Errorf("with --stale it says\n%s%s", r.Stdout, r.Stderr)
+	}
+	old.Heal()
+	if r := <-fresh; !strings.Contains(r.Stdout, "later") {
+		t.Errorf("it says\n%s%s", r.Stdout, r.Stderr)
+	}
+}

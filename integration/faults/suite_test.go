@@ -46,7 +46,7 @@ func runCluster(t *testing.T, seed uint64, sum *totals) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	cfg := pick(r, []cluster.Config{{Managers: 3}, {Managers: 3, Workers: 1}, {Managers: 3, Workers: 1}, {Managers: 5}})
 	// With a log of a few entries, a manager that was away needs a snapshot.
-	cfg.Seed, cfg.LogBytes = seed, pick(r, []int{0, 1 << 10})
+	cfg.Seed, cfg.LogBytes = seed, pick(r, []int{0, 1 << 9})
 	withTrial(t, cfg, func(tr *trial) {
 		defer sum.add(tr)
 		tr.CreateService(workload, 2)

@@ -137,7 +137,7 @@ func (tr *trial) converged() error {
 		switch {
 		case n.GetStatus().GetState() != clusterpb.NodeStatus_STATE_READY:
 			return fmt.Errorf("%s stays %s", machine.Name, n.GetStatus().GetState())
-		case false && asked != clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED && manages != (asked == clusterpb.NodeRole_NODE_ROLE_MANAGER):
+		case asked != clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED && manages != (asked == clusterpb.NodeRole_NODE_ROLE_MANAGER):
 			return fmt.Errorf("%s does not become a %s", machine.Name, asked)
 		}
 	}

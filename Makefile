@@ -24,11 +24,11 @@ RUNTIME := bin/containerd bin/containerd-shim-runc-v2 bin/runc bin/muster-init
 REAL := ^$(MODULE)/integration/\(pack\|nodes\|demo\)\b
 
 # Compiler, linker, linters and race detector spend much of their time collecting garbage. Real nodes keep the default.
-bin/muster $(RUNTIME) proto-check lint race bulk: export GOGC ?= 400
+bin/muster $(RUNTIME) proto-check lint race bulk fault-schedules: export GOGC ?= 400
 
 .PHONY: help
 help: ## List the targets.
-	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 # --- Build -----------------------------------------------------------------------------------------------------------
 
@@ -160,6 +160,17 @@ zero: setup build ## Request a service REQUESTS (200000) times, and 2.5 times th
 .PHONY: soak
 soak: setup build ## Harm five real nodes at random for DURATION (1h), and look after each time whether all is as it should be.
 	MUSTER_SOAK=$(or $(DURATION),1h) go test -count=1 -timeout 48h -v ./integration/nodes/soak
+
+# docs/faults.md says what these do. Twenty schedules are one of the unit tests.
+.PHONY: test-faults
+test-faults: fault-schedules setup-tests build ## Run the fault suite at length: the schedules, then all stories with the long ones, and the soak.
+	MUSTER_LONG=1 MUSTER_SOAK=$(or $(DURATION),15m) MUSTER_SEED=$(SEED) \
+		go test -vet=off -count=1 -p 1 -parallel 3 -timeout 48h ./integration ./integration/nodes/stories ./integration/nodes/soak
+
+.PHONY: fault-schedules
+fault-schedules: ## Run SCHEDULES (1000) random schedules of faults in process, from SEED (random), COUNT (1) times.
+	CGO_ENABLED=1 MUSTER_TEST_SEED=$(SEED) MUSTER_SCHEDULES=$(or $(SCHEDULES),1000) \
+		go test -vet=off -race -count=$(or $(COUNT),1) -timeout 12h -v ./integration/faults
 
 .PHONY: fuzz
 fuzz: ## Fuzz every parser for FUZZTIME (10s) each.

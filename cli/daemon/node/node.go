@@ -61,6 +61,7 @@ func (n *Node) Run(ctx context.Context) error {
 		}
 	}
 	n.changing <- struct{}{} // for good: no new membership begins
+	n.member.stopping.Store(true)
 	if m := n.member.Swap(nil); m != nil {
 		err = errors.Join(err, m.stop())
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+
+	"github.com/containerd/errdefs"
 )
 
 // membership holds the running member: nil while the node is in no cluster, and
@@ -13,6 +15,8 @@ type membership struct {
 	atomic.Pointer[member]
 	// restarted is closed when the latest restart is over; nil before the first.
 	restarted atomic.Pointer[chan struct{}]
+	// stopping is set before the member is taken away because the daemon ends.
+	stopping atomic.Bool
 }
 
 // Await is Load that waits for a restart to end, so that nil means "in no cluster".
@@ -20,6 +24,9 @@ func (s *membership) Await(ctx context.Context) (*member, error) {
 	var awaited *chan struct{}
 	for {
 		m, restarted := s.Load(), s.restarted.Load()
+		if m == nil && s.stopping.Load() {
+			return nil, fmt.Errorf("this node's daemon is stopping: %w", errdefs.ErrUnavailable)
+		}
 		if m != nil || restarted == awaited {
 			return m, nil
 		}

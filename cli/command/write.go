@@ -68,6 +68,8 @@ func (o *outcome) explain(ctx context.Context, err error) error {
 	case repeatable && errdefs.IsInvalidArgument(err) && strings.Contains(err.Error(), s.id):
 		// An update is made from the object as it is now, so it differs once it was applied.
 		return fmt.Errorf("nothing was repeated: the cluster has already handled the command that %s=%s names: %w", retryVariable, s.id, errdefs.ErrAlreadyExists)
+	case o.unknown && (errdefs.IsPermissionDenied(err) || call.IsOnWorker(err)):
+		// The caller has lost its rights or its role since, perhaps by this very write.
 	case !unanswered(err):
 		return err
 	case !o.unknown:

@@ -42,8 +42,8 @@ func replay(ctx context.Context, in grpc.ServerStream, conn *grpc.ClientConn, me
 	}
 	if err = ask(conn); status.Code(err) == codes.Unavailable {
 		if next := successor(ctx, conn); next != nil {
-			// "No leader" would promise that nothing was done, which the first attempt may have.
-			if again := ask(next); !call.IsNoLeader(rpcerror.FromWire(again)) {
+			// These refusals would promise that nothing was done, which the first attempt may have.
+			if again := ask(next); status.Code(again) != codes.PermissionDenied && !call.IsNoLeader(rpcerror.FromWire(again)) {
 				err = again
 			}
 		}

@@ -157,7 +157,8 @@ func (cs *clients) retry(ctx context.Context, r *rand.Rand, ask func(context.Con
 
 // transient reports whether another node, or a later attempt, may give an answer.
 func transient(err error) bool {
-	return errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err) || call.IsOnWorker(err)
+	demoted := call.IsOnWorker(err) || errdefs.IsPermissionDenied(err)
+	return demoted || errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err)
 }
 
 // check waits for all calls, reads both numbers once more, so that a lost write shows, and

@@ -76,7 +76,7 @@ var faults = []fault{
 
 	{"leader transfer", func(s step) {
 		s.request(func(ctx context.Context, conn *grpc.ClientConn) error {
-			_, err := quorumpb.NewLeaderServiceClient(conn).TransferLeadership(ctx, &quorumpb.TransferLeadershipRequest{})
+			_, err := quorumpb.NewLeaderServiceClient(conn).TransferLeadership(ctx, &quorumpb.TransferLeadershipRequest{From: s.node.ID})
 			return err
 		})
 	}},

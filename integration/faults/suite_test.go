@@ -51,8 +51,11 @@ func runCluster(t *testing.T, seed uint64, sum *totals) {
 		defer sum.add(tr)
 		tr.CreateService(workload, 2)
 		for i := range schedulesPerCluster {
-			if err := tr.schedule(r); err != nil || tr.T().Failed() {
-				tr.T().Fatalf("schedule %d failed: %v", i+1, err)
+			if err := tr.schedule(r); err != nil {
+				tr.T().Errorf("schedule %d: %v", i+1, err)
+			}
+			if tr.T().Failed() {
+				return
 			}
 			sum.schedules.Add(1)
 		}

@@ -52,6 +52,20 @@ func plannedActions() []action {
 		}},
 		{name: "make and remove a network by", planned: true, do: network},
 		{name: "run a job that waits for a paused service by", planned: true, do: dependentJob},
+		{name: "transfer the lead to", planned: true, on: (*soak).follower, do: func(s *soak, n *nodes.Node) {
+			s.manager(n).MustMuster("swarm", "leader", "transfer", n.Name)
+		}},
+		{name: "promote and demote", planned: true, on: (*soak).worker, do: func(s *soak, n *nodes.Node) {
+			s.manager(n).MustMuster("node", "promote", n.Name)
+			s.manager(n).MustMuster("node", "demote", n.Name)
+		}},
+		{name: "demote and promote the leader,", planned: true, on: (*soak).leader, do: func(s *soak, n *nodes.Node) {
+			s.manager(n).MustMuster("node", "demote", n.Name)
+			s.manager(n).MustMuster("node", "promote", n.Name)
+		}},
+		{name: "rotate the root certificate beside", planned: true, do: func(s *soak, n *nodes.Node) {
+			s.manager(n).MustMuster("swarm", "ca", "--rotate", "--quiet")
+		}},
 		{name: "restart the daemon of", planned: true, do: func(s *soak, n *nodes.Node) {
 			n.Stop()
 			s.pause(0, 5*time.Second)

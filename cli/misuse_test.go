@@ -162,8 +162,8 @@ var misuses = map[string]string{
 	"swarm join-token boss":                           `"boss": must be worker or manager`,
 	"swarm update":                                    "nothing to change",
 	"swarm update --task-history-limit 1.5":           `--task-history-limit "1.5"`,
-	"--host tcp://192.0.2.1 swarm init":               "works on the daemon of this machine only",
-	"--host 192.0.2.1 swarm init":                     `--host "192.0.2.1": must be unix:///PATH or tcp://HOST[:PORT]`,
+	"--host tcp://192.0.2.1 swarm init":               "works on the socket of one node",
+	"--host 192.0.2.1 swarm init":                     `--host "192.0.2.1": must be unix:///PATH, tcp://HOST[:PORT] or ssh://`,
 	"--host tcp://192.0.2.1:x service ls":             `--host "tcp://192.0.2.1:x"`,
 	"--no-such-flag swarm init":                       "unknown flag: --no-such-flag",
 	"swarm leave --force=perhaps":                     `--force "perhaps": must be true or false`,
@@ -180,7 +180,7 @@ var misuses = map[string]string{
 	"servicex":                         `did you mean "service"`,
 	"--no-such-flag info":              "unknown flag: --no-such-flag",
 	"run -d -p 80:80 nginx":            `unknown command "muster run"`,
-	"context use -c x y":               `unknown command "muster context"`,
+	"builder use -c x y":               `unknown command "muster builder"`,
 	"service nope -x":                  `unknown command "muster service nope"`,
 	"pull nginx":                       `unknown command "muster pull", did you mean "muster image pull"?`,
 	"scale -d web=1":                   `unknown command "muster scale", did you mean "muster service scale"?`,
@@ -193,7 +193,7 @@ var misuses = map[string]string{
 	"image ls -aq":                     `unknown shorthand flag: 'a' in -aq: it is Docker's`,
 	"image ls --a":                     `unknown flag: --a; see`,
 	"-D node ls":                       `unknown shorthand flag: 'D' in -D: it is Docker's`,
-	"--context x node ls":              `unknown flag: --context: it is Docker's`,
+	"--tlskey x node ls":               `unknown flag: --tlskey: it is Docker's`,
 	"ps":                               `did you mean "muster node ps" or "muster service ps" or "muster stack ps"?`,
 }
 

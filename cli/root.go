@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/cli/auth"
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/contextcmd"
 	"github.com/muster/muster/cli/dashboard"
 	"github.com/muster/muster/cli/file"
 	"github.com/muster/muster/cli/flags"
@@ -37,7 +38,7 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 		logs.NewCommand(env), taskcmd.NewCommand(env), taskcmd.NewWaitCommand(env), newInspectCommand(env),
 		system.New(env), system.NewEventsCommand(env), system.NewInfoCommand(env), newVersionCommand(env),
 		stack.New(env), stats.New(env),
-		user.New(env), user.NewRole(env), user.NewToken(env), auth.New(env),
+		user.New(env), user.NewRole(env), user.NewToken(env), auth.New(env), contextcmd.New(env),
 		dashboard.NewCommand(env),
 	)
 	root.AddCommand(inside.Commands(env)...)
@@ -56,9 +57,11 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return makeRepeatable(cmd, env) }
 	root.SetFlagErrorFunc(command.BadFlag)
 	fs := root.PersistentFlags()
-	// Both are empty unless given, since the environment comes before the default.
-	fs.StringVarP(&env.Host, "host", "H", env.Host, "daemon to connect to: unix:///PATH or tcp://HOST[:PORT] [$MUSTER_HOST]")
+	// These are empty unless given, since the environment comes before the default.
+	fs.StringVarP(&env.Host, "host", "H", env.Host, "daemon to connect to: unix:///PATH, tcp://HOST[:PORT] or ssh://[USER@]HOST [$MUSTER_HOST]")
 	flags.Default(fs.Lookup("host"), command.DefaultHost)
+	fs.StringVar(&env.Context, "context", env.Context, "context to use instead of the current one [$MUSTER_CONTEXT]")
+	command.CompleteFlagFrom(env, root, "context", contextcmd.Names)
 	fs.StringVar(&env.Identity, "identity", env.Identity, "directory of the node certificate to show to a tcp host [$MUSTER_IDENTITY]")
 	flags.Default(fs.Lookup("identity"), command.DefaultIdentity)
 	help.Install(root, func() int { return help.Width(env.Getenv("COLUMNS"), env.Width) })

@@ -111,7 +111,8 @@ const layers = `
 
 	# What people and tools say. Every noun is told apart from every other; what
 	# they share stands above the pattern.
-	PROTO, dispatcher/mtls < cli/command;
+	NOTHING < cli/endpoint;
+	cli/endpoint, dispatcher/mtls, internal/atomicfile < cli/contexts < cli/command;
 	cli/command < cli/flags < cli/help, cli/render < cli/noun, cli/progress < cli/task < cli/logprint;
 	cli/render < cli/eventstream < cli/task;
 	cli/logprint < cli/prune < cli/*;

@@ -134,22 +134,3 @@ func TestWordsAreCopied(t *testing.T) {
 		t.Errorf("the second time %q", second)
 	}
 }
-
-func TestWhichDaemonIsMeant(t *testing.T) {
-	tests := map[string]struct{ host, env, want string }{
-		"the flag":        {"tcp://192.0.2.1", "tcp://192.0.2.2", "tcp://192.0.2.1:2377"},
-		"the environment": {"", "tcp://192.0.2.2:2400", "tcp://192.0.2.2:2400"},
-		"neither":         {"", "", DefaultHost},
-	}
-	for name, tt := range tests {
-		t.Run(name, func(t *testing.T) {
-			env := &Env{Host: tt.host, LookupEnv: func(k string) (string, bool) { return tt.env, k == "MUSTER_HOST" && tt.env != "" }}
-			if got, err := (&link{env: env}).endpoint(); err != nil || got.String() != tt.want {
-				t.Errorf("%s, %v, want %s", got, err, tt.want)
-			}
-		})
-	}
-	if got := (&Env{}).Getenv("MUSTER_HOST"); got != "" {
-		t.Errorf("an environment without variables has %q", got)
-	}
-}

@@ -11,28 +11,6 @@ import (
 	"github.com/spf13/pflag"
 )
 
-func TestParseEndpoint(t *testing.T) {
-	tests := map[string]string{
-		"unix:///run/muster/muster.sock": "unix:///run/muster/muster.sock",
-		"tcp://192.0.2.1":                "tcp://192.0.2.1:2377",
-		"tcp://192.0.2.1:2400":           "tcp://192.0.2.1:2400",
-		"tcp://manager.example.com":      "tcp://manager.example.com:2377",
-		"tcp://[2001:db8::1]:2400":       "tcp://[2001:db8::1]:2400",
-		"tcp://[2001:db8::1]":            "tcp://[2001:db8::1]:2377",
-		"tcp://2001:db8::1":              "tcp://[2001:db8::1]:2377",
-	}
-	for in, want := range tests {
-		if got, err := parseEndpoint(in); err != nil || got.String() != want {
-			t.Errorf("parseEndpoint(%q) = %s, %v, want %s", in, got, err, want)
-		}
-	}
-	for _, in := range []string{"", "192.0.2.1", "unix://", "unix://relative", "tcp://", "tcp://:2377", "tcp://a:0", "tcp://a:b", "tcp://a/b", "tcp://a:1:2", "http://a"} {
-		if got, err := parseEndpoint(in); ExitStatus(err) != ExitMisuse || !strings.Contains(err.Error(), "must be unix:///PATH or tcp://HOST[:PORT]") {
-			t.Errorf("parseEndpoint(%q) = %s, %v, want a misuse", in, got, err)
-		}
-	}
-}
-
 func TestExitStatus(t *testing.T) {
 	tests := map[string]struct {
 		err  error

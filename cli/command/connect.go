@@ -6,18 +6,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net"
-	"os"
+	"slices"
 	"sync"
-	"syscall"
+	"sync/atomic"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/keepalive"
 
+	"github.com/muster/muster/cli/contexts"
+	"github.com/muster/muster/cli/endpoint"
 	"github.com/muster/muster/dispatcher/rpcerror"
 	"github.com/muster/muster/proto/call"
 )
@@ -26,35 +26,48 @@ import (
 // environment says otherwise.
 const dialTimeout = 5 * time.Second
 
+// timeoutOf is longer for ssh, where somebody may have to type a password.
+func timeoutOf(to endpoint.Endpoint) time.Duration {
+	if to.Scheme == endpoint.SSH {
+		return time.Minute
+	}
+	return dialTimeout
+}
+
 // link is the one connection a command makes, on first use.
 type link struct {
 	env *Env
 
 	mu   sync.Mutex
-	to   endpoint
 	conn *grpc.ClientConn
 }
 
 // dial returns the connection, making it unless an earlier call has succeeded.
-func (l *link) dial() (_ *grpc.ClientConn, err error) {
+func (l *link) dial() (*grpc.ClientConn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.conn == nil {
-		if l.to, err = l.endpoint(); err == nil {
-			l.conn, err = l.connect()
-		}
+	if l.conn != nil {
+		return l.conn, nil
 	}
-	return l.conn, err
-}
-
-// dialLocal is dial for what only the daemon of this machine answers.
-func (l *link) dialLocal() (*grpc.ClientConn, error) {
-	to, err := l.endpoint()
+	c, err := l.env.Selected()
 	if err != nil {
 		return nil, err
 	}
-	if to.network != "unix" {
-		return nil, Misusef("this command works on the daemon of this machine only: it cannot be used with --host %s", to)
+	if err := checkCredential(l.env, c); err != nil {
+		return nil, err
+	}
+	l.conn, err = Connect(context.Background(), l.env, c)
+	return l.conn, err
+}
+
+// dialLocal is dial for what a daemon answers on its socket only.
+func (l *link) dialLocal() (*grpc.ClientConn, error) {
+	c, err := l.env.Selected()
+	if err != nil {
+		return nil, err
+	}
+	if c.IsTCP() {
+		return nil, Misusef("this command works on the socket of one node and cannot be used with %s: use --context default or --host ssh://NODE", c.Hosts[0])
 	}
 	return l.dial()
 }
@@ -68,105 +81,113 @@ func (l *link) close() error {
 	return l.conn.Close()
 }
 
-// endpoint is --host, else MUSTER_HOST, else the local socket.
-func (l *link) endpoint() (endpoint, error) {
-	host := l.env.Host
-	if host == "" {
-		host = l.env.Getenv("MUSTER_HOST")
+// Connect reaches a daemon of a context or says why it cannot. gRPC by itself would dial
+// later, and report no more than "unavailable". Most commands want [Env.Control].
+func Connect(ctx context.Context, env *Env, c contexts.Context) (*grpc.ClientConn, error) {
+	to := c.Hosts[0]
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(env.Patience, timeoutOf(to)))
+	defer cancel()
+	switch to.Scheme {
+	case endpoint.TCP:
+		return connectTCP(ctx, env, c)
+	case endpoint.SSH:
+		return connectSSH(ctx, env, to)
 	}
-	if host == "" {
-		host = DefaultHost
+	if err := probe(ctx, env, to, insecure.NewCredentials()); err != nil {
+		return nil, unreachable(to, err)
 	}
-	return parseEndpoint(host)
+	return socketClient(env.Err, func(ctx context.Context) (net.Conn, error) { return reach(ctx, env, to) })
 }
 
-// connect reaches the daemon or says why it cannot. gRPC by itself would dial
-// later, and report no more than "unavailable".
-func (l *link) connect() (*grpc.ClientConn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(l.env.Patience, dialTimeout))
-	defer cancel()
-	creds := insecure.NewCredentials() // the socket's file mode is the guard
-	if l.to.network == "tcp" {
-		var err error
-		if creds, err = l.identity(); err != nil {
-			return nil, err
+func connectTCP(ctx context.Context, env *Env, c contexts.Context) (*grpc.ClientConn, error) {
+	creds, err := credentialsOf(env, c)
+	if err != nil {
+		return nil, err
+	}
+	first, err := firstToAnswer(ctx, env, c.Hosts, creds)
+	if err != nil {
+		return nil, err
+	}
+	return newClient(env.Err, append(withFailover(env, c.Hosts, first),
+		grpc.WithTransportCredentials(creds),
+		// A manager that lost its power does not close its connections.
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: dialTimeout}),
+	)...)
+}
+
+// connectSSH hands its first connection to gRPC, so that ssh asks for a password once.
+func connectSSH(ctx context.Context, env *Env, to endpoint.Endpoint) (*grpc.ClientConn, error) {
+	first, err := endpoint.DialSSH(ctx, to.Addr)
+	if err != nil {
+		return nil, unreachable(to, err)
+	}
+	var used atomic.Bool
+	conn, err := socketClient(env.Err, func(ctx context.Context) (net.Conn, error) {
+		if used.Swap(true) {
+			return endpoint.DialSSH(ctx, to.Addr)
 		}
+		return first, nil
+	})
+	if err != nil {
+		return nil, errors.Join(err, first.Close())
 	}
-	if err := l.probe(ctx, creds); err != nil {
-		return nil, unreachable(l.to, err)
-	}
-	return newClient(l.to.addr, creds, l.reach, l.env.Err)
+	conn.Connect()
+	return conn, nil
 }
 
 // NewConn returns a connection to a daemon's socket for a client that runs for long. Like
 // a command's, it gives writes an id, waits for a leader, and returns errors of errdefs'
 // kinds. It dials on first use.
 func NewConn(dial func(context.Context) (net.Conn, error)) (*grpc.ClientConn, error) {
-	return newClient("localhost", insecure.NewCredentials(), dial, io.Discard)
+	return socketClient(io.Discard, dial)
 }
 
-// newClient prepares a connection, which tells on notices when it waits for a leader.
-func newClient(addr string, creds credentials.TransportCredentials, dial func(context.Context) (net.Conn, error), notices io.Writer) (*grpc.ClientConn, error) {
-	options := []grpc.DialOption{
-		grpc.WithTransportCredentials(creds),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(call.MaxMessage)),
+func socketClient(notices io.Writer, dial func(context.Context) (net.Conn, error)) (*grpc.ClientConn, error) {
+	return newClient(notices,
+		grpc.WithTransportCredentials(insecure.NewCredentials()), // the socket's file mode is the guard
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return dial(ctx) }),
+	)
+}
+
+// targetScheme makes gRPC leave addresses to the dialer.
+const targetScheme = "passthrough"
+
+// newClient prepares a connection, which tells on notices when it waits for a leader.
+func newClient(notices io.Writer, transport ...grpc.DialOption) (*grpc.ClientConn, error) {
+	options := []grpc.DialOption{
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(call.MaxMessage)),
 		grpc.WithChainUnaryInterceptor(identify(), retryUnavailable(notices)),
 	}
 	// Translation is innermost: the interceptors above see kinds of errors.
-	conn, err := grpc.NewClient("passthrough:///"+addr, append(options, rpcerror.DialOptions()...)...)
+	conn, err := grpc.NewClient(targetScheme+":///localhost", slices.Concat(options, transport, rpcerror.DialOptions())...)
 	if err != nil {
-		return nil, fmt.Errorf("connect to %s: %w", addr, err)
+		return nil, fmt.Errorf("prepare a connection: %w", err)
 	}
 	return conn, nil
 }
 
-// reach makes a connection to the endpoint.
-func (l *link) reach(ctx context.Context) (net.Conn, error) {
-	dial := l.env.Dial
+// reach makes a connection to a unix or tcp endpoint.
+func reach(ctx context.Context, env *Env, to endpoint.Endpoint) (net.Conn, error) {
+	dial := env.Dial
 	if dial == nil {
 		dial = new(net.Dialer).DialContext
 	}
-	return dial(ctx, l.to.network, l.to.addr)
+	return dial(ctx, to.Scheme, to.Addr)
 }
 
-// preface is how an HTTP/2 client begins: the magic line and empty settings.
-const preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00"
-
-// probe makes one connection by hand, to learn the error that gRPC hides. It
-// waits for the first byte of an answer: only that shows that the other side
-// took our certificate.
-func (l *link) probe(ctx context.Context, creds credentials.TransportCredentials) error {
-	conn, err := l.reach(ctx)
+// DialSocket returns a bare connection to the daemon of this machine.
+func DialSocket(ctx context.Context, env *Env) (net.Conn, error) {
+	c, err := env.Selected()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer conn.Close()
-	if deadline, ok := ctx.Deadline(); ok {
-		if err := conn.SetDeadline(deadline); err != nil {
-			return err
-		}
+	to := c.Hosts[0]
+	if to.Scheme != endpoint.Unix {
+		return nil, Misusef("this command needs a unix:// host, not %s", to)
 	}
-	secure, _, err := creds.Clone().ClientHandshake(ctx, l.to.addr, conn)
+	conn, err := reach(ctx, env, to)
 	if err != nil {
-		return err
+		return nil, unreachable(to, err)
 	}
-	if _, err := io.WriteString(secure, preface); err != nil {
-		return err
-	}
-	_, err = secure.Read(make([]byte, 1))
-	return err
-}
-
-// unreachable says what to do about a daemon that cannot be reached.
-func unreachable(to endpoint, err error) error {
-	switch {
-	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("cannot reach the muster daemon at %s: permission denied: run this as root (sudo)", to)
-	case to.network == "unix" && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)):
-		return fmt.Errorf("cannot reach the muster daemon at %s: is it running? start it with \"systemctl start muster\" or \"muster daemon\"", to)
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
-		return fmt.Errorf("cannot reach the muster daemon at %s: no answer in %s: %w", to, dialTimeout, errdefs.ErrUnavailable)
-	}
-	return fmt.Errorf("cannot reach the muster daemon at %s: %w", to, rpcerror.FromWire(rpcerror.ToWire(err)))
+	return conn, nil
 }

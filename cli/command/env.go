@@ -51,8 +51,7 @@ type Env struct {
 
 	// Control, Images and Local dial on first use. Control is the connection
 	// that the managers answer on; see Client for a noun of theirs. Images and
-	// Local are of the daemon of this machine, and are not there when Host is
-	// another one.
+	// Local are of one daemon's socket, and are not there with a tcp host.
 	Control func() (grpc.ClientConnInterface, error)
 	Images  func() (controlpb.ImageServiceClient, error)
 	Local   func() (nodepb.LocalServiceClient, error)
@@ -60,10 +59,10 @@ type Env struct {
 	// Dial connects to a daemon's socket or port; nil is the machine's network.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 
-	// Host is where the daemon listens, unix://PATH or tcp://HOST[:PORT];
-	// empty is DefaultHost. Identity is the directory of the node certificate
-	// shown to a tcp host; empty is DefaultIdentity.
-	Host     string
+	// Host and Context are the flags of those names; see [Env.Selected].
+	Host, Context string
+	// Identity is the directory of the node certificate shown to a tcp Host; empty is
+	// DefaultIdentity.
 	Identity string
 }
 

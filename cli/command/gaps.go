@@ -23,7 +23,6 @@ var gaps = map[string]string{
 	"commit":           "",
 	"compose":          `"muster stack deploy" runs a compose file`,
 	"container":        `"muster service ps" and "muster node ps" list tasks`,
-	"context":          `--host names another daemon`,
 	"diff":             "",
 	"export":           "",
 	"image build":      loadIt,
@@ -56,7 +55,7 @@ var short = map[string]string{"images": "muster image ls", "rmi": "muster image 
 
 // flagGaps are such flags, by the command without the first word.
 var flagGaps = map[string][]string{
-	"": {"config", "context", "debug", "log-level", "tls", "tlscacert", "tlscert", "tlskey", "tlsverify"},
+	"": {"config", "debug", "log-level", "tls", "tlscacert", "tlscert", "tlskey", "tlsverify"},
 
 	"service create": {
 		"credential-spec", "isolation",
@@ -84,6 +83,7 @@ var shortGaps = map[string]string{"": "cDl", "image ls": "a", "image pull": "a",
 // flagReasons say more of such flags, by the command and the flag, where people
 // would look for another way to get the same.
 var flagReasons = map[string]string{
+	" -c":                           "write --context",
 	"network connect --driver-opt":  "no driver has an option for one task",
 	"network connect --gw-priority": "a task has one way out, whatever networks it is in",
 	"network connect --link":        "tasks in one network find each other by name",

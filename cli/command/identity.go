@@ -9,14 +9,45 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc/credentials"
 
+	"github.com/muster/muster/cli/contexts"
 	"github.com/muster/muster/dispatcher/mtls"
 )
 
-// identity loads the certificate that this command shows to a tcp host.
-func (l *link) identity() (credentials.TransportCredentials, error) {
-	dir := l.env.Identity
+// DefaultIdentity is where the daemon keeps its node certificate.
+const DefaultIdentity = "/var/lib/muster/identity"
+
+// checkCredential refuses a context that the managers would take for a stranger's.
+func checkCredential(env *Env, c contexts.Context) error {
+	const advice = `run "muster context login" if the cluster has an identity provider, or ask an admin for a new context`
+	switch {
+	case c.CA == "":
+	case env.Identity != "":
+		return Misusef("--identity cannot be used with context %s, which has its own credential", c.Name)
+	case !c.HasCredential():
+		return fmt.Errorf("context %s has no credential: %s", c.Name, advice)
+	case !c.Expires.IsZero() && env.Now().After(c.Expires):
+		return fmt.Errorf("the credential of context %s expired on %s: %s", c.Name, c.Expires.Format(time.RFC3339), advice)
+	}
+	return nil
+}
+
+// credentialsOf returns the TLS for the tcp hosts of a context.
+func credentialsOf(env *Env, c contexts.Context) (credentials.TransportCredentials, error) {
+	if c.CA == "" { // a bare --host
+		return nodeIdentity(env)
+	}
+	config, err := c.TLS()
+	if err != nil {
+		return nil, err
+	}
+	return credentials.NewTLS(config), nil
+}
+
+// nodeIdentity loads the node certificate that this command shows to a tcp host.
+func nodeIdentity(env *Env) (credentials.TransportCredentials, error) {
+	dir := env.Identity
 	if dir == "" {
-		dir = l.env.Getenv("MUSTER_IDENTITY")
+		dir = env.Getenv("MUSTER_IDENTITY")
 	}
 	if dir == "" {
 		dir = DefaultIdentity
@@ -26,7 +57,7 @@ func (l *link) identity() (credentials.TransportCredentials, error) {
 	case errors.Is(err, fs.ErrPermission):
 		return nil, fmt.Errorf("cannot read the node certificate in %s: run this as root (sudo), or name a copy of the directory with --identity", dir)
 	case errdefs.IsNotFound(err):
-		return nil, fmt.Errorf("a tcp host asks for a node certificate, and %s holds none: run this on a node of the cluster, or name a copy of a manager's identity directory with --identity", dir)
+		return nil, fmt.Errorf("a tcp host asks for a node certificate, and %s holds none: run this on a node of the cluster, or use a context (see \"muster context --help\")", dir)
 	case err != nil:
 		return nil, fmt.Errorf("read the node certificate in %s: %w", dir, err)
 	}

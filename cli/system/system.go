@@ -11,6 +11,6 @@ import (
 // New returns "muster system".
 func New(env *command.Env) *cobra.Command {
 	return command.Group("system", "Look at the whole cluster and clean it up",
-		NewEventsCommand(env), NewInfoCommand(env), newDiskUsageCommand(env), newPruneCommand(env),
+		NewEventsCommand(env), NewInfoCommand(env), newDiskUsageCommand(env), newPruneCommand(env), newDialStdioCommand(env),
 	)
 }

@@ -19,7 +19,7 @@ type Output struct {
 }
 
 // Muster runs a command line as a user of the machine does, by its own socket
-// and with no variable but those of [Cluster.Environment].
+// or a context of its own, and with no variable but those of [Cluster.Environment].
 func (n *Node) Muster(ctx context.Context, args ...string) Output {
 	n.cluster.t.Helper()
 	return n.MusterWith(ctx, "", args...)
@@ -32,11 +32,17 @@ func (n *Node) MusterWith(ctx context.Context, input string, args ...string) Out
 	env, closeConn := command.NewEnv(strings.NewReader(input), os.Stdout, os.Stderr, "test")
 	defer func() { c.must(closeConn()) }()
 	outside := c.network.host(n.Name, n.addr) // outlives the daemon
-	env.Dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
+	env.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if network == "tcp" {
+			return outside.Dial(ctx, addr)
+		}
 		return outside.dial(ctx, n.Name, socketOf(n.Name))
 	}
 	env.LookupEnv = func(name string) (string, bool) {
 		value, ok := c.Environment[name]
+		if !ok && name == "MUSTER_CONTEXT_DIR" {
+			return n.dir + "-contexts", true
+		}
 		return value, ok
 	}
 	env.Environ, env.Dir = nil, c.WorkDir

@@ -1,0 +1,47 @@
+package command
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/muster/muster/cli/contexts"
+	"github.com/muster/muster/cli/endpoint"
+)
+
+func TestPrecedenceOfContexts(t *testing.T) {
+	vars := map[string]string{"HOME": t.TempDir()}
+	env := &Env{LookupEnv: func(name string) (string, bool) { return vars[name], true }}
+	for _, name := range []string{"current", "variable", "flag"} {
+		if err := env.Contexts().Create(contexts.Context{Name: name, Hosts: []endpoint.Endpoint{{Scheme: endpoint.SSH, Addr: name}}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect := func(want string) {
+		t.Helper()
+		if c, err := env.Selected(); !strings.Contains(fmt.Sprint(c.Hosts, err), want) {
+			t.Errorf("selected %v, %v; want %s", c.Hosts, err, want)
+		}
+	}
+	expect(DefaultHost)
+	if err := env.Contexts().Use("current"); err != nil {
+		t.Fatal(err)
+	}
+	expect("ssh://current")
+	for _, step := range [][3]string{
+		{hostVar, "tcp://host", "tcp://host:2377"},
+		{contextVar, "missing", `no context "missing"`},
+		{contextVar, "variable", "ssh://variable"},
+		{contextDataVar, "{", "MUSTER_CONTEXT_DATA: not a context"},
+		{contextDataVar, `{"hosts":["ssh://data"]}`, "ssh://data"},
+	} {
+		vars[step[0]] = step[1]
+		expect(step[2])
+	}
+	env.Context = "flag"
+	expect("ssh://flag")
+	env.Host = "unix:///flag"
+	expect("cannot be used together")
+	env.Context = ""
+	expect("unix:///flag")
+}

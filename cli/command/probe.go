@@ -1,0 +1,88 @@
+package command
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc/credentials"
+
+	"github.com/muster/muster/cli/endpoint"
+	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/dispatcher/rpcerror"
+)
+
+// headStart is how long a host is tried alone before the next is tried too, as in RFC 8305.
+const headStart = 250 * time.Millisecond
+
+// firstToAnswer returns the index of a host that answers, or an error for each of them.
+func firstToAnswer(ctx context.Context, env *Env, hosts []endpoint.Endpoint, creds credentials.TransportCredentials) (int, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	errs, ended := make([]error, len(hosts)), make(chan int, len(hosts))
+	for next, failed := 0, 0; failed < len(hosts); next++ {
+		if next < len(hosts) {
+			go func() {
+				errs[next] = probe(ctx, env, hosts[next], creds)
+				ended <- next
+			}()
+		}
+		select {
+		case <-time.After(headStart):
+		case i := <-ended:
+			if errs[i] == nil {
+				return i, nil
+			}
+			errs[i] = unreachable(hosts[i], errs[i])
+			failed++
+		}
+	}
+	return 0, errors.Join(errs...)
+}
+
+// preface is how an HTTP/2 client begins: the magic line and empty settings.
+const preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00"
+
+// probe makes one connection by hand, to learn the error that gRPC hides. It
+// waits for the first byte of an answer: only that shows that the other side
+// took our certificate.
+func probe(ctx context.Context, env *Env, to endpoint.Endpoint, creds credentials.TransportCredentials) error {
+	conn, err := reach(ctx, env, to)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })()
+	secure, _, err := creds.Clone().ClientHandshake(ctx, mtls.ManagerName(), conn)
+	if err != nil {
+		return err
+	}
+	if _, err := io.WriteString(secure, preface); err != nil {
+		return err
+	}
+	_, err = secure.Read(make([]byte, 1))
+	return err
+}
+
+// unreachable says what to do about a daemon that cannot be reached.
+func unreachable(to endpoint.Endpoint, err error) error {
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		return fmt.Errorf("cannot reach the muster daemon at %s: permission denied: run this as root (sudo)", to)
+	case to.Scheme == endpoint.Unix && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)):
+		return fmt.Errorf("cannot reach the muster daemon at %s: is it running? start it with \"systemctl start muster\" or \"muster daemon\"", to)
+	case errors.As(err, new(x509.UnknownAuthorityError)) && errors.As(err, new(*tls.CertificateVerificationError)):
+		return fmt.Errorf("cannot reach the muster daemon at %s: the context's root certificate does not verify it: it is of another cluster, or the context is out of date", to)
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
+		return fmt.Errorf("cannot reach the muster daemon at %s: no answer in %s: %w", to, timeoutOf(to), errdefs.ErrUnavailable)
+	}
+	return fmt.Errorf("cannot reach the muster daemon at %s: %w", to, rpcerror.FromWire(rpcerror.ToWire(err)))
+}

@@ -1,0 +1,150 @@
+package contextcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/contexts"
+	"github.com/muster/muster/cli/endpoint"
+	"github.com/muster/muster/cli/flags"
+	accesspb "github.com/muster/muster/proto/access/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/userkey"
+)
+
+type exportOptions struct {
+	user  string
+	oidc  bool
+	ttl   *durationpb.Duration
+	hosts []endpoint.Endpoint
+}
+
+func newExportCommand(env *command.Env) *cobra.Command {
+	var o exportOptions
+	cmd := &cobra.Command{
+		Use:   "export [OPTIONS] CONTEXT [FILE|-]",
+		Short: "Write a context to a file, or make one for a user",
+		Long: "Write a context with its credential to a new file, CONTEXT.mustercontext by default, or to standard output (-). " +
+			"With --user or --oidc, a new context is made for the cluster that this command talks to, and is not stored here.",
+		Args:              cobra.MatchAll(command.MinArgs(1), command.MaxArgs(2)),
+		ValidArgsFunction: command.Complete(env, 1, Names),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := cmp.Or(contexts.CheckName(args[0]), o.check()); err != nil {
+				return err
+			}
+			path := args[0] + ".mustercontext"
+			if len(args) > 1 {
+				path = args[1]
+			}
+			return writeNew(env, path, func(w io.Writer) error { return o.export(cmd.Context(), env, args[0], w) })
+		},
+	}
+	fs := cmd.Flags()
+	flags.Var(fs, "user", "", "make a context with a new token of this user", flags.Name, flags.Into(&o.user))
+	flags.Default(flags.Var(fs, "ttl", "", "how long the new token is valid", flags.AtLeast(time.Second), flags.Into(&o.ttl)), "720h")
+	flags.On(fs, &o.oidc, "oidc", "", `make a context without a credential, for "context login"`)
+	addEndpointFlag(fs, &o.hosts, "tcp://HOST[:PORT] to put into a new context instead of the managers' addresses")
+	return cmd
+}
+
+func (o exportOptions) check() error {
+	switch {
+	case o.user != "" && o.oidc:
+		return command.Misusef("--user and --oidc cannot be used together")
+	case o.user == "" && o.ttl != nil:
+		return command.Misusef("--ttl needs --user")
+	case o.user == "" && !o.oidc && len(o.hosts) > 0:
+		return command.Misusef("--endpoint needs --user or --oidc")
+	}
+	return nil
+}
+
+// writeNew opens the file first, so that no token is made for a file that cannot be written.
+func writeNew(env *command.Env, path string, write func(io.Writer) error) error {
+	if path == "-" {
+		return write(env.Out)
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(write(f), f.Close()); err != nil {
+		return errors.Join(err, os.Remove(path))
+	}
+	fmt.Fprintln(env.Out, path)
+	return nil
+}
+
+func (o exportOptions) export(ctx context.Context, env *command.Env, name string, w io.Writer) error {
+	c, err := o.find(ctx, env, name)
+	if err != nil {
+		return err
+	}
+	data, err := c.Marshal()
+	if err == nil {
+		_, err = w.Write(data)
+	}
+	return err
+}
+
+// find returns the stored context, or makes a new one.
+func (o exportOptions) find(ctx context.Context, env *command.Env, name string) (c contexts.Context, _ error) {
+	if o.user == "" && !o.oidc {
+		return env.Contexts().Get(name)
+	}
+	conn, err := env.Control()
+	if err != nil {
+		return c, err
+	}
+	cluster, err := controlpb.NewClusterServiceClient(conn).GetCluster(ctx, &controlpb.GetClusterRequest{})
+	if err != nil {
+		return c, err
+	}
+	if o.oidc && cluster.GetCluster().GetSpec().GetOidc() == nil {
+		return c, errors.New(`the cluster has no identity provider: set one with "muster swarm oidc"`)
+	}
+	c = contexts.Context{Hosts: o.hosts, Cluster: cluster.GetCluster().GetId()}
+	if err := (clusterParts{ca: true, hosts: len(o.hosts) == 0}).fetch(ctx, conn, &c); err != nil {
+		return c, err
+	}
+	if err := c.Validate(); err != nil || o.oidc {
+		return c, err
+	}
+	token := userkey.NewToken()
+	added, err := accesspb.NewUserServiceClient(conn).AddCredential(ctx, &accesspb.AddCredentialRequest{
+		User: o.user, Id: token.ID(), Kind: clusterpb.Credential_KIND_TOKEN, Description: "context " + name, Ttl: o.ttl,
+	})
+	c.Credential = contexts.Credential{Token: token.Secret(), User: o.user, Expires: added.GetCredential().GetExpiresAt().AsTime()}
+	return c, err
+}
+
+func newImportCommand(env *command.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:               "import CONTEXT FILE|-",
+		Short:             "Store a context that was exported",
+		Args:              command.ExactArgs(2),
+		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
+		RunE: func(_ *cobra.Command, args []string) error {
+			data, err := readFile(env, args[1])
+			if err != nil {
+				return err
+			}
+			c, err := contexts.Parse([]byte(data))
+			if err != nil {
+				return command.Misusef("%s: %w", args[1], err)
+			}
+			c.Name = args[0]
+			return save(env, contexts.Store.Create, c)
+		},
+	}
+}

@@ -1,0 +1,103 @@
+// Package contexts keeps what a client needs to reach a cluster: addresses, the root
+// certificate and a credential. docs/contexts.md describes the file.
+package contexts
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/muster/muster/cli/endpoint"
+	"github.com/muster/muster/internal/text"
+)
+
+const (
+	// MaxSize bounds an encoded context, in bytes.
+	MaxSize  = 256 << 10
+	maxHosts = 32
+)
+
+// Context is how a client reaches one cluster.
+type Context struct {
+	// Name is not part of the file: whoever imports it chooses one.
+	Name        string `json:"-"`
+	Description string `json:"description,omitempty"`
+	// Hosts are the tcp addresses of managers, or one unix or ssh address.
+	Hosts []endpoint.Endpoint `json:"hosts"`
+	// CA holds the PEM roots that verify tcp hosts.
+	CA string `json:"ca,omitempty"`
+	// Cluster is the id that managers must have, if set. Clusters may share a root.
+	Cluster string `json:"cluster,omitempty"`
+	Credential
+}
+
+// Credential is a token, or a PEM certificate with its key. It is zero before a login.
+type Credential struct {
+	Token       string `json:"token,omitempty"`
+	Certificate string `json:"certificate,omitempty"`
+	Key         string `json:"key,omitempty"`
+	// User and Expires are what the cluster said when it took the credential, if known.
+	User    string    `json:"user,omitempty"`
+	Expires time.Time `json:"expires,omitzero"`
+}
+
+// Parse reads a valid context from JSON, or from JSON in base64, which some CI systems
+// need to mask a variable. Errors never quote a credential.
+func Parse(data []byte) (c Context, _ error) {
+	if len(data) > MaxSize {
+		return c, fmt.Errorf("a context has at most %d KiB", MaxSize>>10)
+	}
+	if decoded, err := base64.StdEncoding.AppendDecode(nil, bytes.TrimSpace(data)); err == nil {
+		data = decoded
+	}
+	if !json.Valid(data) {
+		return c, errors.New(`not a context: expected the JSON that "muster context export" writes, or that in base64`)
+	}
+	if err := json.Unmarshal(data, &c); err != nil {
+		return c, err
+	}
+	return c, c.Validate()
+}
+
+// Marshal returns the file of a context, with its credential.
+func (c Context) Marshal() ([]byte, error) {
+	if err := c.Validate(); err != nil {
+		return nil, err
+	}
+	data, err := json.MarshalIndent(c, "", "  ")
+	return append(data, '\n'), err
+}
+
+// Validate refuses a context that no connection could be made with.
+func (c Context) Validate() error {
+	if err := cmp.Or(text.CheckLine("description", c.Description), text.CheckLine("user", c.User), text.CheckLine("cluster", c.Cluster)); err != nil {
+		return err
+	}
+	switch {
+	case len(c.Hosts) == 0 || len(c.Hosts) > maxHosts:
+		return fmt.Errorf("%d hosts: a context needs 1 to %d", len(c.Hosts), maxHosts)
+	case slices.Contains(c.Hosts, endpoint.Endpoint{}):
+		return errors.New("one of the hosts is empty")
+	case c.IsTCP():
+		_, err := c.TLS()
+		return err
+	case len(c.Hosts) > 1:
+		return errors.New("a context with several hosts can only have tcp:// ones")
+	case c.CA != "" || c.HasCredential():
+		return errors.New("a root certificate and a credential are for tcp:// hosts only")
+	}
+	return nil
+}
+
+// IsTCP reports whether the context leads to managers' ports rather than a daemon's socket.
+func (c Context) IsTCP() bool {
+	return !slices.ContainsFunc(c.Hosts, func(e endpoint.Endpoint) bool { return e.Scheme != endpoint.TCP })
+}
+
+// HasCredential reports whether the context holds a secret.
+func (c Context) HasCredential() bool { return c.Token != "" || c.Certificate != "" || c.Key != "" }

@@ -1,0 +1,127 @@
+package endpoint
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// sshAddr matches [USER@]HOST[:PORT][/PATH]. No part can be taken for an option or mean
+// anything to a shell: ssh hands the path to the remote one, and user and host to that of
+// a ProxyCommand. Addresses also come from context files, which others wrote.
+var sshAddr = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(?:(\w[\w.@+-]*)@)?(\w[\w.-]*|\[[[:xdigit:]:.]+\])(?::(\d+))?(/[\w./@+-]*)?$`)
+})
+
+// sshArgs returns the arguments of the ssh that connects its input and output to a daemon.
+func sshArgs(addr string) (args []string, ok bool) {
+	parts := sshAddr().FindStringSubmatch(addr)
+	if parts == nil {
+		return nil, false
+	}
+	user, host, port, path := parts[1], strings.Trim(parts[2], "[]"), parts[3], strings.TrimSuffix(parts[4], "/")
+	args = []string{"-T", "-o", "ConnectTimeout=30", "-o", "ServerAliveInterval=10"}
+	if user != "" {
+		args = append(args, "-l", user)
+	}
+	if port != "" {
+		args = append(args, "-p", port)
+	}
+	// The socket is always named, or the remote user's current context would apply.
+	socket := Endpoint{Unix, cmp.Or(path, DefaultSocket)}
+	return append(args, "--", host, "muster", "--host", socket.String(), "system", "dial-stdio"), port == "" || isPort(port)
+}
+
+// sshGrace is how long ssh may take to exit by itself once its connection is closed.
+const sshGrace = time.Second
+
+// DialSSH runs the system's ssh for the Addr of an ssh endpoint, and returns once the
+// daemon has begun to speak. ctx bounds only that wait. The error quotes what ssh said.
+func DialSSH(ctx context.Context, addr string) (net.Conn, error) {
+	args, ok := sshArgs(addr)
+	if !ok {
+		return nil, errSyntax
+	}
+	ours, theirs, err := socketPair()
+	if err != nil {
+		return nil, err
+	}
+	var said lastWords
+	cmd := exec.CommandContext(context.WithoutCancel(ctx), "ssh", args...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = theirs, theirs, &said
+	cmd.WaitDelay = sshGrace // a ControlMaster may keep stderr open
+	err = cmd.Start()
+	theirs.Close()
+	if err != nil {
+		return nil, errors.Join(err, ours.Close())
+	}
+	conn := &sshConn{Conn: ours, in: bufio.NewReader(ours), cmd: cmd}
+	stop := context.AfterFunc(ctx, func() { conn.Close() })
+	first, err := conn.in.Peek(1)
+	if stop() && err == nil && first[0] == 0 { // how the length of HTTP/2's first frame begins
+		return conn, nil
+	}
+	conn.Close()
+	switch {
+	case ctx.Err() != nil:
+		return nil, ctx.Err()
+	case err == nil:
+		return nil, errors.New("the remote shell writes to standard output when it starts: silence its start-up files")
+	}
+	return nil, fmt.Errorf("ssh ended with %s: %s", cmd.ProcessState, strings.TrimSpace(string(said)))
+}
+
+// socketPair is used instead of pipes because gRPC needs a connection with deadlines.
+func socketPair() (ours net.Conn, theirs *os.File, _ error) {
+	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return nil, nil, os.NewSyscallError("socketpair", err)
+	}
+	file, theirs := os.NewFile(uintptr(fds[0]), "ssh"), os.NewFile(uintptr(fds[1]), "ssh")
+	defer file.Close()
+	if ours, err = net.FileConn(file); err != nil {
+		return nil, nil, errors.Join(err, theirs.Close())
+	}
+	return ours, theirs, nil
+}
+
+// sshConn is the input and output of an ssh process.
+type sshConn struct {
+	net.Conn
+	in   *bufio.Reader
+	cmd  *exec.Cmd
+	wait sync.Once
+}
+
+func (c *sshConn) Read(p []byte) (int, error) { return c.in.Read(p) }
+
+// Close also ends the process.
+func (c *sshConn) Close() error {
+	err := c.Conn.Close()
+	c.wait.Do(func() {
+		// SIGTERM lets it restore a terminal on which it asks for a password.
+		defer time.AfterFunc(sshGrace, func() { _ = c.cmd.Process.Signal(syscall.SIGTERM) }).Stop()
+		defer time.AfterFunc(2*sshGrace, func() { _ = c.cmd.Process.Kill() }).Stop()
+		_ = c.cmd.Wait() // DialSSH reports the status if it matters
+	})
+	return err
+}
+
+// lastWords keeps the last KiB that is written to it.
+type lastWords []byte
+
+func (w *lastWords) Write(p []byte) (int, error) {
+	*w = append(*w, p...)
+	*w = (*w)[max(len(*w)-1<<10, 0):]
+	return len(p), nil
+}

@@ -1,0 +1,38 @@
+package system
+
+import (
+	"context"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+)
+
+func newDialStdioCommand(env *command.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:   "dial-stdio",
+		Short: "Connect standard input and output to the daemon, for ssh:// hosts",
+		Args:  command.NoArgs,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return runDialStdio(cmd.Context(), env) },
+	}
+}
+
+// runDialStdio copies until either side ends: gRPC has no use for half a connection.
+func runDialStdio(ctx context.Context, env *command.Env) error {
+	conn, err := command.DialSocket(ctx, env)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	context.AfterFunc(ctx, func() { conn.Close() })
+	go func() {
+		defer cancel()
+		_, _ = io.Copy(conn, env.In) // the client notices the end, whatever its cause
+	}()
+	if _, err := io.Copy(env.Out, conn); ctx.Err() == nil {
+		return err
+	}
+	return nil
+}

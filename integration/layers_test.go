@@ -40,6 +40,7 @@ const layers = `
 	proto/spec, proto/stack < proto/access < PROTO;
 	proto/* < proto/role < proto/spec;
 	proto/call/v1 < proto/quorum/v1 < proto/*/v1;
+	proto/*, internal/text < proto/fields < PROTO;
 	WIRE < proto/docker/dockertest;
 	proto/*, internal/text < proto/usage < PROTO;
 
@@ -83,8 +84,7 @@ const layers = `
 	manager/allocator/*, manager/ca < manager/api/*;
 	internal/quota < manager/ca;
 	manager/api/*, dispatcher/mtls < manager/authz < manager/api/user < manager/api;
-	PROTO < manager/api/stack/fields;
-	manager/api/*, manager/api/stack/fields < manager/api/stack/plan < manager/api/stack < manager/api;
+	manager/api/* < manager/api/stack/plan < manager/api/stack < manager/api;
 	manager/*, manager/api, manager/founding, manager/orchestrator/*, manager/scheduler, dispatcher < manager;
 	manager/orchestrator/restart, manager/scheduler < manager/why/judge;
 	manager/why/judge, manager/api/lookup, dispatcher/listen < manager/why < cli/daemon/node;

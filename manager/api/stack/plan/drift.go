@@ -9,8 +9,8 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/manager/api/stack/fields"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/fields"
 )
 
 // reconcile returns what an object is to become. base is what was declared last, live what

@@ -7,8 +7,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/manager/api/stack/fields"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/fields"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/id"
 	raftpb "github.com/muster/muster/proto/raft/v1"

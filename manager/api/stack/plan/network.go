@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/manager/api/network"
-	"github.com/muster/muster/manager/api/stack/fields"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/fields"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/raftstore/state"

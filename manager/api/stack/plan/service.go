@@ -9,11 +9,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/manager/api/service"
-	"github.com/muster/muster/manager/api/stack/fields"
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/credential"
+	"github.com/muster/muster/proto/fields"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/pod"

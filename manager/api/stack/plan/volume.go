@@ -7,9 +7,9 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/manager/api/stack/fields"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/fields"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/proto/volume"

@@ -5,10 +5,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/text"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -27,13 +29,36 @@ const (
 func Diff[M proto.Message](from, to M) []*controlpb.FieldChange {
 	var d differences
 	d.messages("", from.ProtoReflect(), to.ProtoReflect())
-	return d
+	return d.changes
 }
 
-type differences []*controlpb.FieldChange
+// Masked is Diff for a record that is kept. It hides all texts but those of the fields that
+// shown accepts. It also lists new and removed elements one by one, where Diff would put
+// them on one line and cut that off.
+func Masked(from, to proto.Message, shown func(protoreflect.FieldDescriptor) bool) []*controlpb.FieldChange {
+	d := differences{shown: shown}
+	d.messages("", from.ProtoReflect(), to.ProtoReflect())
+	return d.changes
+}
+
+type differences struct {
+	changes []*controlpb.FieldChange
+	shown   func(protoreflect.FieldDescriptor) bool // nil for Diff
+}
+
+func (d *differences) masked() bool { return d.shown != nil }
+
+// hides reports whether v, a value of f, is a text that is masked.
+func (d *differences) hides(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+	switch v.Interface().(type) {
+	case string, []byte:
+		return d.masked() && !d.shown(f)
+	}
+	return false
+}
 
 func (d *differences) add(path, from, to string) {
-	*d = append(*d, &controlpb.FieldChange{
+	d.changes = append(d.changes, &controlpb.FieldChange{
 		Field: text.Clean(quote(strings.TrimPrefix(path, ".")), maxText), From: text.Clean(from, maxText), To: text.Clean(to, maxText),
 	})
 }
@@ -50,36 +75,64 @@ func (d *differences) messages(parent string, from, to protoreflect.Message) {
 			path += "." + string(f.Name())
 		}
 		switch e := entriesOf(f, from, to); {
-		case e != nil && !credential.IsSecret(f):
+		case credential.IsSecret(f):
+			d.add(path, d.fieldText(from, f), d.fieldText(to, f))
+		case e != nil:
 			d.entries(path, f, e[0], e[1])
-		case descends(f, from, to):
+		case d.masked() && isStruct(f) && f.IsList():
+			d.elements(path, f, from.Get(f).List(), to.Get(f).List())
+		case descends(f, from, to), d.masked() && isStruct(f) && proto.Size(to.Get(f).Message().Interface()) > 0:
 			d.messages(path, from.Get(f).Message(), to.Get(f).Message())
 		default:
-			d.add(path, fieldText(from, f), fieldText(to, f))
+			d.add(path, d.fieldText(from, f), d.fieldText(to, f))
 		}
 	}
 }
 
 func (d *differences) entries(path string, f protoreflect.FieldDescriptor, from, to entries) {
-	before := len(*d)
+	before := len(d.changes)
 	for i, key := range union(from, to) {
-		switch a, b := from.values[key], to.values[key]; {
+		a, b := from.values[key], to.values[key]
+		if d.masked() && isStruct(f) && !a.IsValid() {
+			a = protoreflect.ValueOfMessage(b.Message().New())
+		}
+		switch {
 		case a.Equal(b):
 		case !isStruct(f) || !a.IsValid() || !b.IsValid():
-			d.add(path+"."+key, valueText(f, a), valueText(f, b))
+			d.add(path+"."+key, d.valueText(f, a), d.valueText(f, b))
 		case f.Name() == "containers" && i == 0:
 			d.messages(strings.TrimSuffix(path, ".containers"), a.Message(), b.Message())
 		default:
 			d.messages(path+"."+key, a.Message(), b.Message())
 		}
 	}
-	if len(*d) == before && !slices.Equal(from.keys, to.keys) { // only the order differs
+	if len(d.changes) == before && !slices.Equal(from.keys, to.keys) { // only the order differs
 		d.add(path, fmt.Sprintf("%q", from.keys), fmt.Sprintf("%q", to.keys))
 	}
 }
 
+// elements compares two lists by position, leaving out what they end with alike.
+func (d *differences) elements(path string, f protoreflect.FieldDescriptor, from, to protoreflect.List) {
+	n, m := from.Len(), to.Len()
+	for n > 0 && m > 0 && from.Get(n-1).Equal(to.Get(m-1)) {
+		n, m = n-1, m-1
+	}
+	for i := range max(n, m) {
+		var a, b protoreflect.Value
+		if i < n {
+			a = from.Get(i)
+		}
+		if i < m {
+			b = to.Get(i)
+		}
+		if !a.Equal(b) {
+			d.add(path+"."+strconv.Itoa(i), d.valueText(f, a), d.valueText(f, b))
+		}
+	}
+}
+
 // fieldText writes a field on one line. A number or a flag without presence is never unset.
-func fieldText(m protoreflect.Message, f protoreflect.FieldDescriptor) string {
+func (d *differences) fieldText(m protoreflect.Message, f protoreflect.FieldDescriptor) string {
 	var parts []string
 	switch v := m.Get(f); {
 	case !m.Has(f) && (f.HasPresence() || f.Cardinality() == protoreflect.Repeated || f.Enum() != nil || v.String() == ""):
@@ -88,26 +141,33 @@ func fieldText(m protoreflect.Message, f protoreflect.FieldDescriptor) string {
 		return hidden
 	case f.IsMap():
 		for key, value := range v.Map().Range {
-			parts = append(parts, quote(key.String()+"="+value.String()))
+			if d.masked() {
+				parts = append(parts, quote(key.String())+"="+d.valueText(f, value))
+			} else {
+				parts = append(parts, quote(key.String()+"="+value.String()))
+			}
 		}
 		slices.Sort(parts)
 	case f.IsList():
 		for i := range v.List().Len() {
-			parts = append(parts, valueText(f, v.List().Get(i)))
+			parts = append(parts, d.valueText(f, v.List().Get(i)))
 		}
 	default:
-		return valueText(f, v)
+		return d.valueText(f, v)
 	}
 	return "[" + strings.Join(parts, " ") + "]"
 }
 
 // valueText writes the value of f, or one of its elements.
-func valueText(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
+func (d *differences) valueText(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
+	if d.hides(f, v) {
+		return hidden
+	}
 	switch value := v.Interface().(type) {
 	case nil:
 		return ""
 	case protoreflect.Message:
-		return messageText(value)
+		return d.messageText(value)
 	case uint32:
 		if f.Name() == "mode" { // permission bits
 			return fmt.Sprintf("%#o", value)
@@ -121,15 +181,18 @@ func valueText(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
 	return quote(v.String())
 }
 
-func messageText(m protoreflect.Message) string {
-	if d, ok := m.Interface().(*durationpb.Duration); ok {
-		return d.AsDuration().String()
+func (d *differences) messageText(m protoreflect.Message) string {
+	switch known := m.Interface().(type) {
+	case *durationpb.Duration:
+		return known.AsDuration().String()
+	case *timestamppb.Timestamp:
+		return known.AsTime().Format(time.RFC3339)
 	}
 	var parts []string
 	all := m.Descriptor().Fields()
 	for i := range all.Len() {
 		if f := all.Get(i); m.Has(f) {
-			parts = append(parts, string(f.Name())+"="+fieldText(m, f))
+			parts = append(parts, string(f.Name())+"="+d.fieldText(m, f))
 		}
 	}
 	return "{" + strings.Join(parts, " ") + "}"

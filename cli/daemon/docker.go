@@ -19,7 +19,7 @@ import (
 type DockerConfig struct {
 	// Link is a second path of that socket; may be empty.
 	Link string
-	// Addr is [IP]:PORT; empty serves no TCP. It needs all of TLS.
+	// Addr is [IP]:PORT; empty serves no TCP. It needs the certificate of TLS.
 	Addr string
 	TLS  dockerapi.TLS
 }
@@ -37,8 +37,8 @@ func (c *DockerConfig) address() (addr netip.AddrPort, err error) {
 	if c.Addr == "" && c.TLS == (dockerapi.TLS{}) {
 		return addr, nil
 	}
-	if c.Addr == "" || c.TLS.CertFile == "" || c.TLS.KeyFile == "" || c.TLS.ClientCA == "" {
-		return addr, fmt.Errorf("--docker-addr, --docker-cert, --docker-key and --docker-client-ca need each other: "+
+	if c.Addr == "" || c.TLS.CertFile == "" || c.TLS.KeyFile == "" {
+		return addr, fmt.Errorf("--docker-addr, --docker-cert and --docker-key need each other, and --docker-client-ca needs them: "+
 			"Docker's API is served over TCP only with mutual TLS: %w", errdefs.ErrInvalidArgument)
 	}
 	if addr, err = listenAddress("--docker-addr", c.Addr, 2376); err != nil {

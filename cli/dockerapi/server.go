@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/dockerapi/rest"
 	"github.com/muster/muster/internal/quota"
+	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
 // Bounds of what clients take of the daemon. Each stream takes a connection: "docker stats"
@@ -46,7 +47,9 @@ func (s Server) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.serve(ctx, quota.Listener(s.Socket, maxConnections, maxConnections), handler) })
 	if s.Remote != nil {
-		g.Go(func() error { return s.serve(ctx, s.TLS.listener(s.Remote), s.TLS.guard(handler)) })
+		g.Go(func() error {
+			return s.serve(ctx, s.TLS.listener(s.Remote), s.TLS.guard(nodepb.NewLocalServiceClient(conn), handler))
+		})
 	}
 	return errors.Join(g.Wait(), conn.Close())
 }

@@ -2,6 +2,7 @@ package dockerapi
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/internal/quota"
 	"github.com/muster/muster/proto/call"
+	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
 // TLS names the PEM files with which the API is served over TCP. They are read for each
@@ -22,6 +24,7 @@ type TLS struct {
 	// CertFile and KeyFile are the server's certificate.
 	CertFile, KeyFile string
 	// ClientCA has the authorities whose certificates admit a client to everything.
+	// Without it, only the cluster's users are admitted.
 	ClientCA string
 }
 
@@ -42,23 +45,31 @@ func (t TLS) config(*tls.ClientHelloInfo) (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("certificate %s with key %s: %w", t.CertFile, t.KeyFile, err)
 	}
-	authorities, err := t.authorities()
-	if err != nil {
+	if _, err := t.authorities(); err != nil {
 		return nil, err
 	}
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true, Certificates: []tls.Certificate{certificate},
-		ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: authorities,
+		ClientAuth: tls.RequireAnyClientCert,
+		VerifyConnection: func(cs tls.ConnectionState) error {
+			if _, ok := mtls.UserKey(cs); ok {
+				return nil // guard asks the cluster about it
+			}
+			return t.verifyChain(cs.PeerCertificates)
+		},
 		NextProtos: []string{"http/1.1"}, // HTTP/2 cannot be hijacked
 	}, nil
 }
 
 func (t TLS) authorities() (*x509.CertPool, error) {
+	authorities := x509.NewCertPool()
+	if t.ClientCA == "" {
+		return authorities, nil
+	}
 	pem, err := os.ReadFile(t.ClientCA)
 	if err != nil {
 		return nil, fmt.Errorf("client CA: %w", err)
 	}
-	authorities := x509.NewCertPool()
 	if !authorities.AppendCertsFromPEM(pem) {
 		return nil, fmt.Errorf("client CA %s: want certificates in PEM format", t.ClientCA)
 	}
@@ -72,6 +83,10 @@ func (t TLS) verify(chain []*x509.Certificate) error {
 	if _, err := mtls.FromCertificate(chain[0]); err == nil {
 		return errors.New("the certificate of a node gives no access to Docker's API")
 	}
+	return t.verifyChain(chain)
+}
+
+func (t TLS) verifyChain(chain []*x509.Certificate) error {
 	roots, err := t.authorities()
 	if err != nil {
 		return err
@@ -84,17 +99,29 @@ func (t TLS) verify(chain []*x509.Certificate) error {
 	return err
 }
 
-// guard admits a client, and has its calls recorded under the name in its certificate.
-func (t TLS) guard(next http.Handler) http.HandlerFunc {
+// guard serves the clients that are admitted.
+func (t TLS) guard(local nodepb.LocalServiceClient, next http.Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if err := t.verify(r.TLS.PeerCertificates); err != nil {
+		ctx, err := t.admit(r.Context(), local, *r.TLS, r.RemoteAddr)
+		if err != nil {
 			w.Header().Set("Connection", "close")
 			http.Error(w, err.Error(), http.StatusForbidden)
 			return
 		}
-		certificate := r.TLS.PeerCertificates[0]
-		// With the prefix, no certificate can pose as root.
-		name := cmp.Or(certificate.Subject.CommonName, certificate.SerialNumber.Text(16))
-		next.ServeHTTP(w, r.WithContext(call.AsUser(r.Context(), fmt.Sprintf("cert:%.90s", url.QueryEscape(name)))))
+		next.ServeHTTP(w, r.WithContext(ctx))
 	}
+}
+
+// admit returns the context of a client's calls. A user's have that user's rights; others
+// have root's, and are recorded under the name in the certificate.
+func (t TLS) admit(ctx context.Context, local nodepb.LocalServiceClient, cs tls.ConnectionState, addr string) (context.Context, error) {
+	if credentialID, ok := mtls.UserKey(cs); ok {
+		ctx = call.AsPerson(ctx, credentialID, addr)
+		_, err := local.GetStatus(ctx, &nodepb.GetStatusRequest{}) // some routes make no call that would refuse a stranger
+		return ctx, err
+	}
+	certificate := cs.PeerCertificates[0]
+	// With the prefix, no certificate can pose as root.
+	name := cmp.Or(certificate.Subject.CommonName, certificate.SerialNumber.Text(16))
+	return call.AsUser(ctx, fmt.Sprintf("cert:%.90s", url.QueryEscape(name))), t.verify(cs.PeerCertificates)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/muster/muster/cli/dockerapi/rest"
@@ -18,6 +19,9 @@ func (h handlers) inspectSwarm(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	worker, err := h.cluster.GetJoinToken(ctx, &controlpb.GetJoinTokenRequest{Role: clusterpb.NodeRole_NODE_ROLE_WORKER})
+	if errdefs.IsPermissionDenied(err) { // the tokens are for admins
+		return c.JSON(http.StatusOK, swarm.Swarm{ClusterInfo: docker.ClusterInfoOf(r.GetCluster())})
+	}
 	if err != nil {
 		return err
 	}

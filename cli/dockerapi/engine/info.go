@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
@@ -108,7 +109,7 @@ func (h handlers) addCounts(ctx context.Context, info *system.Info) error {
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
 	held, err := images.List(ctx, h.conn)
-	if err != nil {
+	if err != nil && !errdefs.IsPermissionDenied(err) { // a user with a scope sees none
 		return err
 	}
 	all, err := containers.List(ctx, h.conn, false)

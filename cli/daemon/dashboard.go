@@ -62,7 +62,7 @@ func listenDashboard(cfg Config, log *slog.Logger) (d webDashboard, err error) {
 	env.Host, env.Err = "unix://"+cfg.Socket(), io.Discard
 	server, err := dashboard.New(dashboard.Config{
 		Addr: addr, CertFile: cfg.Dashboard.CertFile, KeyFile: cfg.Dashboard.KeyFile, StateDir: cfg.StateDir, Hostname: cfg.Name,
-		Connect: env.Control, Log: log.With("part", "dashboard"),
+		Connect: env.Control, Users: true, Log: log.With("part", "dashboard"),
 	})
 	if err != nil {
 		return d, err

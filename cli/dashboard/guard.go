@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/cli/dashboard/session"
 	"github.com/muster/muster/cli/dashboard/view"
+	"github.com/muster/muster/proto/call"
 )
 
 const (
@@ -60,6 +61,9 @@ func (s *Server) guard(rt route) http.HandlerFunc {
 			return
 		}
 		signedIn := s.sessions.Use(r.Context(), sessionID(r), func(ctx context.Context, who *session.Session) {
+			if who.User != "" {
+				ctx = call.AsPerson(ctx, who.CredentialID, r.RemoteAddr)
+			}
 			// Scripts can set no other header on a WebSocket.
 			verified := who.HasCSRF(cmp.Or(r.Header.Get("X-Csrf-Token"), r.Header.Get("Sec-WebSocket-Protocol")))
 			switch {
@@ -68,20 +72,29 @@ func (s *Server) guard(rt route) http.HandlerFunc {
 			case who.Role < rt.role:
 				refuse(w, r, http.StatusForbidden, fmt.Sprintf("This needs the role %s; you are signed in as %s.", rt.role, who.Role))
 			default:
-				s.admit(w, r.WithContext(ctx), rt, who.Role, verified)
+				s.admit(w, r.WithContext(ctx), rt, who, verified)
 			}
 		})
-		if !signedIn {
-			refuse(w, r, http.StatusUnauthorized, `You are not signed in. Run "muster dashboard" for a link.`)
+		const notSignedIn = `You are not signed in. Run "muster dashboard" for a link.`
+		switch {
+		case signedIn:
+		case writes(r):
+			refuse(w, r, http.StatusUnauthorized, notSignedIn)
+		default:
+			writeNotice(w, http.StatusUnauthorized, view.Notice{Text: notSignedIn, AskToken: s.cfg.Users})
 		}
 	}
 }
 
 // admit serves a request that has passed every check, unless there are too many.
-func (s *Server) admit(w http.ResponseWriter, r *http.Request, rt route, role session.Role, verified bool) {
-	// Each role has a count of its own, so that viewers cannot lock an admin out.
-	defer s.requests[role].Add(-1)
-	if s.requests[role].Add(1) > maxRequests {
+func (s *Server) admit(w http.ResponseWriter, r *http.Request, rt route, who *session.Session, verified bool) {
+	// Each role and each user's session has a count of its own, so that nobody locks an admin out.
+	open := &s.requests[who.Role]
+	if who.User != "" {
+		open = &who.Requests
+	}
+	defer open.Add(-1)
+	if open.Add(1) > maxRequests {
 		refuse(w, r, http.StatusTooManyRequests, fmt.Sprintf("%d pages and shells are open already. Close some.", maxRequests))
 		return
 	}
@@ -91,8 +104,8 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, rt route, role se
 		return
 	}
 	rt.serve(w, r, &view.Request{
-		Conn: conn, URL: r.URL, Name: r.PathValue("name"), Role: role.String(), Verified: verified,
-		Allows: func(method, path string) bool { return s.allows(role, method, path) },
+		Conn: conn, URL: r.URL, Name: r.PathValue("name"), Role: who.Name(), Verified: verified,
+		Allows: func(method, path string) bool { return s.allows(who.Role, method, path) },
 	})
 }
 

@@ -1,30 +1,68 @@
 package dashboard
 
 import (
+	"context"
+	"errors"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/muster/muster/cli/dashboard/session"
 	"github.com/muster/muster/cli/dashboard/view"
+	"github.com/muster/muster/proto/access"
+	accesspb "github.com/muster/muster/proto/access/v1"
+	"github.com/muster/muster/proto/call"
+	"github.com/muster/muster/proto/userkey"
 )
 
 // loginForm answers a one-time link. Only submitting the form uses the token up, so
 // that neither a preview of the link nor a foreign page can.
-func loginForm(w http.ResponseWriter, r *http.Request) {
-	writeNotice(w, http.StatusOK, view.Notice{Text: `A link from "muster dashboard" signs you in once.`, Token: r.URL.Query().Get("token")})
+func (s *Server) loginForm(w http.ResponseWriter, r *http.Request) {
+	writeNotice(w, http.StatusOK, view.Notice{Text: `A link from "muster dashboard" signs you in once.`, Token: r.URL.Query().Get("token"), AskToken: s.cfg.Users})
 }
 
 // login starts a session. Its answer is the only one that holds the CSRF token.
 func (s *Server) login(w http.ResponseWriter, r *http.Request) {
-	who := s.sessions.Redeem(r.PostFormValue("token"))
+	who, refusal := s.sessions.Redeem(r.PostFormValue("token")), `This link has been used or has expired. Run "muster dashboard" for a new one.`
+	if secret := r.PostFormValue("user-token"); who == nil && secret != "" && s.cfg.Users {
+		var err error
+		if who, err = s.signIn(r.Context(), strings.TrimSpace(secret), r.RemoteAddr); err != nil {
+			refusal = view.Message(err)
+		}
+	}
 	if who == nil {
-		writeNotice(w, http.StatusUnauthorized, view.Notice{Text: `This link has been used or has expired. Run "muster dashboard" for a new one.`})
+		writeNotice(w, http.StatusUnauthorized, view.Notice{Text: refusal, AskToken: s.cfg.Users})
 		return
 	}
 	s.sessions.End(sessionID(r))
 	setCookie(w, r, who.ID, int(session.Lifetime.Seconds()))
-	s.cfg.Log.InfoContext(r.Context(), "dashboard session started", "role", who.Role.String(), "from", r.RemoteAddr)
+	s.cfg.Log.InfoContext(r.Context(), "dashboard session started", "role", who.Role.String(), "user", who.User, "from", r.RemoteAddr)
 	writeNotice(w, http.StatusOK, view.Notice{Text: "You are signed in.", CSRF: who.CSRF, Continue: "/"})
+}
+
+// signIn starts the session of a token's user. Its role only chooses the pages and buttons
+// that are offered: the cluster decides each call.
+func (s *Server) signIn(ctx context.Context, secret, addr string) (*session.Session, error) {
+	token, err := userkey.ParseToken(secret)
+	if err != nil {
+		return nil, err
+	}
+	conn, err := s.cfg.Connect()
+	if err != nil {
+		return nil, err
+	}
+	r, err := accesspb.NewUserServiceClient(conn).WhoAmI(call.AsPerson(ctx, token.ID(), addr), &accesspb.WhoAmIRequest{})
+	if err != nil {
+		return nil, err
+	}
+	if r.GetCredential().GetId() != token.ID() {
+		return nil, errors.New("this dashboard cannot act as a user")
+	}
+	role := session.Viewer
+	if access.Check(r.GetUser(), access.UpdateService) == nil {
+		role = session.Admin
+	}
+	return s.sessions.StartUser(r.GetUser().GetName(), token.ID(), role), nil
 }
 
 func (s *Server) logout(w http.ResponseWriter, r *http.Request, _ *view.Request) {

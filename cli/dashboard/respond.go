@@ -57,6 +57,8 @@ func statusOf(err error) int {
 	switch {
 	case err == nil:
 		return http.StatusOK
+	case errdefs.IsUnauthorized(err), errdefs.IsPermissionDenied(err):
+		return http.StatusForbidden
 	case errdefs.IsNotFound(err):
 		return http.StatusNotFound
 	case errdefs.IsInvalidArgument(err), errdefs.IsOutOfRange(err):

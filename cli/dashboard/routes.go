@@ -72,7 +72,7 @@ func (s *Server) routes() []route {
 // register adds the routes, and what needs no session.
 func (s *Server) register() {
 	s.mux.HandleFunc("GET /assets/{version}/{file...}", serveAsset)
-	s.mux.HandleFunc("GET /login", loginForm)
+	s.mux.HandleFunc("GET /login", s.loginForm)
 	s.mux.HandleFunc("POST /login", s.login)
 	for _, rt := range s.routes() {
 		s.roles[rt.pattern] = rt.role

@@ -46,7 +46,10 @@ type Config struct {
 	// Connect returns the connection that managers answer on. It is called for each
 	// request of a session.
 	Connect func() (grpc.ClientConnInterface, error)
-	Log     *slog.Logger
+	// Users lets the cluster's users sign in with their tokens. Connect must then lead to
+	// the daemon's socket, the only place where a call can act as a user.
+	Users bool
+	Log   *slog.Logger
 }
 
 // Server is a dashboard.

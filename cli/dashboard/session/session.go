@@ -3,12 +3,14 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/subtle"
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -21,6 +23,8 @@ const (
 	Lifetime = 12 * time.Hour
 	// limit bounds the tokens, and the sessions. The oldest makes room for a new one.
 	limit = 64
+	// limitEach bounds the sessions of one user, who could end all others otherwise.
+	limitEach = 4
 )
 
 // ErrEnded is the cause with which a session cancels its requests.
@@ -44,6 +48,10 @@ type Session struct {
 	// ID is the secret in the cookie, CSRF the one that scripts add.
 	ID, CSRF string
 	Role     Role
+	// User and CredentialID are who signed in with a token of the cluster; empty after a link.
+	User, CredentialID string
+	// Requests is for the server to count a user's requests in progress.
+	Requests atomic.Int32
 
 	expires time.Time
 	ended   chan struct{}
@@ -51,6 +59,9 @@ type Session struct {
 	requests int
 	lastUsed time.Time
 }
+
+// Name is the user of a session, or else its role.
+func (s *Session) Name() string { return cmp.Or(s.User, s.Role.String()) }
 
 // HasCSRF reports whether secret is the session's CSRF token.
 func (s *Session) HasCSRF(secret string) bool { return equal(s.CSRF, secret) }
@@ -81,11 +92,26 @@ func (st *Store) Redeem(secret string) *Session {
 	if i < 0 {
 		return nil
 	}
-	s := &Session{
-		ID: rand.Text(), CSRF: rand.Text(), Role: st.tokens[i].role,
-		expires: now.Add(Lifetime), lastUsed: now, ended: make(chan struct{}),
-	}
+	role := st.tokens[i].role
 	st.tokens = slices.Delete(st.tokens, i, i+1)
+	return st.start(&Session{Role: role})
+}
+
+// StartUser starts the session of a user whom the cluster has authenticated.
+func (st *Store) StartUser(name, credentialID string, role Role) *Session {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	own := slices.DeleteFunc(slices.Clone(st.sessions), func(s *Session) bool { return s.User != name })
+	if len(own) >= limitEach {
+		st.end(st.index(own[0].ID))
+	}
+	return st.start(&Session{Role: role, User: name, CredentialID: credentialID})
+}
+
+func (st *Store) start(s *Session) *Session {
+	now := time.Now()
+	s.ID, s.CSRF = rand.Text(), rand.Text()
+	s.expires, s.lastUsed, s.ended = now.Add(Lifetime), now, make(chan struct{})
 	st.sessions = append(slices.DeleteFunc(st.sessions, (*Session).expired), s)
 	if len(st.sessions) > limit {
 		st.end(0)

@@ -36,7 +36,7 @@ type Request struct {
 	URL  *url.URL
 	// Name is the object that the path names, if any.
 	Name string
-	// Role is the name of the user's role, and Allows reports what that may request.
+	// Role names who is signed in, by user or role, and Allows reports what that may request.
 	Role   string
 	Allows func(method, path string) bool
 	// Verified says that the request came with the CSRF token, and not with the cookie

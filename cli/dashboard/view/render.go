@@ -63,6 +63,8 @@ type Notice struct {
 	Continue string
 	// Token is a one-time token to sign in with.
 	Token string
+	// AskToken offers to sign in with a user's token, unless there is a Token.
+	AskToken bool
 	// CSRF is the token that the browser is to keep before it continues.
 	CSRF string
 }

@@ -29,15 +29,23 @@ type visitor struct {
 }
 
 func visit(c *cluster.Cluster, role session.Role) *visitor {
+	v := newVisitor(c)
+	_, form, _ := strings.Cut(v.server.Link(role, "").GetUrl(), "?")
+	return v.signIn(form)
+}
+
+func newVisitor(c *cluster.Cluster) *visitor {
 	server, err := dashboard.New(dashboard.Config{
 		Addr: netip.MustParseAddrPort("127.0.0.1:80"), Log: slog.New(slog.DiscardHandler),
-		Connect: func() (grpc.ClientConnInterface, error) { return c.Control(), nil },
+		Connect: func() (grpc.ClientConnInterface, error) { return c.Control(), nil }, Users: true,
 	})
 	if err != nil {
 		c.T().Fatal(err)
 	}
-	v := &visitor{c.T(), server, http.Header{"Origin": {"http://localhost"}, "Content-Type": {"application/x-www-form-urlencoded"}}}
-	_, form, _ := strings.Cut(server.Link(role, "").GetUrl(), "?")
+	return &visitor{c.T(), server, http.Header{"Origin": {"http://localhost"}, "Content-Type": {"application/x-www-form-urlencoded"}}}
+}
+
+func (v *visitor) signIn(form string) *visitor {
 	w := v.expect("POST /login?"+form, 200)
 	v.header.Set("Cookie", w.Header().Get("Set-Cookie"))
 	v.header.Set("X-Csrf-Token", regexp.MustCompile(`data-csrf="(\w+)"`).FindStringSubmatch(w.Body.String())[1])

@@ -36,6 +36,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/credential"
 	"github.com/muster/muster/proto/stack"
+	"github.com/muster/muster/proto/userkey"
 )
 
 // dockerBody returns the body with which a node's Engine API answers 200.
@@ -272,6 +273,33 @@ func TestEngineAPIOverTLSNamesItsCaller(t *testing.T) {
 		}
 		if status := removeWorker(as(issue(t, c, c.Nodes["w1"].ID, clusterpb.NodeRole_NODE_ROLE_WORKER).Certificate)); status != http.StatusForbidden {
 			t.Errorf("a worker, whose CA is trusted by mistake, is answered %d", status)
+		}
+		runOnM1(ctx, c, "service create -d --name mine nginx", "service create -d --name theirs nginx")
+		bob, eve := as(certificateOf(t, addUser(ctx, c, "bob", "deployer,name=mine"))), as(certificateOf(t, addUser(ctx, c, "eve", "viewer")))
+		synctest.Wait()
+		for _, tt := range []struct {
+			client           *http.Transport
+			path, has, lacks string
+		}{
+			{eve, "/services", "theirs", "denied"},
+			{bob, "/services", "mine", "theirs"},
+			{eve, "/services", "theirs", "denied"}, // the list is cached
+			{bob, "/swarm", "JoinTokens", "MSTR"},
+			{bob, "/info", "NodeID", "WARNING"},
+			{as(certificateOf(t, userkey.NewToken())), "/_ping", "unknown to this cluster", "OK"},
+		} {
+			r, err := (&http.Client{Transport: tt.client}).Get("https://m1" + tt.path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			body, _ := io.ReadAll(r.Body)
+			r.Body.Close()
+			if !strings.Contains(string(body), tt.has) || strings.Contains(string(body), tt.lacks) {
+				t.Errorf("%s: want %q and no %q in %s", tt.path, tt.has, tt.lacks, body)
+			}
+		}
+		if status := removeWorker(bob); status != http.StatusForbidden {
+			t.Errorf("a deployer is answered %d", status)
 		}
 		alice := as(known)
 		if status := removeWorker(alice); status != http.StatusOK {

@@ -1,0 +1,347 @@
+package integration_test
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/protobuf/encoding/prototext"
+	"google.golang.org/protobuf/types/dynamicpb"
+
+	"github.com/muster/muster/dispatcher/listen"
+	"github.com/muster/muster/dispatcher/rpcerror"
+	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/internal/goldentest"
+	"github.com/muster/muster/proto/access"
+	"github.com/muster/muster/proto/call"
+	"github.com/muster/muster/proto/userkey"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// addUser creates a user and returns a token of it.
+func addUser(ctx context.Context, c *cluster.Cluster, name string, roles ...string) userkey.Token {
+	c.T().Helper()
+	runOnM1(ctx, c, strings.Join(append([]string{"user create " + name}, roles...), " --role "))
+	return addToken(ctx, c, name, "1h")
+}
+
+func addToken(ctx context.Context, c *cluster.Cluster, name, ttl string) userkey.Token {
+	c.T().Helper()
+	out := c.Leader().Muster(ctx, "token", "create", "--ttl", ttl, name)
+	token, err := userkey.ParseToken(strings.TrimSpace(out.Out))
+	if err != nil {
+		c.T().Fatalf("%v: %+v", err, out)
+	}
+	return token
+}
+
+func certificateOf(t *testing.T, token userkey.Token) tls.Certificate {
+	t.Helper()
+	cert, err := token.Certificate()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cert
+}
+
+// person is a user's connection to the control port of a node.
+type person struct {
+	*grpc.ClientConn
+	t *testing.T
+}
+
+func dialAs(c *cluster.Cluster, to *cluster.Node, cert tls.Certificate) person {
+	c.T().Helper()
+	secure := credentials.NewTLS(&tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{cert}})
+	conn, err := grpc.NewClient("passthrough:"+to.ControlAddr(), append(rpcerror.DialOptions(),
+		grpc.WithTransportCredentials(secure), grpc.WithContextDialer(cluster.NetworkOf(to).Dial))...)
+	if err != nil {
+		c.T().Fatal(err)
+	}
+	return person{conn, c.T()}
+}
+
+// open starts the call "METHOD REQUEST", with the request in text format. next returns its
+// next response in that format.
+func (p person) open(ctx context.Context, line string) (next func() (string, error)) {
+	p.t.Helper()
+	method, fields, _ := strings.Cut(line, " ")
+	methods(func(name string, _ call.Rule) {
+		if path.Base(name) == method {
+			method = name
+		}
+	})
+	request := dynamicpb.NewMessage(call.Describe(method).Input())
+	if err := prototext.Unmarshal([]byte(fields), request); err != nil {
+		p.t.Fatalf("%s: %v", line, err)
+	}
+	stream, err := p.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, method)
+	if err != nil {
+		return func() (string, error) { return "", err }
+	}
+	if stream.SendMsg(request) == nil && !call.Describe(method).IsStreamingClient() {
+		_ = stream.CloseSend()
+	}
+	return func() (string, error) {
+		response := dynamicpb.NewMessage(call.Describe(method).Output())
+		err := stream.RecvMsg(response)
+		return response.String(), err
+	}
+}
+
+// drain returns all responses of a call, and then its error or "EOF".
+func drain(next func() (string, error)) string {
+	var all []string
+	for {
+		response, err := next()
+		if err != nil {
+			return strings.Join(append(all, err.Error()), "\n")
+		}
+		all = append(all, response)
+	}
+}
+
+// expect makes a call whose outcome must match the patterns, but not those that begin with "!".
+func (p person) expect(ctx context.Context, line string, patterns ...string) {
+	p.t.Helper()
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	got := drain(p.open(ctx, line))
+	for _, want := range patterns {
+		if pattern, not := strings.CutPrefix(want, "!"); regexp.MustCompile(pattern).MatchString(got) == not {
+			p.t.Errorf("%s: want %q in %.1000s", line, want, got)
+		}
+	}
+}
+
+const succeeds, outOfScope = "\nEOF$", "^permission denied: .* scope that covers it"
+
+// TestEveryMethodKeepsItsRole calls each method with each role. Which role a method needs is
+// in the golden file, for a reviewer to see; the calls show that the servers hold to it.
+func TestEveryMethodKeepsItsRole(t *testing.T) {
+	var lines []string
+	methods(func(name string, rule call.Rule) {
+		if p := access.Permission(rule.Permission); p != "" {
+			if _, err := access.ParsePermission(p.Verb(), p.Kinds()[0]); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
+			lines = append(lines, fmt.Sprintf("%-11s %-15s %s\n", access.RoleName(p.Role()), p, name))
+		}
+	})
+	lines = slices.DeleteFunc(lines, func(line string) bool { return strings.HasPrefix(line, "admin") })
+	slices.Sort(lines)
+	goldentest.Compare(t, "roles.golden", strings.Join(lines, ""))
+
+	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		for i, role := range []string{"", "viewer", "viewer,stack=a", "deployer", "deployer,name=*", "operator", "operator,label=a=b", "admin"} {
+			name := fmt.Sprint("user", i)
+			conn := dialAs(c, c.Leader(), certificateOf(t, addUser(ctx, c, name, strings.Fields(role)...)))
+			u, _ := state.UsersOf(c.State()).Named(name)
+			methods(func(method string, rule call.Rule) {
+				p := access.Permission(rule.Permission)
+				allowed := access.Check(u, p) == nil
+				if allowed && rule.Write && !p.PerObject() {
+					return // it would be carried out: rotate the root, hand the lead over
+				}
+				ctx, cancel := context.WithTimeout(ctx, time.Second)
+				defer cancel()
+				err := ask(ctx, conn, method, filled(dynamicpb.NewMessage(call.Describe(method).Input())).Interface())
+				refused := errdefs.IsPermissionDenied(err) && !regexp.MustCompile("covers it|debug container").MatchString(err.Error())
+				if refused == allowed {
+					t.Errorf("%s as %q: %v; allowed: %v", method, role, err, allowed)
+				}
+			})
+			conn.Close()
+		}
+	})
+}
+
+func TestScopesHoldEverywhere(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		t := c.T()
+		for _, name := range []string{"mine", "theirs"} {
+			label := " --label com.docker.stack.namespace=" + name + " "
+			c.Leader().MusterWith(ctx, "x", strings.Fields("config create"+label+name+" -")...)
+			runOnM1(ctx, c, "network create"+label+name, "volume create"+label+name,
+				strings.ReplaceAll("service create -d --name X --network X --config X --mount source=X,target=/data"+label+"nginx", "X", name))
+			c.Eventually("its task", func() bool { return len(c.Serving(name)) == 1 })
+		}
+		token := addUser(ctx, c, "alice", "operator,stack=mine")
+		alice := dialAs(c, c.Others(c.Leader())[0], certificateOf(t, token))
+		defer alice.Close()
+		onWorker := call.To(ctx, c.Nodes["w1"].ID)
+
+		for _, line := range []string{
+			"ListServices", "ListTasks", "ListStacks", "ListNetworks", "ListVolumes", "ListFiles kind:FILE_KIND_CONFIG", "ListStats", "ListContainers",
+			"WatchEvents no_follow:true", `WatchEvents no_follow:true tail:1 filters:"type=service"`,
+		} {
+			alice.expect(onWorker, line, succeeds, "mine", "!theirs|alice")
+		}
+		alice.expect(ctx, "ListNodes", succeeds, "!theirs")
+		alice.expect(ctx, `GetNetwork network:"ingress"`, succeeds, "!theirs")
+		alice.expect(ctx, `Why kind:KIND_NODE name:"w1"`, "viewer without a scope")
+
+		of := func(name string) *strings.Replacer {
+			id := c.Service(name).GetId()
+			return strings.NewReplacer("NAME", `"`+name+`"`, "SERVICE_ID", `"`+id+`"`, "PREFIX", `"`+id[:12]+`"`, "TASK_ID", `"`+c.Serving(name)[0].GetId()+`"`)
+		}
+		mine, theirs := of("mine"), of("theirs")
+		for _, line := range []string{
+			"GetService service:NAME", "GetService service:PREFIX", "ExplainService service:SERVICE_ID", "GetTask task:TASK_ID",
+			"GetStack stack:NAME", "GetNetwork network:NAME", "GetVolume name:NAME", "GetFile kind:FILE_KIND_CONFIG file:NAME",
+			"SubscribeLogs service_ids:SERVICE_ID options{}", "SubscribeLogs task_ids:TASK_ID options{}",
+			"Why kind:KIND_SERVICE name:NAME", "Why kind:KIND_TASK name:TASK_ID", "FindContainer target:NAME", "LocateContainer name:TASK_ID",
+			"ScaleService service:NAME replicas:1", `UpdateVolume name:NAME add_labels{key:"a" value:"b"}`,
+			`UpdateService service:NAME plan:true spec{name:NAME replicated{} task{containers{image:"nginx"}}}`,
+		} {
+			alice.expect(ctx, mine.Replace(line), succeeds)
+			alice.expect(ctx, theirs.Replace(line), outOfScope)
+		}
+		for _, line := range []string{
+			`OpenSession start{container_id:TASK_ID exec{command{args:"hostname"}}}`, `ReadArchive container_id:TASK_ID path:"/etc" name:"etc"`,
+			"ListProcesses container_id:TASK_ID", "ReadLog container_id:TASK_ID options{}", "PauseTask task_id:TASK_ID",
+		} {
+			alice.expect(onWorker, mine.Replace(line), succeeds)
+			alice.expect(onWorker, theirs.Replace(line), outOfScope)
+		}
+		for _, line := range []string{
+			"ForwardPort container_id:TASK_ID port:80", `WriteArchive container_id:TASK_ID path:"/"`, `KillContainer container_id:TASK_ID signal:"KILL"`,
+			"FollowService service:NAME", "RemoveService service:PREFIX", "RollbackService service:NAME", "RestartTask task:TASK_ID", "RemoveStack stack:NAME",
+			"BackupVolume name:NAME", "RestoreVolume name:NAME", `MoveVolumes names:"none" names:NAME node:"m1"`, `ConnectTask network:NAME task:"mine.1"`,
+			"Apply stack:NAME plan:true objects{}", `Apply stack:"mine" plan:true objects{volumes{spec{name:NAME}}}`,
+			`Apply stack:"mine" objects{services{spec{name:"mine_2" replicated{} task{containers{image:"nginx"} networks{network:NAME}}}}}`,
+		} {
+			alice.expect(onWorker, theirs.Replace(line), outOfScope)
+		}
+		alice.expect(onWorker, mine.Replace(`OpenSession start{container_id:TASK_ID exec{command{args:"sh" privileged:true}}}`), "role admin")
+		alice.expect(onWorker, mine.Replace(`OpenSession start{container_id:TASK_ID debug{}}`), "role admin")
+
+		t.Log("what a caller says about itself counts for nothing")
+		bossToken := addUser(ctx, c, "boss", "admin")
+		forged, _ := call.Forward(call.NewContext(ctx, call.Principal{Kind: call.Person, User: "boss", CredentialID: bossToken.ID(), ClusterID: c.State().Cluster().GetId()}))
+		alice.expect(call.AsPerson(forged, bossToken.ID(), ""), "ListUsers", "role admin")
+		alice.expect(call.To(forged, c.Nodes["w1"].ID), theirs.Replace("ListProcesses container_id:TASK_ID"), outOfScope)
+		alice.expect(ctx, `RevokeCredential id:"`+bossToken.ID()+`"`, "no credential")
+
+		t.Log("the session and the request id of another user are of no use")
+		boss := dialAs(c, c.Leader(), certificateOf(t, bossToken))
+		defer boss.Close()
+		session, _ := boss.open(onWorker, theirs.Replace(`OpenSession start{container_id:TASK_ID stdin:true exec{command{args:"sh"}}}`))()
+		alice.expect(onWorker, `SignalSession signal:"KILL" `+session, "no session")
+		boss.expect(onWorker, `SignalSession signal:"KILL" `+session, succeeds)
+		const scale = `ScaleService service:"mine" replicas:2`
+		alice.expect(call.WithRequestID(ctx, "once"), scale, succeeds)
+		boss.expect(call.WithRequestID(ctx, "once"), scale, "used already")
+
+		t.Log("the dashboard acts as the user")
+		v := newVisitor(c)
+		v.expect("POST /login?user-token="+userkey.NewToken().Secret(), 401, "unknown to this cluster")
+		v.signIn("user-token=" + token.Secret())
+		for _, page := range []string{"/", "/services", "/networks", "/events", "/nodes/w1", "/services/mine/stats"} {
+			v.expect("GET "+page, 200, "Sign out alice", "mine", "!theirs|denied")
+		}
+		v.expect("GET /services/theirs/logs", 403)
+		v.expect("POST /services/theirs/restart", 403)
+
+		t.Log("a service that leaves the scope takes its streams and remembered answers along")
+		follow := alice.open(ctx, `FollowService service:"mine"`)
+		if _, err := follow(); err != nil {
+			t.Fatal(err)
+		}
+		runOnM1(ctx, c, "service update -d --label-rm com.docker.stack.namespace --env-add HIDDEN=1 mine")
+		if got := drain(follow); strings.Contains(got, "HIDDEN") || !strings.Contains(got, "covers it") {
+			t.Errorf("followed on: %s", got)
+		}
+		alice.expect(call.WithRequestID(ctx, "once"), scale, outOfScope)
+	})
+}
+
+func TestCredentialsEndWithTheirStreams(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		t, via, w1 := c.T(), c.Others(c.Leader())[0], c.Nodes["w1"]
+		c.CreateService("web", 1)
+		c.Eventually("its task", func() bool { return len(c.Serving("web")) == 1 })
+		onWorker, shell := call.To(ctx, w1.ID), `OpenSession start{container_id:"`+c.Serving("web")[0].GetId()+`" stdin:true exec{command{args:"sh"}}}`
+
+		for i, tt := range []struct{ command, want string }{
+			{"token revoke TOKEN", "was revoked"},
+			{"user rm USER", "was revoked"},
+			{"user disable USER", "is disabled"},
+			{"role revoke USER deployer", "the role deployer"},
+			{"role grant USER viewer", "expired on"}, // that ends nothing, so time does
+		} {
+			name := fmt.Sprint("user", i)
+			runOnM1(ctx, c, "user create --role deployer "+name)
+			token := addToken(ctx, c, name, "5s")
+			p := dialAs(c, via, certificateOf(t, token))
+			streams := []func() (string, error){p.open(ctx, "WatchEvents"), p.open(onWorker, shell)}
+			for _, next := range streams {
+				if _, err := next(); err != nil {
+					t.Fatalf("a new token at a follower: %v", err)
+				}
+			}
+			runOnM1(ctx, c, strings.NewReplacer("TOKEN", token.Secret(), "USER", name).Replace(tt.command))
+			for _, next := range streams {
+				if got := drain(next); !strings.Contains(got, tt.want) {
+					t.Errorf("after %q a stream ends with %s", tt.command, got)
+				}
+			}
+			p.expect(onWorker, shell, tt.want)
+			p.Close()
+		}
+
+		t.Log("a key opens no worker, no raft, and nothing without its private half")
+		cert := certificateOf(t, addUser(ctx, c, "boss", "admin"))
+		atWorker := dialAs(c, w1, cert)
+		defer atWorker.Close()
+		atWorker.expect(ctx, shell, "no manager")
+		unknown := certificateOf(t, userkey.NewToken())
+		thief := dialAs(c, via, tls.Certificate{Certificate: cert.Certificate, PrivateKey: unknown.PrivateKey})
+		thief.expect(ctx, "WhoAmI", "!boss")
+		thief.Close()
+		var open []net.Conn
+		greeted := func(shown tls.Certificate, protocol string) error {
+			conn, err := cluster.NetworkOf(w1).Dial(ctx, c.Leader().ControlAddr())
+			if err != nil {
+				t.Fatal(err)
+			}
+			open = append(open, conn)
+			_, err = tls.Client(conn, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{shown}, NextProtos: []string{protocol}}).Read(make([]byte, 1))
+			return err
+		}
+		if err := greeted(cert, listen.ProtocolRaft); !strings.Contains(fmt.Sprint(err), "bad certificate") {
+			t.Errorf("raft: %v", err)
+		}
+
+		t.Log("unknown keys count as strangers, and do not crowd out a user at their address")
+		for n := 0; greeted(unknown, listen.ProtocolGRPC) == nil; n++ {
+			if n == 64 {
+				t.Fatal("there is no end to the connections of an unknown key")
+			}
+		}
+		if err := greeted(cert, listen.ProtocolGRPC); err != nil {
+			t.Error(err)
+		}
+		for _, conn := range open {
+			conn.Close()
+		}
+		boss := dialAs(c, via, cert)
+		defer boss.Close()
+		boss.expect(ctx, `CreateFile spec{kind:FILE_KIND_CONFIG name:"large"} content:"`+strings.Repeat("x", 100<<10)+`"`, succeeds)
+
+		t.Log("a manager that is cut off opens no shell")
+		c.Isolate(via)
+		c.Eventually("it to miss its leader", func() bool { return strings.Contains(drain(boss.open(ctx, shell)), "reaches no leader") })
+		c.Heal(via)
+	})
+}

@@ -1,0 +1,151 @@
+package authz
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/encoding/prototext"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	"github.com/muster/muster/manager/api/apitest"
+	"github.com/muster/muster/proto/access"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+)
+
+func parse[M proto.Message](t *testing.T, m M, fields string) M {
+	t.Helper()
+	fields = strings.ReplaceAll(fields, "SHOP", `labels{key:"com.docker.stack.namespace" value:"shop"}`)
+	if err := prototext.Unmarshal([]byte(fields), m); err != nil {
+		t.Fatalf("%s: %v", fields, err)
+	}
+	return m
+}
+
+func service(name, fields, task, container string) string {
+	return fmt.Sprintf(`put_service{id:%q spec{name:%[1]q %s task{%s containers{image:"app" %s}}}}`, name, fields, task, container)
+}
+
+func mount(fields string) string { return `mounts{target:"/data" volume{volume{` + fields + `}}}` }
+
+func secret(name string) string { return `files{kind:FILE_KIND_SECRET name:"` + name + `"}` }
+
+func putSecret(name, fields, content string) string {
+	return fmt.Sprintf(`put_file{id:%q spec{kind:FILE_KIND_SECRET name:%[1]q %s} content:%q}`, name, fields, content)
+}
+
+// TestNoEscalation tries what would take a deployer of one stack beyond it.
+func TestNoEscalation(t *testing.T) {
+	const (
+		rootDir   = `options{key:"type" value:"none"} options{key:"o" value:"bind"} options{key:"device" value:"/"}`
+		nfs       = `options{key:"type" value:"nfs"} options{key:"device" value:":/export"}`
+		proxy     = `networks{network:"proxy"}`
+		scope, ok = "scope that covers it", ""
+	)
+	agent := "privileged:true " + secret("agent") + mount(`name:"shop_agent" SHOP`)
+	store := apitest.New(t)
+	for _, change := range []string{
+		`create_cluster{id:"c" format:2}`,
+		`create_network{id:"proxy" spec{name:"proxy"} subnets:"10.1.0.0/24"}`,
+		`create_network{id:"open" spec{name:"open" SHOP options{key:"host-access"}} subnets:"10.2.0.0/24"}`,
+		putSecret("own", "SHOP", "1"), putSecret("bank", "", "1"), putSecret("agent", "SHOP", "1"), putSecret("lent", "SHOP", "1"),
+		`create_volume{spec{name:"shop_bank"}}`, `create_volume{spec{name:"shop_root" SHOP ` + rootDir + `}}`, `create_volume{spec{name:"nfs" SHOP ` + nfs + `}}`,
+		service("web", "SHOP", proxy+` log{name:"syslog"}`, ""),
+		service("agent", "SHOP", "", agent),
+		service("job", "SHOP replicated_job{completions:1}", "", secret("bank")),
+		service("bank", "", "", secret("lent")+mount(`name:"shop_later-{{.Task.Slot}}"`)),
+	} {
+		store.Commit(parse(t, new(raftpb.Change), change))
+	}
+	st := store.State()
+	withContainer := func(fields string) string { return service("shop_new", "SHOP", "", fields) }
+	withTask := func(fields string) string { return service("shop_new", "SHOP", fields, "") }
+	job, _ := st.Service("job")
+	run := func(args string) string {
+		return fmt.Sprintf(`set_job_status{service_id:"job" status{version:%d runs{number:9 %s}}}`, job.GetJob().GetVersion(), args)
+	}
+	s := NewScope(st, parse(t, new(clusterpb.User), `name:"alice" grants{role:ROLE_VIEWER} grants{role:ROLE_DEPLOYER stack:"shop"}`))
+
+	for _, tt := range []struct{ change, want string }{
+		{withContainer(secret("own") + mount(`name:"{{.Service.Name}}-{{.Task.Slot}}" SHOP`) + ` cap_add:"CAP_CHOWN"`), ok},
+		{withContainer("privileged:true"), "privileged container"},
+		{withContainer(`cap_add:"ALL"`), "capability ALL"},
+		{withContainer(`devices{path:"/dev/sda"}`), "a device"},
+		{withContainer(`device_rules:"b *:* rwm"`), "a device"},
+		{withContainer(`seccomp:"unconfined"`), "security option"},
+		{withContainer("open_paths:true"), "security option"},
+		{withContainer(`mounts{target:"/host" read_only:true bind{source:"/"}}`), "bind mount"},
+		{withContainer(`} containers{role:ROLE_SIDECAR name:"side" privileged:true`), "privileged container"},
+		{withContainer(`} containers{role:ROLE_INIT name:"init" ` + secret("bank")), scope},
+		{withTask("pid:NAMESPACE_MODE_HOST"), "pid namespace"},
+		{withTask(`networks{network:"host"}`), "network namespace"},
+		{withTask(`networks{network:"open"}`), "host access"},
+		{withTask(proxy), scope},
+		{withTask(`log{name:"syslog"}`), "log driver"},
+		{service("new", "SHOP ports{published:22 target:22 mode:MODE_HOST}", "", ""), "port 22"},
+		{service("new", "SHOP priority:1", "", ""), "priority"},
+
+		{withContainer(mount("")), ok},
+		{withContainer(mount(`name:"nfs"`)), ok},
+		{withContainer(mount(rootDir)), "directory or device"},
+		{withContainer(mount(nfs)), "driver options"},
+		{withContainer(mount(`name:"shop_root"`)), "directory or device"},
+		{withContainer(mount(`name:"shop_bank" SHOP`)), scope},
+		{withContainer(mount(`name:"shop_b{{.Service.Labels.x}}" SHOP`)), scope},
+		{withContainer(mount(`name:"shop_b {{- .Service.Labels.x}}" SHOP`)), scope},
+		{withContainer(mount(`name:"shop_later-7" SHOP`)), "another service mounts"},
+		{withContainer(mount(`name:"bank_data" SHOP`)), `must begin with "shop_"`},
+		{withContainer(mount(`name:"shop_agent" SHOP`)), "privileged service agent"},
+		{`create_volume{spec{name:"shop_new" SHOP options{key:"size" value:"1g"}}}`, ok},
+		{`create_volume{spec{name:"shop_new" SHOP ` + nfs + `}}`, "driver options"},
+		{`create_volume{spec{name:"shop_new" SHOP} policy{secrets{key:"password" value:"bank"}}}`, "with secrets"},
+		{`create_volume{spec{name:"shop_later-7" SHOP}}`, "another service mounts"},
+		{`remove_volume{name:"shop_bank"}`, scope},
+
+		{service("web", "SHOP", proxy+` log{name:"syslog"}`, `env:"A=1"`), ok},
+		{service("web", "SHOP", `networks{network:"proxy" aliases:"login"}`, ""), scope},
+		{service("web", "", "", ""), scope},
+		{service("bank", "SHOP", "", ""), scope},
+		{`delete_service{id:"bank"}`, scope},
+		{service("agent", "SHOP replicated{replicas:3}", "", agent), ok},
+		{service("agent", "SHOP", "", agent+` env:"LD_PRELOAD=x"`), "privileged container"},
+		{run(""), ok},
+		{run(`args:"cat"`), scope},
+		{`change_stack{name:"shop" ` + strings.Replace(withContainer("privileged:true"), "put_service", "services", 1) + `}`, "privileged container"},
+
+		{putSecret("own", "SHOP", "2"), ok},
+		{putSecret("bank", "SHOP", "1"), scope},
+		{putSecret("lent", "SHOP", "2"), scope},
+		{putSecret("agent", "SHOP", "2"), "privileged container"},
+		{putSecret("new", `SHOP driver:"vault"`, ""), "a driver"},
+		{`create_network{id:"n" spec{name:"n" SHOP} subnets:"10.3.0.0/24"}`, ok},
+		{`create_network{id:"n" spec{name:"n" SHOP subnets{subnet:"8.8.8.0/24"}} subnets:"8.8.8.0/24"}`, "chosen subnet"},
+		{`create_network{id:"ingress" spec{name:"n" SHOP ingress:true} subnets:"10.3.0.0/24"}`, "published ports"},
+		{`put_user{user{name:"alice"}}`, "role admin"},
+	} {
+		change := parse(t, new(raftpb.Change), tt.change)
+		if old, exists := st.Service(change.GetPutService().GetId()); exists {
+			change.GetPutService().Version = old.GetVersion()
+		}
+		if old, exists := st.File(change.GetPutFile().GetId()); exists {
+			change.GetPutFile().Version = old.GetVersion()
+		}
+		err := s.Change(access.UpdateService, change)
+		if tt.want == ok && err != nil || tt.want != ok && (!errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), tt.want)) {
+			t.Errorf("%s: %v, want %q", tt.change, err, tt.want)
+		}
+	}
+
+	// A task may be of an older spec than its service.
+	store.Commit(parse(t, new(raftpb.Change), `create_task{task{id:"old" service_id:"web" spec{containers{} containers{name:"side" privileged:true}}}}`))
+	if err := NewScope(store.State(), s.user).Request(access.ExecService, &insidepb.StatPathRequest{ContainerId: "old"}); !errdefs.IsPermissionDenied(err) {
+		t.Errorf("entering a task with a privileged sidecar: %v", err)
+	}
+	if err := s.Request(access.UpdateService, &emptypb.Empty{}); !errdefs.IsPermissionDenied(err) {
+		t.Errorf("a request that nobody has thought about: %v", err)
+	}
+}

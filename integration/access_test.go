@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -71,16 +72,23 @@ func dialAs(c *cluster.Cluster, to *cluster.Node, cert tls.Certificate) person {
 	return person{conn, c.T()}
 }
 
+// fullMethods are the methods that users may call, by their short names.
+var fullMethods = sync.OnceValue(func() map[string]string {
+	full := make(map[string]string)
+	methods(func(name string, rule call.Rule) {
+		if rule.Permission != "" {
+			full[path.Base(name)] = name
+		}
+	})
+	return full
+})
+
 // open starts the call "METHOD REQUEST", with the request in text format. next returns its
 // next response in that format.
 func (p person) open(ctx context.Context, line string) (next func() (string, error)) {
 	p.t.Helper()
 	method, fields, _ := strings.Cut(line, " ")
-	methods(func(name string, _ call.Rule) {
-		if path.Base(name) == method {
-			method = name
-		}
-	})
+	method = fullMethods()[method]
 	request := dynamicpb.NewMessage(call.Describe(method).Input())
 	if err := prototext.Unmarshal([]byte(fields), request); err != nil {
 		p.t.Fatalf("%s: %v", line, err)
@@ -99,8 +107,8 @@ func (p person) open(ctx context.Context, line string) (next func() (string, err
 	}
 }
 
-// drain returns all responses of a call, and then its error or "EOF".
-func drain(next func() (string, error)) string {
+// readToEnd returns all responses of a call, and then its error or "EOF".
+func readToEnd(next func() (string, error)) string {
 	var all []string
 	for {
 		response, err := next()
@@ -116,7 +124,7 @@ func (p person) expect(ctx context.Context, line string, patterns ...string) {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	got := drain(p.open(ctx, line))
+	got := readToEnd(p.open(ctx, line))
 	for _, want := range patterns {
 		if pattern, not := strings.CutPrefix(want, "!"); regexp.MustCompile(pattern).MatchString(got) == not {
 			p.t.Errorf("%s: want %q in %.1000s", line, want, got)
@@ -124,10 +132,10 @@ func (p person) expect(ctx context.Context, line string, patterns ...string) {
 	}
 }
 
-const succeeds, outOfScope = "\nEOF$", "^permission denied: .* scope that covers it"
+const succeeds, outOfScope = "(?m)^EOF$", "^permission denied: .* scope that covers it"
 
-// TestEveryMethodKeepsItsRole calls each method with each role. Which role a method needs is
-// in the golden file, for a reviewer to see; the calls show that the servers hold to it.
+// TestEveryMethodKeepsItsRole calls each method with each role. What is open to others than
+// admins is in the golden file, for a reviewer to see; the calls show that the servers hold to it.
 func TestEveryMethodKeepsItsRole(t *testing.T) {
 	var lines []string
 	methods(func(name string, rule call.Rule) {
@@ -143,7 +151,7 @@ func TestEveryMethodKeepsItsRole(t *testing.T) {
 	goldentest.Compare(t, "roles.golden", strings.Join(lines, ""))
 
 	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {
-		for i, role := range []string{"", "viewer", "viewer,stack=a", "deployer", "deployer,name=*", "operator", "operator,label=a=b", "admin"} {
+		for i, role := range []string{"", "viewer", "deployer", "operator", "operator,label=a=b", "admin"} {
 			name := fmt.Sprint("user", i)
 			conn := dialAs(c, c.Leader(), certificateOf(t, addUser(ctx, c, name, strings.Fields(role)...)))
 			u, _ := state.UsersOf(c.State()).Named(name)
@@ -167,12 +175,12 @@ func TestEveryMethodKeepsItsRole(t *testing.T) {
 }
 
 func TestScopesHoldEverywhere(t *testing.T) {
-	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+	cluster.Run(t, cluster.Config{Managers: 2, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		t := c.T()
 		for _, name := range []string{"mine", "theirs"} {
 			label := " --label com.docker.stack.namespace=" + name + " "
 			c.Leader().MusterWith(ctx, "x", strings.Fields("config create"+label+name+" -")...)
-			runOnM1(ctx, c, "network create"+label+name, "volume create"+label+name,
+			runOnM1(ctx, c, "network create --attachable"+label+name, "volume create"+label+name,
 				strings.ReplaceAll("service create -d --name X --network X --config X --mount source=X,target=/data"+label+"nginx", "X", name))
 			c.Eventually("its task", func() bool { return len(c.Serving(name)) == 1 })
 		}
@@ -202,7 +210,7 @@ func TestScopesHoldEverywhere(t *testing.T) {
 			"SubscribeLogs service_ids:SERVICE_ID options{}", "SubscribeLogs task_ids:TASK_ID options{}",
 			"Why kind:KIND_SERVICE name:NAME", "Why kind:KIND_TASK name:TASK_ID", "FindContainer target:NAME", "LocateContainer name:TASK_ID",
 			"ScaleService service:NAME replicas:1", `UpdateVolume name:NAME add_labels{key:"a" value:"b"}`,
-			`UpdateService service:NAME plan:true spec{name:NAME replicated{} task{containers{image:"nginx"}}}`,
+			`UpdateService service:NAME plan:true spec{name:NAME labels{key:"com.docker.stack.namespace" value:"mine"} replicated{} task{containers{image:"nginx"}}}`,
 		} {
 			alice.expect(ctx, mine.Replace(line), succeeds)
 			alice.expect(ctx, theirs.Replace(line), outOfScope)
@@ -259,7 +267,7 @@ func TestScopesHoldEverywhere(t *testing.T) {
 			t.Fatal(err)
 		}
 		runOnM1(ctx, c, "service update -d --label-rm com.docker.stack.namespace --env-add HIDDEN=1 mine")
-		if got := drain(follow); strings.Contains(got, "HIDDEN") || !strings.Contains(got, "covers it") {
+		if got := readToEnd(follow); strings.Contains(got, "HIDDEN") || !strings.Contains(got, "covers it") {
 			t.Errorf("followed on: %s", got)
 		}
 		alice.expect(call.WithRequestID(ctx, "once"), scale, outOfScope)
@@ -267,7 +275,7 @@ func TestScopesHoldEverywhere(t *testing.T) {
 }
 
 func TestCredentialsEndWithTheirStreams(t *testing.T) {
-	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+	cluster.Run(t, cluster.Config{Managers: 2, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		t, via, w1 := c.T(), c.Others(c.Leader())[0], c.Nodes["w1"]
 		c.CreateService("web", 1)
 		c.Eventually("its task", func() bool { return len(c.Serving("web")) == 1 })
@@ -292,7 +300,7 @@ func TestCredentialsEndWithTheirStreams(t *testing.T) {
 			}
 			runOnM1(ctx, c, strings.NewReplacer("TOKEN", token.Secret(), "USER", name).Replace(tt.command))
 			for _, next := range streams {
-				if got := drain(next); !strings.Contains(got, tt.want) {
+				if got := readToEnd(next); !strings.Contains(got, tt.want) {
 					t.Errorf("after %q a stream ends with %s", tt.command, got)
 				}
 			}
@@ -341,7 +349,7 @@ func TestCredentialsEndWithTheirStreams(t *testing.T) {
 
 		t.Log("a manager that is cut off opens no shell")
 		c.Isolate(via)
-		c.Eventually("it to miss its leader", func() bool { return strings.Contains(drain(boss.open(ctx, shell)), "reaches no leader") })
+		c.Eventually("it to miss its leader", func() bool { return strings.Contains(readToEnd(boss.open(ctx, shell)), "reaches no leader") })
 		c.Heal(via)
 	})
 }

@@ -20,6 +20,7 @@ var shown = []string{
 	"network.created_at", "network.updated_at",
 	"file.created_at", "file.updated_at", "file.revisions.created_at",
 	"stack.created_at", "stack.updated_at", "stack.revisions.created_at",
+	"user.created_at", "user.updated_at", "user.credentials.created_at", "user.credentials.expires_at", // the date that its user was told
 	"node.created_at", "node.updated_at",
 	"volume.created_at", "volume.updated_at", "node.volumes.created_at", "node.volumes.used_at", // the latter by the node's clock
 	"volume.move.started_at", // both passes must go by the same time

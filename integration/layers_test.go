@@ -87,6 +87,7 @@ const layers = `
 	manager/api/* < manager/api/stack/plan < manager/api/stack < manager/api;
 	manager/*, manager/api, manager/founding, manager/orchestrator/*, manager/scheduler, dispatcher < manager;
 	manager/orchestrator/restart, manager/scheduler < manager/why/judge;
+	manager/why/judge < manager/health < cli/daemon/node;
 	manager/why/judge, manager/api/lookup, dispatcher/listen < manager/why < cli/daemon/node;
 
 	# The node's data plane. It is told what to hold in words of its own.

@@ -160,3 +160,17 @@ func TestDeadManagers(t *testing.T) {
 		})
 	})
 }
+
+func TestHealth(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
+		o, m1, m2, m3 := operator{c}, c.Nodes["m1"], c.Nodes["m2"], c.Nodes["m3"]
+		o.run(m2, "swarm health", 0, "1 more may fail.\nThe cluster is healthy.")
+		o.run(c.Nodes["w1"], "swarm health", 1, "run the command on a manager")
+		c.PowerOff(m3)
+		o.run(m2, "swarm health --format json", 1, `"Severity":"error","Check":"manager","NodeID":"`+m3.ID)
+		c.Crash(m1)
+		c.Crash(m2)
+		c.Restart(m2)
+		o.run(m2, "swarm health", 1, "error: no quorum: m2 finds 1 of 3 managers working")
+	})
+}

@@ -17,6 +17,7 @@ type measuredLog struct {
 	raft.LogStore
 	grown  chan struct{} // receives after something was stored
 	writes histogram.Histogram
+	latest latestWrites
 
 	mu      sync.Mutex
 	entries []entrySize // by index
@@ -78,8 +79,11 @@ func (l *measuredLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*ra
 
 // StoreLogs implements raft.LogStore.
 func (l *measuredLog) StoreLogs(entries []*raft.Log) error {
-	defer l.writes.Since(time.Now())
-	if err := l.LogStore.StoreLogs(entries); err != nil {
+	began := time.Now()
+	err := l.LogStore.StoreLogs(entries)
+	l.writes.Since(began)
+	l.latest.record(time.Since(began), err)
+	if err != nil {
 		return err
 	}
 	l.mu.Lock()

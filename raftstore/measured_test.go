@@ -1,7 +1,10 @@
 package raftstore
 
 import (
+	"errors"
+	"io"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -101,5 +104,22 @@ func TestRecentLog(t *testing.T) {
 	var got raft.Log
 	if err := l.GetLog(1102, &got); err != nil || got.Index != 1102 {
 		t.Errorf("an older entry: %d, %v", got.Index, err)
+	}
+}
+
+func TestLatestWrites(t *testing.T) {
+	var w latestWrites
+	for range 100 {
+		w.record(time.Millisecond, nil)
+	}
+	w.record(time.Second, io.ErrShortWrite)
+	if median, err := w.summary(); median != time.Millisecond || !errors.Is(err, io.ErrShortWrite) {
+		t.Errorf("after one bad write: %s, %v", median, err)
+	}
+	for range len(w.took) / 2 {
+		w.record(time.Second, nil)
+	}
+	if median, err := w.summary(); median != time.Second || err != nil {
+		t.Errorf("once most are slow: %s, %v", median, err)
 	}
 }

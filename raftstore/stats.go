@@ -1,6 +1,8 @@
 package raftstore
 
 import (
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -21,11 +23,20 @@ type Stats struct {
 	// Proposals is how long they waited, Writes how long it took to append to the log
 	// and sync it to disk.
 	Proposals, Writes histogram.Counts
+	// DiskLatency is the median of the latest Writes. DiskErr says that a write hangs, or
+	// why the last one failed.
+	DiskLatency time.Duration
+	DiskErr     error
 }
 
 // StatsOf returns the figures of a member. It waits neither for raft nor for the disk.
 func StatsOf(s *Store) Stats {
+	latency, err := s.compact.log.latest.summary()
+	if hangs, _ := s.stall.now(); hangs {
+		err = errStalled
+	}
 	return Stats{
+		DiskLatency: latency, DiskErr: err,
 		Term: s.raft.CurrentTerm(), AppliedIndex: s.raft.AppliedIndex(), CommitIndex: s.raft.CommitIndex(), LastIndex: s.raft.LastIndex(),
 		LogBytes: s.compact.log.bytes(), Writes: s.compact.log.writes.Counts(),
 		Pending: s.proposals.pending.Load(), Proposals: s.proposals.took.Counts(),
@@ -46,4 +57,27 @@ func (p *proposals) begin() (done func()) {
 		p.pending.Add(-1)
 		p.took.Since(began)
 	}
+}
+
+// latestWrites tells how the disk is now, which a histogram of all writes does not.
+type latestWrites struct {
+	mu    sync.Mutex
+	took  [15]time.Duration // a ring
+	count int
+	err   error
+}
+
+func (w *latestWrites) record(took time.Duration, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.took[w.count%len(w.took)], w.err = took, err
+	w.count++
+}
+
+func (w *latestWrites) summary() (median time.Duration, last error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	took, n := w.took, min(w.count, len(w.took))
+	slices.Sort(took[:n])
+	return took[n/2], w.err
 }

@@ -10,6 +10,7 @@ import (
 func New(env *command.Env) *cobra.Command {
 	return command.Group("swarm", "Create, join and leave a cluster",
 		newCACommand(env),
+		newHealthCommand(env),
 		newInitCommand(env),
 		newJoinCommand(env),
 		newJoinTokenCommand(env),

@@ -12,6 +12,7 @@ import (
 
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/why/judge"
+	"github.com/muster/muster/proto/role"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
@@ -38,15 +39,7 @@ type Manager struct {
 
 // Why examines the nodes that matter and names the cause.
 func (m *Manager) Why(ctx context.Context, r *whypb.WhyRequest) (*whypb.WhyResponse, error) {
-	m.catchUp(ctx)
-	e := judge.Evidence{Self: m.Nodes.Self, Reports: make(map[string]judge.Report)}
-	e.Leader, _ = m.Store.Leader()
-	for _, member := range m.Store.Members() {
-		if member.Voter {
-			e.Voters = append(e.Voters, member.ID)
-		}
-	}
-	st, err := m.state()
+	st, e, err := m.begin(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -57,20 +50,60 @@ func (m *Manager) Why(ctx context.Context, r *whypb.WhyRequest) (*whypb.WhyRespo
 	if err != nil {
 		return nil, err
 	}
+	e.Reports = m.askAll(ctx, st, c.Questions(e))
+	return c.Answer(e), ctx.Err()
+}
+
+// Survey examines every node that votes, is a manager or should be one.
+func (m *Manager) Survey(ctx context.Context) (*state.State, judge.Evidence, error) {
+	st, e, err := m.begin(ctx)
+	if err != nil {
+		return nil, e, err
+	}
+	questions := make(map[string]*whypb.ExamineRequest)
+	for _, id := range e.Voters {
+		questions[id] = &whypb.ExamineRequest{}
+	}
+	for n := range st.Nodes() {
+		if n.GetRole() == role.Manager || role.Desired(n) == role.Manager {
+			questions[n.GetId()] = &whypb.ExamineRequest{}
+		}
+	}
+	e.Reports = m.askAll(ctx, st, questions)
+	return st, e, ctx.Err()
+}
+
+// begin returns what this manager knows without examining anybody.
+func (m *Manager) begin(ctx context.Context) (*state.State, judge.Evidence, error) {
+	m.catchUp(ctx)
+	e := judge.Evidence{Self: m.Nodes.Self}
+	e.Leader, _ = m.Store.Leader()
+	for _, member := range m.Store.Members() {
+		if member.Voter {
+			e.Voters = append(e.Voters, member.ID)
+		}
+	}
+	st, err := m.state()
+	return st, e, err
+}
+
+// askAll asks nodes, by id, all at once.
+func (m *Manager) askAll(ctx context.Context, st *state.State, questions map[string]*whypb.ExamineRequest) map[string]judge.Report {
+	reports := make(map[string]judge.Report)
 	var (
 		mu     sync.Mutex
 		asking sync.WaitGroup
 	)
-	for id, question := range c.Questions(e) {
+	for id, question := range questions {
 		asking.Go(func() {
 			report := m.Nodes.ask(ctx, id, m.addrOf(st, id), question)
 			mu.Lock()
 			defer mu.Unlock()
-			e.Reports[id] = report
+			reports[id] = report
 		})
 	}
 	asking.Wait()
-	return c.Answer(e), ctx.Err()
+	return reports
 }
 
 // catchUp waits for a leader, and until this manager has applied all that the leader

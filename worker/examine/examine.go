@@ -21,6 +21,7 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/port"
+	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/worker/trouble"
 )
@@ -63,6 +64,8 @@ type Server struct {
 	Expires func() time.Time
 	// LeaderIndex returns the index of the node's state if it is the leader, else 0.
 	LeaderIndex func() uint64
+	// Replica describes the node's copy of the log; nil on workers.
+	Replica func() *quorumpb.Replica
 }
 
 // Examine answers with all that it finds out in time, and says what is missing.
@@ -72,6 +75,9 @@ func (s *Server) Examine(ctx context.Context, r *whypb.ExamineRequest) (*whypb.E
 	}
 	resp := &whypb.ExamineResponse{
 		ReceivedAt: timestamppb.Now(), CertificateExpiresAt: timestamppb.New(s.Expires()), LeaderIndex: s.LeaderIndex(),
+	}
+	if s.Replica != nil {
+		resp.Replica = s.Replica()
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -6,15 +6,13 @@ import (
 	"iter"
 	"time"
 
-	"github.com/muster/muster/manager/why"
-	whypb "github.com/muster/muster/proto/why/v1"
-	"github.com/muster/muster/worker/examine"
-
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/dispatcher/plan"
 	"github.com/muster/muster/manager/forward"
+	"github.com/muster/muster/manager/health"
+	"github.com/muster/muster/manager/why"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	containerspb "github.com/muster/muster/proto/containers/v1"
@@ -22,8 +20,11 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/worker/containers"
+	"github.com/muster/muster/worker/examine"
 	"github.com/muster/muster/worker/inside"
 )
 
@@ -107,22 +108,25 @@ func containerServer(m *member) *containers.Server {
 	}
 }
 
-// registerWhy registers what answers the "why" commands.
+// registerWhy registers what answers the "why" commands and "swarm health".
 func registerWhy(s grpc.ServiceRegistrar, m *member) {
 	nodes := why.Nodes{
 		Self: m.identity().NodeID, Local: examiner(m), Client: m.connect.Node, Dial: m.node.cfg.Network.Dial, Credentials: m.holder.Current,
 	}
 	whypb.RegisterExamineServiceServer(s, nodes.Local)
 	if m.store != nil {
-		whypb.RegisterWhyServiceServer(s, &why.Manager{Store: m.store, Nodes: nodes})
+		asker := &why.Manager{Store: m.store, Nodes: nodes}
+		whypb.RegisterWhyServiceServer(s, asker)
+		quorumpb.RegisterHealthServiceServer(s, &health.Server{Survey: asker.Survey})
 	} else {
 		whypb.RegisterWhyServiceServer(s, &why.Worker{Name: m.node.cfg.Name, Nodes: nodes, Managers: m.managers})
+		quorumpb.RegisterHealthServiceServer(s, &health.Worker{Managers: m.managers})
 	}
 }
 
 // examiner finds out what is wrong with this node.
 func examiner(m *member) *examine.Server {
-	return &examine.Server{
+	s := &examine.Server{
 		Plane: m.machine.Plane, Names: m.machine.Names, Logs: m.machine.Logs, Failures: m.machine.Troubles.Failures,
 		Expires: func() time.Time { return m.holder.Current().NotAfter() },
 		LeaderIndex: func() uint64 {
@@ -132,4 +136,8 @@ func examiner(m *member) *examine.Server {
 			return m.store.State().Index
 		},
 	}
+	if m.store != nil {
+		s.Replica = func() *quorumpb.Replica { return health.ReplicaOf(m.store) }
+	}
+	return s
 }

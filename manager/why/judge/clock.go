@@ -25,12 +25,9 @@ func (r Report) aheadOf(ref time.Duration) time.Duration {
 	return max(least-ref, min(0, most-ref))
 }
 
-// skewOf compares a node's clock with the median of all, since the asker's may be the
-// wrong one. Of two medians the one nearer to the asker's counts. nil is no skew.
-func skewOf(r Report, all map[string]Report) *whypb.Finding {
-	if r.Answer == nil {
-		return nil
-	}
+// Skew is how far the clock of a node that answered is ahead of the median of all, since the
+// asker's may be the wrong one. Of two medians the one nearer to the asker's counts.
+func (r Report) Skew(all map[string]Report) time.Duration {
 	var offsets []time.Duration
 	for _, other := range all {
 		if other.Answer != nil {
@@ -39,7 +36,15 @@ func skewOf(r Report, all map[string]Report) *whypb.Finding {
 	}
 	slices.Sort(offsets)
 	median := max(offsets[(len(offsets)-1)/2], min(0, offsets[len(offsets)/2]))
-	skew, way := r.aheadOf(median), "ahead of"
+	return r.aheadOf(median)
+}
+
+// ClockFinding says that a node's clock is off; nil if it is not.
+func ClockFinding(r Report, all map[string]Report) *whypb.Finding {
+	if r.Answer == nil {
+		return nil
+	}
+	skew, way := r.Skew(all), "ahead of"
 	if skew.Abs() <= maxSkew {
 		return nil
 	}

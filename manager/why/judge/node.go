@@ -99,7 +99,7 @@ func (c *Case) findingsOf(p party, e Evidence) []*whypb.Finding {
 		}
 		found = append(found, &whypb.Finding{Cause: cause, Text: "the managers have it as " + statusOf(p.node, c.now)})
 	}
-	if skew := skewOf(report, e.Reports); skew != nil {
+	if skew := ClockFinding(report, e.Reports); skew != nil {
 		found = append(found, skew)
 	}
 	return slices.DeleteFunc(found, func(f *whypb.Finding) bool { return c.peerIsGone(f, e) || !c.concerns(p.role, f) })

@@ -1,0 +1,96 @@
+package health
+
+import (
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/lifecycle"
+	quorumpb "github.com/muster/muster/proto/quorum/v1"
+	"github.com/muster/muster/proto/role"
+)
+
+const (
+	// How long before its end the root certificate is a warning, and a failure.
+	rootWarning, rootFailure = 180 * day, 30 * day
+	// maxNamed is how many nodes or versions one message names.
+	maxNamed = 5
+)
+
+// checkQuorum also fills in the failure tolerance.
+func (a *assessment) checkQuorum(h *quorumpb.GetHealthResponse, working uint32) {
+	const check = quorumpb.Problem_CHECK_QUORUM
+	switch {
+	case working < h.GetQuorum():
+		a.failf(check, "", `no quorum: %s finds %d of %d managers working, and %d must; if the others are lost for good, run "muster swarm recover"`,
+			a.name(a.evidence.Self), working, h.GetVoters(), h.GetQuorum())
+	case a.leader == "":
+		a.failf(check, "", "%d of %d managers work, but none leads: check that they reach each other", working, h.GetVoters())
+	default:
+		h.FailureTolerance = working - h.GetQuorum()
+	}
+	if h.GetVoters()%2 == 0 {
+		a.warnf(check, "", "%d managers tolerate no more failures than %d: promote or demote one", h.GetVoters(), h.GetVoters()-1)
+	}
+}
+
+func (a *assessment) checkRoot() {
+	const check = quorumpb.Problem_CHECK_CERTIFICATE
+	c := a.state.Cluster()
+	if c.GetRootRotation() != nil {
+		a.warnf(check, "", "the root certificate is being rotated, which ends when every node has a new certificate")
+	}
+	block, _ := pem.Decode(c.GetRootCa())
+	if block == nil {
+		return
+	}
+	const expires = `the root certificate is valid only until %s: run "muster swarm ca --rotate"`
+	switch root, err := x509.ParseCertificate(block.Bytes); {
+	case err != nil:
+		a.failf(check, "", "the root certificate cannot be read: %v", err)
+	case root.NotAfter.Sub(a.now) < rootFailure:
+		a.failf(check, "", expires, root.NotAfter.Format(time.DateOnly))
+	case root.NotAfter.Sub(a.now) < rootWarning:
+		a.warnf(check, "", expires, root.NotAfter.Format(time.DateOnly))
+	}
+}
+
+// checkNodes judges all nodes by the state alone: there may be thousands.
+func (a *assessment) checkNodes() {
+	var unwell []string
+	versions, spare := make(map[string]bool), false
+	for n := range a.state.Nodes() {
+		if v := n.GetDescription().GetVersion(); v != "" {
+			versions[v] = true
+		}
+		if _, examined := a.evidence.Reports[n.GetId()]; !examined && !lifecycle.Well(n) {
+			unwell = append(unwell, a.name(n.GetId()))
+		}
+		spare = spare || role.Spare(n)
+	}
+	if len(versions) > 1 {
+		a.warnf(quorumpb.Problem_CHECK_VERSION, "", "the nodes run different versions: %s", some(slices.Collect(maps.Keys(versions))))
+	} else if c := a.state.Cluster(); c != nil && format.Of(c) < format.Newest {
+		a.warnf(quorumpb.Problem_CHECK_VERSION, "", `the last upgrade is not finalized: run "muster swarm upgrade --finalize"`)
+	}
+	if len(unwell) > 0 {
+		a.warnf(quorumpb.Problem_CHECK_WORKER, "", `workers are not ready: %s; see "muster node why"`, some(unwell))
+	}
+	if a.state.Cluster().GetSpec().GetAutoPromote() && !spare {
+		a.warnf(quorumpb.Problem_CHECK_QUORUM, "", "auto-promote is on, but no ready worker has the label %s=%s", role.SpareLabel, role.SpareValue)
+	}
+}
+
+// some sorts names and lists the first few.
+func some(names []string) string {
+	slices.Sort(names)
+	if more := len(names) - maxNamed; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), more)
+	}
+	return strings.Join(names, ", ")
+}

@@ -1,0 +1,117 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/muster/muster/manager/why/judge"
+	"github.com/muster/muster/proto/lifecycle"
+	quorumpb "github.com/muster/muster/proto/quorum/v1"
+	"github.com/muster/muster/proto/role"
+	"github.com/muster/muster/proto/spec"
+	whypb "github.com/muster/muster/proto/why/v1"
+)
+
+const (
+	day = 24 * time.Hour
+	// maxLag is in log entries. Managers answer some milliseconds apart, in which a busy
+	// leader applies hundreds.
+	maxLag = 1000
+	// maxLogBytes is four times what snapshots keep the log of a usual cluster below.
+	maxLogBytes = 512 << 20
+	// slowDisk is where users begin to notice: a command waits for several writes.
+	slowDisk = 100 * time.Millisecond
+	// certificateNotice is how long before its end a node's certificate is a problem at most.
+	certificateNotice = 7 * day
+)
+
+func (a *assessment) describe(id string) *quorumpb.Manager {
+	n, _ := a.state.Node(id)
+	report := a.evidence.Reports[id]
+	m := &quorumpb.Manager{
+		Id: id, Hostname: a.name(id), Addr: cmp.Or(n.GetRaftAddr(), n.GetDescription().GetControlAddr()), Version: n.GetDescription().GetVersion(),
+		Leader: id == a.leader, Voter: slices.Contains(a.evidence.Voters, id), Reachable: report.Answer != nil,
+		Replica: report.Answer.GetReplica(), CertificateExpiresAt: report.Answer.GetCertificateExpiresAt(),
+	}
+	if m.GetReachable() {
+		m.ClockSkew = durationpb.New(report.Skew(a.evidence.Reports))
+	}
+	if r := m.GetReplica(); r != nil {
+		m.Lag = a.index - min(a.index, r.GetAppliedIndex())
+	}
+	return m
+}
+
+// works reports whether the manager would help to commit a write now.
+func (a *assessment) works(m *quorumpb.Manager) bool {
+	return m.GetVoter() && m.GetReachable() && m.GetReplica().GetDiskError() == "" && m.GetLag() <= maxLag && !a.cutOff(m)
+}
+
+// cutOff reports whether there is a leader that a voter does not follow.
+func (a *assessment) cutOff(m *quorumpb.Manager) bool {
+	return a.leader != "" && m.GetVoter() && m.GetReplica() != nil && m.GetReplica().GetLeaderId() != a.leader
+}
+
+func (a *assessment) checkManager(m *quorumpb.Manager) {
+	id := m.GetId()
+	n, _ := a.state.Node(id)
+	report := a.evidence.Reports[id]
+	if !m.GetReachable() {
+		a.failf(quorumpb.Problem_CHECK_MANAGER, id, "%s; %s", report.Failure.GetText(), a.remedy(m, report.Failure.GetCause()))
+		return
+	}
+	if pending := role.Pending(n); pending != "" {
+		a.failf(quorumpb.Problem_CHECK_ROLE, id, "its change of role is not complete: %s", pending)
+	}
+	if message := n.GetStatus().GetMessage(); message != "" && lifecycle.Well(n) {
+		a.warnf(quorumpb.Problem_CHECK_MANAGER, id, "%s", message)
+	} else if message != "" {
+		a.failf(quorumpb.Problem_CHECK_MANAGER, id, "%s", message)
+	}
+	if skew := judge.ClockFinding(report, a.evidence.Reports); skew != nil {
+		a.failf(quorumpb.Problem_CHECK_CLOCK, id, "%s: check its time synchronization", skew.GetText())
+	}
+	// A certificate is renewed with a fifth of its life left, at the latest.
+	notice := min(certificateNotice, spec.CertExpiry(a.state.Cluster().GetSpec())/10)
+	if end := m.GetCertificateExpiresAt().AsTime(); end.Sub(a.now) < notice {
+		a.failf(quorumpb.Problem_CHECK_CERTIFICATE, id, "its certificate is valid only until %s and has not been renewed: see its log", end.Format(time.RFC3339))
+	}
+	a.checkReplica(m)
+}
+
+// remedy says what to do about a manager that does not answer. One that is locked, or has
+// halted because its state diverged, keeps its port closed like one that is stopped.
+func (a *assessment) remedy(m *quorumpb.Manager, cause whypb.Cause) string {
+	switch {
+	case cause == whypb.Cause_CAUSE_DAEMON_STOPPED && a.state.Cluster().GetSpec().GetAutolock():
+		return `if its daemon runs, it is probably locked: run "muster swarm unlock" there`
+	case cause == whypb.Cause_CAUSE_DAEMON_STOPPED:
+		return `its daemon is stopped or has halted: "muster info" there says which`
+	case a.leader == "":
+		return "bring it back"
+	}
+	return fmt.Sprintf(`bring it back, or run "muster node demote %s"`, m.GetHostname())
+}
+
+func (a *assessment) checkReplica(m *quorumpb.Manager) {
+	id, r := m.GetId(), m.GetReplica()
+	switch latency := r.GetDiskLatency().AsDuration(); {
+	case r.GetDiskError() != "":
+		a.failf(quorumpb.Problem_CHECK_DISK, id, "it cannot write its log: %s", r.GetDiskError())
+	case latency > slowDisk:
+		a.warnf(quorumpb.Problem_CHECK_DISK, id, "a write to its log takes %s: give the state directory a faster disk", latency.Round(time.Millisecond))
+	}
+	switch {
+	case a.cutOff(m):
+		a.failf(quorumpb.Problem_CHECK_LAG, id, "it does not follow the leader: check that %s reaches %s", a.name(a.leader), m.GetAddr())
+	case m.GetVoter() && m.GetLag() > maxLag:
+		a.failf(quorumpb.Problem_CHECK_LAG, id, "it is %d entries behind the leader: if that does not shrink, check its disk and network", m.GetLag())
+	}
+	if r.GetLogBytes() > maxLogBytes {
+		a.warnf(quorumpb.Problem_CHECK_LOG, id, "its raft log has grown to %d MiB: see its daemon's log for snapshots that fail", r.GetLogBytes()>>20)
+	}
+}

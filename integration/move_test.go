@@ -111,3 +111,17 @@ func TestMoveOfWhoIsInNoCluster(t *testing.T) {
 		}
 	})
 }
+
+// TestNodeAnnouncesItsNewAddress: a manager does so by itself, but a copy of one does not.
+func TestNodeAnnouncesItsNewAddress(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		m2, m3, clone := c.Nodes["m2"], c.Nodes["m3"], c.Nodes["i1"]
+		clone.CopyFrom(m2)
+		operator{c}.run(clone, "swarm move", 1, "this machine has a copy of its state directory")
+		m3.Readdress(elsewhere)
+		known(c, m3)
+		known(c, m2)
+		c.Destroy(clone)
+		c.Eventually("three managers to vote", func() bool { return voters(ctx, t, c) == 3 })
+	})
+}

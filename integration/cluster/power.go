@@ -103,6 +103,19 @@ func (n *Node) Readdress(addr netip.Addr) {
 	n.cluster.Restart(n)
 }
 
+// CopyFrom gives a machine that is in no cluster a copy of the state directory of another.
+// Both daemons restart.
+func (n *Node) CopyFrom(original *Node) {
+	c := n.cluster
+	c.t.Helper()
+	c.StopGracefully(original)
+	c.StopGracefully(n)
+	n.Wipe()
+	c.must(os.CopyFS(n.dir, os.DirFS(original.dir)))
+	c.Restart(original)
+	c.Restart(n)
+}
+
 // ShutDown switches a machine off as "systemctl poweroff" does. The error says
 // which tasks were still there after limit.
 func (n *Node) ShutDown(limit time.Duration) error {

@@ -147,6 +147,29 @@ func (h Host) has(a netip.Addr) bool {
 	return false
 }
 
+// Lost reports whether the node is known by an address of this host that the host no
+// longer has. One behind a router, or with a data path of its own, cannot tell.
+func (h Host) Lost(s Settings) bool { return s.Advertise.Addr() == s.DataPath && !h.has(s.DataPath) }
+
+// Successor returns the address that has taken the place of a lost one: the host's only
+// address in the same network. Any other may be that of a bridge or a VPN, which is all
+// that is left while a link is down.
+func (h Host) Successor(s Settings) (netip.Addr, bool) {
+	own, _ := h.InUse()
+	var found []netip.Addr
+	for _, addrs := range h.Interfaces {
+		for _, a := range addrs {
+			if slices.ContainsFunc(own, func(p netip.Prefix) bool { return p.Contains(a) && p.Contains(s.DataPath) }) {
+				found = append(found, a)
+			}
+		}
+	}
+	if !h.Lost(s) || s.ListenHost() != "" || len(found) != 1 {
+		return netip.Addr{}, false
+	}
+	return found[0], true
+}
+
 // only is the one address of the host that others could reach, of IPv4 if there
 // is any.
 func (h Host) only() (netip.Addr, error) {

@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+
+	"github.com/muster/muster/ingress"
 )
 
 func TestAddresses(t *testing.T) {
@@ -85,5 +87,25 @@ func TestMemberAddresses(t *testing.T) {
 				t.Errorf("got %s, %v, want %s", got, err, tt.want)
 			}
 		})
+	}
+}
+
+func TestSuccessor(t *testing.T) {
+	old := netip.MustParseAddrPort("192.0.2.1:2377")
+	s := Settings{Listen: netip.MustParseAddrPort("[::]:2377"), Advertise: old, DataPath: old.Addr()}
+	for has, want := range map[string]bool{
+		"192.0.2.7/24 172.17.0.1/16": true,
+		"192.0.2.1/24":               false,
+		"172.17.0.1/16":              false,
+		"192.0.2.7/24 192.0.2.8/24":  false,
+	} {
+		h := Host{Interfaces: map[string][]netip.Addr{}}
+		for word := range strings.FieldsSeq(has) {
+			p := netip.MustParsePrefix(word)
+			h.Interfaces[word], h.Near = []netip.Addr{p.Addr()}, append(h.Near, ingress.Nearby{Prefix: p.Masked(), Own: true})
+		}
+		if got, ok := h.Successor(s); ok != want || ok && got.String() != "192.0.2.7" {
+			t.Errorf("a host with %s moves to %s", has, got)
+		}
 	}
 }

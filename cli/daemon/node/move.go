@@ -4,12 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
 
 	"github.com/muster/muster/cli/daemon/address"
 	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/manager/forward"
+	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
@@ -29,6 +35,9 @@ func move(ctx context.Context, n *Node, r *nodepb.MoveNodeRequest) (*nodepb.Move
 	old := m.settings
 	next, err := moved(m, r)
 	if err != nil {
+		return nil, err
+	}
+	if err := mustBeOriginal(ctx, m); err != nil {
 		return nil, err
 	}
 	n.log.InfoContext(ctx, "this node moves", "from", old.Advertise, "to", next.Advertise, "data_path", next.DataPath)
@@ -83,4 +92,89 @@ func settle(ctx context.Context, n *Node, s address.Settings, credentials *mtls.
 		return nil, errors.Join(err, m.stop())
 	}
 	return m, nil
+}
+
+const (
+	// addressPeriod is how often a node looks whether it still has its address.
+	addressPeriod = 15 * time.Second
+	// moveRetry is the pause after a move that failed, which has restarted the member twice.
+	moveRetry = 10 * time.Minute
+	// probeTimeout bounds each question to another machine before a move.
+	probeTimeout = 2 * time.Second
+)
+
+// mustBeOriginal returns an error of kind FailedPrecondition if another machine proves to be
+// this node at the address that this one lacks. By moving, the copy of a manager would take
+// over a vote without the log that goes with it.
+func mustBeOriginal(ctx context.Context, m *member) error {
+	h, err := m.node.cfg.Network.Host()
+	if err != nil || !h.Lost(m.settings) {
+		return err
+	}
+	conn, err := m.connect.Node(m.identity().NodeID, m.settings.Advertise.String())
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if forward.Connect(ctx, conn, probeTimeout) && conn.GetState() == connectivity.Ready {
+		return fmt.Errorf("node %s answers at %s: this machine has a copy of its state directory; empty that directory and join with a token: %w",
+			m.identity().NodeID, m.settings.Advertise, errdefs.ErrFailedPrecondition)
+	}
+	return nil
+}
+
+// addressWatch moves a node whose machine has got another address in the same network.
+type addressWatch struct {
+	node *Node
+	// seen is the new address at the last look: one counts when it is seen twice in a row.
+	seen netip.Addr
+	// copyOf is the id of the node that this one has turned out to be a copy of. It does not
+	// move when the original is away later.
+	copyOf string
+}
+
+// look moves the node if that is due, and returns when to look again.
+func (w *addressWatch) look(ctx context.Context) time.Duration {
+	m, before := w.node.member.Load(), w.seen
+	if w.seen = w.successor(ctx, m); !w.seen.IsValid() || w.seen != before || !canAnnounce(ctx, m) {
+		return addressPeriod
+	}
+	to := netip.AddrPortFrom(w.seen, m.settings.Advertise.Port())
+	if _, err := move(ctx, w.node, &nodepb.MoveNodeRequest{AdvertiseAddr: to.String()}); err != nil {
+		w.node.log.WarnContext(ctx, "cannot announce this node's new address: will retry", "addr", to, "in", moveRetry, "err", err)
+		return moveRetry
+	}
+	return addressPeriod
+}
+
+// successor is the address that the member, which may be nil, should move to, if any.
+func (w *addressWatch) successor(ctx context.Context, m *member) (none netip.Addr) {
+	if m == nil || m.identity().NodeID == w.copyOf {
+		return none
+	}
+	h, err := w.node.cfg.Network.Host()
+	next, ok := h.Successor(m.settings)
+	if err != nil || !ok {
+		return none
+	}
+	if err := mustBeOriginal(ctx, m); errdefs.IsFailedPrecondition(err) {
+		w.copyOf = m.identity().NodeID
+		w.node.log.ErrorContext(ctx, "this node does not announce its address", "err", err)
+		return none
+	}
+	return next
+}
+
+// canAnnounce reports whether there is a leader to tell. Without one a manager's move would
+// keep its socket waiting, just when an operator needs it.
+func canAnnounce(ctx context.Context, m *member) bool {
+	if m.store == nil || m.store.IsLeader() {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	return m.ask(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+		_, err := controlpb.NewClusterServiceClient(conn).GetCluster(ctx, &controlpb.GetClusterRequest{})
+		return err
+	}) == nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -52,12 +53,16 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	close(n.resumed)
 	var err error
+	addresses, look := addressWatch{node: n}, time.NewTimer(addressPeriod)
+	defer look.Stop()
 	for err == nil && ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
 		case err = <-n.failed:
 		case <-n.roleChanged:
 			n.changeRole(ctx)
+		case <-look.C:
+			look.Reset(addresses.look(ctx))
 		}
 	}
 	n.changing <- struct{}{} // for good: no new membership begins

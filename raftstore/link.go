@@ -60,7 +60,7 @@ type leader struct {
 func newLink(c Config, rc *raft.Config) *link {
 	l := &link{Transport: c.Transport, heard: make(map[raft.ServerID]contact)}
 	if l.Transport == nil {
-		l.Transport = named{raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+		l.Transport = transport.ByID{NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream:  c.Stream,
 			MaxPool: poolSize,
 			// No pipelining. Raft's sender waits for ever to hand a request to a

@@ -81,7 +81,7 @@ type API struct {
 // New returns the servers.
 func New(c Config) *API {
 	a := &API{
-		cluster: &cluster.Server{Store: c.Store, ExternalCA: c.ExternalCA, Members: c.Members},
+		cluster: &cluster.Server{Store: c.Store, ExternalCA: c.ExternalCA, Members: c.Members, Node: c.Node},
 		file:    &file.Server{Store: c.Store},
 		network: &network.Server{Store: c.Store, Node: c.Node},
 		node:    &node.Server{Store: c.Store, Members: c.Members, Gossip: c.Gossip},

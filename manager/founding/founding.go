@@ -19,6 +19,7 @@ import (
 	"github.com/muster/muster/proto/network"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/unlockkey"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -101,6 +102,7 @@ func New(ctx context.Context, r Request) (*Founding, error) {
 			DataPathPort:  port,
 			WorkerSecret:  jointoken.NewSecret(),
 			ManagerSecret: jointoken.NewSecret(),
+			UnlockKey:     firstUnlockKey(clusterSpec),
 			GossipKeys:    gossipkeys.First(),
 			AddrPools:     slices.Concat(v4, v6),
 		},
@@ -127,4 +129,19 @@ func ingressSpec(encrypted bool) *clusterpb.NetworkSpec {
 // Changes put the cluster into an empty state.
 func (f *Founding) Changes() []*raftpb.Change {
 	return []*raftpb.Change{state.CreateCluster(f.Cluster), state.CreateNetwork(f.Network), state.PutNode(f.Node)}
+}
+
+func firstUnlockKey(s *clusterpb.ClusterSpec) string {
+	if !s.GetAutolock() {
+		return ""
+	}
+	return unlockkey.New()
+}
+
+// UnlockKey is that of the new cluster; empty without autolock, and for a nil Founding.
+func (f *Founding) UnlockKey() string {
+	if f == nil {
+		return ""
+	}
+	return f.Cluster.GetUnlockKey()
 }

@@ -13,6 +13,8 @@ const (
 	noCluster = "this node is in no cluster"
 	onWorker  = "this node is a worker"
 	noLeader  = "the managers have no leader now: fewer than a majority of them can be reached, or they are electing one"
+	locked    = "this manager is locked"
+	halted    = "this manager has halted"
 )
 
 // ErrNoCluster is how a node outside any cluster refuses a call that needs one.
@@ -44,4 +46,29 @@ func ErrNoLeader() error {
 // IsNoLeader reports whether a manager answered with [ErrNoLeader].
 func IsNoLeader(err error) bool {
 	return errdefs.IsUnavailable(err) && strings.Contains(err.Error(), noLeader)
+}
+
+// ErrLocked is how a manager refuses calls until it is given the unlock key.
+func ErrLocked() error {
+	return errdefs.ErrFailedPrecondition.WithMessage(locked + `: run "muster swarm unlock", or discard its state with "muster swarm leave --force"`)
+}
+
+// IsLocked reports whether a node's socket answered with [ErrLocked].
+func IsLocked(err error) bool {
+	return errdefs.IsFailedPrecondition(err) && strings.Contains(err.Error(), locked)
+}
+
+// ErrNotLocked is how any other node refuses an unlock key.
+func ErrNotLocked() error {
+	return errdefs.ErrFailedPrecondition.WithMessage("this node is not locked")
+}
+
+// ErrHalted is how a manager refuses calls that must not go on with the state it has.
+func ErrHalted(because string) error {
+	return errdefs.ErrFailedPrecondition.WithMessage(halted + " because " + because)
+}
+
+// IsHalted reports whether a node's socket answered with [ErrHalted].
+func IsHalted(err error) bool {
+	return errdefs.IsFailedPrecondition(err) && strings.Contains(err.Error(), halted)
 }

@@ -37,8 +37,14 @@ func CreateCluster(c *raftpb.CreateCluster) *raftpb.Change {
 
 // PutClusterSpec replaces the cluster's spec at the version named.
 func PutClusterSpec(version uint64, next *clusterpb.ClusterSpec) *raftpb.Change {
+	return PutLockedClusterSpec(version, next, "")
+}
+
+// PutLockedClusterSpec is PutClusterSpec that also replaces the unlock key, unless that
+// is empty. A spec that turns autolock on needs one.
+func PutLockedClusterSpec(version uint64, next *clusterpb.ClusterSpec, unlockKey string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_PutClusterSpec{
-		PutClusterSpec: &raftpb.PutClusterSpec{Version: version, Spec: next},
+		PutClusterSpec: &raftpb.PutClusterSpec{Version: version, Spec: next, UnlockKey: unlockKey},
 	}}
 }
 
@@ -66,7 +72,7 @@ func (tx *tx) createCluster(c *raftpb.CreateCluster) error {
 		GossipKeys:    c.GetGossipKeys(),
 		GossipKeysAt:  now,
 	})
-	return nil
+	return setUnlockKey(tx, c.GetUnlockKey())
 }
 
 func (tx *tx) putClusterSpec(p *raftpb.PutClusterSpec) error {
@@ -85,7 +91,7 @@ func (tx *tx) putClusterSpec(p *raftpb.PutClusterSpec) error {
 	c.Version = tx.index
 	c.UpdatedAt = timestamppb.New(tx.now)
 	set(tx, &tx.cluster, c)
-	return nil
+	return setUnlockKey(tx, p.GetUnlockKey())
 }
 
 // RaiseFormat moves the cluster to a newer state format, provided that all managers are

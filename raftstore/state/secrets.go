@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -76,6 +77,23 @@ func (tx *tx) rotateGossipKeys(r *raftpb.RotateGossipKeys) error {
 		next.GossipRotationsDue--
 	}
 	tx.setSecrets(next)
+	return nil
+}
+
+// setUnlockKey sees to it that there is an unlock key exactly while the cluster's spec has
+// autolock: the one given, or else the one there is.
+func setUnlockKey(tx *tx, given string) error {
+	old, key := tx.secrets.one(), ""
+	if tx.cluster.one().GetSpec().GetAutolock() {
+		if key = cmp.Or(given, old.GetUnlockKey()); key == "" {
+			return refuse(invalid, "autolock needs an unlock key")
+		}
+	}
+	if key != old.GetUnlockKey() {
+		next := shallow(old)
+		next.UnlockKey = key
+		tx.setSecrets(next)
+	}
 	return nil
 }
 

@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"context"
 
+	"google.golang.org/grpc"
+
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/ca"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -28,6 +30,8 @@ type Server struct {
 	Members Members
 	// ExternalCA is how external certificate authorities are reached.
 	ExternalCA ca.Client
+	// Node opens a connection to the control port of a node.
+	Node func(id, addr string) (*grpc.ClientConn, error)
 }
 
 var _ controlpb.ClusterServiceServer = (*Server)(nil)
@@ -49,7 +53,7 @@ func (s *Server) UpdateCluster(ctx context.Context, r *controlpb.UpdateClusterRe
 			if err != nil {
 				return nil, err
 			}
-			return state.PutClusterSpec(cmp.Or(r.GetVersion(), st.Cluster().GetVersion()), next), nil
+			return putSpec(st, cmp.Or(r.GetVersion(), st.Cluster().GetVersion()), next), nil
 		},
 		Answer: func(st *state.State, _ string) (*clusterpb.Cluster, error) { return st.Cluster(), nil },
 	}.Do(ctx, s.Store)

@@ -39,6 +39,9 @@ func keyEvents(d *diff, old, now *clusterpb.ClusterSecrets) {
 	if old.GetManagerSecret() != now.GetManagerSecret() {
 		d.add(s, "rotate: manager-token", "", nil)
 	}
+	if old.GetUnlockKey() != now.GetUnlockKey() && now.GetUnlockKey() != "" {
+		d.add(s, "rotate: unlock-key", "", nil)
+	}
 	if !slices.EqualFunc(old.GetGossipKeys(), now.GetGossipKeys(), bytes.Equal) {
 		d.add(s, "rotate: gossip-keys", "", nil)
 	}

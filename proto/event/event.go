@@ -40,6 +40,8 @@ const (
 	Die = "die"
 	// Drop counts events of a node that were not recorded.
 	Drop = "drop"
+	// Diverged is of a manager that halts because its state differs from the others'.
+	Diverged = "diverged"
 )
 
 // Actions of users inside a task, which its node reports. The names are Docker's where it has one.

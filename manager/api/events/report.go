@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
 	"github.com/muster/muster/proto/id"
@@ -38,8 +39,15 @@ func (s *Server) ReportEvents(ctx context.Context, r *eventspb.ReportEventsReque
 // admit returns the changes for a report. It copies what a node may say and no more:
 // a node cannot speak as a part of the leader.
 func admit(st *state.State, nodeID string, r *eventspb.ReportEventsRequest) (changes []*raftpb.Change) {
+	node, _ := st.Node(nodeID)
 	dropped := uint64(r.GetDropped())
 	for _, n := range r.GetNotes() {
+		if n.GetType() == event.Node && n.GetAction() == event.Diverged && node.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER {
+			note := &eventspb.Note{Type: event.Node, Id: nodeID, Action: event.Diverged, Reason: n.GetReason()}
+			event.BoundNote(note)
+			changes = append(changes, state.Note(note))
+			continue
+		}
 		t, exists := st.Task(n.GetId())
 		if n.GetType() != event.Task || !event.Reportable(n.GetAction()) || exists && t.GetNodeId() != nodeID {
 			dropped++

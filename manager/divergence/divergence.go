@@ -1,0 +1,129 @@
+// Package divergence compares a manager's copy of the state with those of the others.
+// Each manager judges only itself, so the leader is found out like any other.
+package divergence
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+
+	replicapb "github.com/muster/muster/proto/replica/v1"
+	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/digest"
+)
+
+// askTimeout bounds asking one manager.
+const askTimeout = 3 * time.Second
+
+// Watcher watches one manager, and implements DigestService for the others.
+type Watcher struct {
+	replicapb.UnimplementedDigestServiceServer
+
+	Store *raftstore.Store
+	// Version of muster. Only managers of the same one are compared.
+	Version string
+	// Dial opens a connection to the control port of a node.
+	Dial func(id, addr string) (*grpc.ClientConn, error)
+	Log  *slog.Logger
+
+	confirmed uint64                 // the index at which all voters last had this state
+	warning   atomic.Pointer[string] // nil while nobody differs
+}
+
+// ListDigests implements DigestService.
+func (w *Watcher) ListDigests(context.Context, *replicapb.ListDigestsRequest) (*replicapb.ListDigestsResponse, error) {
+	return &replicapb.ListDigestsResponse{Version: w.Version, Digests: w.Store.Digests.Digests()}, nil
+}
+
+// Warnings tell the operator of managers that differ from this one and have not halted.
+func (w *Watcher) Warnings() []string {
+	if warning := w.warning.Load(); warning != nil {
+		return []string{*warning}
+	}
+	return nil
+}
+
+// Run compares until a majority of the managers has another state than this one, and
+// says how they differ. It returns "" when ctx is done.
+func (w *Watcher) Run(ctx context.Context) (finding string) {
+	tick := time.NewTicker(digest.Period / 2)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return ""
+		case <-tick.C:
+		}
+		v := w.compare(ctx)
+		if len(v.Differ) == 0 {
+			w.warning.Store(nil)
+			continue
+		}
+		finding = "its copy of the cluster's state differs from that of " + w.names(v.Differ)
+		if v.Outvoted != 0 {
+			return fmt.Sprintf("%s at log index %d", finding, v.Outvoted)
+		}
+		if w.warning.Swap(new(finding)) == nil {
+			w.Log.ErrorContext(ctx, "other managers have another copy of the state", "managers", w.names(v.Differ))
+		}
+	}
+}
+
+// compare asks the other voters, unless all have confirmed the present state.
+func (w *Watcher) compare(ctx context.Context) digest.Verdict {
+	now := w.Store.State()
+	voters := slices.DeleteFunc(w.Store.Members(), func(m raftstore.Member) bool { return !m.Voter })
+	if len(voters) < 2 || now.Index == w.confirmed {
+		w.Store.Digests.Skip()
+		return digest.Verdict{}
+	}
+	if err := w.Store.Digests.Update(now); err != nil {
+		w.Log.ErrorContext(ctx, "hash the state", "err", err)
+	}
+	own, others := w.Store.Digests.Digests(), make(map[string]digest.Set)
+	complete := own[now.Index] != nil
+	for _, m := range voters {
+		if m.ID != w.Store.ID() {
+			others[m.ID] = w.ask(ctx, m)
+			complete = complete && others[m.ID][now.Index] != nil
+		}
+	}
+	v := digest.Judge(own, others, len(voters))
+	if complete && len(v.Differ) == 0 {
+		w.confirmed = now.Index
+	}
+	return v
+}
+
+// ask returns no digests for a manager that does not answer or has another version.
+func (w *Watcher) ask(ctx context.Context, m raftstore.Member) digest.Set {
+	conn, err := w.Dial(m.ID, m.Addr)
+	if err != nil {
+		return nil
+	}
+	defer conn.Close()
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	r, err := replicapb.NewDigestServiceClient(conn).ListDigests(ctx, &replicapb.ListDigestsRequest{})
+	if err != nil || r.GetVersion() != w.Version {
+		return nil
+	}
+	return r.GetDigests()
+}
+
+func (w *Watcher) names(ids []string) string {
+	var names []string
+	for _, id := range ids {
+		n, _ := w.Store.State().Node(id)
+		names = append(names, cmp.Or(n.GetDescription().GetHostname(), id))
+	}
+	slices.Sort(names)
+	return strings.Join(names, ", ")
+}

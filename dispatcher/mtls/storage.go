@@ -24,6 +24,11 @@ const fileName = "node.pem"
 // Load reads the credentials that Save left in dir. The kind is NotFound when
 // there are none, DataLoss when the file is damaged. They may have expired.
 func Load(dir string) (*Credentials, error) {
+	return LoadWith(dir, func(data []byte) ([]byte, error) { return data, nil })
+}
+
+// LoadWith is Load for what SaveWith wrote. An error of decode is returned as it is.
+func LoadWith(dir string, decode func([]byte) ([]byte, error)) (*Credentials, error) {
 	path := filepath.Join(dir, fileName)
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -31,6 +36,9 @@ func Load(dir string) (*Credentials, error) {
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read node identity: %w", err)
+	}
+	if data, err = decode(data); err != nil {
+		return nil, err
 	}
 	c, err := unmarshal(data)
 	if err != nil {
@@ -43,6 +51,11 @@ func Load(dir string) (*Credentials, error) {
 // Save writes the credentials to dir, all or nothing, readable by the owner
 // only. Once it returned nil they survive a power cut.
 func (c *Credentials) Save(dir string) error {
+	return c.SaveWith(dir, func(data []byte) []byte { return data })
+}
+
+// SaveWith is Save that passes the file's content through encode, to encrypt it.
+func (c *Credentials) SaveWith(dir string, encode func([]byte) []byte) error {
 	data, err := c.marshal()
 	if err != nil {
 		return fmt.Errorf("save node identity: %w", err)
@@ -50,7 +63,7 @@ func (c *Credentials) Save(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("save node identity: %w", err)
 	}
-	if err := atomicfile.Write(filepath.Join(dir, fileName), data); err != nil {
+	if err := atomicfile.Write(filepath.Join(dir, fileName), encode(data)); err != nil {
 		return fmt.Errorf("save node identity: %w", err)
 	}
 	return nil

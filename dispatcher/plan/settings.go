@@ -23,6 +23,7 @@ func settingsOf(v View) *dispatchpb.Settings {
 	s := &dispatchpb.Settings{
 		DataPathPort:    c.GetDataPathPort(),
 		GossipKeys:      v.Secrets().GetGossipKeys(),
+		Format:          c.GetFormat(),
 		ClusterId:       c.GetId(),
 		HeartbeatPeriod: durationpb.New(spec.HeartbeatPeriod(c.GetSpec())),
 	}

@@ -1,0 +1,109 @@
+package keystore
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+
+	replicapb "github.com/muster/muster/proto/replica/v1"
+)
+
+// Keeper keeps the disk of a running node in line with the cluster's policy.
+type Keeper struct {
+	replicapb.UnimplementedLockServiceServer
+
+	Store *Store
+	// Files are all that the data key seals. They stay open while Run runs.
+	Files []Resealer
+	// OnLock is called when keys were locked that had been on disk in clear.
+	OnLock func()
+	Log    *slog.Logger
+
+	mu      sync.Mutex
+	applied uint64        // the highest version of a policy that was applied
+	failure error         // of the last attempt
+	news    chan struct{} // closed after the next attempt; nil while nobody waits
+}
+
+// Run applies the policy, if it is known, now and whenever changed receives, until ctx is done.
+func (k *Keeper) Run(ctx context.Context, changed <-chan struct{}, policy func() (p Policy, known bool)) {
+	retry := backoff.NewExponentialBackOff()
+	for ctx.Err() == nil {
+		var err error
+		if p, known := policy(); known {
+			err = k.Apply(p)
+		}
+		if err == nil {
+			retry.Reset()
+			wait(ctx, changed)
+			continue
+		}
+		d := retry.NextBackOff()
+		k.Log.WarnContext(ctx, "seal the state on disk: will retry", "in", d, "err", err)
+		wait(ctx, time.After(d))
+	}
+}
+
+func wait[T any](ctx context.Context, c <-chan T) {
+	select {
+	case <-c:
+	case <-ctx.Done():
+	}
+}
+
+// Apply makes one attempt to apply a policy.
+func (k *Keeper) Apply(p Policy) error {
+	key, wasLocked := k.Store.Keys.Current(), k.Store.Locked()
+	err := k.Store.Apply(p, k.Files...)
+	locked := k.Store.Locked()
+	if k.Store.Keys.Current() != key {
+		k.Log.Info("this node has a new data key", "autolock", locked)
+	}
+	if locked && !wasLocked {
+		k.OnLock()
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.failure = err; err == nil {
+		k.applied = max(k.applied, p.Version)
+	}
+	if k.news != nil {
+		close(k.news)
+		k.news = nil
+	}
+	return err
+}
+
+// Warnings tell the operator that the disk is not as the policy says.
+func (k *Keeper) Warnings() []string {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.failure == nil {
+		return nil
+	}
+	return []string{"the state on disk cannot be sealed with a new key: is the disk full? The daemon's log has the cause"}
+}
+
+// AwaitLock implements LockService.
+func (k *Keeper) AwaitLock(ctx context.Context, r *replicapb.AwaitLockRequest) (*replicapb.AwaitLockResponse, error) {
+	for ctx.Err() == nil {
+		applied, news := k.progress()
+		if applied >= r.GetVersion() {
+			return &replicapb.AwaitLockResponse{}, nil
+		}
+		wait(ctx, news)
+	}
+	return nil, context.Cause(ctx)
+}
+
+func (k *Keeper) progress() (applied uint64, news <-chan struct{}) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.news == nil {
+		k.news = make(chan struct{})
+	}
+	return k.applied, k.news
+}

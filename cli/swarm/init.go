@@ -80,6 +80,12 @@ func runInit(ctx context.Context, env *command.Env, opts *initOptions) error {
 	}
 	joinHelp(env.Out, "worker", r.GetWorkerToken(), r.GetControlAddr())
 	fmt.Fprintln(env.Out, "To add a manager, run \"muster swarm join-token manager\" and follow what it says.")
+	switch {
+	case opts.request.GetForceNewCluster() && len(opts.settings) > 0: // the cluster has kept its settings
+		return runUpdate(ctx, env, opts.settings)
+	case opts.request.GetSpec().GetAutolock():
+		return confirmAutolock(ctx, env)
+	}
 	return nil
 }
 

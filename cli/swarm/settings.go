@@ -2,6 +2,7 @@ package swarm
 
 import (
 	"math"
+	"strconv"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -10,6 +11,7 @@ import (
 	"github.com/muster/muster/cli/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/role"
+	"github.com/muster/muster/proto/spec"
 )
 
 // settings are the flags that change the cluster's own settings.
@@ -30,6 +32,15 @@ func (s *settings) addFlags(fs *pflag.FlagSet) {
 		func(d *durationpb.Duration) {
 			*s = append(*s, func(c *clusterpb.ClusterSpec) { c.HeartbeatPeriod = d })
 		})
+	flags.Switch(fs, "autolock", "", "lock the keys on the managers' disks, so that a manager needs the unlock key to start", func(on bool) {
+		*s = append(*s, func(c *clusterpb.ClusterSpec) { c.Autolock = on })
+	})
+	flags.Var(fs, "max-snapshots", "", "number of older raft snapshots to keep beside the newest", flags.Int(0, spec.MaxSnapshotsLimit), func(n int64) {
+		*s = append(*s, func(c *clusterpb.ClusterSpec) { c.MaxSnapshots = new(uint64(n)) })
+	})
+	flags.Var(fs, "snapshot-interval", "", "number of log entries between raft snapshots", flags.Int(1, spec.SnapshotIntervalLimit), func(n int64) {
+		*s = append(*s, func(c *clusterpb.ClusterSpec) { c.SnapshotInterval = new(uint64(n)) })
+	})
 	flags.Var(fs, "task-history-limit", "", "number of tasks to keep for each slot, including the current one; negative keeps all", flags.Int(math.MinInt32, math.MaxInt32),
 		func(n int64) {
 			limit := int32(n)
@@ -48,4 +59,6 @@ func settingsByDefault(fs *pflag.FlagSet) {
 	for name, text := range map[string]string{"cert-expiry": "2160h", "dead-manager-timeout": "10m", "dispatcher-heartbeat": "1s", "task-history-limit": "5"} {
 		flags.Default(fs.Lookup(name), text)
 	}
+	flags.Default(fs.Lookup("max-snapshots"), strconv.Itoa(spec.DefaultMaxSnapshots))
+	flags.Default(fs.Lookup("snapshot-interval"), strconv.Itoa(spec.DefaultSnapshotInterval))
 }

@@ -17,6 +17,8 @@ func New(env *command.Env) *cobra.Command {
 		newLeaderCommand(env),
 		newLeaveCommand(env),
 		newMoveCommand(env),
+		newUnlockCommand(env),
+		newUnlockKeyCommand(env),
 		newUpdateCommand(env),
 	)
 }

@@ -37,6 +37,7 @@ func runUpdate(ctx context.Context, env *command.Env, changes settings) error {
 		return err
 	}
 	cluster := controlpb.NewClusterServiceClient(conn)
+	autolockChanged := false
 	err = noun.Update(ctx,
 		func() (*clusterpb.Cluster, error) {
 			r, err := cluster.GetCluster(ctx, &controlpb.GetClusterRequest{})
@@ -46,14 +47,19 @@ func runUpdate(ctx context.Context, env *command.Env, changes settings) error {
 			s := new(clusterpb.ClusterSpec)
 			proto.Merge(s, c.GetSpec())
 			changes.apply(s)
+			autolockChanged = s.GetAutolock() != c.GetSpec().GetAutolock()
 			if err := spec.ValidateCluster(s); err != nil {
 				return err
 			}
 			_, err := cluster.UpdateCluster(ctx, &controlpb.UpdateClusterRequest{Version: c.GetVersion(), Spec: s})
 			return err
 		})
-	if err == nil {
-		fmt.Fprintln(env.Out, "The settings of the cluster are changed.")
+	if err != nil {
+		return err
 	}
-	return err
+	fmt.Fprintln(env.Out, "The settings of the cluster are changed.")
+	if autolockChanged {
+		return confirmAutolock(ctx, env)
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"iter"
@@ -83,6 +84,16 @@ func (c *Cluster) witness() (w witness) {
 		c.t.Fatal("no manager is up to tell what was")
 	}
 	return w
+}
+
+// CorruptLog replaces a text by another of its length in the log of a manager that is
+// down, which then comes back with another state than the others.
+func CorruptLog(n *Node, text, with string) {
+	n.cluster.must(eachEntry(n.disk, func(l *raft.Log) error {
+		changed := *l
+		changed.Data = bytes.ReplaceAll(l.Data, []byte(text), []byte(with))
+		return n.disk.Log.StoreLog(&changed)
+	}))
 }
 
 // check looks for what must hold in every state.

@@ -167,6 +167,19 @@ func (n *Node) start() error {
 	})
 }
 
+// FailedStart runs a daemon that is expected to refuse to start, and returns what it printed.
+func FailedStart(n *Node) string {
+	n.rack.t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
+	defer cancel()
+	argv := n.rack.config.Command(n)
+	res, err := n.Run(n.Command(ctx, argv[0], argv[1:]...))
+	if err != nil || res.Exit <= 0 {
+		n.rack.t.Fatalf("the daemon of %s did not refuse to start: %v, %+v", n.Name, err, res)
+	}
+	return res.Stderr
+}
+
 // Stop ends the daemon with SIGTERM and waits until it is gone. What it
 // manages runs on.
 func (n *Node) Stop() {

@@ -49,10 +49,12 @@ func ClusterInfoOf(c *clusterpb.Cluster) swarm.ClusterInfo {
 	out := swarm.ClusterInfo{
 		ID: c.GetId(), Meta: meta(c), DataPathPort: c.GetDataPathPort(),
 		Spec: swarm.Spec{
-			Annotations:   swarm.Annotations{Name: ClusterName, Labels: labels(nil)},
-			Orchestration: swarm.OrchestrationConfig{TaskHistoryRetentionLimit: new(int64(spec.HistoryLimit(c.GetSpec())))},
-			Dispatcher:    swarm.DispatcherConfig{HeartbeatPeriod: spec.HeartbeatPeriod(c.GetSpec())},
-			CAConfig:      caConfig(c.GetSpec()),
+			Annotations:      swarm.Annotations{Name: ClusterName, Labels: labels(nil)},
+			Orchestration:    swarm.OrchestrationConfig{TaskHistoryRetentionLimit: new(int64(spec.HistoryLimit(c.GetSpec())))},
+			Raft:             swarm.RaftConfig{SnapshotInterval: spec.SnapshotInterval(c.GetSpec()), KeepOldSnapshots: new(spec.MaxSnapshots(c.GetSpec()))},
+			EncryptionConfig: swarm.EncryptionConfig{AutoLockManagers: c.GetSpec().GetAutolock()},
+			Dispatcher:       swarm.DispatcherConfig{HeartbeatPeriod: spec.HeartbeatPeriod(c.GetSpec())},
+			CAConfig:         caConfig(c.GetSpec()),
 		},
 		TLSInfo: tlsInfo(rootca.Trusted(c)), RootRotationInProgress: c.GetRootRotation() != nil,
 	}

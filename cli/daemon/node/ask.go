@@ -58,7 +58,7 @@ const inventoryTimeout = 5 * time.Second
 func ImageUsers(ctx context.Context, n *Node, r *dispatchpb.FindImageUsersRequest) (users *dispatchpb.FindImageUsersResponse, err error) {
 	m := n.member.Load()
 	if m == nil {
-		return nil, nil //nolint:nilnil // the zero message says that nothing needs it
+		return nil, n.halted.err() // the zero message says that nothing needs it
 	}
 	err = askInventory(ctx, m, inventoryTimeout, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {
 		users, err = c.FindImageUsers(ctx, r)

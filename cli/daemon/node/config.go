@@ -6,9 +6,8 @@ import (
 	"net"
 	"net/netip"
 
-	"github.com/muster/muster/worker/examine"
-
 	"github.com/muster/muster/cli/daemon/address"
+	"github.com/muster/muster/cli/daemon/keystore"
 	"github.com/muster/muster/cli/daemon/metrics"
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/dns"
@@ -22,6 +21,7 @@ import (
 	"github.com/muster/muster/worker"
 	"github.com/muster/muster/worker/describe"
 	"github.com/muster/muster/worker/diskusage"
+	"github.com/muster/muster/worker/examine"
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/stats"
 	"github.com/muster/muster/worker/trouble"
@@ -70,6 +70,8 @@ type Config struct {
 	Metrics *metrics.Server
 
 	Log *slog.Logger
+
+	keys *keystore.Store // set by New
 }
 
 // Network is how a node reaches others and is reached: TCP.

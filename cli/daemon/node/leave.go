@@ -24,6 +24,12 @@ func (n *Node) leave(ctx context.Context, force bool) error {
 		return err
 	}
 	defer end()
+	if err := n.halted.err(); err != nil {
+		if force {
+			return n.abandon(context.WithoutCancel(ctx))
+		}
+		return err
+	}
 	m := n.member.Load()
 	if m == nil {
 		return fmt.Errorf("this node is in no cluster: %w", errdefs.ErrFailedPrecondition)

@@ -56,6 +56,9 @@ func (n socket) principal(ctx context.Context) (call.Principal, error) {
 	if err != nil {
 		return p, err
 	}
+	if err := n.halted.refuse(ctx); err != nil {
+		return p, err
+	}
 	// Every call passes here: none is to find the node in no cluster while it restarts.
 	m, err := n.member.Await(ctx)
 	if err != nil {
@@ -106,6 +109,13 @@ func (l *Local) GetStatus(ctx context.Context, _ *nodepb.GetStatusRequest) (*nod
 	resp := &nodepb.GetStatusResponse{
 		State:   nodepb.GetStatusResponse_STATE_INACTIVE,
 		Version: l.Node.cfg.Version,
+	}
+	if why := l.Node.halted.err(); why != nil {
+		resp.State, resp.Err = nodepb.GetStatusResponse_STATE_ERROR, why.Error()
+		if call.IsLocked(why) {
+			resp.State = nodepb.GetStatusResponse_STATE_LOCKED
+		}
+		return resp, nil
 	}
 	m, err := l.Node.member.Await(ctx)
 	if m == nil {

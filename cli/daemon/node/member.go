@@ -57,6 +57,7 @@ type member struct {
 	events  *audit.Recorder
 
 	stats *stats.Sampler
+	guard *stateGuard
 
 	listener *listen.Listener
 	targets  *forward.Inside // answers the calls that name this node
@@ -171,10 +172,11 @@ func (m *member) assembleWorker() (*state.DB, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make directory of the worker: %w", err)
 	}
-	db, err := state.Open(filepath.Join(dir, "tasks.db"), nil)
+	db, err := state.Open(filepath.Join(dir, "tasks.db"), &m.node.cfg.keys.Keys)
 	if err != nil {
 		return nil, err
 	}
+	m.guard = newStateGuard(m, db)
 	if m.worker, err = m.newWorker(db); err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
@@ -203,6 +205,7 @@ func (m *member) run(ctx context.Context) error {
 	base.Go(func() error { return listen.Serve(inner, users, known) })
 	g.Go(func() error { return m.targets.Run(gctx) })
 	g.Go(func() error { return m.inside.Run(gctx) })
+	g.Go(func() error { return m.guard.run(gctx) })
 	g.Go(func() error { return m.machine.Run(gctx) })
 	g.Go(func() error { return m.machine.Troubles.Run(gctx) })
 	g.Go(func() error { return m.machine.Plane.Run(gctx) })
@@ -259,6 +262,9 @@ func (m *member) askForVote(ctx context.Context, managers func() []string) error
 	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
 	defer cancel()
 	err := m.connect.AskAny(ctx, managers, func(_ context.Context, conn *grpc.ClientConn) error {
+		if err := m.guard.lockBeforeJoining(ctx, conn); err != nil {
+			return err
+		}
 		// In all of the time: the log may be long. Keepalive finds who is silent.
 		_, err := memberpb.NewMemberServiceClient(conn).AddManager(ctx, &memberpb.AddManagerRequest{Addr: m.settings.Advertise.String(), MaxFormat: format.Newest})
 		return err

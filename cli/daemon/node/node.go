@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,8 +12,11 @@ import (
 
 	"github.com/muster/muster/cli/daemon/address"
 	"github.com/muster/muster/cli/daemon/connect"
+	"github.com/muster/muster/cli/daemon/keystore"
 	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/manager/divergence"
 	"github.com/muster/muster/manager/founding"
+	"github.com/muster/muster/proto/call"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/raftstore"
 )
@@ -26,6 +30,7 @@ type Node struct {
 	// changing holds a token while the node founds, joins or leaves a cluster.
 	changing chan struct{}
 	member   membership // nil while in no cluster
+	halted   halted
 	// resumed is closed once the node is the member that it was. No command is
 	// answered before: it would be told that the node is in no cluster.
 	resumed chan struct{}
@@ -37,6 +42,7 @@ type Node struct {
 
 // New returns a node that does nothing until it is run.
 func New(cfg Config) *Node {
+	cfg.keys = keystore.New(cfg.identityDir())
 	return &Node{
 		cfg: cfg, log: cfg.Log, peers: &connect.Peers{Dial: cfg.Network.Dial},
 		changing: make(chan struct{}, 1), resumed: make(chan struct{}), failed: make(chan error, 1),
@@ -109,14 +115,25 @@ func (n *Node) begin(ctx context.Context) (end func(), err error) {
 	}
 }
 
-// resume makes the node the member that it was.
+// resume makes the node the member that it was, unless it is locked or has halted.
 func (n *Node) resume(ctx context.Context) error {
 	end, err := n.begin(ctx)
 	if err != nil {
 		return err
 	}
 	defer end()
-	credentials, err := mtls.Load(n.cfg.identityDir())
+	err = n.load(ctx, "")
+	if call.IsLocked(err) || call.IsHalted(err) {
+		n.log.WarnContext(ctx, "this manager does not take part", "err", err)
+		n.halted.set(err)
+		return nil
+	}
+	return err
+}
+
+// load starts the member that the state directory holds, if it holds one.
+func (n *Node) load(ctx context.Context, unlockKey string) error {
+	credentials, err := n.cfg.keys.Load(unlockKey)
 	if errdefs.IsNotFound(err) {
 		if err := n.cfg.mustHaveLostNothing(); err != nil {
 			return err
@@ -124,7 +141,7 @@ func (n *Node) resume(ctx context.Context) error {
 		// What a founding or joining that broke off has left is of no use.
 		return n.cfg.wipe()
 	}
-	if err != nil {
+	if err := cmp.Or(divergence.Check(n.cfg.StateDir), err); err != nil {
 		return err
 	}
 	s, err := address.Load(n.cfg.StateDir)
@@ -133,7 +150,7 @@ func (n *Node) resume(ctx context.Context) error {
 	}
 	m, err := n.startMember(ctx, s, credentials, nil)
 	if err != nil {
-		return err
+		return n.cfg.keys.Explain(err)
 	}
 	n.member.Store(m)
 	return nil
@@ -155,6 +172,9 @@ func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls
 		}
 		err = errors.Join(err, n.cfg.wipe())
 	}()
+	if err := n.cfg.keys.Create(f.UnlockKey()); err != nil {
+		return err
+	}
 	// The member outlives the request that begins it.
 	if m, err = n.startMember(context.WithoutCancel(ctx), s, credentials, f); err != nil {
 		return err
@@ -167,7 +187,7 @@ func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls
 	if err := s.Save(n.cfg.StateDir); err != nil {
 		return err
 	}
-	if err := m.holder.Current().Save(n.cfg.identityDir()); err != nil {
+	if err := n.cfg.keys.SaveCredentials(m.holder.Current()); err != nil {
 		return err
 	}
 	n.member.Store(m)
@@ -181,5 +201,5 @@ func (n *Node) mustBeAlone() error {
 		return fmt.Errorf("this node is part of cluster %s already: run \"muster swarm leave\" first: %w",
 			m.identity().ClusterID, errdefs.ErrFailedPrecondition)
 	}
-	return nil
+	return n.halted.err()
 }

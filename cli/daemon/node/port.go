@@ -142,6 +142,7 @@ func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
 	systempb.RegisterDiskServiceServer(s, m.machine.Disk)
 	if m.manager != nil {
 		m.manager.Register(s)
+		m.guard.register(s)
 	}
 	return s
 }

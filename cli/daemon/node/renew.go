@@ -22,7 +22,7 @@ func (m *member) renewer() *mtls.Renewer {
 		Request:     m.certify,
 		Soon:        m.renew,
 		RoleChanged: func(clusterpb.NodeRole) { signal(m.node.roleChanged) },
-		Save:        func(c *mtls.Credentials) error { return c.Save(m.node.cfg.identityDir()) },
+		Save:        m.node.cfg.keys.SaveCredentials,
 		Wanted:      m.wanted,
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/cli/daemon/address"
-	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/manager/divergence"
 	"github.com/muster/muster/raftstore"
 )
 
@@ -22,6 +22,7 @@ func (c *Config) workerDir() string   { return filepath.Join(c.StateDir, "worker
 func (c *Config) raft(nodeID string) raftstore.Config {
 	r := c.Raft
 	r.ID, r.Dir, r.Memory, r.Log = nodeID, c.raftDir(), c.Memory, c.Log.With("part", "raft")
+	r.Keys = &c.keys.Keys
 	if c.Memory != nil {
 		r.Dir = ""
 	}
@@ -45,9 +46,10 @@ func (c *Config) mustHaveLostNothing() error {
 func (c *Config) wipe() error {
 	store := c.raft("")
 	return errors.Join(
-		mtls.Remove(c.identityDir()),
+		c.keys.Remove(),
 		address.Remove(c.StateDir),
 		store.Wipe(),
 		os.RemoveAll(c.workerDir()),
+		divergence.Unmark(c.StateDir),
 	)
 }

@@ -46,6 +46,7 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 			m.gossip.heard(s, peers)
 			m.wanted.Set(s)
 			m.roles.heard(s)
+			signal(m.guard.news)
 		},
 		Log: m.log.With("part", "worker"),
 	}
@@ -75,7 +76,7 @@ func (m *member) describe(ctx context.Context) (*clusterpb.NodeDescription, erro
 	d.HttpPorts = cfg.HTTPPorts
 	d.TrustedRoots = m.holder.Current().RootPEM
 	d.Troubles, d.Warnings = m.machine.Troubles.Now()
-	d.Warnings = slices.Concat(d.Warnings, m.gossip.warnings(), m.roles.warnings())
+	d.Warnings = slices.Concat(d.Warnings, m.gossip.warnings(), m.roles.warnings(), m.guard.warnings())
 	d.RunsManager = m.manager != nil
 	return d, nil
 }

@@ -30,6 +30,11 @@ func (h handlers) initSwarm(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
+	if body.ForceNewCluster && request.GetSpec().GetAutolock() { // the cluster has kept its settings
+		if err := h.turnAutolockOn(ctx); err != nil {
+			return err
+		}
+	}
 	return c.JSON(http.StatusOK, r.GetNodeId())
 }
 

@@ -9,8 +9,6 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-const noAutolock = "muster has no autolock; encrypt the managers' disks instead"
-
 type handlers struct {
 	local   nodepb.LocalServiceClient
 	cluster controlpb.ClusterServiceClient
@@ -29,7 +27,7 @@ func Routes(conn grpc.ClientConnInterface) []rest.Route {
 		{Pattern: "GET /swarm", Handle: h.inspectSwarm},
 		{Pattern: "POST /swarm/update", Handle: h.updateSwarm},
 		{Pattern: "GET /swarm/unlockkey", Handle: h.unlockKey},
-		{Pattern: "POST /swarm/unlock", Refusal: noAutolock},
+		{Pattern: "POST /swarm/unlock", Handle: h.unlock},
 
 		{Pattern: "GET /nodes", Handle: h.listNodes},
 		{Pattern: "GET /nodes/{id}", Handle: h.inspectNode},

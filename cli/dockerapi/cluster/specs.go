@@ -19,9 +19,7 @@ import (
 )
 
 func initRequest(in swarm.InitRequest) (out *nodepb.InitClusterRequest, err error) {
-	if in.AutoLockManagers {
-		return nil, rest.Unsupportedf("AutoLockManagers: %s", noAutolock)
-	}
+	in.Spec.EncryptionConfig.AutoLockManagers = in.Spec.EncryptionConfig.AutoLockManagers || in.AutoLockManagers
 	out = &nodepb.InitClusterRequest{
 		AdvertiseAddr: in.AdvertiseAddr, ListenAddr: in.ListenAddr, DataPathAddr: in.DataPathAddr, DataPathPort: in.DataPathPort,
 		ForceNewCluster: in.ForceNewCluster, DefaultAddrPoolMaskLength: in.SubnetSize,
@@ -52,6 +50,13 @@ func clusterSpec(in swarm.Spec, current *clusterpb.ClusterSpec) (*clusterpb.Clus
 		}
 		next.TaskHistoryLimit = new(int32(*limit))
 	}
+	if keep := in.Raft.KeepOldSnapshots; keep != nil && *keep != spec.MaxSnapshots(current) {
+		next.MaxSnapshots = keep
+	}
+	if interval := in.Raft.SnapshotInterval; interval != 0 && interval != spec.SnapshotInterval(current) {
+		next.SnapshotInterval = &interval
+	}
+	next.Autolock = in.EncryptionConfig.AutoLockManagers
 	if period := in.Dispatcher.HeartbeatPeriod; period != 0 && period != spec.HeartbeatPeriod(current) {
 		next.HeartbeatPeriod = durationpb.New(period)
 	}
@@ -65,20 +70,15 @@ func clusterSpec(in swarm.Spec, current *clusterpb.ClusterSpec) (*clusterpb.Clus
 }
 
 func checkSupported(in swarm.Spec) error {
-	if keep := in.Raft.KeepOldSnapshots; keep != nil && *keep == 0 {
-		in.Raft.KeepOldSnapshots = nil
-	}
 	switch logs := in.TaskDefaults.LogDriver; {
 	case in.Name != "" && in.Name != docker.ClusterName:
 		return rest.Invalidf("swarm spec must be named %q", docker.ClusterName)
 	case len(in.Labels) > 0:
 		return rest.Unsupportedf("Labels: a muster cluster has no labels; label its nodes or services")
-	case in.Raft != swarm.RaftConfig{}:
-		return rest.Unsupportedf("Raft: muster's snapshots and elections cannot be tuned; leave these settings out")
+	case in.Raft.ElectionTick != 0 || in.Raft.HeartbeatTick != 0 || in.Raft.LogEntriesForSlowFollowers != 0:
+		return rest.Unsupportedf("Raft: only SnapshotInterval and KeepOldSnapshots can be set; leave the others out")
 	case logs != nil && (logs.Name != "" || len(logs.Options) > 0):
 		return rest.Unsupportedf("TaskDefaults.LogDriver: a muster cluster has no default log driver; set it on each service")
-	case in.EncryptionConfig.AutoLockManagers:
-		return rest.Unsupportedf("AutoLockManagers: %s", noAutolock)
 	}
 	return nil
 }

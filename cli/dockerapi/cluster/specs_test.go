@@ -17,13 +17,13 @@ func TestNoSettingIsIgnored(t *testing.T) {
 		`{"Availability":"asleep"}`: 400,
 		`{"Spec":{"Name":"mine"}}`:  400,
 		`{"Spec":{"Orchestration":{"TaskHistoryRetentionLimit":4294967297}}}`: 400,
-		`{"AutoLockManagers":true}`:                                    501,
-		`{"Spec":{"Labels":{"a":"b"}}}`:                                501,
-		`{"Spec":{"Raft":{"KeepOldSnapshots":1}}}`:                     501,
-		`{"Spec":{"Raft":{"ElectionTick":10}}}`:                        501,
-		`{"Spec":{"CAConfig":{"SigningCAKey":"k"}}}`:                   400,
-		`{"Spec":{"CAConfig":{"ExternalCAs":[{"URL":"https://ca"}]}}}`: 400,
-		`{"Spec":{"TaskDefaults":{"LogDriver":{"Name":"syslog"}}}}`:    501,
+		`{"Spec":{"Raft":{"SnapshotInterval":1000000001}}}`:                   400,
+		`{"Spec":{"Labels":{"a":"b"}}}`:                                       501,
+		`{"Spec":{"Raft":{"KeepOldSnapshots":101}}}`:                          400,
+		`{"Spec":{"Raft":{"ElectionTick":10}}}`:                               501,
+		`{"Spec":{"CAConfig":{"SigningCAKey":"k"}}}`:                          400,
+		`{"Spec":{"CAConfig":{"ExternalCAs":[{"URL":"https://ca"}]}}}`:        400,
+		`{"Spec":{"TaskDefaults":{"LogDriver":{"Name":"syslog"}}}}`:           501,
 	} {
 		var in swarm.InitRequest
 		if err := rest.Unmarshal([]byte(body), &in); err != nil {

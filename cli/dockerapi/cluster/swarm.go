@@ -41,23 +41,25 @@ func (h handlers) updateSwarm(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	var body swarm.Spec
+	var body specUpdate
 	if err := c.Decode(&body); err != nil {
 		return err
-	}
-	if c.Bool("rotateManagerUnlockKey") {
-		return rest.Unsupportedf("rotateManagerUnlockKey: %s", noAutolock)
 	}
 	current, err := h.cluster.GetCluster(ctx, &controlpb.GetClusterRequest{})
 	if err != nil {
 		return err
 	}
-	next, err := clusterSpec(body, current.GetCluster().GetSpec())
+	next, err := clusterSpec(body.over(current.GetCluster().GetSpec()), current.GetCluster().GetSpec())
 	if err != nil {
 		return err
 	}
 	if err := h.putSpec(ctx, version, current.GetCluster().GetSpec(), next, body.CAConfig); err != nil {
 		return err
+	}
+	if c.Bool("rotateManagerUnlockKey") && next.GetAutolock() { // Docker ignores it without autolock
+		if _, err := h.cluster.RotateUnlockKey(ctx, &controlpb.RotateUnlockKeyRequest{}); err != nil {
+			return err
+		}
 	}
 	for key, role := range map[string]clusterpb.NodeRole{
 		"rotateWorkerToken": clusterpb.NodeRole_NODE_ROLE_WORKER, "rotateManagerToken": clusterpb.NodeRole_NODE_ROLE_MANAGER,
@@ -70,12 +72,4 @@ func (h handlers) updateSwarm(ctx context.Context, c *rest.Call) error {
 		}
 	}
 	return c.Status(http.StatusOK)
-}
-
-// unlockKey answers as a manager of a swarm without autolock does.
-func (h handlers) unlockKey(ctx context.Context, c *rest.Call) error {
-	if _, err := h.cluster.GetCluster(ctx, &controlpb.GetClusterRequest{}); err != nil {
-		return err
-	}
-	return c.JSON(http.StatusOK, swarm.UnlockKeyResponse{})
 }

@@ -19,6 +19,7 @@ const maxMessage = 4 << 10
 const (
 	notInSwarm = `This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.`
 	notManager = "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node."
+	locked     = `Swarm is encrypted and needs to be unlocked before it can be used. Please use "docker swarm unlock" to unlock it.`
 	stale      = "rpc error: code = Unknown desc = update out of sequence"
 	nameTaken  = "rpc error: code = AlreadyExists desc = name conflicts with an existing object"
 )
@@ -77,6 +78,8 @@ func ErrorOf(err error) *Error {
 		return &Error{http.StatusServiceUnavailable, notInSwarm}
 	case call.IsOnWorker(err):
 		return &Error{http.StatusServiceUnavailable, notManager}
+	case call.IsLocked(err):
+		return &Error{http.StatusServiceUnavailable, locked}
 	case errdefs.IsConflict(err):
 		// Not 409: clients take that for a name that is in use, and retry on this.
 		return &Error{http.StatusInternalServerError, stale + ": " + message}

@@ -25,10 +25,16 @@ var swarmRows = []dockerRow{
 	{command: "swarm update", script: `
 		docker swarm update --task-history-limit 7 --cert-expiry 48h
 		prints '7 48h0m0s' docker info -f '{{with .Swarm.Cluster.Spec}}{{.Orchestration.TaskHistoryRetentionLimit}} {{.CAConfig.NodeCertExpiry}}{{end}}'`},
-	{command: "swarm update --autolock", refused: true, script: `docker swarm update --autolock`},
-	{command: "swarm unlock-key", instead: "has nothing to show: without autolock there is no key", script: `
+	{command: "swarm update --autolock", want: `SWMKEY-1-`, script: `docker swarm update --autolock`},
+	{command: "swarm unlock-key", script: `
+		old=$(docker swarm unlock-key -q)
+		new=$(docker swarm unlock-key -q --rotate)
+		test $new != $old
+		prints $new muster swarm unlock-key -q
+		docker swarm update --autolock=false
 		fails 'no unlock key is set' docker swarm unlock-key`},
-	{command: "swarm unlock", instead: "has nothing to do: without autolock no manager is ever locked", script: `
+	// TestEncryptionAtRest runs it on a manager that is locked.
+	{command: "swarm unlock", script: `
 		fails 'not locked' docker swarm unlock`},
 	{command: "swarm ca", want: `^-----BEGIN CERTIFICATE-----\n[^-]+-----END CERTIFICATE-----\n$`, script: `docker swarm ca`},
 	{command: "swarm ca --rotate", script: `

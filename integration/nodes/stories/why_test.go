@@ -11,7 +11,6 @@ import (
 	"log"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -227,11 +226,11 @@ func expireCertificate(n, manager *nodes.Node) error {
 	if err != nil {
 		return err
 	}
-	raftLog, err := os.ReadFile(filepath.Join(manager.StateDir(), "raft", "raft.db"))
+	founded, err := foundingOn(manager)
 	if err != nil {
 		return err
 	}
-	root, err := tls.X509KeyPair(credentials.RootPEM, regexp.MustCompile(`-----BEGIN PRIVATE KEY-----[^-]+-----END PRIVATE KEY-----`).Find(raftLog))
+	root, err := tls.X509KeyPair(credentials.RootPEM, founded.GetRootCaKey())
 	if err != nil {
 		return err
 	}

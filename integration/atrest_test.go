@@ -1,0 +1,143 @@
+package integration_test
+
+import (
+	"context"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/cluster"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+)
+
+// enter is run with input, and a regular expression for the output. It returns stdout.
+func (o operator) enter(node, input, line string, status int, want string) string {
+	o.T().Helper()
+	r := o.Nodes[node].MusterWith(o.T().Context(), input, strings.Fields(line)...)
+	if r.Status != status || !regexp.MustCompile(want).MatchString(r.Out+r.Err) {
+		o.T().Fatalf("%s on %s: %+v\nwant status %d and %s", line, node, r, status, want)
+	}
+	return r.Out
+}
+
+// retry runs a command on m1 each second until it succeeds without a warning.
+func (o operator) retry(line string) {
+	o.T().Helper()
+	for start := time.Now(); ; time.Sleep(time.Second) {
+		r := o.Nodes["m1"].Muster(o.T().Context(), strings.Fields(line)...)
+		if r.Status == 0 && r.Err == "" {
+			return
+		}
+		if time.Since(start) > time.Minute {
+			o.T().Fatalf("%s: %+v", line, r)
+		}
+	}
+}
+
+// restartsAs crashes a daemon, and expects the state that it comes back in.
+func (o operator) restartsAs(node, state string) {
+	o.T().Helper()
+	o.Crash(o.Nodes[node])
+	o.Restart(o.Nodes[node])
+	o.enter(node, "", "info", 0, "Swarm: "+state)
+}
+
+func TestAutolock(t *testing.T) {
+	cfg := cluster.Config{Managers: 3, Workers: 1, Spec: &clusterpb.ClusterSpec{Autolock: true}}
+	cluster.Run(t, cfg, func(ctx context.Context, c *cluster.Cluster) {
+		o := operator{c}
+		first := o.enter("m1", "", "swarm unlock-key -q", 0, `^SWMKEY-1-\S{43}\n$`)
+		o.enter("w1", "", "swarm unlock-key", 1, "is a worker")
+		o.restartsAs("w1", "active")
+
+		// A manager that joined is locked, and refuses everything in one line.
+		o.restartsAs("m3", "locked")
+		for _, line := range []string{"node ls", "image ls", "swarm init", "swarm init --force-new-cluster", "swarm leave", "swarm unlock-key"} {
+			o.enter("m3", "", line, 1, `^muster: .*this manager is locked: run "muster swarm unlock".*\n$`)
+		}
+
+		// It misses a rotation, needs the old key once more, and then has the new one.
+		second := o.enter("m1", "", "swarm unlock-key -q --rotate", 0, "not confirmed by m3\\.")
+		o.enter("m3", second, "swarm unlock", 2, "invalid key: .* current when it last ran")
+		o.enter("m3", first, "swarm unlock", 0, "^$")
+		o.retry("swarm unlock-key")
+		for _, m := range []string{"m1", "m2", "m3"} {
+			o.restartsAs(m, "locked")
+		}
+		for _, m := range []string{"m1", "m2", "m3"} { // the first of them has no quorum
+			o.enter(m, first, "swarm unlock", 2, "invalid key")
+			o.enter(m, second, "swarm unlock", 0, "^$")
+		}
+		o.retry("swarm health")
+
+		// The lock comes and goes with the role.
+		o.enter("m1", "", "node promote w1", 0, "")
+		o.restartsAs("w1", "locked")
+		o.enter("w1", second, "swarm unlock", 0, "^$")
+		o.retry("swarm health")
+		o.restartsAs("m3", "locked")
+		o.enter("m1", "", "node demote m3", 0, "")
+		o.enter("m3", second, "swarm unlock", 0, "^$")
+		o.awaitVoters("m1", "m2", "w1")
+		o.restartsAs("m3", "active")
+
+		o.restartsAs("w1", "locked")
+		if err := c.Nodes["w1"].Leave(ctx, true); err != nil {
+			t.Fatal(err)
+		}
+		o.restartsAs("w1", "inactive")
+		o.enter("m1", "", "swarm update --autolock=false", 0, "are changed")
+		o.restartsAs("m2", "active")
+		o.enter("m1", "", "swarm unlock-key", 1, "no unlock key is set")
+	})
+}
+
+// corrupt makes a manager's copy of the state differ in the label of a service.
+func (o operator) corrupt(n *cluster.Node) {
+	o.CreateService("web", 0, func(s *clusterpb.ServiceSpec) { s.Labels = map[string]string{"copy": "genuine"} })
+	time.Sleep(time.Second)
+	o.StopGracefully(n)
+	cluster.CorruptLog(n, "genuine", "corrupt")
+	o.Restart(n)
+}
+
+func TestDivergedLeaderHalts(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3}, func(ctx context.Context, c *cluster.Cluster) {
+		o, odd := operator{c}, c.Nodes["m3"]
+		o.corrupt(odd)
+		o.retry("swarm leader transfer m3")
+		c.Within(3*time.Minute, "m3 halting", func() bool { return c.StateOn(odd) == nil })
+		o.enter("m3", "", "service ls", 1, `^muster: .*this manager has halted because .* differs from that of m1, m2 at log index \d+: run .*\n$`)
+		o.restartsAs("m3", "error")
+		o.enter("m1", "", "events --since 1h --until 0s", 0, "node diverged "+odd.ID[:8])
+		o.enter("m2", "", "service inspect web", 0, "genuine")
+
+		// The way back that the message names.
+		if err := odd.Leave(ctx, true); err != nil {
+			t.Fatal(err)
+		}
+		o.enter("m1", "", "node rm --force m3", 0, "")
+		if err := odd.Join(ctx, &nodepb.JoinClusterRequest{Token: c.Tokens.Manager}); err != nil {
+			t.Fatal(err)
+		}
+		o.restartsAs("m3", "active")
+		o.enter("m3", "", "service inspect web", 0, "genuine")
+	})
+}
+
+func TestNobodyHaltsWithoutAMajority(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 2}, func(_ context.Context, c *cluster.Cluster) {
+		o := operator{c}
+		time.Sleep(5 * time.Second)
+		idle := c.State().Index
+		if time.Sleep(95 * time.Second); c.State().Index != idle {
+			t.Error("comparing writes to the log")
+		}
+		o.corrupt(c.Nodes["m2"])
+		time.Sleep(140 * time.Second) // four comparisons, and a description
+		o.enter("m1", "", "node inspect m2", 0, "differs from that of m1")
+		o.enter("m2", "", "node inspect m1", 0, "differs from that of m2")
+	})
+}

@@ -1,0 +1,181 @@
+package stories
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/cli/daemon/keystore"
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/pack"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/storage"
+)
+
+// foundingOn reads what a cluster was founded with from the disk of a manager that is not
+// autolocked, as root on that machine can.
+func foundingOn(manager *nodes.Node) (founded *raftpb.CreateCluster, err error) {
+	keys := keystore.New(filepath.Join(manager.StateDir(), "identity"))
+	if _, err := keys.Load(""); err != nil {
+		return nil, err
+	}
+	var log *storage.Log
+	for try := 0; log == nil; try++ { // a copy of a file in use may be torn
+		if log, err = copyOfLog(manager, keys); err != nil && try == 10 {
+			return nil, err
+		}
+	}
+	defer log.Close()
+	for i := uint64(1); founded == nil && err == nil; i++ {
+		entry, cmd := new(raft.Log), new(raftpb.Command)
+		if err = log.GetLog(i, entry); err == nil && entry.Type == raft.LogCommand {
+			err = proto.Unmarshal(entry.Data, cmd)
+		}
+		for _, c := range cmd.GetChanges() {
+			founded = cmp.Or(founded, c.GetCreateCluster())
+		}
+	}
+	return founded, err
+}
+
+func copyOfLog(manager *nodes.Node, keys *keystore.Store) (*storage.Log, error) {
+	path := filepath.Join(manager.Dir, "copy.db")
+	data, err := os.ReadFile(filepath.Join(manager.StateDir(), "raft", "raft.db"))
+	if err := errors.Join(err, os.WriteFile(path, data, 0o600)); err != nil {
+		return nil, err
+	}
+	return storage.OpenLog(path, &keys.Keys)
+}
+
+// grepDisk tells which files of a node's state directory, or its log, hold which of the
+// needles, as they are or in base64.
+func grepDisk(t *testing.T, n *nodes.Node, needles map[string]string) (found []string) {
+	t.Helper()
+	grep := func(path string, d fs.DirEntry, err error) error {
+		var data []byte
+		if err == nil && d.Type().IsRegular() {
+			data, err = os.ReadFile(path)
+		}
+		for name, needle := range needles {
+			if bytes.Contains(data, []byte(needle)) || bytes.Contains(data, base64.RawStdEncoding.AppendEncode(nil, []byte(needle))) {
+				found = append(found, name+" in "+d.Name())
+			}
+		}
+		if errors.Is(err, fs.ErrNotExist) { // the daemon is running
+			return nil
+		}
+		return err
+	}
+	if err := errors.Join(filepath.WalkDir(n.StateDir(), grep), filepath.WalkDir(n.LogFile(), grep)); err != nil {
+		t.Fatal(err)
+	}
+	slices.Sort(found)
+	return found
+}
+
+// TestEncryptionAtRest follows a manager and a worker whose tasks have a secret and a
+// registry login. Each step builds on the one before.
+func TestEncryptionAtRest(t *testing.T) {
+	t.Parallel()
+	const secret, image = "correct horse battery staple", "private.example/busybox:latest"
+	c := fleet.Make(nodes.Build(t, nodes.Config{Nodes: 2}), t, 1)
+	manager, worker, logins := c.Nodes[0], c.Nodes[1], t.TempDir()
+	feed := func(input string, args ...string) {
+		t.Helper()
+		cmd := manager.MusterCommand(t.Context(), args...)
+		cmd.Stdin, cmd.Env = strings.NewReader(input), append(cmd.Env, "DOCKER_CONFIG="+logins)
+		if res, err := manager.Run(cmd); err != nil || res.Exit != 0 {
+			t.Fatalf("%s: %v, %+v", args, err, res)
+		}
+	}
+	founded, err := foundingOn(manager)
+	if err != nil {
+		t.Fatal(err)
+	}
+	login(t, logins, "private.example")
+	c.Load(pack.Busybox(image))
+	manager.MustMuster("swarm", "update", "--snapshot-interval", "3", "--max-snapshots", "2")
+	feed(secret, "secret", "create", "password", "-")
+	feed("", "service", "create", "-d", "--name", "app", "--mode", "global", "--secret", "password", "--with-registry-auth", image, "sleep", "1000")
+	c.AwaitRunning("app", 2)
+	pids := fmt.Sprint(c.PIDs("sleep"))
+	needles := map[string]string{
+		"secret": secret, "password": password, "login": auth(), "encoded login": `{"username":"` + user + `",`,
+		"join secret": founded.GetManagerSecret(), "gossip key": string(founded.GetGossipKeys()[0]),
+		"private key": "PRIVATE KEY", "unlock key": "SWMKEY", "data key": `{"keys":[`,
+	}
+
+	t.Run("only the node's own keys are in clear", func(t *testing.T) {
+		if snapshots, _ := filepath.Glob(filepath.Join(manager.StateDir(), "raft/snapshots/*/state.bin")); len(snapshots) == 0 {
+			t.Error("there is no snapshot to search")
+		}
+		for _, n := range c.Nodes {
+			if found := grepDisk(t, n, needles); !slices.Equal(found, []string{"data key in data.key", "private key in node.pem"}) {
+				t.Errorf("%s: %q", n.Name, found)
+			}
+		}
+	})
+	var key string
+	t.Run("with autolock nothing is", func(t *testing.T) {
+		manager.MustMuster("swarm", "update", "--autolock")
+		key = manager.MustMuster("swarm", "unlock-key", "--rotate", "-q")
+		if found := grepDisk(t, manager, needles); found != nil {
+			t.Errorf("%q", found)
+		}
+	})
+	restart := func() {
+		manager.KillDaemon()
+		manager.Start()
+	}
+	t.Run("unlock", func(t *testing.T) {
+		restart()
+		refused(t, manager, []string{"service", "ls"}, "this manager is locked")
+		feed(key, "swarm", "unlock")
+		c.AwaitRunning("app", 2)
+		if now := fmt.Sprint(c.PIDs("sleep")); now != pids {
+			t.Errorf("processes %s, were %s", now, pids)
+		}
+	})
+	t.Run("docker swarm unlock", func(t *testing.T) {
+		docker := dockerOn(t, manager)
+		restart()
+		docker.Run(t, "sh", "-euc", `docker node ls 2>&1 | grep 'Swarm is encrypted'; echo "$0" | docker swarm unlock; docker node ls`, key)
+	})
+	t.Run("lost data key", func(t *testing.T) {
+		worker.Stop()
+		path := filepath.Join(worker.StateDir(), "identity", "data.key")
+		if err := os.Rename(path, path+".lost"); err != nil {
+			t.Fatal(err)
+		}
+		if said := nodes.FailedStart(worker); !strings.Contains(said, path+" is missing") {
+			t.Errorf("the daemon said: %s", said)
+		}
+		if err := os.Rename(path+".lost", path); err != nil {
+			t.Fatal(err)
+		}
+		worker.Start()
+	})
+	t.Run("a locked manager leaves by force", func(t *testing.T) {
+		restart()
+		manager.MustMuster("swarm", "leave", "--force")
+		if left := c.PIDs("sleep")[manager.Name]; len(left) > 0 {
+			t.Errorf("processes %v are left", left)
+		}
+		manager.MustMuster("swarm", "init", "--autolock", "--advertise-addr", manager.Addr.String())
+		if found := grepDisk(t, manager, needles); found != nil {
+			t.Errorf("%q", found)
+		}
+	})
+}

@@ -19,7 +19,8 @@ type Policy struct {
 	UnlockKey string
 	// Version is that of the cluster's secrets that UnlockKey is from. An older one than
 	// before is ignored: a manager sees all past keys again while it replays its log. It
-	// is 0 on a worker, where it does not count.
+	// is 0 on a worker, which forgets the version: a cluster that was restored from a
+	// backup may promote it with an older one.
 	Version uint64
 }
 
@@ -39,11 +40,11 @@ func (s *Store) Apply(p Policy, files ...Resealer) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	version := cmp.Or(p.Version, s.file.version)
-	if version < s.file.version || s.file.current == nil && !p.Seal {
+	stale := p.Version != 0 && p.Version < s.file.version
+	if stale || s.file.current == nil && !p.Seal {
 		return nil
 	}
-	if next := s.file.begin(lock, version); next.current != s.file.current || version != s.file.version {
+	if next := s.file.begin(lock, p.Version); next.current != s.file.current || p.Version != s.file.version {
 		if err := s.save(next); err != nil {
 			return err
 		}
@@ -58,7 +59,7 @@ func (s *Store) Apply(p Policy, files ...Resealer) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	return s.save(keyFile{current: s.file.current, lock: lock, version: version})
+	return s.save(keyFile{current: s.file.current, lock: lock, version: p.Version})
 }
 
 // begin returns the key file for the time that files are resealed. A new lock is put on at

@@ -37,7 +37,7 @@ func must(t testing.TB, errs ...error) {
 // member returns the store of a node that has applied p.
 func member(t *testing.T, p Policy) *Store {
 	t.Helper()
-	f, err := founding.New(founding.Request{})
+	f, err := founding.New(t.Context(), founding.Request{})
 	must(t, err)
 	s := New(t.TempDir())
 	must(t, s.SaveCredentials(f.Credentials), s.Apply(p))
@@ -111,6 +111,14 @@ func TestReplayedLogDoesNotUnlock(t *testing.T) {
 	}
 	if _, err := New(s.dir).Load(keyA); !errors.Is(err, errWrongKey) {
 		t.Errorf("with an earlier key: %v", err)
+	}
+}
+
+func TestPromotionAfterARestoreLocks(t *testing.T) {
+	s := member(t, Policy{true, keyB, 9})
+	must(t, s.Apply(Policy{Seal: true}), s.Apply(Policy{true, keyA, 5}))
+	if !restarted(t, s, keyA).Locked() {
+		t.Error("the key of the restored cluster was ignored")
 	}
 }
 

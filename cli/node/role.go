@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
@@ -156,14 +155,12 @@ func (c roleChange) wait(ctx context.Context, id, name string) error {
 // pending says what the change waits for; "" once it is complete.
 func (c roleChange) pending(ctx context.Context, id string) (string, error) {
 	v, err := get(ctx, c.env, c.nodes, id)
-	n, demotesSelf := v.GetNode(), c.to == role.Worker && id == c.self
+	n := v.GetNode()
 	switch {
-	case demotesSelf && call.IsOnWorker(err):
+	case c.to == role.Worker && id == c.self && call.IsOnWorker(err):
 		return "", nil
-	case demotesSelf && errdefs.IsPermissionDenied(err): // the leader treats it as a worker already
-		return "it has not restarted as a worker yet", nil
 	case err != nil:
-		return "", err
+		return "", fmt.Errorf("the change of role was accepted, but cannot be followed: %w", err)
 	case role.Desired(n) != c.to:
 		return "", fmt.Errorf("the role of node %s was set back to %s meanwhile", hostname(n), docker.Role(role.Desired(n)))
 	}

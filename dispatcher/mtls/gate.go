@@ -68,6 +68,7 @@ func (g Gate) enter(ctx context.Context, method string, now time.Time) (context.
 	if err != nil {
 		return nil, err
 	}
+	certified := peer.Kind
 	peer, may, err := g.standing(peer, now)
 	if err != nil {
 		return nil, err
@@ -76,7 +77,7 @@ func (g Gate) enter(ctx context.Context, method string, now time.Time) (context.
 	// A manager hands on only what the leader or a certain node answers. Only
 	// there, and only a manager, is believed about who calls: for all other
 	// calls the certificate says it.
-	if peer.Kind == call.Manager && (rule.Leader || rule.Target) && call.IsForwarded(ctx) {
+	if certified == call.Manager && (rule.Leader || rule.Target) && call.IsForwarded(ctx) {
 		return g.enterForwarded(ctx, peer, method, rule, now)
 	}
 	if err := permit(rule, method, peer, may); err != nil {
@@ -87,6 +88,9 @@ func (g Gate) enter(ctx context.Context, method string, now time.Time) (context.
 
 // enterForwarded is enter for a call that a manager hands on.
 func (g Gate) enterForwarded(ctx context.Context, by call.Principal, method string, rule call.Rule, now time.Time) (context.Context, error) {
+	if by.Kind != call.Manager { // it is not believed any more, but neither is the call its own
+		return nil, fmt.Errorf("node %s is no longer a manager: ask another one: %w", by.NodeID, errdefs.ErrUnavailable)
+	}
 	caller, err := call.Forwarded(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("handed on by %s: %w", by, err)

@@ -201,6 +201,19 @@ func TestHandedOn(t *testing.T) {
 	}
 }
 
+// TestHandedOnByADemotedManager: a worker's request to be drained must not drain the messenger.
+func TestHandedOnByADemotedManager(t *testing.T) {
+	now := time.Now()
+	out, err := call.Forward(call.NewContext(t.Context(), principal("w1", call.Worker, now)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	md, _ := metadata.FromOutgoingContext(out)
+	if _, err := gate().enter(metadata.NewIncomingContext(node(t, "demoted", manager, now), md), drain, now); !errdefs.IsUnavailable(err) {
+		t.Errorf("got %v, want the caller to ask again", err)
+	}
+}
+
 // principalKey is written out: a peer of another make would use it too.
 const principalKey = "muster-principal-bin"
 

@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/dispatcher/rpcerror"
 	"github.com/muster/muster/proto/call"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/role"
 )
 
 // Connector opens connections to the control ports of other nodes.
@@ -43,12 +44,25 @@ func (c Connector) Node(nodeID, addr string) (*grpc.ClientConn, error) {
 
 // Forwarding is a connection to a manager that hands calls on as they are.
 func (c Connector) Forwarding(addr string) (*grpc.ClientConn, error) {
-	return c.client(addr, mtls.AnyManager())
+	return c.asManager().client(addr, mtls.AnyManager())
 }
 
 // Relaying is a connection to the node of that id that hands calls on as they are.
 func (c Connector) Relaying(nodeID, addr string) (*grpc.ClientConn, error) {
-	return c.client(addr, mtls.Peer{NodeID: nodeID})
+	return c.asManager().client(addr, mtls.Peer{NodeID: nodeID})
+}
+
+// asManager fails to connect once the node has a worker's certificate, as a demoted one has
+// just before it restarts. The calls that it hands on would be taken for its own.
+func (c Connector) asManager() Connector {
+	current := c.Credentials
+	c.Credentials = func() *mtls.Credentials {
+		if credentials := current(); credentials.Identity.Role == role.Manager {
+			return credentials
+		}
+		return nil
+	}
+	return c
 }
 
 // Raft opens a raft stream to the manager of that id at addr.

@@ -2,6 +2,7 @@ package integration_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,9 +11,11 @@ import (
 	"time"
 
 	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/integration/needs"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/role"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -63,9 +66,17 @@ func TestPromoteAndDemote(t *testing.T) {
 		o.run(w1, "node ls", 1, "this node is a worker")
 		o.awaitVoters("w2")
 
+		o.run(w2, "node promote -d m1", 0, "")
+		cluster.CrashWhen(m1, func(st *state.State) bool { // as it restarts with its new certificate
+			n, _ := st.Node(m1.ID)
+			return !lifecycle.Connected(n)
+		})
+		c.Restart(m1)
+		o.awaitVoters("m1", "w2")
+
 		// A change of mind, earlier or later in the change before it.
 		for _, pause := range []time.Duration{0, 20 * time.Millisecond, 60 * time.Millisecond} {
-			for _, verb := range []string{"promote", "demote"} {
+			for _, verb := range []string{"demote", "promote", "demote"} {
 				o.run(w2, "node "+verb+" -d m1", 0, "")
 				time.Sleep(pause)
 			}
@@ -98,6 +109,7 @@ func TestQuorumIsKept(t *testing.T) {
 
 // TestRoleChangeSurvivesCrashes kills the node, and then the leader, after each step.
 func TestRoleChangeSurvivesCrashes(t *testing.T) {
+	needs.Long(t)
 	steps := []func(n *clusterpb.Node, to clusterpb.NodeRole) bool{
 		func(n *clusterpb.Node, to clusterpb.NodeRole) bool { return role.Desired(n) == to },
 		func(n *clusterpb.Node, to clusterpb.NodeRole) bool { return n.GetRole() == to },
@@ -172,5 +184,25 @@ func TestHealth(t *testing.T) {
 		c.Crash(m2)
 		c.Restart(m2)
 		o.run(m2, "swarm health", 1, "error: no quorum: m2 finds 1 of 3 managers working")
+	})
+}
+
+// TestPromotionOfAnUnreachableNode: it says why it has no vote, and costs no quorum.
+func TestPromotionOfAnUnreachableNode(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 2, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		o, m1, m2, i1 := operator{c}, c.Nodes["m1"], c.Nodes["m2"], c.Nodes["i1"]
+		present, err1 := m1.Credentials()
+		former, err2 := m2.Credentials()
+		joined := i1.Join(ctx, &nodepb.JoinClusterRequest{Token: c.Tokens.Worker, AdvertiseAddr: elsewhere.String(), DataPathAddr: "eth0"})
+		if err := errors.Join(err1, err2, joined); err != nil {
+			t.Fatal(err)
+		}
+		o.run(m1, "node demote m2", 0, "demoted")
+		o.run(m1, "node promote --timeout 20s i1", 5, "the leader cannot reach the new manager at 192.0.2.77:2377")
+		if m2.DialRaft(ctx, i1, former) || !m1.DialRaft(ctx, i1, present) {
+			t.Error("a manager with an empty log must hear present managers, and no former one")
+		}
+		o.run(m1, "node demote i1", 0, "demoted")
+		o.awaitVoters("m1")
 	})
 }

@@ -12,6 +12,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/logdriver"
 	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/role"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/volume"
 )
@@ -97,14 +98,13 @@ func NetworkSetting(n *clusterpb.NetworkSpec) string {
 
 // NodeSetting names a change of a node that gives the node more of the cluster.
 func NodeSetting(old, next *clusterpb.Node) string {
-	wanted := func(n *clusterpb.Node) clusterpb.NodeRole { return cmp.Or(n.GetSpec().GetRole(), n.GetRole()) }
 	own := func(n *clusterpb.Node) map[string]string {
 		labels := maps.Clone(n.GetSpec().GetLabels())
 		maps.DeleteFunc(labels, func(key, _ string) bool { return !strings.HasPrefix(key, "muster.") })
 		return labels
 	}
 	switch {
-	case old.GetRole() != next.GetRole() || wanted(old) != wanted(next):
+	case old.GetRole() != next.GetRole() || role.Desired(old) != role.Desired(next):
 		return "changing the role of a node"
 	case !maps.Equal(own(old), own(next)):
 		return `changing a node label that begins with "muster."`

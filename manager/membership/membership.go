@@ -116,8 +116,9 @@ func (s *Server) reach(ctx context.Context, addr string) error {
 	defer cancel()
 	conn, err := s.Dial(ctx, addr)
 	if err != nil {
-		return fmt.Errorf("the leader cannot reach the new manager at %s (%w): check --advertise-addr and the firewall: %w",
-			addr, err, errdefs.ErrFailedPrecondition)
+		// Not wrapped: a time-out would decide the kind on the wire, and the caller would only ask again.
+		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
+			"the leader cannot reach the new manager at %s (%v): check --advertise-addr and the firewall", addr, err))
 	}
 	return conn.Close()
 }

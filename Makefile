@@ -12,19 +12,23 @@ SHELL := /bin/bash
 # debuggers, which the linker would drop.
 export GOFLAGS := -buildvcs=false -trimpath -gcflags=all=-dwarf=false
 export CGO_ENABLED := 0
-VERSION := $(shell [ -e .git ] && git describe --tags --always --dirty 2>/dev/null || echo unreleased)
+VERSION := $(shell tools/release/version)
 MODULE := github.com/muster/muster
 PREFIX ?= /usr/local
 DESTDIR ?=
 UNITDIR ?= /etc/systemd/system
 
+# Where the programs go. A release has one such directory for each architecture.
+BIN := bin
 TOOLS := bin/tools
-RUNTIME := bin/containerd bin/containerd-shim-runc-v2 bin/runc bin/muster-init
+RUNTIME := $(BIN)/containerd $(BIN)/containerd-shim-runc-v2 $(BIN)/runc $(BIN)/muster-init
+# What tools/release/pack needs for a tarball.
+PACKERS := $(TOOLS)/manual $(TOOLS)/sbom
 # The packages whose tests run real nodes. They run last and one after the other.
 REAL := ^$(MODULE)/integration/\(pack\|nodes\|demo\)\b
 
 # Compiler, linker, linters and race detector spend much of their time collecting garbage. Real nodes keep the default.
-bin/muster $(RUNTIME) proto-check lint race bulk fault-schedules: export GOGC ?= 400
+$(BIN)/muster $(RUNTIME) proto-check lint race bulk fault-schedules: export GOGC ?= 400
 
 .PHONY: help
 help: ## List the targets.
@@ -33,16 +37,16 @@ help: ## List the targets.
 # --- Build -----------------------------------------------------------------------------------------------------------
 
 .PHONY: build
-build: bin/muster $(RUNTIME) ## Build muster and the container runtime it manages into bin/.
+build: $(BIN)/muster $(RUNTIME) ## Build muster and the container runtime it manages into bin/.
 
 # Go knows best what is up to date, so it is always asked.
-.PHONY: bin/muster
-bin/muster:
+.PHONY: $(BIN)/muster
+$(BIN)/muster:
 	go build -ldflags '-s -w -X main.version=$(VERSION)' -o $@ ./cli/muster
 
 # The init of containers that ask for one: in each of them, so it is small.
-.PHONY: bin/muster-init
-bin/muster-init:
+.PHONY: $(BIN)/muster-init
+$(BIN)/muster-init:
 	go build -ldflags '-s -w' -o $@ ./worker/init
 
 RUNTIME_MODULE := tools/runtime/go.mod tools/runtime/go.sum
@@ -50,20 +54,21 @@ CONTAINERD := github.com/containerd/containerd/v2/cmd
 # What muster does not use of containerd, it does not carry: the memory of an idle node is mostly this.
 CONTAINERD_TAGS := no_cri no_btrfs no_zfs no_devmapper no_tracing no_rdt urfave_cli_no_docs osusergo netgo static_build
 
-bin/containerd: $(RUNTIME_MODULE)
+$(BIN)/containerd: $(RUNTIME_MODULE)
 	cd tools/runtime && go build -tags '$(CONTAINERD_TAGS)' -ldflags '-s -w' \
 		-o $(CURDIR)/$@ $(CONTAINERD)/containerd
 	@touch $@
 
-bin/containerd-shim-runc-v2: $(RUNTIME_MODULE)
+$(BIN)/containerd-shim-runc-v2: $(RUNTIME_MODULE)
 	cd tools/runtime && go build -tags '$(CONTAINERD_TAGS) no_grpc' -ldflags '-s -w' \
 		-o $(CURDIR)/$@ $(CONTAINERD)/containerd-shim-runc-v2
 	@touch $@
 
-# Static, so that it starts quickly and runs where libseccomp is not installed.
-bin/runc: $(RUNTIME_MODULE) | setup
+# Static, so that it starts quickly and runs where libseccomp is not installed. Its build id would depend on
+# where the C libraries are.
+$(BIN)/runc: $(RUNTIME_MODULE) | setup
 	cd tools/runtime && CGO_ENABLED=1 go build -tags 'seccomp urfave_cli_no_docs osusergo netgo' \
-		-ldflags '-s -w -linkmode external -extldflags -static' -o $(CURDIR)/$@ github.com/opencontainers/runc
+		-ldflags '-s -w -buildid= -linkmode external -extldflags -static' -o $(CURDIR)/$@ github.com/opencontainers/runc
 	@touch $@
 
 .PHONY: setup
@@ -77,7 +82,7 @@ setup-tests: setup ## Install those that only tests and benchmarks need.
 
 .PHONY: clean
 clean: ## Remove everything that was built.
-	rm -rf bin .cache coverage.out
+	rm -rf bin dist .cache coverage.out
 
 # --- Source ----------------------------------------------------------------------------------------------------------
 
@@ -147,7 +152,7 @@ bulk: $(RUNTIME) ## Run the largest and the seeded unit tests, without the race 
 
 # One package and three stories at a time: real nodes share one machine, and a starved node looks like a dead one.
 .PHONY: root-test
-root-test: setup-tests build ## Run the tests on real nodes: needs root, takes minutes.
+root-test: setup-tests build $(PACKERS) ## Run the tests on real nodes: needs root, takes minutes.
 	go test -vet=off -count=1 -p 1 -parallel 3 -timeout 40m $$(go list ./... | grep '$(REAL)')
 
 # The short form, with as many requests as there is time for, is one of the tests on real nodes.
@@ -198,7 +203,7 @@ demo-down: ## Take the demo down and leave nothing behind.
 .PHONY: install
 install: build ## Install into PREFIX (/usr/local), with a systemd unit.
 	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/lib/muster $(DESTDIR)$(UNITDIR)
-	install -m 0755 bin/muster $(DESTDIR)$(PREFIX)/bin/muster
+	install -m 0755 $(BIN)/muster $(DESTDIR)$(PREFIX)/bin/muster
 	install -m 0755 $(RUNTIME) $(DESTDIR)$(PREFIX)/lib/muster/
 	sed 's|@PREFIX@|$(PREFIX)|g' tools/install/muster.service > $(DESTDIR)$(UNITDIR)/muster.service
 	@if [ -z "$(DESTDIR)" ] && [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
@@ -210,3 +215,28 @@ uninstall: ## Remove what install installed; /var/lib/muster stays.
 	rm -f $(DESTDIR)$(UNITDIR)/muster.service $(DESTDIR)$(PREFIX)/bin/muster
 	rm -rf $(DESTDIR)$(PREFIX)/lib/muster
 	@if [ -z "$(DESTDIR)" ] && [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
+
+# --- Release ---------------------------------------------------------------------------------------------------------
+
+ARCHES := amd64 arm64
+NATIVE = $(shell go env GOHOSTARCH)
+CC_amd64 := x86_64-linux-gnu-gcc
+CC_arm64 := aarch64-linux-gnu-gcc
+
+.PHONY: release
+release: $(ARCHES:%=programs-%) $(PACKERS) $(TOOLS)/nfpm ## Build tarballs, .deb and .rpm packages, SBOMs and checksums for ARCHES (amd64 arm64) into dist/.
+	rm -rf dist
+	tools/release/pack $(VERSION) dist $(foreach arch,$(ARCHES),$(arch)=bin/$(arch))
+
+.PHONY: $(ARCHES:%=programs-%)
+$(ARCHES:%=programs-%): programs-%:
+	$(if $(filter $*,$(NATIVE)),,tools/setup --cross $* && tools/release/setup-cross $* .cache/$* && \
+		GOARCH=$* CC=$(CC_$*) CPATH=$(CURDIR)/.cache/$* CGO_LDFLAGS=-L$(CURDIR)/.cache/$*) $(MAKE) build BIN=bin/$*
+
+.PHONY: $(PACKERS)
+$(PACKERS): $(TOOLS)/%:
+	go build -ldflags '-s -w' -o $@ ./tools/$*
+
+$(TOOLS)/nfpm: tools/packaging/go.mod tools/packaging/go.sum
+	cd tools/packaging && go build -ldflags '-s -w' -o $(CURDIR)/$@ github.com/goreleaser/nfpm/v2/cmd/nfpm
+	@touch $@

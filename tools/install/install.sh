@@ -1,0 +1,110 @@
+#!/bin/sh
+# Installs one version of muster. It starts and restarts nothing.
+# Nothing happens before the last line, so a download that is cut short does no harm.
+set -eu
+
+# These are filled in when the release is packed.
+version='@VERSION@'
+url='@URL@'
+checksums='@CHECKSUMS@'
+
+usage() {
+  cat <<EOF
+Usage: sh install.sh [--from DIRECTORY|URL] [--prefix DIRECTORY]
+
+Install muster $version and its systemd unit.
+
+  --from    where the tarball is (default: beside this script${url:+, or else $url})
+  --prefix  where to install (default: /usr/local)
+
+DESTDIR in the environment is put before all paths, for building an image of a machine.
+EOF
+}
+
+fail() {
+  echo "install.sh: $*" >&2
+  exit 1
+}
+
+parse() {
+  from='' prefix=/usr/local
+  while [ $# -gt 0 ]; do
+    case $1 in
+    --from=*) from=${1#*=} ;;
+    --prefix=*) prefix=${1#*=} ;;
+    --from | --prefix)
+      [ $# -gt 1 ] || fail "$1 needs a value"
+      if [ "$1" = --from ]; then from=$2; else prefix=$2; fi
+      shift
+      ;;
+    -h | --help) usage && exit ;;
+    *) fail "unknown option \"$1\": use --from, --prefix or --help" ;;
+    esac
+    shift
+  done
+  case $prefix in
+  '' | [!/]* | *[!A-Za-z0-9/._-]*) fail "--prefix \"$prefix\": use an absolute path of letters, digits and . _ -" ;;
+  esac
+}
+
+architecture() {
+  case $(uname -sm) in
+  'Linux x86_64') echo amd64 ;;
+  'Linux aarch64') echo arm64 ;;
+  *) fail "this machine is $(uname -sm): muster runs on Linux, on x86_64 and aarch64" ;;
+  esac
+}
+
+# fetch FILE brings a file of the release into $work and verifies it.
+fetch() {
+  want=$(echo "$checksums" | grep -F "  $1") || fail "this release has no $1"
+  if [ -z "$from" ] && [ -f "$(dirname "$0")/$1" ]; then from=$(dirname "$0"); fi
+  case ${from:=$url} in
+  '') fail "$1 is not beside this script: name its directory or URL with --from" ;;
+  http://* | https://*) curl -fsSL --retry 3 --connect-timeout 30 --speed-time 60 -o "$work/$1" "${from%/}/$1" ;;
+  *) cp "$from/$1" "$work/$1" ;;
+  esac || fail "cannot get $1 from $from"
+  [ "$(cd "$work" && sha256sum "$1")" = "$want" ] || fail "$1 from $from has the wrong checksum; nothing was installed"
+}
+
+# replace FILE DIRECTORY renames a copy into place, so that a running daemon never starts half a program.
+replace() {
+  cp "$1" "$2/.muster.new"
+  sync "$2/.muster.new"
+  mv -f "$2/.muster.new" "$2/${1##*/}"
+}
+
+main() {
+  parse "$@"
+  name=muster-$version-linux-$(architecture)
+  to=${DESTDIR:-}$prefix units=${DESTDIR:-}/etc/systemd/system
+  [ -n "${DESTDIR:-}" ] || [ "$(id -u)" = 0 ] || fail "installing needs root"
+  umask 022
+  work=$(mktemp -d)
+  trap 'rm -rf "$work"' EXIT
+  trap 'exit 130' INT TERM
+  fetch "$name.tar.gz"
+  tar -C "$work" -xzf "$work/$name.tar.gz"
+
+  mkdir -p "$to/bin" "$to/lib/muster" "$to/share" "$units"
+  for part in "$work/$name"/share/*; do
+    mkdir -p "$to/share/${part##*/}" # it may be a symbolic link, as man is on some systems
+    cp -R "$part"/* "$to/share/${part##*/}/"
+  done
+  sed "s|/usr/local|$prefix|g" "$work/$name/lib/systemd/system/muster.service" >"$work/muster.service"
+  replace "$work/muster.service" "$units"
+  for program in "$work/$name"/lib/muster/*; do replace "$program" "$to/lib/muster"; done
+  # Last, because from now on the node reports the new version as installed.
+  replace "$work/$name/bin/muster" "$to/bin"
+
+  echo "Installed muster $version in $to."
+  [ -z "${DESTDIR:-}" ] && [ -d /run/systemd/system ] || return 0
+  systemctl daemon-reload
+  if systemctl is-active --quiet muster; then
+    echo 'The daemon was not restarted. Once all nodes have this version, run "muster swarm upgrade" on a manager.'
+  else
+    echo 'Start muster with: systemctl enable --now muster'
+  fi
+}
+
+{ main "$@"; }

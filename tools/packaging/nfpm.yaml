@@ -1,0 +1,28 @@
+# The .deb and .rpm packages. Paths are relative to the directory that tools/release/pack prepares.
+name: muster
+arch: ${ARCH}
+version: ${VERSION}
+section: admin
+maintainer: The muster authors
+license: Apache-2.0
+description: |-
+  runs containers on a cluster
+  The client and the daemon, with their own copies of containerd and runc.
+recommends: [ca-certificates]
+# A tree would make the rpm own its directories, so only muster's own are trees.
+contents:
+  - {src: root/bin/muster, dst: /usr/bin/muster}
+  - {src: root/lib/muster, dst: /usr/lib/muster, type: tree}
+  - {src: root/lib/systemd/system/muster.service, dst: /usr/lib/systemd/system/}
+  - {src: root/share/doc/muster, dst: /usr/share/doc/muster, type: tree}
+  - {src: root/share/man/man1/*, dst: /usr/share/man/man1/}
+  - {src: root/share/bash-completion/completions/muster, dst: /usr/share/bash-completion/completions/}
+  - {src: root/share/fish/vendor_completions.d/muster.fish, dst: /usr/share/fish/vendor_completions.d/}
+  - {src: root/share/zsh/site-functions/_muster, dst: /usr/share/zsh/vendor-completions/, packager: deb}
+  - {src: root/share/zsh/site-functions/_muster, dst: /usr/share/zsh/site-functions/, packager: rpm}
+scripts:
+  postinstall: postinstall
+  preremove: preremove
+rpm:
+  # The default is the name of the machine, which is not reproducible.
+  buildhost: localhost

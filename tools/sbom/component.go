@@ -1,0 +1,80 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"debug/buildinfo"
+	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+const ownModule = "github.com/muster/muster"
+
+// component is a piece of software, in CycloneDX's terms.
+type component struct {
+	Type    string `json:"type"`
+	Name    string `json:"name"`
+	Version string `json:"version"`
+	URL     string `json:"purl,omitempty"`
+	// dir holds its licence.
+	dir string
+}
+
+func library(ecosystem, name, version, dir string) component {
+	return component{"library", name, version, "pkg:" + ecosystem + "/" + name + "@" + url.QueryEscape(version), dir}
+}
+
+func debianPackage(name, version string) component {
+	return library("deb/debian", name, version, filepath.Join("/usr/share/doc", name))
+}
+
+// toolchain is where Go keeps source code.
+type toolchain struct{ GOROOT, GOMODCACHE string }
+
+// capital matches what the module cache escapes: https://go.dev/ref/mod#module-cache.
+var capital = regexp.MustCompile(`[A-Z]`)
+
+// componentsOf lists the standard library and the third-party modules in a program.
+func (t toolchain) componentsOf(program string) ([]component, error) {
+	info, err := buildinfo.ReadFile(program)
+	if err != nil {
+		return nil, err
+	}
+	all := []component{library("golang", "stdlib", strings.TrimPrefix(info.GoVersion, "go"), t.GOROOT)}
+	for _, m := range append(info.Deps, &info.Main) {
+		if m = cmp.Or(m.Replace, m); m.Path != ownModule {
+			dir := strings.ToLower(capital.ReplaceAllString(m.Path+"@"+m.Version, "!$0"))
+			all = append(all, library("golang", m.Path, m.Version, filepath.Join(t.GOMODCACHE, dir)))
+		}
+	}
+	return all, nil
+}
+
+var licenseFile = regexp.MustCompile(`(?i)^((un)?licen[cs]e|copying|copyright|notice|patents)`)
+
+// appendLicenses appends the component's licences and notices, each under a heading.
+func (c component) appendLicenses(to *bytes.Buffer) error {
+	entries, err := os.ReadDir(c.dir)
+	if err != nil {
+		return fmt.Errorf("find the licence of %s: %w", c.Name, err)
+	}
+	before := to.Len()
+	for _, e := range entries {
+		if e.IsDir() || !licenseFile.MatchString(e.Name()) || filepath.Ext(e.Name()) == ".go" {
+			continue
+		}
+		text, err := os.ReadFile(filepath.Join(c.dir, e.Name()))
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(to, "==== %s %s: %s ====\n\n%s\n", c.Name, c.Version, e.Name(), text)
+	}
+	if to.Len() == before {
+		return fmt.Errorf("%s %s has no licence file in %s", c.Name, c.Version, c.dir)
+	}
+	return nil
+}

@@ -126,6 +126,8 @@ const layers = `
 	cli/render < cli/why < cli/*, cli/service;
 	cli/logprint < cli/logs < cli/service;
 	cli/logprint, cli/login < cli/* < cli;
+	cli/noun < cli/upgrade < cli/*;
+	PROTO < cli/daemon/program < cli/daemon/node;
 	cli/noun < cli/stats < cli/service;
 	cli/noun < cli/service/autoscale < cli/service;
 	cli/flags, cli/help, cli/render < cli/service/edit, cli/service/text < cli/service;
@@ -167,6 +169,8 @@ const layers = `
 	NOTHING < integration, integration/bench, integration/faults, integration/nodes/soak, integration/nodes/stories, integration/scripts;
 
 	NOTHING < tools/source < tools/figures;
+	NOTHING < tools/sbom;
+	cli/daemon < tools/manual;
 `
 
 // apart is what nobody but the directory's own package may import, although it

@@ -30,6 +30,7 @@ import (
 	"github.com/muster/muster/manager/orchestrator/update"
 	"github.com/muster/muster/manager/scheduler"
 	"github.com/muster/muster/manager/secretdriver"
+	"github.com/muster/muster/manager/upgrade"
 	capb "github.com/muster/muster/proto/ca/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -39,6 +40,7 @@ import (
 	memberpb "github.com/muster/muster/proto/member/v1"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	systempb "github.com/muster/muster/proto/system/v1"
+	upgradepb "github.com/muster/muster/proto/upgrade/v1"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -116,6 +118,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	users.Register(s)
 	eventspb.RegisterEventServiceServer(s, &events.Server{Store: m.cfg.Store, Journal: m.cfg.Store.Events})
 	systempb.RegisterSystemServiceServer(s, &system.Server{Store: m.cfg.Store, Node: m.cfg.Node, NamedImages: namedImages})
+	upgradepb.RegisterFormatServiceServer(s, &upgrade.Server{Store: m.cfg.Store, Ask: upgrade.AskOver(m.cfg.Node)})
 	controlpb.RegisterLogServiceServer(s, m.broker)
 	logspb.RegisterLogsServiceServer(s, m.broker)
 	capb.RegisterCAServiceServer(s, ca.NewService(caState{m.cfg.Store}, m.cfg.ExternalCA, m.cfg.Log.With("part", "ca")))

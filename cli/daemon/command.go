@@ -1,12 +1,14 @@
 package daemon
 
 import (
+	"context"
 	"fmt"
 	"os"
 
 	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
 
+	"github.com/muster/muster/cli/daemon/program"
 	"github.com/muster/muster/ingress/dns"
 	"github.com/muster/muster/ingress/wireguard"
 	"github.com/muster/muster/proto/port"
@@ -16,6 +18,7 @@ import (
 // NewCommand returns the daemon command.
 func NewCommand(version string) *cobra.Command {
 	var cfg Config
+	var validate bool
 	cmd := &cobra.Command{
 		Use:   "daemon [OPTIONS]",
 		Short: "Run this machine as a node",
@@ -33,14 +36,30 @@ SIGTERM stops the daemon. Containers keep running, and the next daemon takes the
 			if err := cfg.Complete(); err != nil {
 				return err
 			}
+			if err := cfg.Metrics.Validate(); err != nil {
+				return err
+			}
+			if _, err := cfg.Dashboard.address(); err != nil {
+				return err
+			}
+			if _, err := cfg.Docker.address(); err != nil {
+				return err
+			}
+			if validate {
+				fmt.Fprint(cmd.OutOrStdout(), program.Validated(version))
+				return nil
+			}
 			if os.Geteuid() != 0 {
 				return fmt.Errorf("the daemon needs root: it makes namespaces, mounts and network devices: %w", errdefs.ErrPermissionDenied)
 			}
-			return Run(cmd.Context(), cfg, version)
+			return program.Run(cmd.Context(), func(ctx context.Context, installed program.Installed) error {
+				return Run(ctx, cfg, version, installed)
+			})
 		},
 	}
 	cfg.AddFlags(cmd.Flags())
 	AddFileFlag(cmd.Flags())
+	cmd.Flags().BoolVar(&validate, program.ValidateFlag, false, "check the configuration and exit")
 	return cmd
 }
 

@@ -16,6 +16,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/muster/muster/cli/daemon/metrics"
+	"github.com/muster/muster/cli/daemon/program"
 	"github.com/muster/muster/cli/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/resource"
@@ -148,7 +149,7 @@ func configFile(set *pflag.FlagSet, getenv func(string) string) (path string, as
 
 // isSetting reports whether the flag says how the daemon is set up.
 func isSetting(f *pflag.Flag) bool {
-	return f != nil && f.Name != fileFlag && f.Name != "help"
+	return f != nil && f.Name != fileFlag && f.Name != program.ValidateFlag && f.Name != "help"
 }
 
 // EnvName returns the environment variable that stands for a flag.

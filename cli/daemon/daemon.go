@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/cli/daemon/address"
 	"github.com/muster/muster/cli/daemon/metrics"
 	"github.com/muster/muster/cli/daemon/node"
+	"github.com/muster/muster/cli/daemon/program"
 	"github.com/muster/muster/ingress/gossip"
 	"github.com/muster/muster/manager/resolver"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -21,16 +22,7 @@ import (
 
 // Run runs the daemon until ctx is done or something it cannot do without
 // fails. Containers keep running.
-func Run(ctx context.Context, cfg Config, version string) (err error) {
-	if err := cfg.Metrics.Validate(); err != nil {
-		return err
-	}
-	if _, err := cfg.Dashboard.address(); err != nil {
-		return err
-	}
-	if _, err := cfg.Docker.address(); err != nil {
-		return err
-	}
+func Run(ctx context.Context, cfg Config, version string, installed program.Installed) (err error) {
 	state, err := hold("state", cfg.StateDir, 0o700)
 	if err != nil {
 		return err
@@ -49,11 +41,11 @@ func Run(ctx context.Context, cfg Config, version string) (err error) {
 	}
 	defer func() { err = errors.Join(err, dockerSock.Close()) }()
 	log.InfoContext(ctx, "muster starts", "version", version, "state", cfg.StateDir, "pid", os.Getpid())
-	return runParts(ctx, cfg, version, sock, dockerSock, log)
+	return runParts(ctx, cfg, version, installed, sock, dockerSock, log)
 }
 
 // runParts composes the daemon, which holds its directories by now, and runs it.
-func runParts(ctx context.Context, cfg Config, version string, sock, dockerSock *socket, log *slog.Logger) error {
+func runParts(ctx context.Context, cfg Config, version string, installed program.Installed, sock, dockerSock *socket, log *slog.Logger) error {
 	var n *node.Node
 	r, err := newRuntime(cfg, sock, dockerSock, images.PeerClient{
 		Dial: func(addr string) (nodepb.PeerServiceClient, error) { return n.Peer(addr) },
@@ -74,7 +66,7 @@ func runParts(ctx context.Context, cfg Config, version string, sock, dockerSock 
 		return err
 	}
 	n = node.New(node.Config{
-		Name: cfg.Name, Version: version, Labels: cfg.labels(), Generic: cfg.generic(), StateDir: cfg.StateDir,
+		Name: cfg.Name, Version: version, Installed: installed, Labels: cfg.labels(), Generic: cfg.generic(), StateDir: cfg.StateDir,
 		Network:    tcp{},
 		GossipPort: cfg.GossipPort,
 		Gossip:     func(c gossip.Config) (node.Gossip, error) { return gossip.New(c) },

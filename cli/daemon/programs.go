@@ -18,7 +18,7 @@ func binDir(cfg Config) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if path := program(places, "containerd"); path != "" {
+	if path := findProgram(places, "containerd"); path != "" {
 		return filepath.Dir(path), nil
 	}
 	return "", fmt.Errorf("containerd is neither in %s nor in %s nor in PATH: run \"make build\", name its directory with --bin-dir, or a running one with --containerd: %w",
@@ -35,7 +35,7 @@ func initProgram(cfg Config) (string, error) {
 	if cfg.BinDir != "" {
 		places = append([]string{cfg.BinDir}, places...)
 	}
-	path := program(places, "muster-init")
+	path := findProgram(places, "muster-init")
 	if path == "" {
 		return "", nil
 	}
@@ -53,9 +53,9 @@ func programDirs() ([]string, error) {
 	return []string{beside, filepath.Join(beside, "..", "lib", "muster")}, nil
 }
 
-// program is the path of a program in one of the directories or in PATH; "" when
+// findProgram returns the path of a program in one of the directories or in PATH; "" when
 // it is nowhere.
-func program(dirs []string, name string) string {
+func findProgram(dirs []string, name string) string {
 	for _, dir := range dirs {
 		path := filepath.Join(dir, name)
 		if _, err := os.Stat(path); err == nil {

@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/upgrade"
 )
 
 // New returns the swarm command.
@@ -20,5 +21,6 @@ func New(env *command.Env) *cobra.Command {
 		newUnlockCommand(env),
 		newUnlockKeyCommand(env),
 		newUpdateCommand(env),
+		upgrade.New(env),
 	)
 }

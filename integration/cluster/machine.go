@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"sync/atomic"
 
 	"github.com/containerd/errdefs"
 
@@ -14,7 +15,9 @@ import (
 	"github.com/muster/muster/ingress/gossip"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/format"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	upgradepb "github.com/muster/muster/proto/upgrade/v1"
 	"github.com/muster/muster/worker/describe"
 	"github.com/muster/muster/worker/diskusage"
 	"github.com/muster/muster/worker/executor/executortest"
@@ -129,4 +132,28 @@ type content struct {
 // FetchBlob implements nodepb.PeerServiceServer.
 func (content) FetchBlob(r *nodepb.FetchBlobRequest, _ nodepb.PeerService_FetchBlobServer) error {
 	return fmt.Errorf("blob %s: %w", r.GetDigest(), errdefs.ErrNotFound)
+}
+
+// Program is the muster on a machine's disk: version "test", until another is installed.
+type Program struct {
+	// RestartAsked is set when the daemon wants to restart. The test carries that out.
+	RestartAsked atomic.Bool
+
+	installed atomic.Pointer[upgradepb.Program]
+}
+
+// Install replaces the program. The daemon runs it from its next start on.
+func (p *Program) Install(version string, maxFormat uint32) {
+	p.installed.Store(&upgradepb.Program{Version: version, MaxFormat: maxFormat})
+}
+
+// Inspect implements program.Installed.
+func (p *Program) Inspect(context.Context) (*upgradepb.Program, error) { return p.get(), nil }
+
+// Restart implements program.Installed.
+func (p *Program) Restart() { p.RestartAsked.Store(true) }
+
+func (p *Program) get() *upgradepb.Program {
+	p.installed.CompareAndSwap(nil, &upgradepb.Program{Version: "test", MaxFormat: format.Newest})
+	return p.installed.Load()
 }

@@ -37,6 +37,8 @@ type Node struct {
 	Meter Meter
 	// Log has what its daemon logged.
 	Log DaemonLog
+	// Program is the muster that is installed on it.
+	Program Program
 	// GossipPortTaken: another process has the gossip port.
 	GossipPortTaken atomic.Bool
 
@@ -173,7 +175,7 @@ func (n *Node) offer() []*clusterpb.GenericResource {
 func (l *life) config() node.Config {
 	n := l.of
 	return node.Config{
-		Name: n.Name, Version: "test", Generic: n.offer(), StateDir: n.dir, Memory: n.disk,
+		Name: n.Name, Version: n.Program.get().GetVersion(), Installed: &n.Program, Generic: n.offer(), StateDir: n.dir, Memory: n.disk,
 		Raft:       l.raftConfig(),
 		Network:    l.host,
 		GossipPort: gossipPort,

@@ -72,3 +72,9 @@ func ErrHalted(because string) error {
 func IsHalted(err error) bool {
 	return errdefs.IsFailedPrecondition(err) && strings.Contains(err.Error(), halted)
 }
+
+// IsUnknownMethod reports whether a call was refused by a daemon that is older than the
+// method. Such a daemon has no rule for it, and so allows it to nobody.
+func IsUnknownMethod(err error) bool {
+	return errdefs.IsPermissionDenied(err) && strings.Contains(err.Error(), " is for "+Callers(0).String())
+}

@@ -17,6 +17,8 @@ import (
 type process struct {
 	pid  int
 	file *os.File
+	// adopted: no exec.Cmd waits for it.
+	adopted bool
 }
 
 // open refers to a process that runs.
@@ -49,6 +51,7 @@ func adopt(pidFile string) (p *process, runs string, err error) {
 		p.close()
 		return nil, "", fmt.Errorf("process %d is another one than before", pid)
 	}
+	p.adopted = true
 	return p, runs, nil
 }
 
@@ -121,4 +124,11 @@ func (p *process) signal(sig syscall.Signal) error {
 	return errors.Join(err, sent)
 }
 
-func (p *process) close() { _ = p.file.Close() }
+// close also reaps an adopted process that has ended: a daemon that restarted by exec is
+// still its parent.
+func (p *process) close() {
+	if raw, err := p.file.SyscallConn(); err == nil && p.adopted {
+		_ = raw.Control(func(fd uintptr) { _ = unix.Waitid(unix.P_PIDFD, int(fd), nil, unix.WEXITED|unix.WNOHANG, nil) })
+	}
+	_ = p.file.Close()
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/muster/muster/cli/daemon/address"
 	"github.com/muster/muster/cli/daemon/keystore"
 	"github.com/muster/muster/cli/daemon/metrics"
+	"github.com/muster/muster/cli/daemon/program"
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/dns"
 	"github.com/muster/muster/ingress/gossip"
@@ -34,6 +35,8 @@ type Config struct {
 	// Name, Version and Labels are what the node says of itself.
 	Name, Version string
 	Labels        map[string]string
+	// Installed is the program that an upgrade restarts the daemon into.
+	Installed program.Installed
 	// Generic are the generic resources that the node offers to tasks; may be nil.
 	Generic []*clusterpb.GenericResource
 	// StateDir keeps what must survive a reboot.

@@ -9,6 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/cli/daemon/program"
 	"github.com/muster/muster/dispatcher/plan"
 	"github.com/muster/muster/manager/forward"
 	"github.com/muster/muster/manager/health"
@@ -16,12 +17,14 @@ import (
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	containerspb "github.com/muster/muster/proto/containers/v1"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/image"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"
+	upgradepb "github.com/muster/muster/proto/upgrade/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/worker/containers"
 	"github.com/muster/muster/worker/examine"
@@ -33,6 +36,7 @@ import (
 func registerTargets(s grpc.ServiceRegistrar, m *member) {
 	insidepb.RegisterFinderServiceServer(s, finder(m))
 	insidepb.RegisterInsideServiceServer(s, m.inside)
+	upgradepb.RegisterProgramServiceServer(s, programServer(m))
 	containerspb.RegisterContainerServiceServer(s, containerServer(m))
 	statspb.RegisterStatsServiceServer(s, m.stats)
 	nodepb.RegisterTraceServiceServer(s, examine.Tracer{Trace: m.machine.Trace, Names: m.machine.Names})
@@ -140,4 +144,14 @@ func examiner(m *member) *examine.Server {
 		s.Replica = func() *quorumpb.Replica { return health.ReplicaOf(m.store) }
 	}
 	return s
+}
+
+// programServer is this node's part in an upgrade.
+func programServer(m *member) *program.Server {
+	return &program.Server{Version: m.node.cfg.Version, Installed: m.node.cfg.Installed, Format: func() uint32 {
+		if m.store == nil {
+			return 0
+		}
+		return format.Of(m.store.State().Cluster())
+	}}
 }

@@ -1,0 +1,164 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/pod"
+	quorumpb "github.com/muster/muster/proto/quorum/v1"
+	upgradepb "github.com/muster/muster/proto/upgrade/v1"
+)
+
+const (
+	pollInterval = 500 * time.Millisecond
+	// quietWait is how long a step may take before it says what it waits for.
+	quietWait = 10 * time.Second
+)
+
+// upgradeNode takes one node through all steps. Each of them may be repeated.
+func (u *upgrader) upgradeNode(ctx context.Context, n *clusterpb.Node) error {
+	s, err := u.plan(ctx, n)
+	if err != nil {
+		return err
+	}
+	before, err := command.Services(ctx, u.services)
+	if err != nil {
+		return err
+	}
+	if s.drain {
+		if err := u.drain(ctx, n); err != nil {
+			return err
+		}
+	}
+	if s.restart {
+		if err := u.restart(ctx, s); err != nil {
+			return err
+		}
+	}
+	if err := u.watch(ctx, n); err != nil {
+		return err
+	}
+	if err := u.editNode(ctx, n.GetId(), unmark); err != nil {
+		return err
+	}
+	err = u.await(ctx, n, func(ctx context.Context) error {
+		now, err := command.Services(ctx, u.services)
+		return errors.Join(err, checkRecovered(before, now))
+	})
+	if err == nil {
+		fmt.Fprintf(u.env.Out, "%s runs version %s.\n", hostname(n), u.version)
+	}
+	return err
+}
+
+func (u *upgrader) drain(ctx context.Context, n *clusterpb.Node) error {
+	u.say(n, "draining")
+	if err := u.editNode(ctx, n.GetId(), markDrained); err != nil {
+		return err
+	}
+	return u.await(ctx, n, func(ctx context.Context) error {
+		left, err := u.liveTasks(ctx, n.GetId())
+		if len(left) > 0 {
+			return fmt.Errorf("task %s has not left it (--no-drain goes on without that)", pod.ShortName(left[0]))
+		}
+		return err
+	})
+}
+
+func (u *upgrader) restart(ctx context.Context, s step) error {
+	n := s.node
+	// The drain took time, in which another manager may have failed.
+	var health *quorumpb.GetHealthResponse
+	if err := u.await(ctx, n, func(ctx context.Context) (err error) {
+		health, err = u.checkManagers(ctx)
+		return err
+	}); err != nil {
+		return err
+	}
+	if n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER && health.GetVoters() > 1 {
+		// A leader that does not know this call hands over when it stops.
+		_, err := u.leader.TransferLeadership(ctx, &quorumpb.TransferLeadershipRequest{From: n.GetId()})
+		if err != nil && !call.IsUnknownMethod(err) {
+			return err
+		}
+	}
+	if s.byHand {
+		u.say(n, fmt.Sprintf(`its daemon is too old to restart itself: install version %s there and run "systemctl restart muster" now`, u.version))
+		return nil
+	}
+	u.say(n, "restarting")
+	return u.await(ctx, n, func(ctx context.Context) error {
+		_, err := u.programs.RestartDaemon(call.To(ctx, n.GetId()), &upgradepb.RestartDaemonRequest{Version: u.version})
+		return err
+	})
+}
+
+// watch waits until one run of the new daemon has been well, and the managers healthy,
+// for the time of --monitor.
+func (u *upgrader) watch(ctx context.Context, n *clusterpb.Node) error {
+	var instance string
+	var since time.Time
+	return u.await(ctx, n, func(ctx context.Context) error {
+		now, err := u.checkUpgraded(ctx, n.GetId())
+		if now != instance {
+			instance, since = now, time.Now()
+		}
+		if err == nil && time.Since(since) < u.monitor {
+			return fmt.Errorf("it has not been well for %s yet", u.monitor)
+		}
+		return err
+	})
+}
+
+// checkUpgraded returns the id of the daemon's run, or "" and what is still wrong.
+func (u *upgrader) checkUpgraded(ctx context.Context, id string) (instance string, err error) {
+	n, err := u.node(ctx, id)
+	if err != nil {
+		return "", err
+	}
+	if err := checkWell(n); err != nil {
+		return "", err
+	}
+	if v := n.GetDescription().GetVersion(); v != u.version {
+		return "", fmt.Errorf("it still runs version %s", v)
+	}
+	if _, err := u.checkManagers(ctx); err != nil {
+		return "", err
+	}
+	return n.GetStatus().GetInstance(), nil
+}
+
+// await repeats check until it passes, for at most --timeout. Any error means "not yet",
+// since the daemon that answers may be the one that restarts, or be locked after that.
+func (u *upgrader) await(ctx context.Context, n *clusterpb.Node, check func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, u.timeout)
+	defer cancel()
+	why, told, spoke := "no answer", "", time.Now()
+	for {
+		err := check(ctx)
+		if err == nil {
+			return nil
+		}
+		if ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) {
+			why = command.Text(err)
+		}
+		if why != told && time.Since(spoke) >= quietWait {
+			u.say(n, "waiting: "+why)
+			told, spoke = why, time.Now()
+		}
+		select {
+		case <-ctx.Done():
+			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("after %s, %s", u.timeout, why)}
+		case <-time.After(pollInterval):
+		}
+	}
+}
+
+func (u *upgrader) say(n *clusterpb.Node, text string) {
+	fmt.Fprintln(u.env.Err, command.Printable(hostname(n)+": "+text))
+}

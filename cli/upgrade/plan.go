@@ -1,0 +1,118 @@
+package upgrade
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"text/tabwriter"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	upgradepb "github.com/muster/muster/proto/upgrade/v1"
+)
+
+// parallelChecks is how many nodes are checked at once.
+const parallelChecks = 16
+
+// inOrder sorts nodes as they are upgraded: one that was begun, workers, followers, the leader.
+func inOrder(a, b *controlpb.NodeView) int {
+	rank := func(v *controlpb.NodeView) int {
+		n := v.GetNode()
+		return slices.Index([]bool{drainedByUpgrade(n), n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER, !v.GetLeader(), true}, true)
+	}
+	return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(hostname(a.GetNode()), hostname(b.GetNode())))
+}
+
+// step is what is to be done with one node.
+type step struct {
+	node           *clusterpb.Node
+	drain, restart bool
+	// noDrain says why it is not drained although that was asked for.
+	noDrain string
+	// byHand: its daemon is too old to be asked.
+	byHand bool
+}
+
+// String describes the step in the plan.
+func (s step) String() string {
+	action := "restart"
+	if s.byHand {
+		action = "wait for a restart by hand"
+	}
+	switch {
+	case !s.restart && drainedByUpgrade(s.node):
+		return "make active again"
+	case !s.restart:
+		return "none"
+	case s.drain:
+		return "drain, " + action
+	case s.noDrain != "":
+		return action + " without a drain: " + s.noDrain
+	}
+	return action
+}
+
+// plan decides what to do with a node, or says why the upgrade cannot go on.
+func (u *upgrader) plan(ctx context.Context, n *clusterpb.Node) (step, error) {
+	s := step{node: n, restart: n.GetDescription().GetVersion() != u.version}
+	// Another version may be the cure for a node that is unwell, so that one only has to answer.
+	if err := checkWell(n); err != nil && (!s.restart || lifecycle.Down(n)) {
+		return s, err
+	}
+	if !s.restart {
+		return s, nil
+	}
+	p, err := u.programs.GetProgram(call.To(ctx, n.GetId()), &upgradepb.GetProgramRequest{})
+	switch {
+	case call.IsUnknownMethod(err):
+		s.byHand = true
+	case err != nil:
+		return s, err
+	case p.GetInstalled() == nil:
+		return s, errors.New(p.GetInstalledError())
+	case p.GetInstalled().GetVersion() != u.version:
+		return s, fmt.Errorf("it has version %s installed, and this manager %s", p.GetInstalled().GetVersion(), u.version)
+	}
+	if u.noDrain || drainedByUpgrade(n) {
+		s.drain = !u.noDrain
+		return s, nil
+	}
+	s.noDrain, err = u.whyNoDrain(ctx, n)
+	s.drain = s.noDrain == ""
+	return s, err
+}
+
+// showPlan checks all nodes before any is touched, and prints a line for each.
+func (u *upgrader) showPlan(ctx context.Context, views []*controlpb.NodeView) error {
+	steps, errs := make([]step, len(views)), make([]error, len(views))
+	var g errgroup.Group
+	g.SetLimit(parallelChecks)
+	for i, v := range views {
+		g.Go(func() error {
+			steps[i], errs[i] = u.plan(ctx, v.GetNode())
+			return ctx.Err()
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	var blocked error
+	table := tabwriter.NewWriter(u.env.Out, 0, 0, 3, ' ', 0)
+	fmt.Fprintln(table, "NODE\tRUNNING\tTARGET\tACTION")
+	for i, s := range steps {
+		action := s.String()
+		if errs[i] != nil {
+			action = "blocked: " + command.Text(errs[i])
+			blocked = cmp.Or(blocked, fmt.Errorf("node %s is %s; fix that, or name the nodes to upgrade", hostname(s.node), action))
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", hostname(s.node), command.Printable(s.node.GetDescription().GetVersion()), u.version, command.Printable(action))
+	}
+	return cmp.Or(table.Flush(), blocked)
+}

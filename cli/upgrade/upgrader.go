@@ -1,0 +1,123 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/proto/call"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/format"
+	upgradepb "github.com/muster/muster/proto/upgrade/v1"
+)
+
+// upgrader is one run of the command.
+type upgrader struct {
+	*cluster
+	options
+	env *command.Env
+	// version is what the nodes are to run.
+	version string
+	// named are the ids of the nodes to upgrade; empty for all.
+	named []string
+}
+
+func (u *upgrader) run(ctx context.Context, names []string) error {
+	newFormat, err := u.checkCluster(ctx)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		id, err := command.NodeID(ctx, u.env, name)
+		if err != nil {
+			return err
+		}
+		u.named = append(u.named, id)
+	}
+	views, err := u.selected(ctx)
+	if err != nil {
+		return err
+	}
+	if err := u.showPlan(ctx, views); err != nil || u.dryRun {
+		return err
+	}
+	if err := u.upgradeAll(ctx); err != nil || len(names) > 0 {
+		return err
+	}
+	fmt.Fprintf(u.env.Out, "All nodes run version %s.\n", u.version)
+	if newFormat {
+		fmt.Fprintln(u.env.Out, `You can still go back. When you are sure, run "muster swarm upgrade --finalize" to enable its new features.`)
+	}
+	return nil
+}
+
+// checkCluster finds the version to go to, and checks that the cluster can. It reports
+// whether that version brings a new state format.
+func (u *upgrader) checkCluster(ctx context.Context) (newFormat bool, err error) {
+	c, err := u.settings.GetCluster(ctx, &controlpb.GetClusterRequest{})
+	if err != nil {
+		return false, err
+	}
+	p, err := u.programs.GetProgram(ctx, &upgradepb.GetProgramRequest{})
+	switch {
+	case call.IsUnknownMethod(err):
+		return false, errors.New(`this manager's daemon is too old for the command: check with "muster node ls" that all managers are reachable, ` +
+			`run "systemctl restart muster" on it, and try again`)
+	case err != nil:
+		return false, err
+	case p.GetInstalled() == nil:
+		return false, errors.New(p.GetInstalledError())
+	}
+	u.version = p.GetInstalled().GetVersion()
+	reads, has := p.GetInstalled().GetMaxFormat(), format.Of(c.GetCluster())
+	if err := format.CheckReader("version "+u.version, reads, has); err != nil {
+		return false, err
+	}
+	h, err := u.checkManagers(ctx)
+	if err != nil {
+		return false, err
+	}
+	if h.GetFailureTolerance() == 0 && p.GetRunning().GetVersion() != u.version {
+		u.env.Warn("with fewer than three managers, the cluster takes no commands while one restarts; tasks keep running")
+	}
+	if c.GetCluster().GetSpec().GetAutolock() {
+		u.env.Warn(`autolock is on: run "muster swarm unlock" on each manager when it has restarted; the upgrade waits for that`)
+	}
+	return reads > has, nil
+}
+
+// selected lists the nodes that the command is about, in the order of the upgrade.
+func (u *upgrader) selected(ctx context.Context) ([]*controlpb.NodeView, error) {
+	views, err := command.Nodes(ctx, u.nodes)
+	slices.SortStableFunc(views, inOrder)
+	return slices.DeleteFunc(views, func(v *controlpb.NodeView) bool {
+		return len(u.named) > 0 && !slices.Contains(u.named, v.GetNode().GetId())
+	}), err
+}
+
+// upgradeAll chooses each next node from a fresh list, because leadership may have moved.
+func (u *upgrader) upgradeAll(ctx context.Context) error {
+	for {
+		views, err := u.selected(ctx)
+		if err != nil {
+			return err
+		}
+		i := slices.IndexFunc(views, func(v *controlpb.NodeView) bool {
+			return drainedByUpgrade(v.GetNode()) || v.GetNode().GetDescription().GetVersion() != u.version
+		})
+		if i < 0 {
+			return nil
+		}
+		n := views[i].GetNode()
+		if err := u.upgradeNode(ctx, n); err != nil {
+			status, why := command.ExitStatus(err), command.Text(err)
+			if ctx.Err() != nil {
+				status, why = command.ExitInterrupted, "interrupted"
+			}
+			return &command.StatusError{Status: status, Err: fmt.Errorf(
+				"the upgrade stopped at %s, which may still be drained: %s; run the command again to continue", hostname(n), why)}
+		}
+	}
+}

@@ -1,0 +1,95 @@
+// Package upgrade finalizes an upgrade: it raises the cluster's state format once all
+// managers read the new one. It runs on the leader.
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	upgradepb "github.com/muster/muster/proto/upgrade/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// askTimeout bounds asking one manager, which starts its installed program to answer.
+const askTimeout = 20 * time.Second
+
+// Store is what the server needs of the replicated state.
+type Store interface {
+	State() *state.State
+	Propose(ctx context.Context, changes ...*raftpb.Change) error
+}
+
+// Ask returns what a node says about its program.
+type Ask func(context.Context, *clusterpb.Node) (*upgradepb.GetProgramResponse, error)
+
+// AskOver returns an Ask that calls the node's control port.
+func AskOver(dial func(id, addr string) (*grpc.ClientConn, error)) Ask {
+	return func(ctx context.Context, n *clusterpb.Node) (*upgradepb.GetProgramResponse, error) {
+		conn, err := dial(n.GetId(), n.GetDescription().GetControlAddr())
+		if err != nil {
+			return nil, err
+		}
+		defer conn.Close()
+		ctx, cancel := context.WithTimeout(ctx, askTimeout)
+		defer cancel()
+		return upgradepb.NewProgramServiceClient(conn).GetProgram(ctx, &upgradepb.GetProgramRequest{})
+	}
+}
+
+// Server implements FormatService.
+type Server struct {
+	upgradepb.UnimplementedFormatServiceServer
+
+	Store Store
+	Ask   Ask
+}
+
+// FinalizeUpgrade asks the managers themselves: one that is down may have been downgraded
+// since it last described itself.
+func (s *Server) FinalizeUpgrade(ctx context.Context, r *upgradepb.FinalizeUpgradeRequest) (*upgradepb.FinalizeUpgradeResponse, error) {
+	st := s.Store.State()
+	resp := &upgradepb.FinalizeUpgradeResponse{OldFormat: format.Of(st.Cluster()), NewFormat: format.Newest}
+	if resp.GetOldFormat() == format.Newest {
+		return resp, nil
+	}
+	var readers []string
+	for n := range st.Nodes() {
+		if n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER {
+			continue
+		}
+		if err := checkReader(s.Ask(ctx, n)); err != nil {
+			return nil, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("every manager must read state format %d, but %s (%s) %v",
+				format.Newest, n.GetDescription().GetHostname(), n.GetId(), err))
+		}
+		readers = append(readers, n.GetId())
+	}
+	if r.GetDryRun() {
+		return resp, nil
+	}
+	return resp, s.Store.Propose(ctx, state.RaiseFormat(format.Newest, readers))
+}
+
+// checkReader says why a manager that answered so would not read the newest format, now
+// or after its next restart. The text continues a sentence about it.
+func checkReader(p *upgradepb.GetProgramResponse, err error) error {
+	switch {
+	case err != nil && !call.IsUnknownMethod(err):
+		return fmt.Errorf("does not answer (%w): start it or remove it", err)
+	case p.GetRunning().GetMaxFormat() < format.Newest:
+		return errors.New(`runs an older version: run "muster swarm upgrade" first`)
+	case p.GetInstalled() == nil:
+		return fmt.Errorf("could not restart: %s", p.GetInstalledError())
+	case p.GetInstalled().GetMaxFormat() < format.Newest:
+		return fmt.Errorf("has version %s installed: install %s there", p.GetInstalled().GetVersion(), p.GetRunning().GetVersion())
+	}
+	return nil
+}

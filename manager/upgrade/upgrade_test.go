@@ -1,0 +1,59 @@
+package upgrade
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/containerd/errdefs"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	upgradepb "github.com/muster/muster/proto/upgrade/v1"
+	"github.com/muster/muster/raftstore/state"
+	"github.com/muster/muster/raftstore/storetest"
+)
+
+func TestFinalizeNeedsEveryManager(t *testing.T) {
+	old, current := &upgradepb.Program{Version: "1", MaxFormat: format.First}, &upgradepb.Program{Version: "2", MaxFormat: format.Newest}
+	for name, tt := range map[string]struct {
+		running, installed *upgradepb.Program // of m2
+		err                error
+		dryRun             bool
+		refusal            string
+	}{
+		"all are new":    {running: current, installed: current},
+		"dry run":        {running: current, installed: current, dryRun: true},
+		"one is old":     {running: old, installed: current, refusal: "runs an older version"},
+		"too old to ask": {err: errdefs.ErrPermissionDenied.WithMessage("it is for nobody"), refusal: "runs an older version"},
+		"old on disk":    {running: current, installed: old, refusal: "has version 1 installed"},
+		"broken on disk": {running: current, refusal: "could not restart"},
+		"one is down":    {err: errdefs.ErrUnavailable, refusal: "does not answer"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			store := storetest.New(t)
+			if err := store.Propose(t.Context(), state.CreateCluster(&raftpb.CreateCluster{Id: "c"}),
+				state.PutNode(&raftpb.PutNode{Id: "m1", Role: clusterpb.NodeRole_NODE_ROLE_MANAGER}),
+				state.PutNode(&raftpb.PutNode{Id: "m2", Role: clusterpb.NodeRole_NODE_ROLE_MANAGER}),
+				state.PutNode(&raftpb.PutNode{Id: "w1", Role: clusterpb.NodeRole_NODE_ROLE_WORKER}),
+			); err != nil {
+				t.Fatal(err)
+			}
+			answers := map[string]*upgradepb.GetProgramResponse{
+				"m1": {Running: current, Installed: current}, "m2": {Running: tt.running, Installed: tt.installed},
+			}
+			s := &Server{Store: store, Ask: func(_ context.Context, n *clusterpb.Node) (*upgradepb.GetProgramResponse, error) {
+				return answers[n.GetId()], map[string]error{"m2": tt.err}[n.GetId()]
+			}}
+			_, err := s.FinalizeUpgrade(t.Context(), &upgradepb.FinalizeUpgradeRequest{DryRun: tt.dryRun})
+			if refused := errdefs.IsFailedPrecondition(err) && strings.Contains(err.Error(), "(m2) "+tt.refusal); refused != (tt.refusal != "") {
+				t.Errorf("%s: %v, want %q", name, err, tt.refusal)
+			}
+			if raised := format.Of(store.State().Cluster()) == format.Newest; raised != (tt.refusal == "" && !tt.dryRun) {
+				t.Errorf("%s: raised = %t, %v", name, raised, err)
+			}
+		})
+	}
+}

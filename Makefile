@@ -168,7 +168,7 @@ soak: setup build ## Harm five real nodes at random for DURATION (1h), and look 
 
 # docs/faults.md says what these do. Twenty schedules are one of the unit tests.
 .PHONY: test-faults
-test-faults: fault-schedules setup-tests build ## Run the fault suite at length: the schedules, then all stories with the long ones, and the soak.
+test-faults: fault-schedules setup-tests build $(PACKERS) $(TOOLS)/nfpm ## Run the fault suite at length: the schedules, then all stories with the long ones, and the soak.
 	MUSTER_LONG=1 MUSTER_SOAK=$(or $(DURATION),15m) MUSTER_SEED=$(SEED) \
 		go test -vet=off -count=1 -p 1 -parallel 3 -timeout 48h ./integration ./integration/nodes/stories ./integration/nodes/soak
 

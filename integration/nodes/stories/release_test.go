@@ -1,0 +1,226 @@
+package stories
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/muster/muster/integration/checkout"
+	"github.com/muster/muster/integration/needs"
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/pack"
+)
+
+// atTop runs a shell script at the top of the repository, and returns all that it prints.
+func atTop(script string, args ...string) (string, error) {
+	cmd := exec.Command("bash", append([]string{"-euo", "pipefail", "-c", script, "bash"}, args...)...)
+	cmd.Dir = checkout.Dir()
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		err = fmt.Errorf("%s: %w\n%s", script, err, out)
+	}
+	return string(out), err
+}
+
+func mustAtTop(t *testing.T, script string, args ...string) string {
+	t.Helper()
+	out, err := atTop(script, args...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+// operationsBlock returns the first code block below a heading of docs/operations.md, without prompts.
+func operationsBlock(t *testing.T, heading string) string {
+	t.Helper()
+	page, err := os.ReadFile(filepath.Join(checkout.Dir(), "docs/operations.md"))
+	block := regexp.MustCompile("(?s)## " + regexp.QuoteMeta(heading) + "\n.*?```.*?(\n.*?)```").FindSubmatch(page)
+	if block == nil {
+		t.Fatalf("docs/operations.md has no block below %q: %v", heading, err)
+	}
+	return strings.NewReplacer("\n# ", "\n", "amd64", runtime.GOARCH).Replace(string(block[1]))
+}
+
+// packRelease packs the programs in bin/, and returns the directory and its checksums.
+func packRelease(t *testing.T, packages string) (dir, sums string) {
+	t.Helper()
+	needs.Runtime(t, "muster", "muster-init", "tools/manual", "tools/sbom")
+	dir = t.TempDir()
+	return dir, mustAtTop(t, `SOURCE_DATE_EPOCH=1700000000 PACKAGES=$1 tools/release/pack 1.2.0-rc.1 "$2" "$3=bin"`, packages, dir, runtime.GOARCH)
+}
+
+func TestInstallScript(t *testing.T) {
+	t.Parallel()
+	dist, _ := packRelease(t, "")
+	t.Run("under systemd", func(t *testing.T) {
+		m := bootSystemd(t, dist)
+		m.must(operationsBlock(t, "With the install script"))
+		m.checkInstalled("/usr/local")
+	})
+	t.Run("from a server", func(t *testing.T) {
+		mux := http.NewServeMux()
+		mux.Handle("/", http.FileServer(http.Dir(dist)))
+		mux.HandleFunc("/forged/", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("forged")) })
+		server, root := httptest.NewServer(mux), t.TempDir()
+		defer server.Close()
+		const setting = "export URL=$1 DESTDIR=$2\n"
+		for script, want := range map[string]string{
+			`curl -s $URL/install.sh | sh -s -- --from $URL/forged`:       "wrong checksum",
+			`curl -s $URL/install.sh | sh -s -- --from $URL/missing`:      "cannot get",
+			`curl -s $URL/install.sh | sh -s -- --from $URL --prefix opt`: "use an absolute path",
+			`curl -s $URL/install.sh | sh`:                                "with --from",
+			`curl -s $URL/install.sh | head -c -8 | sh -s -- --from $URL`: "end of file",
+		} {
+			out, err := atTop(setting+script, server.URL, root)
+			if left, _ := os.ReadDir(root); err == nil || !strings.Contains(out, want) || len(left) > 0 {
+				t.Errorf("%s installed %v and printed %q, want it to fail with %q", script, left, out, want)
+			}
+		}
+		mustAtTop(t, setting+strings.TrimSpace(operationsBlock(t, "From a web server"))+` --prefix /opt/m
+			cmp bin/muster "$DESTDIR/opt/m/bin/muster"
+			grep -x 'ExecStart=/opt/m/bin/muster daemon' "$DESTDIR/etc/systemd/system/muster.service"`, server.URL, root)
+	})
+}
+
+func TestPackages(t *testing.T) {
+	needs.Long(t)
+	needs.Programs(t, "dpkg", "rpm")
+	needs.Runtime(t, "tools/nfpm")
+	dist, sums := packRelease(t, "deb rpm")
+	if _, again := packRelease(t, "deb rpm"); again != sums {
+		t.Errorf("packing is not reproducible:\n%s\nand then\n%s", sums, again)
+	}
+	for heading, tt := range map[string]struct{ again, remove string }{
+		"On Debian and Ubuntu": {"dpkg -i *.deb", "dpkg -r muster"},
+		"On Fedora and RHEL":   {"rpm --reinstall *.rpm", "rpm -e muster"},
+	} {
+		t.Run(heading, func(t *testing.T) {
+			m := bootSystemd(t, dist)
+			m.must(operationsBlock(t, heading))
+			daemon := m.must(daemonPID)
+			m.must(tt.again)
+			m.await(daemonPID, daemon)
+			m.checkInstalled("/usr")
+			m.must(tt.remove + "; test ! -e /usr/lib/muster; test -d /var/lib/muster/raft")
+			m.await(daemonPID, "0")
+		})
+	}
+}
+
+func TestVersionNumbers(t *testing.T) {
+	needs.Programs(t, "git")
+	got := mustAtTop(t, `version=$PWD/tools/release/version; cd "$1"; unset "${!GIT_@}"; export GIT_CONFIG_GLOBAL=/dev/null
+		commit() { echo more >>file; git add file; git -c user.name=a -c user.email=a@example.com commit -qm more; }
+		for step in : 'git init -q; commit' 'git tag v1.2.9-rc.1' commit 'git tag v1.2.9' 'echo >file' commit; do
+			eval "$step"; "$version"
+		done | sed -E 's/\.g[0-9a-f]{8}/.gX/' | xargs`, t.TempDir())
+	if want := "0.0.0-unknown 0.1.0-dev.1.gX 1.2.9-rc.1 1.2.9-rc.1.1.gX 1.2.9 1.2.10-dev.0.gX.dirty 1.2.10-dev.1.gX\n"; got != want {
+		t.Errorf("got %swant %s", got, want)
+	}
+}
+
+const daemonPID = "systemctl show --value -p MainPID muster"
+
+// bootedMachine is a node that runs a real systemd, and has a release in its working directory.
+type bootedMachine struct {
+	t    *testing.T
+	rack *nodes.Rack
+}
+
+func bootSystemd(t *testing.T, dist string) *bootedMachine {
+	t.Helper()
+	needs.Programs(t, "/usr/lib/systemd/systemd", "unshare", "nsenter", "setpriv")
+	m := &bootedMachine{t: t}
+	m.rack = nodes.Build(t, nodes.Config{
+		Nodes:   1,
+		Command: func(n *nodes.Node) []string { return []string{"testdata/boot-systemd", n.Dir, n.Cgroup()} },
+		Ready: func(*nodes.Node) error {
+			_, err := m.run("systemctl is-active multi-user.target")
+			return err
+		},
+	})
+	image, err := pack.Debian(t.Context(), pack.DefaultCache(), pack.Nginx("nginx:latest"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := m.rack.Nodes[0].Dir
+	mustAtTop(t, `mkdir "$1"; cp -r "$2" "$1/dist"; cp "$3" "$1/nginx.tar"; cp "$4" "$1/next"`, dir+"/var", dist, image, nextProgram(t))
+	t.Cleanup(func() {
+		if log, _ := os.ReadFile(dir + "/var/log/services"); t.Failed() {
+			t.Logf("the daemon's log:\n%s", log)
+		}
+	})
+	m.rack.Start()
+	return m
+}
+
+func (m *bootedMachine) run(script string) (string, error) {
+	systemd, err := m.rack.Nodes[0].Process("systemd", "--unit=multi-user.target")
+	if err != nil {
+		return "", err
+	}
+	out, err := nodes.Output(m.t.Context(), "nsenter", "--all", "--target", strconv.Itoa(systemd.PID),
+		"env", "-i", "-C", "/var/dist", "HOME=/root", "PATH=/usr/local/bin:/usr/bin:/usr/sbin", "timeout", "2m", "bash", "-exc", script)
+	return strings.TrimSpace(out), err
+}
+
+func (m *bootedMachine) must(script string) string {
+	m.t.Helper()
+	out, err := m.run(script)
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	return out
+}
+
+func (m *bootedMachine) await(script, want string) {
+	m.t.Helper()
+	m.rack.Eventually(script+" to print "+want, fleet.Converge, func() error {
+		got, err := m.run(script)
+		if err == nil && got != want {
+			err = fmt.Errorf("it prints %q", got)
+		}
+		return err
+	})
+}
+
+// checkInstalled checks the files, and that a task outlives all that can happen to the unit.
+func (m *bootedMachine) checkInstalled(prefix string) {
+	m.must(`cd ` + prefix + `/share
+		zgrep -q replicas man/man1/muster-service-create.1.gz
+		. bash-completion/completions/muster; complete -p muster
+		for part in containerd/v2 opencontainers/runc hashicorp/raft libseccomp-dev; do
+			grep -q "$part@" doc/muster/sbom.cdx.json
+			grep -q "^==== .*$part " doc/muster/THIRD-PARTY-LICENSES
+		done
+		systemctl is-enabled muster`)
+	addr := m.rack.Nodes[0].Addr.String()
+	m.must(`muster swarm init --advertise-addr ` + addr + `
+		muster image load -i /var/nginx.tar
+		muster service create -q --name web -p 8111:80 --update-monitor 0s nginx:latest`)
+	// The start time of the task's process, and the ids of all tasks there have been.
+	const task = "muster exec web.1 cat /proc/1/stat | cut -d' ' -f22; muster service ps -q web"
+	before := m.must(task)
+	for _, action := range []string{
+		"systemctl restart muster",
+		"mv /var/next " + prefix + "/bin/muster; muster swarm upgrade --monitor 0s; test $(systemctl show --value -p NRestarts muster) = 0",
+		"kill -9 $(" + daemonPID + ")",
+		"systemctl stop muster; test $(systemctl show --value -p Result muster) = success; curl -fsm 10 " + addr + ":8111; systemctl start muster",
+	} {
+		m.must(action)
+		m.await(task, before)
+		m.await("muster node ls --format {{.Status}}", "Ready")
+	}
+	m.await("muster version --format {{.Server.Version}}", nextVersion)
+	m.await("grep -ls '(muster) Z' /proc/*/stat || true", "")
+}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 
+	systemd "github.com/coreos/go-systemd/v22/daemon"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/muster/muster/cli/daemon/address"
@@ -41,6 +42,10 @@ func Run(ctx context.Context, cfg Config, version string, installed program.Inst
 	}
 	defer func() { err = errors.Join(err, dockerSock.Close()) }()
 	log.InfoContext(ctx, "muster starts", "version", version, "state", cfg.StateDir, "pid", os.Getpid())
+	// Commands are accepted from here on. The variable is unset, or runc would hand it to containers.
+	if _, err := systemd.SdNotify(true, systemd.SdNotifyReady); err != nil {
+		log.WarnContext(ctx, "cannot tell systemd that the daemon is ready", "err", err)
+	}
 	return runParts(ctx, cfg, version, installed, sock, dockerSock, log)
 }
 

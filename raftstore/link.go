@@ -75,16 +75,21 @@ func newLink(c Config, rc *raft.Config) *link {
 	if c.WrapTransport != nil {
 		l.Transport = c.WrapTransport(l.Transport)
 	}
-	anchor := &transport.Anchor{Applied: l.applied}
-	l.inbox, l.acks.latest = transport.NewInbox(l.Transport.Consumer(), anchor.Amend), make(map[string]ack)
+	l.inbox, l.acks.latest = transport.NewInbox(l.Transport.Consumer(), l.trim), make(map[string]ack)
 	return l
 }
 
-func (l *link) applied() uint64 {
+func (l *link) trim(rpc raft.RPC) (raft.RPC, bool) {
 	if r := l.raft.Load(); r != nil {
-		return r.AppliedIndex()
+		return transport.Trim(rpc, r.CurrentTerm(), r.AppliedIndex())
 	}
-	return 0
+	return rpc, true
+}
+
+// pending reports whether raft has not applied the entry at that index.
+func (l *link) pending(index uint64) bool {
+	r := l.raft.Load()
+	return r != nil && index > r.AppliedIndex()
 }
 
 // Consumer implements raft.Transport.

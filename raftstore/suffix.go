@@ -12,6 +12,8 @@ import (
 // not find them, and leave a hole in the log if it led.
 type suffixLog struct {
 	raft.LogStore
+	// pending tells entries that no snapshot can hold yet; may be nil.
+	pending func(index uint64) bool
 
 	mu   sync.Mutex
 	gone []*raft.Log // not on the disk any more, in the order of the log
@@ -78,8 +80,9 @@ func (l *suffixLog) DeleteRange(from, to uint64) error {
 		return err
 	}
 	gone := l.taken()
+	compacts := from <= first && (l.pending == nil || !l.pending(from))
 	switch {
-	case from <= first || len(gone) == 0 && to < last:
+	case compacts || len(gone) == 0 && to < last:
 		return l.LogStore.DeleteRange(from, to)
 	case from > last: // they are gone already
 		return nil
@@ -93,7 +96,10 @@ func (l *suffixLog) DeleteRange(from, to uint64) error {
 		more = append(more, e)
 	}
 	l.take(append(more, gone...))
-	return l.LogStore.DeleteRange(from, last)
+	if err = l.LogStore.DeleteRange(from, last); err != nil {
+		l.take(gone)
+	}
+	return err
 }
 
 // before returns a copy of the first entries, up to that index.

@@ -16,16 +16,18 @@ type Inbox struct {
 	closed   <-chan struct{}
 }
 
-// NewInbox returns an inbox that passes on the requests of a transport, as amend returns
-// them, until it is closed.
-func NewInbox(from <-chan raft.RPC, amend func(raft.RPC) raft.RPC) *Inbox {
+// NewInbox returns an inbox that passes on the requests of a transport, as far as filter
+// lets them through, until it is closed.
+func NewInbox(from <-chan raft.RPC, filter func(raft.RPC) (raft.RPC, bool)) *Inbox {
 	closed := make(chan struct{})
 	in := &Inbox{Close: sync.OnceFunc(func() { close(closed) }), requests: make(chan raft.RPC), closed: closed}
 	go func() {
 		for {
 			select {
 			case rpc := <-from:
-				in.Put(amend(rpc))
+				if rpc, ok := filter(rpc); ok {
+					in.Put(rpc)
+				}
 			case <-closed:
 				return
 			}

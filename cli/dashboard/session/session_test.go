@@ -78,3 +78,14 @@ func TestRequestsEndWithTheirSession(t *testing.T) {
 		})
 	}
 }
+
+func TestAUserEndsOnlyTheirOwnSessions(t *testing.T) {
+	var st Store
+	other, first := st.StartUser("bob", "b", Admin), st.StartUser("eve", "e", Viewer)
+	for range limit {
+		st.StartUser("eve", "e", Viewer)
+	}
+	if st.index(other.ID) < 0 || st.index(first.ID) >= 0 {
+		t.Error("want bob's session to last, and eve's first one to end")
+	}
+}

@@ -58,7 +58,7 @@ func TestUsersOnRealNodes(t *testing.T) {
 	t.Run("docker", func(t *testing.T) {
 		needs.Programs(t, "docker")
 		docker := func(line string) *exec.Cmd {
-			options := []string{"--config", dir, "--host", "tcp://127.0.0.1:2376", "--tls", "--tlscert", in("cert.pem"), "--tlskey", in("key.pem")}
+			options := []string{"--config", dir, "--host", "tcp://127.0.0.1:2376", "--tls", "--tlscacert", in("server.pem"), "--tlscert", in("cert.pem"), "--tlskey", in("key.pem")}
 			return manager.Command(t.Context(), "docker", append(options, strings.Fields(line)...)...)
 		}
 		expect(t, manager, docker("service ls --format {{.Name}}"), "^web\n$")

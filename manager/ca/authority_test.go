@@ -72,10 +72,10 @@ func TestSign(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			s.cluster.Spec.CertExpiry = nil
-if tt.expiry != 0 {
-s.cluster.Spec.CertExpiry = durationpb.New(tt.expiry)
-}
-c, err := s.Issue(t.Context(), "n1", tt.role)
+			if tt.expiry != 0 {
+				s.cluster.Spec.CertExpiry = durationpb.New(tt.expiry)
+			}
+			c, err := s.Issue(t.Context(), "n1", tt.role)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -208,4 +208,3 @@ func TestRootPairsAreChecked(t *testing.T) {
 		})
 	}
 }
-

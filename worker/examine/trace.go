@@ -18,7 +18,7 @@ type Trace interface {
 	Connect(ctx context.Context, taskID string, protocol uint8, to netip.AddrPort) error
 	// Listening returns on which addresses a task listens on a port; the unspecified
 	// one stands for all.
-	Listening(ctx context.Context, taskID string, protocol uint8, port uint16) ([]netip.Addr, error)
+	Listening(ctx context.Context, taskID string, protocol uint8, number uint16) ([]netip.Addr, error)
 	// Ways lists what is wrong with the tunnels to some nodes, and what drops what
 	// this one forwards.
 	Ways(ctx context.Context, nodeIDs []string) []string

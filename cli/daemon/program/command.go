@@ -48,7 +48,7 @@ func Run(ctx context.Context, daemon func(context.Context, Installed) error) err
 	}
 	path, err := exec.LookPath(os.Args[0])
 	if err == nil {
-		err = syscall.Exec(path, os.Args, os.Environ())
+		err = syscall.Exec(path, os.Args, os.Environ()) //nolint:gosec // the arguments that started this process
 	}
 	return fmt.Errorf("restart into %s: %w", os.Args[0], err)
 }

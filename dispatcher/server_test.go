@@ -49,6 +49,7 @@ func run(t *testing.T, f func(*cluster)) {
 			}
 			c.depose()
 			c.wg.Wait()
+			time.Sleep(time.Minute) // connections over a stalled link are closed in the background
 		}()
 		c.propose(state.CreateCluster(&raftpb.CreateCluster{Id: "c", Spec: &clusterpb.ClusterSpec{}}), storetest.Ingress())
 		for _, addr := range []string{"m1", "m2"} {

@@ -28,8 +28,9 @@ var errNoManager = errors.New("no manager is known")
 func (f *finder) round(ctx context.Context) (ok bool, err error) {
 	dialing, settle := context.WithCancel(ctx)
 	defer settle()
+	cfg := f.cfg // an attempt may outlast the round, and farewell changes f.cfg
 	connect := func(ctx context.Context, addr string) (*line, error) {
-		return dial(ctx, f.cfg, addr, f.idle.take(addr))
+		return dial(ctx, cfg, addr, f.idle.take(addr))
 	}
 	err = errNoManager
 	for a := range Beside(dialing, order(f.cfg.Local, f.silent, f.cfg.Managers()), connect, (*line).close) {

@@ -46,9 +46,6 @@ func TestFindsTheLeader(t *testing.T) {
 		"another when sent to itself": {
 			map[string]*manager{"m1": redirects("m1"), "m2": {}}, local("m1"), []string{"m2"}, "m1 m2",
 		},
-		"another when sent round in circles": {
-			map[string]*manager{"m1": redirects("m2"), "m2": redirects("m1"), "m3": {}}, local("m1"), []string{"m3"}, "m1 m2 m1 m3",
-		},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -68,6 +65,28 @@ func TestFindsTheLeader(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestSentRoundInCircles: the node gives up after three, and asks the first of them again
+// over the connection that it has.
+func TestSentRoundInCircles(t *testing.T) {
+	play(t, func(s *scene) {
+		m1, m2, m3 := redirects("m2"), redirects("m1"), &manager{}
+		defer s.manager("m1", m1)()
+		defer s.manager("m2", m2)()
+		defer s.manager("m3", m3)()
+		defer s.run(func(c *agent.Config) { c.Local = "m1" }, "m3")()
+		time.Sleep(5 * time.Second)
+		if got, want := s.dials(), "m1 m2 m3"; got != want {
+			t.Errorf("dialed %q, want %q", got, want)
+		}
+		if got, want := []int{m1.connected(), m2.connected(), m3.connected()}, []int{2, 1, 1}; !slices.Equal(got, want) {
+			t.Errorf("the managers were asked %v times, want %v", got, want)
+		}
+		if s.node.View().Sessions != 1 {
+			t.Error("m3 has no session")
+		}
+	})
 }
 
 // TestManagersShareNewcomers: nodes try managers in an order of their own.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,14 +20,17 @@ import (
 type leaving struct {
 	memberpb.UnimplementedMemberServiceServer
 
+	mu           sync.Mutex
 	drain, leave []func(context.Context) error
 	asked        []string
 }
 
 func (l *leaving) next(ctx context.Context, name string, answers *[]func(context.Context) error) error {
+	l.mu.Lock()
 	l.asked = append(l.asked, name)
 	answer := (*answers)[0]
 	*answers = (*answers)[1:]
+	l.mu.Unlock()
 	return answer(ctx)
 }
 

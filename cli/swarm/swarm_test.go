@@ -9,6 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/cli/clitest"
@@ -69,7 +70,7 @@ func (d *daemon) UpdateCluster(_ context.Context, r *controlpb.UpdateClusterRequ
 }
 
 func TestInitPassesEverythingOn(t *testing.T) {
-	d := new(daemon)
+	d := &daemon{cluster: new(clusterpb.Cluster)}
 	line := "swarm init --advertise-addr eth0:2400 --listen-addr 0.0.0.0:2400 --data-path-addr 192.0.2.1 --data-path-port 5000 --default-addr-pool 10.200.0.0/16,10.202.0.0/16 " +
 		"--default-addr-pool fd00:9::/48 --default-addr-pool-mask-length 26 " +
 		"--availability drain --cert-expiry 48h --dispatcher-heartbeat 2s --task-history-limit -1 --encrypt-data-path --force-new-cluster"
@@ -86,6 +87,9 @@ func TestInitPassesEverythingOn(t *testing.T) {
 	s := r.GetSpec()
 	if s.GetCertExpiry().AsDuration() != 48*time.Hour || s.GetHeartbeatPeriod().AsDuration() != 2*time.Second || s.GetTaskHistoryLimit() != -1 {
 		t.Errorf("settings = %v", s)
+	}
+	if kept := d.cluster.GetSpec(); !proto.Equal(kept, s) {
+		t.Errorf("the cluster that continues has the settings %v, want %v", kept, s)
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 func newUnlockCommand(env *command.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "unlock",
-		Short: "Unlock this manager with the key from the terminal or standard input",
+		Short: "Unlock this manager with a key from the terminal or stdin",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 { // probably the key, which is not to be printed
 				return command.Misusef("swarm unlock takes no argument: it reads the key from the terminal or standard input")

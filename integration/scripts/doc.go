@@ -15,6 +15,7 @@
 //	use SERVICE CORES MIB [BYTES]    say what each of its tasks uses, and sends a second
 //	pass DURATION                    let time pass
 //	crash NODE                       cut the power of a machine
+//	boot NODE                        start it again
 //	api [@NODE] STATUS METHOD PATH [Header:value...] [BODY | < FILE]
 //	                                 call the Engine API and print the body: JSON indented,
 //	                                 frames as "stdout: ...". The headers go to stderr. With

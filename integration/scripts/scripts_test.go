@@ -92,6 +92,7 @@ func (s story) commands() map[string]func(*testscript.TestScript, bool, []string
 		"use":    {"use SERVICE CORES MIB [BYTES]", 3, s.use},
 		"pass":   {"pass DURATION", 1, s.pass},
 		"crash":  {"crash NODE", 1, s.crash},
+		"boot":   {"boot NODE", 1, s.boot},
 	} {
 		commands[name] = func(ts *testscript.TestScript, fails bool, args []string) {
 			if len(args) < v.least || fails && name != "join" {
@@ -196,4 +197,8 @@ func (s story) pass(ts *testscript.TestScript, _ bool, args []string) {
 // crash cuts a machine's power.
 func (s story) crash(ts *testscript.TestScript, _ bool, args []string) {
 	s.cluster.PowerOff(s.machine(ts, args[0]))
+}
+
+func (s story) boot(ts *testscript.TestScript, _ bool, args []string) {
+	s.cluster.Restart(s.machine(ts, args[0]))
 }

@@ -30,6 +30,7 @@ var masks = []struct {
 }{
 	{regexp.MustCompile(`(X-Docker-Container-Path-Stat: )\S+|"\d\d:\d\d"`), "$1<varies>"},
 	{regexp.MustCompile(`MSTR-1-[\w-]+`), "<token>"},
+	{regexp.MustCompile(`SWMKEY-1-[\w+/=-]+`), "<unlock key>"},
 	{regexp.MustCompile(`"(TrustRoot|CertIssuerSubject|CertIssuerPublicKey|GoVersion)": "[^"]+"`), `"$1": "<varies>"`},
 	{regexp.MustCompile(`\b([0-9a-z]{25}|[0-9a-f]{64})\b`), "<id>"},
 	{regexp.MustCompile(`(1999|2000)-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)`), "<time>"},

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -196,7 +197,13 @@ func parses(args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := cmd.ParseFlags(rest); err != nil {
+	err = cmd.Flags().ParseAll(rest, func(f *pflag.Flag, value string) error {
+		if err := cmd.Flags().Set(f.Name, value); !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return nil // the reader has that file
+	})
+	if err != nil {
 		return err
 	}
 	return cmd.ValidateArgs(cmd.Flags().Args())

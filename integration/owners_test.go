@@ -18,7 +18,7 @@ var owned = []struct {
 		"proto/docker": "has Docker's word for each",
 	}},
 	{`"github.com/distribution/reference"`, "proto/image", nil},
-	{`"google.golang.org/grpc/metadata"`, "proto/call", nil},
+	{`"google.golang.org/grpc/metadata"`, "proto/call", map[string]string{"manager/forward": "hands trailers on unread"}},
 	{".ListNodes(", "cli/command", nil}, // all pages of it; so of the next four
 	{".ListServices(", "cli/command", nil},
 	{".ListTasks(", "cli/command", nil},

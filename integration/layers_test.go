@@ -37,7 +37,7 @@ const layers = `
 	WIRE, internal/text < proto/logdriver < proto/spec;
 	proto/*, internal/text < proto/configtree < proto/spec;
 	proto/spec < proto/autoscale < proto/dependency;
-	proto/spec, proto/stack < proto/access < PROTO;
+	proto/spec, proto/stack < proto/access < proto/oidc < PROTO;
 	proto/* < proto/role < proto/spec;
 	proto/call/v1 < proto/quorum/v1 < proto/*/v1;
 	proto/*, internal/text < proto/fields < PROTO;
@@ -50,6 +50,7 @@ const layers = `
 	NOTHING < internal/chunk < worker/*, manager/api/*, cli/command;
 	NOTHING < internal/atomicfile < dispatcher/mtls, internal/sealdb;
 	NOTHING < internal/boltfile, internal/seal < internal/sealdb < raftstore/storage, worker/*;
+	NOTHING < internal/https < manager/login, cli/*;
 	NOTHING < internal/histogram < raftstore, ingress/dns;
 	NOTHING < internal/quota < cli/dashboard, dispatcher/listen, ingress/gossip, manager/*;
 	NOTHING < internal/repeat < raftstore, dispatcher/listen, cli/daemon/metrics;
@@ -83,6 +84,7 @@ const layers = `
 	raftstore < manager/api/once, manager/api/lookup < manager/api/* < manager/api;
 	manager/allocator/*, manager/ca < manager/api/*;
 	internal/quota < manager/ca;
+	internal/quota, manager/api/once, manager/control < manager/login < manager;
 	manager/api/*, dispatcher/mtls < manager/authz < manager/api/user < manager/api;
 	manager/api/* < manager/api/stack/plan < manager/api/stack < manager/api;
 	manager/*, manager/api, manager/founding, manager/orchestrator/*, manager/scheduler, dispatcher < manager;
@@ -150,7 +152,7 @@ const layers = `
 	dispatcher/mtls, ingress/dns, internal/quota < cli/daemon/metrics < cli/daemon/node;
 
 	# What tests alone use.
-	NOTHING < internal/goldentest;
+	NOTHING < internal/goldentest, manager/login/logintest;
 	raftstore < raftstore/storetest;
 	manager/control < manager/control/controltest;
 	raftstore < manager/api/apitest;

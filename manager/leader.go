@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/manager/clock"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/gossipkeys"
+	"github.com/muster/muster/manager/login"
 	"github.com/muster/muster/manager/membership"
 	"github.com/muster/muster/manager/orchestrator/enforce"
 	"github.com/muster/muster/manager/orchestrator/fill"
@@ -45,6 +46,7 @@ func controllers() []*control.Controller {
 		reaper.Controller(),                   // forgets tasks that are history
 		stacks.Controller(),                   // removes what stacks no longer need
 		membership.Controller(time.Now()),     // forgets nodes that joined and never connected
+		login.Controller(),                    // forgets logins that have expired
 		gossipkeys.Controller(),               // gives gossip new keys
 		ca.Controller(),                       // finishes a rotation of the root certificate
 	}

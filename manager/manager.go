@@ -24,6 +24,7 @@ import (
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/forward"
 	"github.com/muster/muster/manager/logbroker"
+	"github.com/muster/muster/manager/login"
 	"github.com/muster/muster/manager/membership"
 	"github.com/muster/muster/manager/metrics"
 	"github.com/muster/muster/manager/orchestrator/slot"
@@ -38,6 +39,7 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 	logspb "github.com/muster/muster/proto/logs/v1"
 	memberpb "github.com/muster/muster/proto/member/v1"
+	oidcpb "github.com/muster/muster/proto/oidc/v1"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	systempb "github.com/muster/muster/proto/system/v1"
 	upgradepb "github.com/muster/muster/proto/upgrade/v1"
@@ -56,7 +58,8 @@ type Config struct {
 	// role. It must not wait for it to be up.
 	Node func(id, addr string) (*grpc.ClientConn, error)
 	// Connect opens a bare connection to HOST:PORT. It is how the leader finds out
-	// whether it reaches a new manager, and how it asks a Prometheus server.
+	// whether it reaches a new manager, and how it asks a Prometheus server or an
+	// identity provider.
 	Connect func(ctx context.Context, addr string) (net.Conn, error)
 	// Images finds out what image references stand for.
 	Images service.Images
@@ -124,6 +127,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	capb.RegisterCAServiceServer(s, ca.NewService(caState{m.cfg.Store}, m.cfg.ExternalCA, m.cfg.Log.With("part", "ca")))
 	dispatchpb.RegisterInventoryServiceServer(s, &dispatcher.Inventory{Store: m.cfg.Store, Driver: secretdriver.In(m.cfg.PluginDir).Get})
 	memberpb.RegisterMemberServiceServer(s, &membership.Server{Store: m.cfg.Store, Dial: m.cfg.Connect, Nodes: users, Lock: m.roles.Lock})
+	oidcpb.RegisterLoginServiceServer(s, login.NewServer(m.cfg.Store, m.cfg.Connect, m.cfg.Log.With("part", "login")))
 	quorumpb.RegisterLeaderServiceServer(s, &node.LeaderServer{Store: m.cfg.Store})
 }
 

@@ -1,4 +1,5 @@
-// Package auth implements the commands about the caller's own access.
+// Package auth implements the commands about the caller's own access, and about logins
+// through an identity provider.
 package auth
 
 import (
@@ -9,8 +10,11 @@ import (
 
 // New returns the auth command.
 func New(env *command.Env) *cobra.Command {
-	return command.Group("auth", "Check who you are and what you may do",
+	return command.Group("auth", "Log in, and check who you are and what you may do",
 		newCanICommand(env),
+		newLoginCommand(env),
+		newLogoutCommand(env),
+		newOIDCCommand(env),
 		newWhoAmICommand(env),
 	)
 }

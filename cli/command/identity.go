@@ -18,15 +18,17 @@ const DefaultIdentity = "/var/lib/muster/identity"
 
 // checkCredential refuses a context that the managers would take for a stranger's.
 func checkCredential(env *Env, c contexts.Context) error {
-	const advice = `run "muster context login" if the cluster has an identity provider, or ask an admin for a new context`
 	switch {
 	case c.CA == "":
 	case env.Identity != "":
 		return Misusef("--identity cannot be used with context %s, which has its own credential", c.Name)
 	case !c.HasCredential():
-		return fmt.Errorf("context %s has no credential: %s", c.Name, advice)
-	case !c.Expires.IsZero() && env.Now().After(c.Expires):
-		return fmt.Errorf("the credential of context %s expired on %s: %s", c.Name, c.Expires.Format(time.RFC3339), advice)
+		return fmt.Errorf(`context %s has no credential: run "muster auth login" if the cluster has an identity provider, or ask an admin for a new context`, c.Name)
+	case c.Expires.IsZero() || !env.Now().After(c.Expires):
+	case c.IsLogin():
+		return fmt.Errorf(`the login of context %s expired on %s: run "muster auth login"`, c.Name, c.Expires.Format(time.RFC3339))
+	default:
+		return fmt.Errorf("the credential of context %s expired on %s: ask an admin for a new context", c.Name, c.Expires.Format(time.RFC3339))
 	}
 	return nil
 }

@@ -19,6 +19,7 @@ import (
 	accesspb "github.com/muster/muster/proto/access/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/oidc"
 	"github.com/muster/muster/proto/userkey"
 )
 
@@ -52,7 +53,7 @@ func newExportCommand(env *command.Env) *cobra.Command {
 	fs := cmd.Flags()
 	flags.Var(fs, "user", "", "make a context with a new token of this user", flags.Name, flags.Into(&o.user))
 	flags.Default(flags.Var(fs, "ttl", "", "how long the new token is valid", flags.AtLeast(time.Second), flags.Into(&o.ttl)), "720h")
-	flags.On(fs, &o.oidc, "oidc", "", `make a context without a credential, for "context login"`)
+	flags.On(fs, &o.oidc, "oidc", "", `make a context without a credential, for "muster auth login"`)
 	addEndpointFlag(fs, &o.hosts, "tcp://HOST[:PORT] to put into a new context instead of the managers' addresses")
 	return cmd
 }
@@ -111,7 +112,7 @@ func (o exportOptions) find(ctx context.Context, env *command.Env, name string) 
 		return c, err
 	}
 	if o.oidc && cluster.GetCluster().GetSpec().GetOidc() == nil {
-		return c, errors.New(`the cluster has no identity provider: set one with "muster swarm oidc"`)
+		return c, oidc.ErrNoProvider
 	}
 	c = contexts.Context{Hosts: o.hosts, Cluster: cluster.GetCluster().GetId()}
 	if err := (clusterParts{ca: true, hosts: len(o.hosts) == 0}).fetch(ctx, conn, &c); err != nil {

@@ -10,10 +10,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/muster/muster/cli/endpoint"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/access"
 )
 
 const (
@@ -101,3 +103,6 @@ func (c Context) IsTCP() bool {
 
 // HasCredential reports whether the context holds a secret.
 func (c Context) HasCredential() bool { return c.Token != "" || c.Certificate != "" || c.Key != "" }
+
+// IsLogin reports whether the credential is the result of "muster auth login".
+func (c Credential) IsLogin() bool { return strings.HasPrefix(c.User, access.ProviderPrefix) }

@@ -36,6 +36,12 @@ type userShape struct {
 	Disabled             bool
 	Roles                []string
 	Credentials          []credentialShape
+	Identity             *identityShape `json:",omitempty"`
+}
+
+type identityShape struct {
+	Issuer, Subject string
+	Groups          []string
 }
 
 type credentialShape struct {
@@ -47,6 +53,9 @@ func shape(u *clusterpb.User) any {
 	s := userShape{
 		Name: u.GetName(), CreatedAt: u.GetCreatedAt().AsTime(), UpdatedAt: u.GetUpdatedAt().AsTime(), Disabled: u.GetDisabled(),
 		Roles: strings.Fields(access.FormatGrants(u)), Credentials: []credentialShape{},
+	}
+	if i := u.GetIdentity(); i != nil {
+		s.Identity = &identityShape{i.GetIssuer(), i.GetSubject(), i.GetGroups()}
 	}
 	for _, c := range u.GetCredentials() {
 		s.Credentials = append(s.Credentials, credentialShape{
@@ -62,6 +71,10 @@ func pretty(w io.Writer, u *clusterpb.User, now time.Time) {
 	line("Name", u.GetName())
 	line("Status", status(u))
 	line("Created", render.Ago(u.GetCreatedAt(), now))
+	if i := u.GetIdentity(); i != nil {
+		line("Account", i.GetSubject()+" at "+i.GetIssuer())
+		line("Groups", strings.Join(i.GetGroups(), ", "))
+	}
 	line("Roles", access.FormatGrants(u))
 	for _, c := range u.GetCredentials() {
 		line("Credential", access.DescribeCredential(c))

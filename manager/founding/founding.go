@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/jointoken"
 	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/oidc"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/unlockkey"
@@ -65,7 +66,7 @@ type Founding struct {
 // when the networks in use leave no room in the pool.
 func New(ctx context.Context, r Request) (*Founding, error) {
 	clusterSpec := cmp.Or(proto.CloneOf(r.Spec), new(clusterpb.ClusterSpec))
-	if err := spec.ValidateCluster(clusterSpec); err != nil {
+	if err := cmp.Or(spec.ValidateCluster(clusterSpec), oidc.Validate(clusterSpec.GetOidc())); err != nil {
 		return nil, err
 	}
 	clusterID, nodeID := id.New(), id.New()

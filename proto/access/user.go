@@ -20,6 +20,9 @@ const (
 	DefaultTTL = 30 * 24 * time.Hour
 	maxTTL     = 3650 * 24 * time.Hour
 
+	// ProviderPrefix begins the names of an identity provider's users, and no others.
+	ProviderPrefix = "oidc:"
+
 	maxName, maxDescription   = 100, 200 // bytes
 	maxGrants, maxCredentials = 64, 100  // of one user
 )
@@ -31,7 +34,9 @@ func ValidateUser(u *clusterpb.User) error {
 		return invalid("user name %s: use 1 to %d letters, digits and _.@:+-, a letter or digit first", text.Quote(name), maxName)
 	case name == "root" || name == "manager" || strings.HasPrefix(name, "root@") || strings.HasPrefix(name, "cert:"):
 		return invalid("user name %s is reserved: events use it for callers that are no users", text.Quote(name))
-	case len(u.GetGrants()) > maxGrants:
+	case strings.HasPrefix(name, ProviderPrefix) != (u.GetIdentity() != nil):
+		return invalid("user name %s: %s is reserved for those who log in through an identity provider", text.Quote(name), text.Quote(ProviderPrefix))
+	case len(u.GetGrants()) > maxGrants && u.GetIdentity() == nil: // the settings of the provider bound those of its users
 		return invalid("user %s would have %d roles: at most %d are allowed", name, len(u.GetGrants()), maxGrants)
 	}
 	for _, g := range u.GetGrants() {
@@ -98,6 +103,8 @@ func CheckCredential(u *clusterpb.User, id string, now time.Time) error {
 	switch c := Credential(u, id); {
 	case c == nil:
 		why = fmt.Sprintf("credential %.12s is unknown to this cluster or was revoked; get a new one", id)
+	case Expired(c, now) && u.GetIdentity() != nil:
+		why = fmt.Sprintf(`the login of user %s expired on %s: run "muster auth login"`, u.GetName(), c.GetExpiresAt().AsTime().Format(time.RFC3339))
 	case Expired(c, now):
 		why = fmt.Sprintf("%s %.12s of user %s expired on %s; get a new one", CredentialKind(c), id, u.GetName(), c.GetExpiresAt().AsTime().Format(time.RFC3339))
 	case u.GetDisabled():

@@ -21,6 +21,7 @@ var shown = []string{
 	"file.created_at", "file.updated_at", "file.revisions.created_at",
 	"stack.created_at", "stack.updated_at", "stack.revisions.created_at",
 	"user.created_at", "user.updated_at", "user.credentials.created_at", "user.credentials.expires_at", // the date that its user was told
+	"user.identity.issued_at", "cluster.spent_id_tokens", // by the identity provider's clock
 	"node.created_at", "node.updated_at",
 	"volume.created_at", "volume.updated_at", "node.volumes.created_at", "node.volumes.used_at", // the latter by the node's clock
 	"volume.move.started_at", // both passes must go by the same time

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -91,6 +92,9 @@ func (tx *tx) putClusterSpec(p *raftpb.PutClusterSpec) error {
 	c.Version = tx.index
 	c.UpdatedAt = timestamppb.New(tx.now)
 	set(tx, &tx.cluster, c)
+	if !proto.Equal(old.GetSpec().GetOidc(), c.GetSpec().GetOidc()) {
+		conformUsers(tx)
+	}
 	return setUnlockKey(tx, p.GetUnlockKey())
 }
 

@@ -3,10 +3,12 @@ package state
 import (
 	"cmp"
 	"iter"
+	"slices"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/oidc"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
@@ -84,10 +86,34 @@ func putUser(tx *tx, next *clusterpb.User) error {
 			return refuse(alreadyExists, "credential %.12s belongs to another user", c.GetId())
 		}
 	}
-	u, now := shallow(next), timestamppb.New(tx.now)
-	u.Version, u.CreatedAt, u.UpdatedAt = tx.index, cmp.Or(old.GetCreatedAt(), now), now
-	set(tx, &tx.users, u)
+	replaceUser(tx, old, conform(tx, next))
 	return nil
+}
+
+// conform holds a provider's user to the settings. Done here, a change of the settings takes
+// effect with its own log entry, and a login that was decided before it is no exception.
+func conform(tx *tx, u *clusterpb.User) *clusterpb.User {
+	return oidc.Conform(u, tx.cluster.one().GetSpec().GetOidc(), tx.now)
+}
+
+func conformUsers(tx *tx) {
+	for _, old := range slices.Collect(tx.users.all()) {
+		if next := conform(tx, old); next != old {
+			replaceUser(tx, old, next)
+		}
+	}
+}
+
+// replaceUser takes nil for a user that does not exist, before or after.
+func replaceUser(tx *tx, old, next *clusterpb.User) {
+	switch {
+	case next != nil:
+		u, now := shallow(next), timestamppb.New(tx.now)
+		u.Version, u.CreatedAt, u.UpdatedAt = tx.index, cmp.Or(old.GetCreatedAt(), now), now
+		set(tx, &tx.users, u)
+	case old != nil:
+		remove(tx, &tx.users, old)
+	}
 }
 
 func deleteUser(tx *tx, name string) error {
@@ -96,5 +122,11 @@ func deleteUser(tx *tx, name string) error {
 		return refuse(notFound, "no user %q", name)
 	}
 	remove(tx, &tx.users, u)
+	// The user was all that kept its ID token from being used again.
+	if issued := u.GetIdentity().GetIssuedAt(); oidc.Replayable(u, tx.now) && issued.AsTime().After(tx.cluster.one().GetSpentIdTokens().AsTime()) {
+		c := shallow(tx.cluster.one())
+		c.SpentIdTokens = issued
+		set(tx, &tx.cluster, c)
+	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/manager/ca"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/oidc"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
@@ -46,7 +47,7 @@ func (s *Server) UpdateCluster(ctx context.Context, r *controlpb.UpdateClusterRe
 	written, err := once.Write[*clusterpb.Cluster]{
 		Pinned: r.GetVersion() != 0,
 		Decide: func(st *state.State) (*raftpb.Change, error) {
-			if err := spec.ValidateCluster(r.GetSpec()); err != nil {
+			if err := cmp.Or(spec.ValidateCluster(r.GetSpec()), oidc.Validate(r.GetSpec().GetOidc())); err != nil {
 				return nil, err
 			}
 			next, err := s.authority(st).Configure(ctx, r.GetSpec())

@@ -9,6 +9,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/oidc"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
@@ -24,6 +25,7 @@ func (s *Server) RotateRootCA(ctx context.Context, r *controlpb.RotateRootCARequ
 				format.Require(st.Cluster(), format.Second, "rotating the root certificate"),
 				once.CheckVersion("the cluster", st.Cluster().GetVersion(), r.GetVersion()),
 				spec.ValidateCluster(next),
+				oidc.Validate(next.GetOidc()),
 			)
 			if err != nil {
 				return nil, err

@@ -31,6 +31,9 @@ func (s *Server) AddCredential(ctx context.Context, r *accesspb.AddCredentialReq
 			if err != nil {
 				return nil, err
 			}
+			if u.GetIdentity() != nil { // it would outlast the account at the provider
+				return nil, fmt.Errorf(`user %s gets credentials only by "muster auth login": %w`, u.GetName(), errdefs.ErrFailedPrecondition)
+			}
 			u, err = access.WithCredential(u, &clusterpb.Credential{Id: r.GetId(), Kind: r.GetKind(), Description: r.GetDescription()}, ttl, time.Now())
 			return state.PutUser(u), err
 		},

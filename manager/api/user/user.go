@@ -58,6 +58,9 @@ func (s *Server) UpdateUser(ctx context.Context, r *accesspb.UpdateUserRequest) 
 		if err != nil {
 			return nil, err
 		}
+		if u.GetIdentity() != nil && len(r.GetAddGrants())+len(r.GetRemoveGrants()) > 0 {
+			return nil, fmt.Errorf(`user %s has the roles of its groups: change those with "muster auth oidc": %w`, u.GetName(), errdefs.ErrFailedPrecondition)
+		}
 		for _, g := range r.GetRemoveGrants() {
 			if !access.HasGrant(u.GetGrants(), g) {
 				return nil, fmt.Errorf("user %s does not have the role %s, but %s: %w",

@@ -50,6 +50,9 @@ type Cluster struct {
 	Backups *BackupSchedule `protobuf:"bytes,70,opt,name=backups,proto3" json:"backups,omitempty"`
 	// recovery is unset if there was none.
 	Recovery *Recovery `protobuf:"bytes,71,opt,name=recovery,proto3" json:"recovery,omitempty"`
+	// spent_id_tokens is the newest Identity.issued_at of the users that were removed while
+	// their ID token was still fresh. Set by the state machine.
+	SpentIdTokens *timestamppb.Timestamp `protobuf:"bytes,40,opt,name=spent_id_tokens,json=spentIdTokens,proto3" json:"spent_id_tokens,omitempty"`
 	// last_node_index is the highest node index given out.
 	LastNodeIndex uint32 `protobuf:"varint,8,opt,name=last_node_index,json=lastNodeIndex,proto3" json:"last_node_index,omitempty"`
 	// removed_nodes are those whose certificates are revoked.
@@ -174,6 +177,13 @@ func (x *Cluster) GetBackups() *BackupSchedule {
 func (x *Cluster) GetRecovery() *Recovery {
 	if x != nil {
 		return x.Recovery
+	}
+	return nil
+}
+
+func (x *Cluster) GetSpentIdTokens() *timestamppb.Timestamp {
+	if x != nil {
+		return x.SpentIdTokens
 	}
 	return nil
 }
@@ -708,7 +718,7 @@ var File_cluster_v1_cluster_proto protoreflect.FileDescriptor
 const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18cluster/v1/cluster.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/backup.proto\x1a\x15cluster/v1/oidc.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfb\x05\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/backup.proto\x1a\x15cluster/v1/oidc.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc5\x06\n" +
 	"\aCluster\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1c\n" +
@@ -723,7 +733,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\fcross_signed\x18\x15 \x03(\fB\x04\xe0\xf9\x18\x02R\vcrossSigned\x12$\n" +
 	"\x0edata_path_port\x18\a \x01(\rR\fdataPathPort\x12:\n" +
 	"\abackups\x18F \x01(\v2\x1a.cluster.v1.BackupScheduleB\x04\xe0\xf9\x18\x02R\abackups\x126\n" +
-	"\brecovery\x18G \x01(\v2\x14.cluster.v1.RecoveryB\x04\xe0\xf9\x18\x02R\brecovery\x12&\n" +
+	"\brecovery\x18G \x01(\v2\x14.cluster.v1.RecoveryB\x04\xe0\xf9\x18\x02R\brecovery\x12H\n" +
+	"\x0fspent_id_tokens\x18( \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x02R\rspentIdTokens\x12&\n" +
 	"\x0flast_node_index\x18\b \x01(\rR\rlastNodeIndex\x12<\n" +
 	"\rremoved_nodes\x18\t \x03(\v2\x17.cluster.v1.RemovedNodeR\fremovedNodes\x12I\n" +
 	"\x13longest_cert_expiry\x18\n" +
@@ -820,22 +831,23 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	1,  // 3: cluster.v1.Cluster.root_rotation:type_name -> cluster.v1.RootRotation
 	9,  // 4: cluster.v1.Cluster.backups:type_name -> cluster.v1.BackupSchedule
 	10, // 5: cluster.v1.Cluster.recovery:type_name -> cluster.v1.Recovery
-	5,  // 6: cluster.v1.Cluster.removed_nodes:type_name -> cluster.v1.RemovedNode
-	11, // 7: cluster.v1.Cluster.longest_cert_expiry:type_name -> google.protobuf.Duration
-	3,  // 8: cluster.v1.Cluster.addr_pools:type_name -> cluster.v1.AddrPool
-	7,  // 9: cluster.v1.ExternalCA.options:type_name -> cluster.v1.ExternalCA.OptionsEntry
-	11, // 10: cluster.v1.ClusterSpec.heartbeat_period:type_name -> google.protobuf.Duration
-	11, // 11: cluster.v1.ClusterSpec.cert_expiry:type_name -> google.protobuf.Duration
-	2,  // 12: cluster.v1.ClusterSpec.external_cas:type_name -> cluster.v1.ExternalCA
-	12, // 13: cluster.v1.ClusterSpec.oidc:type_name -> cluster.v1.OIDC
-	11, // 14: cluster.v1.ClusterSpec.dead_manager_timeout:type_name -> google.protobuf.Duration
-	8,  // 15: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
-	8,  // 16: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
-	17, // [17:17] is the sub-list for method output_type
-	17, // [17:17] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	8,  // 6: cluster.v1.Cluster.spent_id_tokens:type_name -> google.protobuf.Timestamp
+	5,  // 7: cluster.v1.Cluster.removed_nodes:type_name -> cluster.v1.RemovedNode
+	11, // 8: cluster.v1.Cluster.longest_cert_expiry:type_name -> google.protobuf.Duration
+	3,  // 9: cluster.v1.Cluster.addr_pools:type_name -> cluster.v1.AddrPool
+	7,  // 10: cluster.v1.ExternalCA.options:type_name -> cluster.v1.ExternalCA.OptionsEntry
+	11, // 11: cluster.v1.ClusterSpec.heartbeat_period:type_name -> google.protobuf.Duration
+	11, // 12: cluster.v1.ClusterSpec.cert_expiry:type_name -> google.protobuf.Duration
+	2,  // 13: cluster.v1.ClusterSpec.external_cas:type_name -> cluster.v1.ExternalCA
+	12, // 14: cluster.v1.ClusterSpec.oidc:type_name -> cluster.v1.OIDC
+	11, // 15: cluster.v1.ClusterSpec.dead_manager_timeout:type_name -> google.protobuf.Duration
+	8,  // 16: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
+	8,  // 17: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
+	18, // [18:18] is the sub-list for method output_type
+	18, // [18:18] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }

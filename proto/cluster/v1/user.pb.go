@@ -126,7 +126,7 @@ func (x Credential_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Credential_Kind.Descriptor instead.
 func (Credential_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_user_proto_rawDescGZIP(), []int{2, 0}
+	return file_cluster_v1_user_proto_rawDescGZIP(), []int{3, 0}
 }
 
 // User is a person or a program that calls the managers with credentials of its own.
@@ -142,7 +142,10 @@ type User struct {
 	// credentials are those that were not revoked, oldest first.
 	Credentials []*Credential `protobuf:"bytes,6,rep,name=credentials,proto3" json:"credentials,omitempty"`
 	// disabled refuses all credentials without revoking them.
-	Disabled      bool `protobuf:"varint,7,opt,name=disabled,proto3" json:"disabled,omitempty"`
+	Disabled bool `protobuf:"varint,7,opt,name=disabled,proto3" json:"disabled,omitempty"`
+	// identity is set exactly for the users of an OpenID Connect provider. Their credentials
+	// are their logins, and the state machine derives their grants: see oidc.Conform.
+	Identity      *Identity `protobuf:"bytes,8,opt,name=identity,proto3" json:"identity,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -226,6 +229,92 @@ func (x *User) GetDisabled() bool {
 	return false
 }
 
+func (x *User) GetIdentity() *Identity {
+	if x != nil {
+		return x.Identity
+	}
+	return nil
+}
+
+// Identity is what a provider said of a user at the last login.
+type Identity struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Issuer  string                 `protobuf:"bytes,1,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	Subject string                 `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
+	Groups  []string               `protobuf:"bytes,3,rep,name=groups,proto3" json:"groups,omitempty"`
+	// issued_at is that of the ID token. Only a later one is accepted next, so none twice.
+	IssuedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=issued_at,json=issuedAt,proto3" json:"issued_at,omitempty"`
+	// settings is the digest of the settings by which the token was read.
+	Settings      string `protobuf:"bytes,5,opt,name=settings,proto3" json:"settings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Identity) Reset() {
+	*x = Identity{}
+	mi := &file_cluster_v1_user_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Identity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Identity) ProtoMessage() {}
+
+func (x *Identity) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_user_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Identity.ProtoReflect.Descriptor instead.
+func (*Identity) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_user_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Identity) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *Identity) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *Identity) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *Identity) GetIssuedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.IssuedAt
+	}
+	return nil
+}
+
+func (x *Identity) GetSettings() string {
+	if x != nil {
+		return x.Settings
+	}
+	return ""
+}
+
 // Grant is a role and its scope: the objects that match all of stack, labels and
 // name_pattern. Without any of them the scope is the whole cluster.
 type Grant struct {
@@ -241,7 +330,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_cluster_v1_user_proto_msgTypes[1]
+	mi := &file_cluster_v1_user_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -253,7 +342,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_user_proto_msgTypes[1]
+	mi := &file_cluster_v1_user_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -266,7 +355,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_user_proto_rawDescGZIP(), []int{1}
+	return file_cluster_v1_user_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Grant) GetRole() Role {
@@ -312,7 +401,7 @@ type Credential struct {
 
 func (x *Credential) Reset() {
 	*x = Credential{}
-	mi := &file_cluster_v1_user_proto_msgTypes[2]
+	mi := &file_cluster_v1_user_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -324,7 +413,7 @@ func (x *Credential) String() string {
 func (*Credential) ProtoMessage() {}
 
 func (x *Credential) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_user_proto_msgTypes[2]
+	mi := &file_cluster_v1_user_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -337,7 +426,7 @@ func (x *Credential) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credential.ProtoReflect.Descriptor instead.
 func (*Credential) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_user_proto_rawDescGZIP(), []int{2}
+	return file_cluster_v1_user_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Credential) GetId() string {
@@ -380,7 +469,7 @@ var File_cluster_v1_user_proto protoreflect.FileDescriptor
 const file_cluster_v1_user_proto_rawDesc = "" +
 	"\n" +
 	"\x15cluster/v1/user.proto\x12\n" +
-	"cluster.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xab\x02\n" +
+	"cluster.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdd\x02\n" +
 	"\x04User\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -390,7 +479,14 @@ const file_cluster_v1_user_proto_rawDesc = "" +
 	"updated_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\x12)\n" +
 	"\x06grants\x18\x05 \x03(\v2\x11.cluster.v1.GrantR\x06grants\x128\n" +
 	"\vcredentials\x18\x06 \x03(\v2\x16.cluster.v1.CredentialR\vcredentials\x12\x1a\n" +
-	"\bdisabled\x18\a \x01(\bR\bdisabled\"\xd8\x01\n" +
+	"\bdisabled\x18\a \x01(\bR\bdisabled\x120\n" +
+	"\bidentity\x18\b \x01(\v2\x14.cluster.v1.IdentityR\bidentity\"\xa9\x01\n" +
+	"\bIdentity\x12\x16\n" +
+	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x18\n" +
+	"\asubject\x18\x02 \x01(\tR\asubject\x12\x16\n" +
+	"\x06groups\x18\x03 \x03(\tR\x06groups\x127\n" +
+	"\tissued_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bissuedAt\x12\x1a\n" +
+	"\bsettings\x18\x05 \x01(\tR\bsettings\"\xd8\x01\n" +
 	"\x05Grant\x12$\n" +
 	"\x04role\x18\x01 \x01(\x0e2\x10.cluster.v1.RoleR\x04role\x12\x14\n" +
 	"\x05stack\x18\x02 \x01(\tR\x05stack\x125\n" +
@@ -438,33 +534,36 @@ func file_cluster_v1_user_proto_rawDescGZIP() []byte {
 
 var (
 	file_cluster_v1_user_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-	file_cluster_v1_user_proto_msgTypes  = make([]protoimpl.MessageInfo, 4)
+	file_cluster_v1_user_proto_msgTypes  = make([]protoimpl.MessageInfo, 5)
 	file_cluster_v1_user_proto_goTypes   = []any{
 		Role(0),                       // 0: cluster.v1.Role
 		Credential_Kind(0),            // 1: cluster.v1.Credential.Kind
 		(*User)(nil),                  // 2: cluster.v1.User
-		(*Grant)(nil),                 // 3: cluster.v1.Grant
-		(*Credential)(nil),            // 4: cluster.v1.Credential
-		nil,                           // 5: cluster.v1.Grant.LabelsEntry
-		(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
+		(*Identity)(nil),              // 3: cluster.v1.Identity
+		(*Grant)(nil),                 // 4: cluster.v1.Grant
+		(*Credential)(nil),            // 5: cluster.v1.Credential
+		nil,                           // 6: cluster.v1.Grant.LabelsEntry
+		(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
 	}
 )
 
 var file_cluster_v1_user_proto_depIdxs = []int32{
-	6, // 0: cluster.v1.User.created_at:type_name -> google.protobuf.Timestamp
-	6, // 1: cluster.v1.User.updated_at:type_name -> google.protobuf.Timestamp
-	3, // 2: cluster.v1.User.grants:type_name -> cluster.v1.Grant
-	4, // 3: cluster.v1.User.credentials:type_name -> cluster.v1.Credential
-	0, // 4: cluster.v1.Grant.role:type_name -> cluster.v1.Role
-	5, // 5: cluster.v1.Grant.labels:type_name -> cluster.v1.Grant.LabelsEntry
-	1, // 6: cluster.v1.Credential.kind:type_name -> cluster.v1.Credential.Kind
-	6, // 7: cluster.v1.Credential.created_at:type_name -> google.protobuf.Timestamp
-	6, // 8: cluster.v1.Credential.expires_at:type_name -> google.protobuf.Timestamp
-	9, // [9:9] is the sub-list for method output_type
-	9, // [9:9] is the sub-list for method input_type
-	9, // [9:9] is the sub-list for extension type_name
-	9, // [9:9] is the sub-list for extension extendee
-	0, // [0:9] is the sub-list for field type_name
+	7,  // 0: cluster.v1.User.created_at:type_name -> google.protobuf.Timestamp
+	7,  // 1: cluster.v1.User.updated_at:type_name -> google.protobuf.Timestamp
+	4,  // 2: cluster.v1.User.grants:type_name -> cluster.v1.Grant
+	5,  // 3: cluster.v1.User.credentials:type_name -> cluster.v1.Credential
+	3,  // 4: cluster.v1.User.identity:type_name -> cluster.v1.Identity
+	7,  // 5: cluster.v1.Identity.issued_at:type_name -> google.protobuf.Timestamp
+	0,  // 6: cluster.v1.Grant.role:type_name -> cluster.v1.Role
+	6,  // 7: cluster.v1.Grant.labels:type_name -> cluster.v1.Grant.LabelsEntry
+	1,  // 8: cluster.v1.Credential.kind:type_name -> cluster.v1.Credential.Kind
+	7,  // 9: cluster.v1.Credential.created_at:type_name -> google.protobuf.Timestamp
+	7,  // 10: cluster.v1.Credential.expires_at:type_name -> google.protobuf.Timestamp
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_user_proto_init() }
@@ -478,7 +577,7 @@ func file_cluster_v1_user_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_user_proto_rawDesc), len(file_cluster_v1_user_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

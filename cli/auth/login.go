@@ -1,0 +1,134 @@
+package auth
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/contexts"
+	"github.com/muster/muster/cli/flags"
+	accesspb "github.com/muster/muster/proto/access/v1"
+	oidcpb "github.com/muster/muster/proto/oidc/v1"
+	"github.com/muster/muster/proto/userkey"
+)
+
+func newLoginCommand(env *command.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:   "login",
+		Short: "Log in through the cluster's identity provider",
+		Long: `Log in through the cluster's identity provider, and keep the login in the context.
+
+The command shows an address and a code to enter there, in a browser on any machine.
+An admin makes the context with "muster context export --oidc".`,
+		Example: `  muster --context prod auth login`,
+		Args:    command.NoArgs,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return login(cmd.Context(), env) },
+	}
+}
+
+func login(ctx context.Context, env *command.Env) error {
+	old, err := storedContext(env)
+	if err != nil {
+		return err
+	}
+	c := old
+	c.Credential = contexts.Credential{}
+	conn, err := command.Connect(ctx, env, c)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	logins := oidcpb.NewLoginServiceClient(conn)
+	provider, err := logins.GetProvider(ctx, &oidcpb.GetProviderRequest{})
+	if err != nil {
+		return err
+	}
+	token := userkey.NewToken()
+	idToken, err := deviceFlow(ctx, env, provider, token.ID())
+	if err != nil {
+		return err
+	}
+	r, err := logins.Login(ctx, &oidcpb.LoginRequest{IdToken: []byte(idToken), CredentialId: token.ID()})
+	if err != nil {
+		return err
+	}
+	c.Credential = contexts.Credential{Token: token.Secret(), User: r.GetUser(), Expires: r.GetExpiresAt().AsTime()}
+	if err := env.Contexts().Put(c); err != nil {
+		return err
+	}
+	fmt.Fprintf(env.Out, "Logged in as %s until %s.\n", c.User, c.Expires.Format(time.RFC3339))
+	if err := revoke(ctx, env, old); err != nil {
+		env.Warn("the previous login stays valid until it expires: " + command.Text(err))
+	}
+	return nil
+}
+
+func newLogoutCommand(env *command.Env) *cobra.Command {
+	var force bool
+	cmd := &cobra.Command{
+		Use:   "logout [OPTIONS]",
+		Short: "Revoke the login of the context, and forget it",
+		Args:  command.NoArgs,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return logout(cmd.Context(), env, force) },
+	}
+	flags.On(cmd.Flags(), &force, "force", "f", "forget the login even if the cluster cannot be told")
+	return cmd
+}
+
+func logout(ctx context.Context, env *command.Env, force bool) error {
+	c, err := storedContext(env)
+	if err != nil {
+		return err
+	}
+	switch err := revoke(ctx, env, c); {
+	case err != nil && !force:
+		return fmt.Errorf("the login was not revoked (--force forgets it anyway): %w", err)
+	case err != nil:
+		env.Warn("the login stays valid until it expires: " + command.Text(err))
+	}
+	c.Credential = contexts.Credential{}
+	if err := env.Contexts().Put(c); err != nil {
+		return err
+	}
+	fmt.Fprintf(env.Out, "Logged out of context %s.\n", c.Name)
+	return nil
+}
+
+// storedContext returns the selected context, if it can hold a login.
+func storedContext(env *command.Env) (contexts.Context, error) {
+	c, err := env.Selected()
+	switch {
+	case err != nil:
+		return c, err
+	case contexts.CheckName(c.Name) != nil || !c.IsTCP():
+		return c, command.Misusef(`context %s cannot hold a login: import one that an admin made with "muster context export --oidc"`, c.Name)
+	case c.HasCredential() && !c.IsLogin(): // it may be the only copy
+		return c, fmt.Errorf(`context %s has a credential that is no login: use one that an admin made with "muster context export --oidc"`, c.Name)
+	}
+	return c, nil
+}
+
+// revoke ends the login of a context, unless there is none or it is over anyway.
+func revoke(ctx context.Context, env *command.Env, c contexts.Context) error {
+	if !c.HasCredential() || env.Now().After(c.Expires) {
+		return nil
+	}
+	token, err := userkey.ParseToken(c.Token)
+	if err != nil {
+		return err
+	}
+	conn, err := command.Connect(ctx, env, c)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	_, err = accesspb.NewUserServiceClient(conn).RevokeCredential(ctx, &accesspb.RevokeCredentialRequest{Id: token.ID()})
+	if errdefs.IsUnauthorized(err) {
+		return nil
+	}
+	return err
+}

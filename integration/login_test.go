@@ -1,0 +1,107 @@
+package integration_test
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/manager/login/logintest"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// TestLoginThroughAProvider follows an admin on m1, and Alice on a machine outside the cluster
+// whose context leads to a follower.
+func TestLoginThroughAProvider(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 2, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		t := c.T()
+		port, addr, err := cluster.Listen(c.Leader(), 8443)
+		if err != nil {
+			t.Fatal(err)
+		}
+		provider := logintest.New(t, port, addr)
+		defer provider.Close()
+		ca := filepath.Join(t.TempDir(), "ca.pem")
+		if err := os.WriteFile(ca, provider.CA, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		on := func(node string) func(line string, status int, pattern string) string {
+			return func(line string, status int, pattern string) string {
+				t.Helper()
+				got := c.Nodes[node].Muster(ctx, strings.Fields(line)...)
+				if got.Status != status || !regexp.MustCompile("(?s)"+pattern).MatchString(got.Err+got.Out) {
+					t.Fatalf("%s: %+v, want status %d and %q", line, got, status, pattern)
+				}
+				return got.Out
+			}
+		}
+		admin, alice := on("m1"), on("i1")
+		const name = "oidc:alice@example.com"
+		logins := func() int {
+			u, _ := state.UsersOf(c.State()).Named(name)
+			return len(u.GetCredentials())
+		}
+
+		admin("context export prod - --oidc", 1, "no identity provider")
+		admin("auth oidc grant dev viewer", 1, "no identity provider")
+		admin("auth oidc set --ttl 2m", 2, "--issuer and --client-id are required")
+		admin("auth oidc set --issuer http://"+addr+" --client-id muster", 2, "use an https URL")
+		admin("auth oidc set --issuer "+provider.Issuer+" --client-id muster --scope a --ttl 1h --ca "+ca, 0, "")
+		admin("auth oidc set --ttl 1m --scope email --scope groups", 0, "")
+		admin("auth oidc grant dev viewer deployer,stack=shop", 0, "^dev\n$")
+		admin("auth oidc inspect --pretty", 0, `its own.*openid email groups\n.*1m0s.*dev: viewer deployer,stack=shop`)
+		admin("auth login", 2, "cannot hold a login")
+		exported := admin("context export prod - --oidc --endpoint tcp://"+c.Others(c.Leader())[0].ControlAddr(), 0, "")
+		c.Nodes["i1"].MusterWith(ctx, exported, "context", "import", "prod", "-")
+		alice("context use prod", 0, "")
+		alice("service ls", 1, `no credential: run "muster auth login"`)
+
+		for refusal, want := range map[string]string{"access_denied": "was denied", "expired_token": "not confirmed", "authorization_pending": "not confirmed"} {
+			provider.Answer(nil, refusal)
+			alice("auth login", 1, want)
+		}
+		provider.Answer(logintest.Claims{"groups": "sales"}, "")
+		alice("auth login", 1, "in no group that has a role")
+		provider.Answer(nil, "")
+		alice("auth login", 0, "/activate and confirm the code WDJB-MJHT.*Logged in as "+name)
+		alice("auth whoami", 0, name+".*viewer deployer,stack=shop")
+		alice("auth oidc grant dev admin", 1, "needs the role admin")
+		admin("user inspect --pretty "+name, 0, "1 at "+provider.Issuer+".*Groups: +dev")
+		admin("role grant "+name+" admin", 1, "roles of its groups")
+		admin("token create "+name, 1, "only by")
+		admin("user create oidc:bob@example.com", 2, "is reserved")
+
+		// A second login takes the place of the first, and a logout revokes it.
+		if alice("auth login", 0, ""); logins() != 1 {
+			t.Errorf("%d logins after the second", logins())
+		}
+		if alice("auth logout", 0, "Logged out"); logins() != 0 {
+			t.Errorf("%d logins after the logout", logins())
+		}
+		alice("service ls", 1, "no credential")
+
+		alice("auth login", 0, "")
+		time.Sleep(time.Minute + time.Second)
+		alice("service ls", 1, `^muster: the login of context prod expired on \S+: run "muster auth login"\n$`)
+
+		alice("auth login", 0, "")
+		admin("auth oidc revoke dev deployer,stack=shop", 0, "")
+		admin("auth oidc revoke dev deployer,stack=shop", 1, "does not have the role")
+		alice("auth can-i deploy stack/shop", 1, "has viewer")
+
+		// Removing the provider also ends what is in progress.
+		removed := make(chan cluster.Output, 1)
+		time.AfterFunc(time.Second, func() { removed <- c.Nodes["m1"].Muster(ctx, "auth", "oidc", "rm") })
+		alice("events", 1, "the login of user "+name+" expired")
+		if got := <-removed; got.Status != 0 {
+			t.Errorf("auth oidc rm: %+v", got)
+		}
+		alice("service ls", 1, "the login of user "+name+" expired")
+		alice("auth login", 1, "no identity provider")
+		alice("auth logout", 0, "^Logged out")
+	})
+}

@@ -1,0 +1,112 @@
+// Package login lets people log in through an OpenID Connect provider. The client gets an
+// ID token by itself; the leader verifies it, and stores a key of the client's as a
+// credential of the user that it names. From then on that is a user like any other, and the
+// provider is not asked again. The rules are in proto/oidc.
+package login
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/quota"
+	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/proto/access"
+	"github.com/muster/muster/proto/call"
+	"github.com/muster/muster/proto/oidc"
+	oidcpb "github.com/muster/muster/proto/oidc/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const (
+	// maxWaiting are the logins in progress, in all and from one address.
+	maxWaiting, maxWaitingEach = 128, 8
+	// maxFailures is how many logins from one address may fail in a failurePeriod.
+	maxFailures, failurePeriod = 30, time.Minute
+)
+
+var errTooMany = errdefs.ErrResourceExhausted.WithMessage("too many logins are in progress, or have failed from this address: try again in a minute")
+
+// Server implements LoginService.
+type Server struct {
+	oidcpb.UnimplementedLoginServiceServer
+
+	store    once.Store
+	log      *slog.Logger
+	verifier verifier
+	waiting  *quota.Quota
+	failures *quota.Failures
+}
+
+// NewServer returns a server that reaches the provider by dial, which takes HOST:PORT.
+func NewServer(store once.Store, dial func(ctx context.Context, addr string) (net.Conn, error), log *slog.Logger) *Server {
+	return &Server{
+		store: store, log: log,
+		verifier: verifier{dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, addr) }},
+		waiting:  quota.New(maxWaiting, maxWaitingEach), failures: quota.NewFailures(maxFailures, failurePeriod),
+	}
+}
+
+// GetProvider tells anybody where to get an ID token.
+func (s *Server) GetProvider(context.Context, *oidcpb.GetProviderRequest) (*oidcpb.GetProviderResponse, error) {
+	o := s.store.State().Cluster().GetSpec().GetOidc()
+	if o == nil {
+		return nil, oidc.ErrNoProvider
+	}
+	return &oidcpb.GetProviderResponse{Issuer: o.GetIssuer(), ClientId: o.GetClientId(), Ca: o.GetCa(), Scopes: oidc.Scopes(o)}, nil
+}
+
+// Login exchanges an ID token for a credential, and logs the outcome.
+func (s *Server) Login(ctx context.Context, r *oidcpb.LoginRequest) (*oidcpb.LoginResponse, error) {
+	addr := call.From(ctx).Addr
+	source := call.Host(addr)
+	if !s.failures.Allow(source, time.Now()) {
+		return nil, errTooMany
+	}
+	release, ok := s.waiting.Take(source)
+	if !ok {
+		return nil, errTooMany
+	}
+	defer release()
+	response, err := s.login(ctx, r)
+	if err != nil {
+		s.failures.Count(source, time.Now())
+		s.log.WarnContext(ctx, "login refused", "addr", addr, "err", err)
+		return nil, err
+	}
+	s.log.InfoContext(ctx, "user logged in", "addr", addr, "user", response.GetUser(), "credential", r.GetCredentialId())
+	return response, nil
+}
+
+func (s *Server) login(ctx context.Context, r *oidcpb.LoginRequest) (*oidcpb.LoginResponse, error) {
+	o, credentialID := s.store.State().Cluster().GetSpec().GetOidc(), r.GetCredentialId()
+	if o == nil {
+		return nil, oidc.ErrNoProvider
+	}
+	claims, err := s.verifier.verify(ctx, o, string(r.GetIdToken()))
+	if err != nil {
+		return nil, err
+	}
+	claimed, err := claims.User(o, credentialID, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	// Events name the user as the cause. If the settings change meanwhile, the state machine
+	// holds the login to the new ones.
+	ctx = call.NewContext(ctx, call.Principal{Kind: call.Person, User: claimed.GetName(), CredentialID: credentialID, Addr: call.From(ctx).Addr})
+	return once.Write[*oidcpb.LoginResponse]{
+		Decide: func(st *state.State) (*raftpb.Change, error) {
+			u, err := oidc.Login(st.Cluster(), state.UsersOf(st).All(), claimed, credentialID, time.Now())
+			return state.PutUser(u), err
+		},
+		Answer: func(st *state.State, _ string) (*oidcpb.LoginResponse, error) {
+			u := state.UsersOf(st).Owner(credentialID)
+			response := &oidcpb.LoginResponse{User: u.GetName(), ExpiresAt: access.Credential(u, credentialID).GetExpiresAt()}
+			return response, access.CheckCredential(u, credentialID, time.Now())
+		},
+	}.Do(ctx, s.store)
+}

@@ -1,0 +1,326 @@
+package login
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/coreos/go-oidc/v3/oidc/oidctest"
+	"google.golang.org/grpc/test/bufconn"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/muster/muster/manager/api/apitest"
+	"github.com/muster/muster/manager/login/logintest"
+	"github.com/muster/muster/proto/access"
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/oidc"
+	oidcpb "github.com/muster/muster/proto/oidc/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/userkey"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const alice = "oidc:alice@example.com"
+
+type claims = logintest.Claims
+
+// leader is a server with its state and its provider, in which the group dev are deployers.
+type leader struct {
+	*logintest.Provider
+	t      *testing.T
+	store  *apitest.Store
+	server *Server
+	log    bytes.Buffer
+}
+
+func run(t *testing.T, test func(*leader)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		port := bufconn.Listen(1 << 16)
+		l := &leader{Provider: logintest.New(t, port, "192.0.2.1:443"), t: t}
+		defer l.Close()
+		l.store = apitest.New(t, state.CreateCluster(&raftpb.CreateCluster{Id: "c", Format: format.Newest, Spec: &clusterpb.ClusterSpec{Oidc: &clusterpb.OIDC{
+			Issuer: l.Issuer, ClientId: logintest.ClientID, Ca: l.CA,
+			Groups: []*clusterpb.GroupGrant{{Group: "dev", Grant: &clusterpb.Grant{Role: access.Deployer}}},
+		}}}))
+		dial := func(ctx context.Context, _ string) (net.Conn, error) { return port.DialContext(ctx) }
+		l.server = NewServer(l.store, dial, slog.New(slog.NewTextHandler(&l.log, nil)))
+		test(l)
+	})
+}
+
+func (l *leader) loginFrom(addr, idToken string) (credentialID string, err error) {
+	ctx := call.NewContext(l.t.Context(), call.Principal{Kind: call.Anonymous, Addr: addr + ":1"})
+	credentialID = userkey.NewToken().ID()
+	_, err = l.server.Login(ctx, &oidcpb.LoginRequest{IdToken: []byte(idToken), CredentialId: credentialID})
+	return credentialID, err
+}
+
+// login logs in with a token that is newer than all before it.
+func (l *leader) login(c claims) (credentialID string) {
+	l.t.Helper()
+	time.Sleep(time.Second)
+	credentialID, err := l.loginFrom("192.0.2.9", l.Token(c))
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	return credentialID
+}
+
+// refuses checks that a token is refused and logged for a reason, and changes nothing.
+func (l *leader) refuses(idToken, reason string) {
+	l.t.Helper()
+	l.log.Reset()
+	before := l.store.State()
+	_, err := l.loginFrom("192.0.2.9", idToken)
+	logged := l.log.String()
+	if err == nil || !strings.Contains(err.Error(), reason) || strings.Contains(err.Error(), "\n") || l.store.State() != before {
+		l.t.Errorf("got %v, want a refusal with %q", err, reason)
+	}
+	if !strings.Contains(logged, `msg="login refused" addr=192.0.2.9:1`) || !strings.Contains(logged, reason) || strings.Contains(logged, idToken) {
+		l.t.Errorf("the log of a refusal with %q: %s", reason, logged)
+	}
+}
+
+func (l *leader) settings(edit func(*clusterpb.ClusterSpec)) *raftpb.Change {
+	c := l.store.State().Cluster()
+	next := proto.CloneOf(c.GetSpec())
+	edit(next)
+	return state.PutClusterSpec(c.GetVersion(), next)
+}
+
+func (l *leader) user() *clusterpb.User {
+	u, _ := state.UsersOf(l.store.State()).Named(alice)
+	return u
+}
+
+// has checks the roles of a credential, or why it is not valid.
+func (l *leader) has(credentialID, want string) {
+	l.t.Helper()
+	u := state.UsersOf(l.store.State()).Owner(credentialID)
+	got := "[" + access.FormatGrants(u) + "]"
+	if err := access.CheckCredential(u, credentialID, time.Now()); err != nil {
+		got = err.Error()
+	}
+	if !strings.Contains(got, want) {
+		l.t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestBadTokensAreRefusedAndLogged(t *testing.T) {
+	run(t, func(l *leader) {
+		ago := func(d time.Duration) int64 { return time.Now().Add(-d).Unix() }
+		for _, tt := range []struct {
+			claims claims
+			reason string
+		}{
+			{claims{"iss": "https://example.org"}, "different provider"},
+			{claims{"aud": "other"}, "expected audience"},
+			{claims{"aud": []string{"other", logintest.ClientID}, "azp": "other"}, "issued to the client"},
+			{claims{"exp": ago(time.Second)}, "token is expired"},
+			{claims{"exp": nil}, "token is expired"},
+			{claims{"iat": ago(5 * time.Minute)}, "correct the clocks"},
+			{claims{"iat": ago(-2 * time.Minute)}, "correct the clocks"},
+			{claims{"iat": nil}, "correct the clocks"},
+			{claims{"nonce": oidc.Nonce(userkey.NewToken().ID())}, "for another login"},
+			{claims{"email_verified": false}, "not verified"},
+			{claims{"email_verified": "false"}, "not verified"},
+			{claims{"email_verified": nil}, "not verified"},
+			{claims{"email": nil}, "has no claim"},
+			{claims{"email": "alice\n@example.com"}, "makes no user"},
+			{claims{"sub": nil}, "makes no user"},
+			{claims{"groups": []string{"sales", "Dev"}}, "lists Dev, sales"},
+			{claims{"groups": nil}, "in no group that has a role"},
+		} {
+			l.refuses(l.Token(tt.claims), tt.reason)
+		}
+		good, other := strings.Split(l.Token(nil), "."), strings.Split(l.Token(claims{"sub": "2"}), ".")
+		payload, _ := base64.RawURLEncoding.DecodeString(good[1])
+		l.refuses(good[0]+"."+other[1]+"."+good[2], "failed to verify signature")
+		l.refuses(base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"none"}`))+"."+good[1]+".", "unexpected signature algorithm")
+		l.refuses(oidctest.SignIDToken(l.CA, "key", "HS256", string(payload)), "unexpected signature algorithm")
+		l.refuses("not.a.token", "malformed")
+
+		l.has(l.login(claims{"groups": "dev", "email_verified": "true", "nonce": "the provider's own"}), "[deployer]")
+		if !strings.Contains(l.log.String(), `msg="user logged in" addr=192.0.2.9:1 user=`+alice) {
+			l.t.Errorf("log: %s", &l.log)
+		}
+	})
+}
+
+func TestAnIDTokenIsGoodOnce(t *testing.T) {
+	run(t, func(l *leader) {
+		token := l.Token(nil)
+		if _, err := l.loginFrom("192.0.2.9", token); err != nil {
+			l.t.Fatal(err)
+		}
+		l.refuses(token, "used already")
+		loggedOut := proto.CloneOf(l.user())
+		loggedOut.Credentials = nil
+		l.store.Commit(state.PutUser(loggedOut))
+		l.refuses(token, "used already")
+		l.store.Commit(state.DeleteUser(alice))
+		l.refuses(token, "used already")
+		l.has(l.login(nil), "[deployer]")
+	})
+}
+
+func TestNobodyTakesAnotherName(t *testing.T) {
+	run(t, func(l *leader) {
+		l.store.Commit(state.PutUser(&clusterpb.User{Name: "alice@example.com", Grants: []*clusterpb.Grant{{Role: access.Admin}}}))
+		l.has(l.login(nil), "[deployer]")
+		time.Sleep(time.Second)
+		l.refuses(l.Token(claims{"sub": "2"}), "another account")
+
+		disabled := proto.CloneOf(l.user())
+		disabled.Disabled = true
+		l.store.Commit(state.PutUser(disabled))
+		l.refuses(l.Token(nil), "is disabled")
+		l.refuses(l.Token(claims{"email": "new@example.com"}), "is known as user "+alice)
+	})
+}
+
+func TestSettingsApplyToExistingLogins(t *testing.T) {
+	const ended = `run "muster auth login"`
+	for name, tt := range map[string]struct {
+		edit func(*clusterpb.ClusterSpec)
+		want string
+	}{
+		"another role":    {func(s *clusterpb.ClusterSpec) { s.Oidc.Groups[0].Grant.Role = access.Viewer }, "[viewer]"},
+		"her other group": {func(s *clusterpb.ClusterSpec) { s.Oidc.Groups[0].Group = "ops" }, "[deployer]"},
+		"no group":        {func(s *clusterpb.ClusterSpec) { s.Oidc.Groups = nil }, "[]"},
+		"scopes":          {func(s *clusterpb.ClusterSpec) { s.Oidc.Scopes = []string{"groups"} }, "[deployer]"},
+		"a shorter ttl":   {func(s *clusterpb.ClusterSpec) { s.Oidc.TokenTtl = durationpb.New(time.Minute) }, ended},
+		"issuer":          {func(s *clusterpb.ClusterSpec) { s.Oidc.Issuer += "/other" }, ended},
+		"client":          {func(s *clusterpb.ClusterSpec) { s.Oidc.ClientId = "other" }, ended},
+		"claim":           {func(s *clusterpb.ClusterSpec) { s.Oidc.GroupsClaim = "roles" }, ended},
+		"no provider":     {func(s *clusterpb.ClusterSpec) { s.Oidc = nil }, ended},
+	} {
+		// The change comes after the login, or between its decision and its log entry.
+		for _, racing := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, "/racing=", racing), func(t *testing.T) {
+				run(t, func(l *leader) {
+					original, change := l.store.State().Cluster().GetSpec().GetOidc(), l.settings(tt.edit)
+					if racing {
+						l.store.Races = append(l.store.Races, func(*state.State) *raftpb.Change { return change })
+					}
+					id, _ := l.loginFrom("192.0.2.9", l.Token(claims{"groups": []string{"dev", "ops"}}))
+					if !racing {
+						l.store.Commit(change)
+					}
+					time.Sleep(time.Minute)
+					l.has(id, tt.want)
+					if tt.want == ended { // for good
+						l.store.Commit(l.settings(func(s *clusterpb.ClusterSpec) { s.Oidc = original }))
+						l.has(id, ended)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestLoginsDoNotPileUp(t *testing.T) {
+	run(t, func(l *leader) {
+		tidy := func() {
+			for {
+				changes, again := plan(l.store.State(), alice, time.Now())
+				if len(changes) == 0 && again == 0 {
+					return
+				}
+				l.store.Commit(changes...)
+				time.Sleep(again)
+			}
+		}
+		first := l.login(nil)
+		for range 16 {
+			l.login(nil)
+		}
+		l.has(first, "revoked")
+		last := time.Now()
+		if tidy(); l.user() != nil || time.Since(last) != 9*time.Hour {
+			l.t.Errorf("after %s: %v; want no user an hour after the last login has expired", time.Since(last), l.user())
+		}
+
+		l.login(nil)
+		disabled := proto.CloneOf(l.user())
+		disabled.Disabled = true
+		l.store.Commit(state.PutUser(disabled))
+		if tidy(); !l.user().GetDisabled() || len(l.user().GetCredentials()) > 0 {
+			l.t.Errorf("a disabled user must stay, without logins: %v", l.user())
+		}
+	})
+}
+
+func TestStrangersCannotHammerTheProvider(t *testing.T) {
+	run(t, func(l *leader) {
+		withdrawn := l.Token(nil)
+		l.RotateKey()
+		for i := range 2 * maxFailures {
+			_, err := l.loginFrom("192.0.2.66", withdrawn)
+			if errdefs.IsUnauthorized(err) != (i < maxFailures) || errdefs.IsResourceExhausted(err) != (i >= maxFailures) {
+				l.t.Fatalf("attempt %d: %v", i, err)
+			}
+		}
+		l.login(nil)
+		if n := l.Requests(); n != 2 {
+			l.t.Errorf("the provider got %d requests, want one for its configuration and one for its keys", n)
+		}
+
+		withdrawn = l.Token(claims{"sub": "2", "email": "bob@example.com"})
+		l.RotateKey()
+		time.Sleep(refetchAfter)
+		l.refuses(withdrawn, "failed to verify signature")
+		l.login(nil)
+	})
+}
+
+func TestABrokenProviderHoldsNobodyForLong(t *testing.T) {
+	run(t, func(l *leader) {
+		l.Break(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+		var callers sync.WaitGroup
+		var waited atomic.Int32
+		start := time.Now()
+		for i := range 2 * maxWaiting {
+			callers.Go(func() {
+				if _, err := l.loginFrom(fmt.Sprint("198.51.100.", i), "x"); errdefs.IsFailedPrecondition(err) {
+					waited.Add(1)
+				}
+			})
+		}
+		callers.Wait()
+		if time.Since(start) != fetchTimeout || waited.Load() != maxWaiting || l.Requests() != 1 {
+			l.t.Errorf("%d callers waited %s for %d requests", waited.Load(), time.Since(start), l.Requests())
+		}
+
+		for reason, fault := range map[string]http.HandlerFunc{
+			"status 404": http.NotFound,
+			"only https": http.RedirectHandler("http://192.0.2.1/", http.StatusFound).ServeHTTP,
+			"too large":  func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 1<<20)) },
+		} {
+			l.Break(fault)
+			time.Sleep(refetchAfter)
+			l.refuses(l.Token(nil), reason)
+		}
+		l.Break(nil)
+		time.Sleep(refetchAfter)
+		l.login(nil)
+
+		l.store.Commit(l.settings(func(s *clusterpb.ClusterSpec) { s.Oidc.Ca = nil }))
+		l.refuses(l.Token(nil), "unknown authority")
+	})
+}

@@ -1,0 +1,180 @@
+// Package logintest is an OpenID Connect provider for tests. It serves discovery, keys and
+// the device flow over TLS, on any listener.
+package logintest
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
+	"maps"
+	"net"
+	"net/http"
+	"net/url"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/coreos/go-oidc/v3/oidc"
+	"github.com/coreos/go-oidc/v3/oidc/oidctest"
+)
+
+// ClientID is the one client that a provider knows.
+const ClientID = "muster"
+
+// Claims are added to those of a valid token of Alice in the group dev. A nil removes one.
+type Claims map[string]any
+
+// Provider is a running provider. It is safe for use by several goroutines.
+type Provider struct {
+	Issuer string
+	// CA is the PEM certificate that verifies it.
+	CA []byte
+
+	t      testing.TB
+	server *http.Server
+
+	mu       sync.Mutex
+	key      *ecdsa.PrivateKey
+	requests int
+	fault    http.HandlerFunc
+	claims   Claims
+	refusal  string
+	asked    url.Values // by the last client that began a device flow
+	polls    int
+}
+
+// New serves a provider on l, which clients reach at addr, an IP address with a port.
+func New(t testing.TB, l net.Listener, addr string) *Provider {
+	t.Helper()
+	p := &Provider{Issuer: "https://" + addr, t: t}
+	p.RotateKey()
+	host, _, err := net.SplitHostPort(addr)
+	p.must(err)
+	template := &x509.Certificate{IPAddresses: []net.IP{net.ParseIP(host)}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0)}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, p.key.Public(), p.key)
+	p.must(err)
+	p.CA = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+	config := &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: p.key}}}
+	p.server = &http.Server{Handler: p, ReadHeaderTimeout: time.Minute}
+	go p.server.Serve(tls.NewListener(l, config)) //nolint:errcheck // it ends with Close
+	return p
+}
+
+// Close stops the provider.
+func (p *Provider) Close() { _ = p.server.Close() }
+
+func (p *Provider) must(err error) {
+	if err != nil {
+		p.t.Error(err)
+	}
+}
+
+// RotateKey replaces the signing key, and withdraws the old one.
+func (p *Provider) RotateKey() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var err error
+	p.key, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	p.must(err)
+}
+
+// Requests returns how many requests the provider has got.
+func (p *Provider) Requests() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.requests
+}
+
+// Break has fault answer all requests; nil mends the provider.
+func (p *Provider) Break(fault http.HandlerFunc) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.fault = fault
+}
+
+// Answer says how device flows end from now on, at their second poll: with a token of those
+// claims, or with the error code refusal unless that is empty.
+func (p *Provider) Answer(claims Claims, refusal string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.claims, p.refusal = claims, refusal
+}
+
+// Token returns an ID token.
+func (p *Provider) Token(claims Claims) string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.tokenLocked(claims, "")
+}
+
+func (p *Provider) tokenLocked(claims Claims, nonce string) string {
+	all := Claims{
+		"iss": p.Issuer, "aud": ClientID, "iat": time.Now().Unix(), "exp": time.Now().Add(time.Hour).Unix(), "nonce": nonce,
+		"sub": "1", "email": "alice@example.com", "email_verified": true, "groups": []string{"dev"},
+	}
+	maps.Copy(all, claims)
+	maps.DeleteFunc(all, func(_ string, value any) bool { return value == nil })
+	payload, err := json.Marshal(all)
+	p.must(err)
+	return oidctest.SignIDToken(p.key, "key", oidc.ES256, string(payload))
+}
+
+// ServeHTTP implements [http.Handler].
+func (p *Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	p.mu.Lock()
+	p.requests++
+	serve := p.fault
+	if serve == nil {
+		serve = p.handlerLocked(r)
+	}
+	p.mu.Unlock()
+	serve(w, r)
+}
+
+func (p *Provider) handlerLocked(r *http.Request) http.HandlerFunc {
+	switch r.URL.Path {
+	case "/.well-known/openid-configuration":
+		return p.reply(http.StatusOK, map[string]any{
+			"issuer": p.Issuer, "jwks_uri": p.Issuer + "/keys", "token_endpoint": p.Issuer + "/token", "device_authorization_endpoint": p.Issuer + "/device",
+			"id_token_signing_alg_values_supported": []string{oidc.ES256, "HS256", "none"},
+		})
+	case "/keys":
+		keys := &oidctest.Server{PublicKeys: []oidctest.PublicKey{{PublicKey: p.key.Public(), KeyID: "key", Algorithm: oidc.ES256}}}
+		return keys.ServeHTTP
+	case "/device":
+		if r.PostFormValue("client_id") != ClientID {
+			return p.refuse("invalid_client")
+		}
+		p.asked, p.polls = r.PostForm, 0
+		return p.reply(http.StatusOK, map[string]any{"device_code": "secret", "user_code": "WDJB-MJHT", "verification_uri": p.Issuer + "/activate", "expires_in": 30, "interval": 1})
+	case "/token":
+		switch p.polls++; {
+		case r.PostFormValue("device_code") != "secret" || r.PostFormValue("client_id") != ClientID:
+			return p.refuse("invalid_grant")
+		case p.polls == 1:
+			return p.refuse("authorization_pending")
+		case p.refusal != "":
+			return p.refuse(p.refusal)
+		}
+		return p.reply(http.StatusOK, map[string]any{"access_token": "unused", "token_type": "Bearer", "id_token": p.tokenLocked(p.claims, p.asked.Get("nonce"))})
+	}
+	return http.NotFound
+}
+
+func (p *Provider) refuse(code string) http.HandlerFunc {
+	return p.reply(http.StatusBadRequest, map[string]any{"error": code})
+}
+
+func (p *Provider) reply(status int, body map[string]any) http.HandlerFunc {
+	data, err := json.Marshal(body)
+	p.must(err)
+	return func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(status)
+		_, _ = w.Write(data)
+	}
+}

@@ -1,0 +1,130 @@
+package oidc
+
+import (
+	"iter"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/proto/access"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+const (
+	// retention is how long an expired login is kept, so that its owner is told that it
+	// has expired rather than that it is unknown.
+	retention = time.Hour
+	// maxLogins bounds those of one user. The oldest makes room for a new one.
+	maxLogins = 16
+)
+
+// Login returns the user to store after a login with a credential. claimed is the result of
+// [Claims.User], and users are all that the cluster has. The error is an Unauthenticated,
+// or an InvalidArgument for the id.
+func Login(c *clusterpb.Cluster, users iter.Seq[*clusterpb.User], claimed *clusterpb.User, credentialID string, now time.Time) (*clusterpb.User, error) {
+	u, identity := &clusterpb.User{Name: claimed.GetName()}, claimed.GetIdentity()
+	for other := range users {
+		if err := checkBinding(other, claimed); err != nil {
+			return nil, err
+		}
+		if other.GetName() == claimed.GetName() {
+			u = proto.CloneOf(other)
+		}
+	}
+	for _, spent := range []*timestamppb.Timestamp{u.GetIdentity().GetIssuedAt(), c.GetSpentIdTokens()} {
+		if !identity.GetIssuedAt().AsTime().After(spent.AsTime()) {
+			return nil, refused("this ID token of user %s, or a newer one, has been used already: log in again", u.GetName())
+		}
+	}
+	if u.GetDisabled() {
+		return nil, refused("user %s is disabled", u.GetName())
+	}
+	if u.GetIdentity().GetSettings() != identity.GetSettings() {
+		u.Credentials = nil // they may have been somebody else's
+	}
+	u.Identity, u.Grants = identity, nil
+	u.Credentials = u.GetCredentials()[max(0, len(u.GetCredentials())+1-maxLogins):]
+	login := &clusterpb.Credential{Id: credentialID, Kind: clusterpb.Credential_KIND_TOKEN, Description: "login"}
+	return access.WithCredential(u, login, TTL(c.GetSpec().GetOidc()), now)
+}
+
+// checkBinding keeps a name and a subject together for as long as their user exists. Only the
+// subject is unique at the provider: somebody who took a name would share the roles of its
+// owner, and somebody who changed theirs would no longer be disabled.
+func checkBinding(known, claimed *clusterpb.User) error {
+	was, is := known.GetIdentity(), claimed.GetIdentity()
+	sameName, sameSubject := known.GetName() == claimed.GetName(), was.GetSubject() == is.GetSubject()
+	switch {
+	case was.GetIssuer() != is.GetIssuer() || sameName == sameSubject:
+		return nil
+	case sameName:
+		return refused(`user %s is another account of the provider: an admin can free the name with "muster user rm"`, known.GetName())
+	default:
+		return refused(`this account of the provider is known as user %s: an admin can free it with "muster user rm"`, known.GetName())
+	}
+}
+
+// Conform returns a provider's user as the settings, which may be nil, make it at now: with
+// the roles of its groups, and with logins that last no longer than the settings allow. It
+// returns nil if nothing is left to remember, and u itself if nothing changes or u is no
+// provider's. The state machine applies it, so it must stay the same within a state format.
+func Conform(u *clusterpb.User, o *clusterpb.OIDC, now time.Time) *clusterpb.User {
+	if u.GetIdentity() == nil {
+		return u
+	}
+	next, trusted := proto.CloneOf(u), o != nil && u.GetIdentity().GetSettings() == digest(o)
+	next.Grants = nil
+	if trusted {
+		next.Grants = grantsOf(u.GetIdentity(), o)
+	}
+	next.Credentials = slices.DeleteFunc(next.GetCredentials(), func(c *clusterpb.Credential) bool {
+		end := now
+		if trusted {
+			end = c.GetCreatedAt().AsTime().Add(TTL(o))
+		}
+		if end.Before(c.GetExpiresAt().AsTime()) {
+			c.ExpiresAt = timestamppb.New(end)
+		}
+		return !now.Before(c.GetExpiresAt().AsTime().Add(retention))
+	})
+	switch {
+	case len(next.GetCredentials()) == 0 && !next.GetDisabled() && !Replayable(u, now):
+		return nil
+	case proto.Equal(next, u):
+		return u
+	}
+	return next
+}
+
+// Due returns the next time after now at which [Conform] may change a provider's user by
+// itself; zero if there is none.
+func Due(u *clusterpb.User, now time.Time) (due time.Time) {
+	times := []time.Time{staleAt(u)}
+	for _, c := range u.GetCredentials() {
+		times = append(times, c.GetExpiresAt().AsTime().Add(retention))
+	}
+	for _, t := range times {
+		if t.After(now) && (due.IsZero() || t.Before(due)) {
+			due = t
+		}
+	}
+	return due
+}
+
+// Replayable reports whether the user's last ID token is still fresh enough for a login.
+func Replayable(u *clusterpb.User, now time.Time) bool {
+	return u.GetIdentity() != nil && now.Before(staleAt(u))
+}
+
+func staleAt(u *clusterpb.User) time.Time { return u.GetIdentity().GetIssuedAt().AsTime().Add(maxAge) }
+
+func grantsOf(identity *clusterpb.Identity, o *clusterpb.OIDC) (grants []*clusterpb.Grant) {
+	for _, g := range o.GetGroups() {
+		if slices.Contains(identity.GetGroups(), g.GetGroup()) && !access.HasGrant(grants, g.GetGrant()) {
+			grants = append(grants, g.GetGrant())
+		}
+	}
+	return grants
+}

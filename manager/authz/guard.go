@@ -101,16 +101,18 @@ type admitted struct {
 	user       *clusterpb.User
 	rule       call.Rule
 	permission access.Permission
+	// handedOn says that its roles are left to the leader: this manager may be behind.
+	handedOn bool
 	// inspected says that the objects of the call are checked here.
 	inspected bool
 }
 
 func (g Guard) admit(ctx context.Context, rule call.Rule) (c admitted, err error) {
-	c = admitted{store: g.Store(), rule: rule, permission: access.Permission(rule.Permission)}
+	c = admitted{store: g.Store(), rule: rule, permission: access.Permission(rule.Permission), handedOn: g.Forwards && rule.Leader}
 	if c.store == nil {
 		return c, errNoManager
 	}
-	if c.user, err = owner(c.store.State(), call.From(ctx).CredentialID); err != nil || g.Forwards && rule.Leader {
+	if c.user, err = owner(c.store.State(), call.From(ctx).CredentialID); err != nil || c.handedOn {
 		return c, err
 	}
 	// A manager that is cut off learns of no revocation. It still helps to find the fault.

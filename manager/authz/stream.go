@@ -50,7 +50,7 @@ func (c admitted) watch(ctx context.Context) error {
 			return err
 		}
 		for _, g := range c.user.GetGrants() {
-			if !access.HasGrant(u.GetGrants(), g) {
+			if !c.handedOn && !access.HasGrant(u.GetGrants(), g) {
 				return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("user %s has lost the role %s", u.GetName(), access.FormatGrant(g)))
 			}
 		}

@@ -156,8 +156,8 @@ func holding(s *state.State, name string) (h holders) {
 func inUse(s *state.State, name string, copies map[string]bool) (used content) {
 	for svc := range s.Services() {
 		for _, i := range svc.GetImages() {
-			if asked, err := image.Parse(i.GetImage()); err != nil || asked.Name() != name {
-				continue
+			if asked, err := image.Parse(i.GetImage()); err != nil || asked.Name() != name || asked.IsPinned() {
+				continue // beside a digest, anybody can write any tag
 			}
 			_, pinned, _ := strings.Cut(i.GetPinned(), "@")
 			if used.digest != "" && used.digest != pinned || !copies[pinned] {

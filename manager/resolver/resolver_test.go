@@ -112,6 +112,10 @@ func TestResolve(t *testing.T) {
 		}
 		return s
 	}
+	claimed := image + "@" + loaded.String()
+	pinnedByHand := storetest.Apply(t, usedAs(), state.PutService(&raftpb.PutService{
+		Id: "s", Spec: &clusterpb.ServiceSpec{Name: "s"}, Images: []*clusterpb.ResolvedImage{{Image: claimed, Pinned: claimed}},
+	}))
 	tests := map[string]struct {
 		state       *state.State
 		image, auth string
@@ -130,6 +134,7 @@ func TestResolve(t *testing.T) {
 		},
 		"its manager is gone, and services use it": {usedAs(loaded, loaded), image, "", loaded.String(), nil},
 		"the worker holds another than they use":   {usedAs(here), image, "", "only worker alpha", errdefs.IsFailedPrecondition},
+		"a spec writes the tag beside a digest":    {pinnedByHand, image, "", "only worker alpha", errdefs.IsFailedPrecondition},
 		"they differ about it":                     {usedAs(loaded, here), image, "", "only worker alpha", errdefs.IsFailedPrecondition},
 
 		"no login":        {nothing, image, "", "wants a login", errdefs.IsFailedPrecondition},

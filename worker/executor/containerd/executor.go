@@ -20,8 +20,6 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"google.golang.org/grpc/status"
 
-	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/template"
 	"github.com/muster/muster/worker/devices"
 	"github.com/muster/muster/worker/executor"
@@ -192,6 +190,3 @@ func native(err error) error {
 	}
 	return err
 }
-
-// image is the reference that the task's image is fetched by.
-func image(t *clusterpb.Task) string { return pod.Image(t.GetSpec(), t.GetImages()) }

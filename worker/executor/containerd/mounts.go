@@ -96,7 +96,7 @@ func layers(ctx context.Context, x *Executor, r executor.Request, n int, m *clus
 	if !errdefs.IsNotFound(err) {
 		return found, native(err)
 	}
-	img, err := x.ensureImage(ctx, r, pod.Pinned(r.Task.GetImages(), m.GetImage()), progress)
+	img, err := x.ensureImage(ctx, r, m.GetImage(), progress)
 	if err != nil {
 		return nil, err
 	}

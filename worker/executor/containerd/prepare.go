@@ -17,6 +17,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/worker/executor"
@@ -54,7 +55,7 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 	if !errdefs.IsNotFound(err) {
 		return fmt.Errorf("look for the container: %w", err)
 	}
-	img, err := x.ensureImage(ctx, r, image(t), progress)
+	img, err := x.ensureImage(ctx, r, pod.Main(t.GetSpec()).GetImage(), progress)
 	if err != nil {
 		return err
 	}
@@ -70,7 +71,7 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 	if errdefs.IsNotFound(err) {
 		// The image's snapshot was removed behind the store's back.
 		x.cfg.Images.Forget(img)
-		if img, err = x.ensureImage(ctx, r, image(t), progress); err != nil {
+		if img, err = x.ensureImage(ctx, r, pod.Main(t.GetSpec()).GetImage(), progress); err != nil {
 			return err
 		}
 		err = x.create(ctx, t, img, mounts)
@@ -78,9 +79,16 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 	return err
 }
 
-func (x *Executor) ensureImage(ctx context.Context, r executor.Request, name string, progress func(string)) (*images.Image, error) {
-	auth := pod.Main(r.Task.GetSpec()).GetRegistryAuth()
-	return x.cfg.Images.Ensure(ctx, name, source(r.Sources, name), auth, func(p images.Progress) { progress(describe(p)) })
+// ensureImage brings an image, which is named as the task's spec writes it.
+func (x *Executor) ensureImage(ctx context.Context, r executor.Request, written string, progress func(string)) (*images.Image, error) {
+	name, auth := pod.Pinned(r.Task.GetImages(), written), pod.Main(r.Task.GetSpec()).GetRegistryAuth()
+	from := source(r.Sources, name)
+	// A tag follows the content that is fetched for it, and other services go by that tag.
+	// Where the spec's author chose the digest, nobody has checked that the two belong together.
+	if ref, err := image.Parse(written); err == nil && ref.IsPinned() {
+		name = ref.Exact()
+	}
+	return x.cfg.Images.Ensure(ctx, name, from, auth, func(p images.Progress) { progress(describe(p)) })
 }
 
 // source returns where an image may be fetched from; the zero Source when no

@@ -1,0 +1,41 @@
+package containerd
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/worker/executor"
+	"github.com/muster/muster/worker/images"
+)
+
+// askedImages remembers what it was last asked for.
+type askedImages struct {
+	Images
+	name   string
+	source images.Source
+}
+
+func (a *askedImages) Ensure(_ context.Context, name string, source images.Source, _ string, _ func(images.Progress)) (*images.Image, error) {
+	a.name, a.source = name, source
+	return new(images.Image), nil
+}
+
+// TestASpecCannotGiveATagOtherContent: a node would remember agent:1 as the digest of a deployer's
+// own image, and a manager would resolve an admin's agent:1 to it while the registry is away.
+func TestASpecCannotGiveATagOtherContent(t *testing.T) {
+	at := "@sha256:" + strings.Repeat("a", 64)
+	for written, want := range map[string]string{"agent:1": "agent:1" + at, "agent:1" + at: "docker.io/library/agent" + at} {
+		asked := new(askedImages)
+		r := executor.Request{
+			Task:    &clusterpb.Task{Images: []*clusterpb.ResolvedImage{{Image: written, Pinned: "agent:1" + at}}},
+			Sources: []*dispatchpb.ImageSource{{Image: "agent:1" + at, Addrs: []string{"n2:2377"}}},
+		}
+		x := &Executor{cfg: Config{Images: asked}}
+		if _, err := x.ensureImage(t.Context(), r, written, nil); err != nil || asked.name != want || len(asked.source.Addrs) != 1 {
+			t.Errorf("%s is fetched as %s from %v (%v), want %s from its holder", written, asked.name, asked.source.Addrs, err, want)
+		}
+	}
+}

@@ -46,6 +46,9 @@ func TestSSHArguments(t *testing.T) {
 			t.Errorf("%s: %q, want ...%s", addr, args, want)
 		}
 	}
+	if args, _ := sshArgs("m1"); !strings.Contains(strings.Join(args, " "), "-a -x -o ClearAllForwardings=yes") {
+		t.Errorf("%q would forward the agent, X11 and ports to a host that a context names", args)
+	}
 	for _, addr := range hostile {
 		if _, err := Parse("ssh://" + addr); err == nil {
 			t.Errorf("ssh://%q is accepted", addr)
@@ -84,7 +87,7 @@ func FuzzParse(f *testing.F) {
 		}
 		args, _ := sshArgs(e.Addr)
 		for _, arg := range args {
-			ours := slices.Contains([]string{"-T", "-o", "-l", "-p", "--", "--host"}, arg)
+			ours := slices.Contains([]string{"-T", "-a", "-x", "-o", "-l", "-p", "--", "--host"}, arg)
 			if !ours && arg[0] == '-' || strings.ContainsAny(arg, " \t\n;&|$`'\"\\<>()*?%!~") {
 				t.Errorf("%q gives ssh the argument %q", s, arg)
 			}

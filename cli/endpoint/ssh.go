@@ -30,7 +30,8 @@ func sshArgs(addr string) (args []string, ok bool) {
 		return nil, false
 	}
 	user, host, port, path := parts[1], strings.Trim(parts[2], "[]"), parts[3], strings.TrimSuffix(parts[4], "/")
-	args = []string{"-T", "-o", "ConnectTimeout=30", "-o", "ServerAliveInterval=10"}
+	// Like scp, it forwards nothing, whatever ssh_config says: the host may be an attacker's.
+	args = []string{"-T", "-a", "-x", "-o", "ClearAllForwardings=yes", "-o", "ConnectTimeout=30", "-o", "ServerAliveInterval=10"}
 	if user != "" {
 		args = append(args, "-l", user)
 	}

@@ -353,3 +353,24 @@ func TestCredentialsEndWithTheirStreams(t *testing.T) {
 		c.Heal(via)
 	})
 }
+
+// TestNoPrivilegeHidesInAStack: what a deployer declares and "--on-drift keep" leaves unapplied is
+// in the stack's history, and an admin who rolls the stack back would apply it.
+func TestNoPrivilegeHidesInAStack(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		alice := dialAs(c, c.Leader(), certificateOf(c.T(), addUser(ctx, c, "alice", "deployer")))
+		defer alice.Close()
+		boss := dialAs(c, c.Leader(), certificateOf(c.T(), addUser(ctx, c, "boss", "admin")))
+		defer boss.Close()
+		apply := func(agents int, web, volume string) string {
+			return fmt.Sprintf(`Apply stack:"shop" on_drift:ON_DRIFT_KEEP objects{%s
+				services{spec{name:"shop_agent" replicated{replicas:%d} task{containers{image:"nginx" privileged:true}}}}
+				services{spec{name:"shop_web" replicated{} task{containers{image:"nginx" %s}}}}}`, volume, agents, web)
+		}
+		boss.expect(ctx, apply(0, "", ""), succeeds)
+		runOnM1(ctx, c, "service update -d --oom-score-adj 1 shop_web", "volume create data")
+		alice.expect(ctx, apply(1, `env:"A=1"`, ""), succeeds)
+		alice.expect(ctx, apply(1, `oom_score_adj:-1000`, ""), "OOM score adjustment needs the role admin")
+		alice.expect(ctx, apply(1, "", `volumes{spec{name:"data" options{key:"type" value:"ext4"} options{key:"device" value:"/dev/sda"}}}`), "options needs the role admin")
+	})
+}

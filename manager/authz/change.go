@@ -47,7 +47,7 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 		case state.KindVolume:
 			return d.volume(ref.ID)
 		case state.KindStack:
-			return s.check(access.DeployStack, access.Stack(ref.ID))
+			return d.stack(ref.ID)
 		case state.KindNode:
 			return d.node(ref.ID)
 		default:
@@ -84,19 +84,23 @@ func (d diff) service(serviceID string) error {
 	if err := d.after.adminOnly(o, access.ServiceSetting(old, next)); err != nil || runsTheSame(old, next) {
 		return err
 	}
-	return d.after.code(o, old.GetSpec().GetTask(), next.GetSpec().GetTask())
+	return cmp.Or(d.after.code(o, old.GetSpec().GetTask(), next.GetSpec().GetTask()), d.after.fallback(next))
 }
 
 // runsTheSame reports whether a change only scales, restarts or pauses a service. Anything
 // else in a spec may bear on its code: labels feed templates, ports let callers in.
 func runsTheSame(old, next *clusterpb.Service) bool {
-	scaled := proto.CloneOf(next.GetSpec())
-	scaled.Mode = old.GetSpec().GetMode()
 	newArgs := slices.ContainsFunc(job.All(next.GetJob()), func(run *clusterpb.JobRun) bool {
 		return len(run.GetArgs()) > 0 && run.GetNumber() > old.GetJob().GetLastNumber()
 	})
-	return equal(scaled, old.GetSpec()) && !newArgs &&
+	return onlyScales(old.GetSpec(), next.GetSpec()) && !newArgs &&
 		slices.EqualFunc(old.GetImages(), next.GetImages(), equal) && slices.EqualFunc(old.GetFiles(), next.GetFiles(), equal)
+}
+
+func onlyScales(old, next *clusterpb.ServiceSpec) bool {
+	scaled := proto.CloneOf(next)
+	scaled.Mode = old.GetMode()
+	return equal(scaled, old)
 }
 
 func (d diff) task(taskID string) error {

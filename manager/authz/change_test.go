@@ -46,6 +46,7 @@ func TestNoEscalation(t *testing.T) {
 		proxy     = `networks{network:"proxy"}`
 		scope, ok = "scope that covers it", ""
 	)
+	byLabel := mount(nfs + ` options{key:"o" value:"addr={{.Service.Labels.server}}"}`)
 	agent := "privileged:true " + secret("agent") + mount(`name:"shop_agent" SHOP`)
 	store := apitest.New(t)
 	for _, change := range []string{
@@ -56,6 +57,7 @@ func TestNoEscalation(t *testing.T) {
 		`create_volume{spec{name:"shop_bank"}}`, `create_volume{spec{name:"shop_root" SHOP ` + rootDir + `}}`, `create_volume{spec{name:"nfs" SHOP ` + nfs + `}}`,
 		service("web", "SHOP", proxy+` log{name:"syslog"}`, ""),
 		service("agent", "SHOP", "", agent),
+		service("files", `SHOP labels{key:"server" value:"nas"}`, "", byLabel),
 		service("job", "SHOP replicated_job{completions:1}", "", secret("bank")),
 		service("bank", "", "", secret("lent")+mount(`name:"shop_later-{{.Task.Slot}}"`)),
 	} {
@@ -78,6 +80,9 @@ func TestNoEscalation(t *testing.T) {
 		{withContainer(`device_rules:"b *:* rwm"`), "a device"},
 		{withContainer(`seccomp:"unconfined"`), "security option"},
 		{withContainer("open_paths:true"), "security option"},
+		{withContainer(`ulimits{name:"rtprio" soft:0 hard:99}`), "rtprio"},
+		{withContainer(`ulimits{name:"nice" soft:-1 hard:-1}`), "nice"},
+		{withContainer(`ulimits{name:"memlock" soft:-1 hard:-1}`), ok},
 		{withContainer(`mounts{target:"/host" read_only:true bind{source:"/"}}`), "bind mount"},
 		{withContainer(`} containers{role:ROLE_SIDECAR name:"side" privileged:true`), "privileged container"},
 		{withContainer(`} containers{role:ROLE_INIT name:"init" ` + secret("bank")), scope},
@@ -87,6 +92,7 @@ func TestNoEscalation(t *testing.T) {
 		{withTask(proxy), scope},
 		{withTask(`log{name:"syslog"}`), "log driver"},
 		{service("new", "SHOP ports{published:22 target:22 mode:MODE_HOST}", "", ""), "port 22"},
+		{service("new", `SHOP ports{published:2378 target:80 host_ip:"127.0.0.1"}`, "", ""), "port 2378"},
 		{service("new", "SHOP priority:1", "", ""), "priority"},
 
 		{withContainer(mount("")), ok},
@@ -113,6 +119,7 @@ func TestNoEscalation(t *testing.T) {
 		{`delete_service{id:"bank"}`, scope},
 		{service("agent", "SHOP replicated{replicas:3}", "", agent), ok},
 		{service("agent", "SHOP", "", agent+` env:"LD_PRELOAD=x"`), "privileged container"},
+		{service("files", `SHOP labels{key:"server" value:"nas,bind"}`, "", byLabel), "made of labels"},
 		{run(""), ok},
 		{run(`args:"cat"`), scope},
 		{`change_stack{name:"shop" ` + strings.Replace(withContainer("privileged:true"), "put_service", "services", 1) + `}`, "privileged container"},
@@ -148,4 +155,39 @@ func TestNoEscalation(t *testing.T) {
 	if err := s.Request(access.UpdateService, &emptypb.Empty{}); !errdefs.IsPermissionDenied(err) {
 		t.Errorf("a request that nobody has thought about: %v", err)
 	}
+}
+
+// TestPrivilegesCountUntilTheyAreRolledOut: an admin takes the privileges of a service away, and
+// a deployer tries to get at what still has them, or would have them again.
+func TestPrivilegesCountUntilTheyAreRolledOut(t *testing.T) {
+	volume := mount(`name:"shop_agent" SHOP`)
+	store := apitest.New(t)
+	change := func(text string) *raftpb.Change {
+		c := parse(t, new(raftpb.Change), text)
+		if old, exists := store.State().Service(c.GetPutService().GetId()); exists {
+			c.GetPutService().Version = old.GetVersion()
+		}
+		return c
+	}
+	alice := parse(t, new(clusterpb.User), `name:"alice" grants{role:ROLE_DEPLOYER stack:"shop"}`)
+	try := func(text, want string) {
+		t.Helper()
+		err := NewScope(store.State(), alice).Change(access.UpdateService, change(text))
+		if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: %v, want %q", text, err, want)
+		}
+	}
+	update, share := service("agent", "SHOP update{failure_action:FAILURE_ACTION_ROLLBACK}", "", `command:"false"`), service("shop_new", "SHOP", "", volume)
+	store.Commit(change(`create_cluster{id:"c" format:2}`), change(service("agent", "SHOP", "", "privileged:true "+volume)))
+	store.Commit(change(service("agent", "SHOP", "", "")))
+	try(update, "failed update goes back to")
+	try(share, "privileged service agent")
+
+	svc, _ := store.State().Service("agent")
+	store.Commit(change(fmt.Sprintf(`set_update_status{service_id:"agent" spec_version:%d status{version:%d state:STATE_COMPLETED}}`, svc.GetSpecVersion(), svc.GetUpdate().GetVersion())))
+	try(update, "")
+	try(share, "")
+
+	store.Commit(change(`create_task{task{id:"old" service_id:"agent" spec{containers{privileged:true ` + volume + `}}}}`))
+	try(share, "privileged service agent")
 }

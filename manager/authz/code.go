@@ -13,8 +13,10 @@ import (
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -39,6 +41,23 @@ func (s *Scope) code(o access.Object, was, next *clusterpb.TaskSpec) error {
 		}),
 		each(volumesOf(o.Name, next), func(v *clusterpb.VolumeSpec) error { return s.mount(v, contains(volumesOf(o.Name, was), v)) }),
 	)
+}
+
+// fallback refuses a rollout that would bring privileges back if it failed: the user can make
+// it fail, and the cluster then rolls back without asking anybody.
+func (s *Scope) fallback(svc *clusterpb.Service) error {
+	if what := privilege(s.st, svc.GetSpec().GetName(), fallbackOf(svc)); what != "" {
+		return s.adminOnly(serviceObject(svc), what+" in the spec that a failed update goes back to")
+	}
+	return nil
+}
+
+// fallbackOf returns what the service's tasks become if its rollout fails; nil without one.
+func fallbackOf(svc *clusterpb.Service) *clusterpb.TaskSpec {
+	if is := svc.GetUpdate().GetState(); rollout.IsOver(is) || rollout.IsRollback(is) {
+		return nil
+	}
+	return rollout.Retreat(svc).GetSpec().GetTask()
 }
 
 // mount checks one result of volumesOf.
@@ -69,8 +88,8 @@ func (s *Scope) mount(v *clusterpb.VolumeSpec, kept bool) error {
 func (s *Scope) newVolume(v *clusterpb.VolumeSpec) error {
 	o := volumeObject(v)
 	o.Unclaimed = true
-	return cmp.Or(s.check(access.UseVolume, o), s.sharing(v.GetName()), each(mounters(s.st, v.GetName()), func(svc *clusterpb.Service) error {
-		if err := s.check(access.UpdateService, serviceObject(svc)); err != nil {
+	return cmp.Or(s.check(access.UseVolume, o), s.sharing(v.GetName()), each(mounters(s.st, v.GetName()), func(m mounter) error {
+		if err := s.check(access.UpdateService, serviceObject(m.service)); err != nil {
 			return fmt.Errorf("another service mounts volume %s: %w", text.Quote(v.GetName()), err)
 		}
 		return nil
@@ -79,11 +98,12 @@ func (s *Scope) newVolume(v *clusterpb.VolumeSpec) error {
 
 // sharing refuses a volume that a service with privileges mounts, which trusts what is in it.
 func (s *Scope) sharing(pattern string) error {
-	return each(mounters(s.st, pattern), func(svc *clusterpb.Service) error {
-		if privilege(s.st, svc.GetSpec().GetName(), svc.GetSpec().GetTask()) == "" {
+	return each(mounters(s.st, pattern), func(m mounter) error {
+		name := m.service.GetSpec().GetName()
+		if privilege(s.st, name, m.task) == "" {
 			return nil
 		}
-		return access.CheckAdmin(s.user, fmt.Sprintf("sharing volume %s with the privileged service %s", text.Quote(pattern), svc.GetSpec().GetName()))
+		return access.CheckAdmin(s.user, fmt.Sprintf("sharing volume %s with the privileged service %s", text.Quote(pattern), name))
 	})
 }
 
@@ -141,15 +161,34 @@ func existingVolumes(st *state.State, pattern string) []string {
 	return volumeapi.Names(st, func(v *clusterpb.VolumeSpec) bool { return overlap(pattern, v.GetName()) })
 }
 
-// mounters returns the services that may mount a volume of the pattern.
-func mounters(st *state.State, pattern string) (found []*clusterpb.Service) {
+// mounter is a service with one of its specs.
+type mounter struct {
+	service *clusterpb.Service
+	task    *clusterpb.TaskSpec
+}
+
+// mounters returns the specs that may mount a volume of the pattern.
+func mounters(st *state.State, pattern string) (found []mounter) {
 	for svc := range st.Services() {
-		mounted := volumesOf(svc.GetSpec().GetName(), svc.GetSpec().GetTask())
-		if slices.ContainsFunc(mounted, func(v *clusterpb.VolumeSpec) bool { return overlap(pattern, v.GetName()) }) {
-			found = append(found, svc)
+		for _, t := range specsOf(st, svc) {
+			if slices.ContainsFunc(volumesOf(svc.GetSpec().GetName(), t), func(v *clusterpb.VolumeSpec) bool { return overlap(pattern, v.GetName()) }) {
+				found = append(found, mounter{svc, t})
+			}
 		}
 	}
 	return found
+}
+
+// specsOf returns the specs that tasks of a service have, or can get with nobody's consent.
+func specsOf(st *state.State, svc *clusterpb.Service) []*clusterpb.TaskSpec {
+	specs := []*clusterpb.TaskSpec{svc.GetSpec().GetTask(), fallbackOf(svc)}
+	seen := map[uint64]bool{svc.GetSpecVersion(): true}
+	for t := range st.TasksOf(svc.GetId()) {
+		if !seen[t.GetSpecVersion()] && !lifecycle.Ended(t.GetStatus().GetState()) {
+			specs, seen[t.GetSpecVersion()] = append(specs, t.GetSpec()), true
+		}
+	}
+	return specs
 }
 
 func contains[M proto.Message](all []M, m M) bool {

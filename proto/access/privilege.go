@@ -48,10 +48,18 @@ func containerPrivilege(c *clusterpb.ContainerSpec) string {
 		return "a security option"
 	case c.GetOomScoreAdj() < 0:
 		return "a negative OOM score adjustment"
+	case slices.ContainsFunc(c.GetUlimits(), raisesPriority):
+		return "a ulimit for rtprio or nice"
 	case slices.ContainsFunc(c.GetMounts(), func(m *clusterpb.Mount) bool { return m.GetBind() != nil }):
 		return "a bind mount"
 	}
 	return ""
+}
+
+// raisesPriority reports whether a limit does the work of CAP_SYS_NICE (man 7 sched), with
+// which a task can keep the node's daemon off the processor.
+func raisesPriority(l *clusterpb.Ulimit) bool {
+	return (l.GetName() == "rtprio" || l.GetName() == "nice") && l.GetHard() != 0
 }
 
 func limitsPrivilege(r *clusterpb.Resources) string {
@@ -63,6 +71,11 @@ func limitsPrivilege(r *clusterpb.Resources) string {
 
 // VolumePrivilege names what gives those who mount a volume a part of the node.
 func VolumePrivilege(v *clusterpb.VolumeSpec) string {
+	for _, value := range v.GetOptions() {
+		if strings.Contains(value, ".Service.Labels") { // who sets the labels writes the options
+			return "volume options that are made of labels"
+		}
+	}
 	harmless := slices.Contains([]string{"nfs", "nfs4", "cifs", "tmpfs"}, v.GetOptions()["type"]) && !strings.Contains(v.GetOptions()["o"], "bind")
 	if VolumeSetting(v) == "" || harmless {
 		return ""
@@ -134,8 +147,11 @@ func ServiceSetting(old, next *clusterpb.Service) string {
 }
 
 // isSystemPort reports whether publishing a port could take the place of a daemon of the
-// nodes, such as sshd.
-func isSystemPort(n uint32) bool { return 0 < n && n < 1024 && n != 80 && n != 443 }
+// nodes, such as sshd. 2375 to 2378 are where people expect Docker's API and the dashboard,
+// which "muster dashboard" serves on loopback without the cluster knowing of it.
+func isSystemPort(n uint32) bool {
+	return 0 < n && n < 1024 && n != 80 && n != 443 || 2375 <= n && n <= 2378
+}
 
 // shipsLogs reports whether a driver has the node open sockets or files that its options name.
 func shipsLogs(d *clusterpb.LogDriver) bool {

@@ -1,0 +1,39 @@
+package access
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/muster/muster/internal/goldentest"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// TestEveryFieldWasJudged: privilege.go lists what is refused, so a new field of a spec is open
+// to every deployer. Before you accept one with -update, ask whether it reaches beyond a container.
+func TestEveryFieldWasJudged(t *testing.T) {
+	var lines []string
+	seen := make(map[protoreflect.FullName]bool)
+	var walk func(protoreflect.MessageDescriptor)
+	walk = func(m protoreflect.MessageDescriptor) {
+		if m == nil || m.IsMapEntry() || m.ParentFile().Package() != "cluster.v1" || seen[m.FullName()] {
+			return
+		}
+		seen[m.FullName()] = true
+		var names []string
+		for i := range m.Fields().Len() {
+			names = append(names, string(m.Fields().Get(i).Name()))
+			walk(m.Fields().Get(i).Message())
+		}
+		lines = append(lines, fmt.Sprintln(m.Name(), names))
+	}
+	for _, root := range []proto.Message{&clusterpb.ObjectSet{}, &clusterpb.NodeSpec{}} {
+		walk(root.ProtoReflect().Descriptor())
+	}
+	slices.Sort(lines)
+	goldentest.Compare(t, "fields.golden", strings.Join(lines, ""))
+}

@@ -2,6 +2,7 @@ package stories
 
 import (
 	"cmp"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
 	"github.com/muster/muster/integration/pack"
+	"github.com/muster/muster/manager/login/logintest"
 	"github.com/muster/muster/proto/userkey"
 )
 
@@ -54,6 +56,34 @@ func TestUsersOnRealNodes(t *testing.T) {
 	expect(t, worker, alice("service create -d --name web --constraint node.role==worker --stop-grace-period 0s busybox:latest sleep 1d"), `^\w+\n`)
 	c.AwaitRunning("web", 1)
 	expect(t, worker, alice("exec web echo inside"), "^inside\n$")
+
+	t.Run("login", func(t *testing.T) {
+		addr := netip.AddrPortFrom(worker.Addr, 8443).String()
+		port, err := worker.Listen(t.Context(), addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		provider := logintest.New(t, port, addr)
+		defer provider.Close()
+		if err := os.WriteFile(in("provider.pem"), provider.CA, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		manager.MustMuster("auth", "oidc", "set", "--issuer", provider.Issuer, "--client-id", logintest.ClientID, "--ca", in("provider.pem"))
+		manager.MustMuster("auth", "oidc", "grant", "dev", "viewer", "operator")
+		manager.MustMuster("context", "export", "sso", in("sso"), "--oidc")
+		remote := func(line string) *exec.Cmd {
+			cmd := worker.MusterCommand(t.Context(), strings.Fields(line)...)
+			cmd.Env = append(cmd.Env, "MUSTER_CONTEXT=sso", "MUSTER_CONTEXT_DIR="+in("contexts"))
+			return cmd
+		}
+		expect(t, worker, remote("context import sso "+in("sso")), "^sso\n$")
+		expect(t, worker, remote("auth login"), "^Logged in as oidc:alice@example.com")
+		manager.MustMuster("auth", "oidc", "revoke", "dev", "operator")
+		expect(t, worker, remote("auth whoami"), `Roles:\s+viewer\n`)
+		expect(t, worker, remote("auth oidc inspect"), regexp.QuoteMeta(provider.Issuer))
+		expect(t, worker, remote("auth logout"), "^Logged out")
+		manager.MustMuster("auth", "oidc", "rm")
+	})
 
 	t.Run("docker", func(t *testing.T) {
 		needs.Programs(t, "docker")

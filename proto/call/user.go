@@ -47,6 +47,18 @@ func AsPerson(ctx context.Context, credentialID, addr string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, personKey, credentialID+" "+addr)
 }
 
+// ActingCredential returns the id that ctx was given by [AsPerson], or "" if its calls have
+// root's rights.
+func ActingCredential(ctx context.Context) string {
+	md, _ := metadata.FromOutgoingContext(ctx)
+	values := md.Get(personKey)
+	if len(values) == 0 {
+		return ""
+	}
+	credentialID, _, _ := strings.Cut(values[0], " ")
+	return credentialID
+}
+
 // PersonOf returns who the caller named with [AsPerson]. Only a Local caller may be believed.
 func PersonOf(ctx context.Context) (p Principal, named bool) {
 	values := metadata.ValueFromIncomingContext(ctx, personKey)

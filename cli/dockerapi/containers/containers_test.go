@@ -18,6 +18,7 @@ import (
 	"github.com/muster/muster/cli/dockerapi/rest"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/internal/goldentest"
+	"github.com/muster/muster/proto/call"
 	containerspb "github.com/muster/muster/proto/containers/v1"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"
@@ -155,7 +156,7 @@ func TestRegistryForgetsOnlyWhatDoesNotRun(t *testing.T) {
 		if err := r.add(&exec{id: name, command: third}); err != nil {
 			return nil, err
 		}
-		return r.claim(name)
+		return r.claim(t.Context(), name)
 	}
 	_, _ = run("first")
 	second, _ := run("second")
@@ -164,8 +165,36 @@ func TestRegistryForgetsOnlyWhatDoesNotRun(t *testing.T) {
 	}
 	second.finish(0, nil)
 	_, _ = run("third")
-	if _, err := r.get("second"); err == nil || !slices.Equal(r.runningIn(""), []string{"first", "third"}) {
-		t.Errorf("second: %v; running: %v", err, r.runningIn(""))
+	if _, err := r.get(t.Context(), "second"); err == nil || !slices.Equal(r.runningIn(t.Context(), ""), []string{"first", "third"}) {
+		t.Errorf("second: %v; running: %v", err, r.runningIn(t.Context(), ""))
+	}
+}
+
+func TestUsersDoNotShareExecs(t *testing.T) {
+	var r registry
+	root := t.Context()
+	alice, bob := call.AsPerson(root, "alice", "192.0.2.1:1"), call.AsPerson(root, "bob", "192.0.2.2:1")
+	add := func(id, owner string, bytes int) {
+		t.Helper()
+		if err := r.add(&exec{id: id, owner: owner, command: &insidepb.Command{Args: []string{strings.Repeat("x", bytes)}}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	add("hers", "alice", 10)
+	for range 10 {
+		add("his", "bob", registryBytes/4-execOverhead-10)
+	}
+	if _, err := r.claim(bob, "hers"); err == nil {
+		t.Error("bob starts alice's exec")
+	}
+	if _, err := r.claim(alice, "hers"); err != nil {
+		t.Errorf("after bob has filled the registry: %v", err)
+	}
+	if ids := r.runningIn(bob, ""); len(ids) > 0 {
+		t.Errorf("bob is shown %v", ids)
+	}
+	if _, err := r.get(root, "hers"); err != nil {
+		t.Errorf("root: %v", err)
 	}
 }
 

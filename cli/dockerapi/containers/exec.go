@@ -34,7 +34,7 @@ type execRequest struct {
 	Detach        bool
 }
 
-func (a api) createExec(_ context.Context, c *rest.Call, v view) error {
+func (a api) createExec(ctx context.Context, c *rest.Call, v view) error {
 	var r execRequest
 	if err := cmp.Or(c.Decode(&r), v.checkRunning()); err != nil {
 		return err
@@ -46,6 +46,7 @@ func (a api) createExec(_ context.Context, c *rest.Call, v view) error {
 	if err != nil {
 		return err
 	}
+	e.owner = call.ActingCredential(ctx)
 	if err := a.execs.add(e); err != nil {
 		return err
 	}
@@ -83,7 +84,7 @@ func (a api) startExec(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	e, err := a.execs.claim(c.Name)
+	e, err := a.execs.claim(ctx, c.Name)
 	if err != nil {
 		return err
 	}
@@ -141,7 +142,7 @@ func reportNotStarted(client rest.Stdio, err error) error {
 
 func (a api) resizeExec(ctx context.Context, c *rest.Call) error {
 	size, sizeErr := terminalSize(c)
-	e, err := a.execs.get(c.Name)
+	e, err := a.execs.get(ctx, c.Name)
 	if err = cmp.Or(err, sizeErr); err != nil {
 		return err
 	}
@@ -159,8 +160,8 @@ func (a api) resizeExec(ctx context.Context, c *rest.Call) error {
 	return err
 }
 
-func (a api) inspectExec(_ context.Context, c *rest.Call) error {
-	e, err := a.execs.get(c.Name)
+func (a api) inspectExec(ctx context.Context, c *rest.Call) error {
+	e, err := a.execs.get(ctx, c.Name)
 	if err != nil {
 		return err
 	}

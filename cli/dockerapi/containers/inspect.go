@@ -33,9 +33,9 @@ type taskFields struct {
 	NetworksAttachments  []swarm.NetworkAttachment
 }
 
-func (a api) inspect(_ context.Context, c *rest.Call, v view) error {
+func (a api) inspect(ctx context.Context, c *rest.Call, v view) error {
 	d := detailsOf(v)
-	d.ExecIDs = a.execs.runningIn(v.id())
+	d.ExecIDs = a.execs.runningIn(ctx, v.id())
 	return c.JSON(http.StatusOK, d)
 }
 

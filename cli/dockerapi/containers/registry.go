@@ -1,6 +1,7 @@
 package containers
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/cli/dockerapi/rest"
+	"github.com/muster/muster/proto/call"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
@@ -27,6 +29,8 @@ type exec struct {
 	command                 *insidepb.Command
 	size                    *insidepb.Size
 	streams
+	// owner is the credential that created it, or "" for root.
+	owner string
 
 	claimed atomic.Bool
 	// opened is closed once sessionID is set, or the start has failed.
@@ -36,6 +40,12 @@ type exec struct {
 }
 
 func (e *exec) running() bool { return e.claimed.Load() && e.exitCode.Load() == nil }
+
+// shownTo reports whether a caller may know of the exec: its command may hold a password.
+func (e *exec) shownTo(ctx context.Context) bool {
+	caller := call.ActingCredential(ctx)
+	return caller == "" || caller == e.owner
+}
 
 func (e *exec) bytes() int { return execOverhead + proto.Size(e.command) + len(e.detachKeys) }
 
@@ -56,7 +66,7 @@ func (e *exec) fail(err error) {
 }
 
 // registry remembers execs. Clients never delete one, so when it is full it forgets the
-// oldest that are not running.
+// oldest that are not running, of the owner who has the most of those.
 type registry struct {
 	mu    sync.Mutex
 	execs []*exec // oldest first
@@ -67,7 +77,7 @@ func (r *registry) add(e *exec) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for r.bytes+e.bytes() > registryBytes {
-		i := slices.IndexFunc(r.execs, func(old *exec) bool { return !old.running() })
+		i := r.surplus()
 		if i < 0 {
 			return rest.Errorf(http.StatusTooManyRequests, "%d execs are running; wait for one to end", len(r.execs))
 		}
@@ -78,11 +88,24 @@ func (r *registry) add(e *exec) error {
 	return nil
 }
 
-func (r *registry) get(id string) (*exec, error) {
+// surplus returns the index of the exec to forget next, or -1 if all are running.
+func (r *registry) surplus() int {
+	bytes, most := make(map[string]int), ""
+	for _, e := range r.execs {
+		if !e.running() {
+			if bytes[e.owner] += e.bytes(); bytes[e.owner] > bytes[most] {
+				most = e.owner
+			}
+		}
+	}
+	return slices.IndexFunc(r.execs, func(e *exec) bool { return e.owner == most && !e.running() })
+}
+
+func (r *registry) get(ctx context.Context, id string) (*exec, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, e := range slices.Backward(r.execs) {
-		if e.id == id {
+		if e.id == id && e.shownTo(ctx) {
 			return e, nil
 		}
 	}
@@ -90,20 +113,20 @@ func (r *registry) get(id string) (*exec, error) {
 }
 
 // claim returns an exec to the one caller that may start it, which must finish it.
-func (r *registry) claim(id string) (*exec, error) {
-	e, err := r.get(id)
+func (r *registry) claim(ctx context.Context, id string) (*exec, error) {
+	e, err := r.get(ctx, id)
 	if err == nil && e.claimed.Swap(true) {
 		return nil, rest.Errorf(http.StatusConflict, "exec command %s has already run", id)
 	}
 	return e, err
 }
 
-// runningIn returns the ids of the execs that run in a container.
-func (r *registry) runningIn(containerID string) (ids []string) {
+// runningIn returns the ids of the execs that run in a container and are shown to the caller.
+func (r *registry) runningIn(ctx context.Context, containerID string) (ids []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, e := range r.execs {
-		if e.containerID == containerID && e.running() {
+		if e.containerID == containerID && e.running() && e.shownTo(ctx) {
 			ids = append(ids, e.id)
 		}
 	}

@@ -15,10 +15,9 @@ import (
 const (
 	// period is how long a key encrypts.
 	period = 12 * time.Hour
-	// hurried is how long it does while a removed node knows it. The others learn
-	// the next one within seconds; who cannot be reached for minutes goes without
-	// gossip until it can.
-	hurried = time.Minute
+	// hurried is how long it does while a removed node knows it. Sessions tell the others
+	// the next one in milliseconds; a node without one goes without gossip until it has.
+	hurried = time.Second
 	// size selects AES-256.
 	size = 32
 	// agenda is the controller's only key: there is one set of secrets.

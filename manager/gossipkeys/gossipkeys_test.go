@@ -59,7 +59,7 @@ func TestRotation(t *testing.T) {
 	}
 }
 
-// TestRemovedNodeKnowsNoKey: all keys are new within minutes of its removal.
+// TestRemovedNodeKnowsNoKey: all keys are new two seconds after its removal.
 func TestRemovedNodeKnowsNoKey(t *testing.T) {
 	w := controltest.New(t)
 	c := controller(counter())
@@ -68,18 +68,18 @@ func TestRemovedNodeKnowsNoKey(t *testing.T) {
 		state.PutNode(&raftpb.PutNode{Id: "n1"}))
 	w.Now = w.Now.Add(period)
 	w.Turn(c)
-	w.Now = w.Now.Add(hurried)
+	w.Now = w.Now.Add(time.Second)
 	w.Apply(state.DeleteNode("n1", nil))
 	for _, tt := range []struct {
 		after time.Duration
 		want  string
 	}{
 		{0, "1 2 b"},
-		{hurried - time.Second, "1 2 b"},
-		{time.Second, "2 3 1"},
-		{hurried, "3 4 2"},
-		{hurried, "3 4 2"}, // nobody but the nodes knows one of these
-		{period - hurried, "4 5 3"},
+		{999 * time.Millisecond, "1 2 b"},
+		{time.Millisecond, "2 3 1"},
+		{time.Second, "3 4 2"},
+		{time.Second, "3 4 2"}, // nobody but the nodes knows one of these
+		{period - time.Second, "4 5 3"},
 	} {
 		w.Now = w.Now.Add(tt.after)
 		w.Turn(c)

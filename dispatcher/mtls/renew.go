@@ -15,9 +15,9 @@ const (
 	minRenewRetry = 5 * time.Second
 	maxRenewRetry = time.Hour
 	renewTimeout  = 30 * time.Second
-	// maxWantedRetry is the longest pause while the managers want other credentials:
-	// a rotation of the root waits for this node.
-	maxWantedRetry = 30 * time.Second
+	// maxUrgentRetry is the longest pause while others wait for this node's certificate: a
+	// rotation of the root, or the quorum.
+	maxUrgentRetry = 30 * time.Second
 
 	// maxSleep is how long the loop trusts a timer: timers stand still while
 	// a machine sleeps and clocks are put right, certificates age.
@@ -55,10 +55,7 @@ func (r *Renewer) Run(ctx context.Context, log *slog.Logger) error {
 			if ctx.Err() != nil {
 				return nil //nolint:nilerr // it was told to end
 			}
-			retry = min(max(2*retry, minRenewRetry), maxRenewRetry)
-			if r.outdated() {
-				retry = min(retry, maxWantedRetry)
-			}
+			retry = max(min(2*retry, r.longestRetry()), minRenewRetry)
 			at = time.Now().Add(retry)
 			r.report(ctx, log, err, retry)
 			continue
@@ -77,6 +74,19 @@ func (r *Renewer) Run(ctx context.Context, log *slog.Logger) error {
 	return nil
 }
 
+// longestRetry bounds the pause after a failure. It never sleeps through the expiry, after
+// which a worker needs an operator.
+func (r *Renewer) longestRetry() time.Duration {
+	c, limit := r.Holder.Current(), maxRenewRetry
+	if r.outdated() || !r.valid() && c.Identity.Role == clusterpb.NodeRole_NODE_ROLE_MANAGER {
+		limit = maxUrgentRetry
+	}
+	if left := time.Until(c.NotAfter()); left > 0 {
+		limit = min(limit, left/2)
+	}
+	return limit
+}
+
 func (r *Renewer) report(ctx context.Context, log *slog.Logger, err error, retry time.Duration) {
 	c := r.Holder.Current()
 	if expired := c.Check(time.Now()); expired != nil {
@@ -92,7 +102,7 @@ func (r *Renewer) next(random float64) time.Time {
 		return time.Now()
 	}
 	if r.outdated() {
-		return time.Now().Add(maxWantedRetry)
+		return time.Now().Add(maxUrgentRetry)
 	}
 	leaf := r.Holder.Current().Certificate.Leaf
 	return renewAt(leaf.NotBefore, leaf.NotAfter, random)

@@ -153,6 +153,34 @@ func TestRetriesWithBackOff(t *testing.T) {
 	})
 }
 
+// TestRenewsAtTheLastMoment: managers that were away for weeks are back just in time.
+func TestRenewsAtTheLastMoment(t *testing.T) {
+	renewing(t, func(g *rig) {
+		old := g.holder.Current()
+		g.issuer.set(func() { g.issuer.err = errors.New("no manager") })
+		time.Sleep(lifetime - 15*time.Second)
+		g.issuer.set(func() { g.issuer.err = nil })
+		time.Sleep(14 * time.Second)
+		if g.holder.Current() == old {
+			g.t.Error("the certificate expires although a manager would answer")
+		}
+	})
+}
+
+// TestExpiredManagerKeepsTrying, as when its external CA is started a day after it.
+func TestExpiredManagerKeepsTrying(t *testing.T) {
+	renewing(t, func(g *rig) {
+		g.issuer.set(func() { g.issuer.role, g.issuer.err = mtlstest.Manager, errors.New("no external CA") })
+		g.holder.Set(g.issuer.ca.IssueUntil("n1", mtlstest.Manager, time.Now().Add(time.Minute)))
+		time.Sleep(24 * time.Hour)
+		g.issuer.set(func() { g.issuer.err = nil })
+		time.Sleep(31 * time.Second)
+		if err := g.holder.Current().Check(time.Now()); err != nil {
+			g.t.Error(err)
+		}
+	})
+}
+
 func TestRenewsWhenTheRoleChanges(t *testing.T) {
 	renewing(t, func(g *rig) {
 		var told []clusterpb.NodeRole

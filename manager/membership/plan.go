@@ -47,6 +47,12 @@ func (v view) plan() (steps []*step, again time.Duration) {
 	if format.Of(v.state.Cluster()) < format.Second {
 		return nil, 0
 	}
+	for _, m := range v.members {
+		// A removal does not wait for the Lock, so a node may be given its vote just after.
+		if _, known := v.state.Node(m.ID); !known && m.ID != v.leader {
+			steps = append(steps, &step{node: &clusterpb.Node{Id: m.ID}, reason: "a removed node loses its vote", removeVote: true})
+		}
+	}
 	timeout := spec.DeadManagerTimeout(v.state.Cluster().GetSpec())
 	for n := range v.state.Nodes() {
 		next := v.towardsDesired(n)

@@ -119,6 +119,14 @@ func TestPlan(t *testing.T) {
 	}
 }
 
+func TestVoterThatIsNoNodeLosesItsVote(t *testing.T) {
+	v := viewOf(t, &raftpb.CreateCluster{Id: "c", Format: format.Newest}, "a:voter")
+	v.members = append(v.members, raftstore.Member{ID: "b", Voter: true})
+	if steps, _ := v.plan(); describe(steps) != "remove b" {
+		t.Errorf("%q, want its vote removed", describe(steps))
+	}
+}
+
 func TestNoVoteForWhoIsDemotedWhileItAsks(t *testing.T) {
 	m := serverFor(t, manager)
 	m.Dial = func(ctx context.Context, _ string) (net.Conn, error) {

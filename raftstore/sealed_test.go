@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -32,6 +35,12 @@ func grow(t *testing.T, m *member, prefix string, n int) []string {
 		t.Fatal(err)
 	}
 	return files
+}
+
+// newest returns the last of the snapshots' files. Their directories are named TERM-INDEX-TIME.
+func newest(files []string) string {
+	made := func(file string) string { return file[strings.LastIndex(file, "-"):] }
+	return slices.MaxFunc(files, func(a, b string) int { return strings.Compare(made(a), made(b)) })
 }
 
 func sealDisk(t *testing.T, m *member) {
@@ -69,11 +78,20 @@ func TestOlderSnapshotStandsInForADamagedOne(t *testing.T) {
 		sealDisk(t, m)
 		propose(t, leader(t, b.members), snapshotEvery5())
 		files := grow(t, m, "a", 20)
-		if err := os.Truncate(files[len(files)-1], 300); err != nil {
+		// No new snapshot is to hide the damaged one.
+		propose(t, m, state.PutClusterSpec(m.State().Cluster().GetVersion(), &clusterpb.ClusterSpec{}))
+		if err := os.Truncate(newest(files), 300); err != nil {
 			t.Fatal(err)
 		}
 		if restart(t, m); !has(m, "a0") || !has(m, "a19") {
 			t.Error("writes are lost")
+		}
+		if _, err := raftstore.Recorded(m.Store); err != nil {
+			t.Errorf("an expired certificate could not be reissued: %v", err)
+		}
+		m.config.Keys.Set(seal.NewKey(), m.config.Keys.Current())
+		if err := m.Files.Reseal(); err != nil {
+			t.Errorf("the keys cannot be changed: %v", err)
 		}
 	})
 }

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 
 	"github.com/muster/muster/internal/seal"
 )
@@ -36,6 +38,9 @@ func Open(path string, keys *seal.Keyring, log hclog.Logger) (d *Dir, err error)
 	}
 	if d.Snapshots, err = OpenSnapshots(path, keys, log); err == nil {
 		err = d.checkNewestSnapshot()
+	}
+	if err == nil {
+		err = d.dropDamagedSnapshots(log)
 	}
 	if err != nil {
 		return nil, errors.Join(err, d.Log.Close())
@@ -74,6 +79,25 @@ func (d *Dir) checkNewestSnapshot() error {
 		return errdefs.ErrDataLoss.WithMessage(fmt.Sprintf("snapshot %s: %v", metas[0].ID, err))
 	}
 	return nil
+}
+
+// dropDamagedSnapshots removes the newest snapshots if they are damaged, and an older one
+// and the log hold all that they did. Raft would start from the older one too, but it sends
+// followers only the newest, and a change of keys could never be finished.
+func (d *Dir) dropDamagedSnapshots(log hclog.Logger) error {
+	metas, err := d.Snapshots.List()
+	if err != nil || len(metas) < 2 {
+		return err
+	}
+	intact := slices.IndexFunc(metas, func(m *raft.SnapshotMeta) bool { return d.Snapshots.verify(m) == nil })
+	if intact <= 0 || !d.Log.holds(metas[intact].Index+1, metas[0].Index) {
+		return nil
+	}
+	for _, m := range metas[:intact] {
+		log.Warn("removing a damaged snapshot: an older one and the log hold all of it", "id", m.ID, "err", d.Snapshots.verify(m))
+		err = errors.Join(err, os.RemoveAll(filepath.Join(d.Snapshots.dir, m.ID)))
+	}
+	return err
 }
 
 func errNoMeta(snapshot string) error {

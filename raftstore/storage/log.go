@@ -94,6 +94,16 @@ func (l *Log) GetLog(index uint64, entry *raft.Log) error {
 	return codec.NewDecoderBytes(value, &l.msgpack).Decode(entry)
 }
 
+// holds reports whether all entries from first to last can be read.
+func (l *Log) holds(first, last uint64) bool {
+	for i := first; i <= last; i++ {
+		if l.GetLog(i, new(raft.Log)) != nil {
+			return false
+		}
+	}
+	return true
+}
+
 // StoreLog implements raft.LogStore.
 func (l *Log) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
+	"syscall"
 
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/go-hclog"
@@ -92,6 +94,12 @@ func (d *disk) openError(err error) error {
 func (d *disk) damaged(err error) error {
 	if newer, ok := errors.AsType[*format.UnreadableError](err); ok {
 		return newer // the state is intact: nobody should be told to remove it
+	}
+	// Nor if the disk takes no writes. Raft passes on only the text of such an error.
+	for _, errno := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EROFS} {
+		if strings.Contains(err.Error(), errno.Error()) {
+			return fmt.Errorf("cannot write to %s (free some space or make it writable, but delete nothing in it): %w", d.dir, err)
+		}
 	}
 	if !errdefs.IsDataLoss(err) {
 		err = fmt.Errorf("%w: %w", err, errdefs.ErrDataLoss)

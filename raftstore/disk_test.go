@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -349,6 +350,27 @@ func TestFullDiskOfALoneMember(t *testing.T) {
 		if !has(m, "a") || has(m, "b") {
 			t.Error("a is lost or b was kept")
 		}
+	})
+}
+
+// fullStable is a disk without room for the term.
+type fullStable struct{ raft.StableStore }
+
+func (fullStable) SetUint64([]byte, uint64) error { return syscall.ENOSPC }
+
+// TestFullDiskIsNotTakenForDamage: the remedy for that would delete an intact state.
+func TestFullDiskIsNotTakenForDamage(t *testing.T) {
+	run(t, 1, func(b *bubble) {
+		t, m := b.T, b.members[0]
+		m.stop()
+		config := m.config
+		config.WrapStable = func(s raft.StableStore) raft.StableStore { return fullStable{s} }
+		_, config.Transport = raft.NewInmemTransport("m1")
+		_, err := raftstore.Open(t.Context(), config)
+		if errdefs.IsDataLoss(err) || !strings.Contains(fmt.Sprint(err), "free some space") {
+			t.Errorf("Open = %v", err)
+		}
+		restart(t, m)
 	})
 }
 

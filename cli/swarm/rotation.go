@@ -76,18 +76,25 @@ func (r rotation) progress(ctx context.Context) (rotationProgress, error) {
 		return rotationProgress{}, err
 	}
 	views, err := command.Nodes(ctx, r.nodes)
+	return progressOf(c, views), err
+}
+
+func progressOf(c *clusterpb.Cluster, views []*controlpb.NodeView) rotationProgress {
 	p := rotationProgress{rotating: c.GetRootRotation() != nil, nodes: len(views)}
 	for _, v := range views {
 		n := v.GetNode()
 		switch name := cmp.Or(n.GetDescription().GetHostname(), n.GetId()); {
 		case rootca.UpToDate(c, n):
+		case lifecycle.Connected(n) && len(n.GetDescription().GetTrustedRoots()) == 0:
+			// Only managers have to be upgraded before the state format allows a rotation.
+			p.behind = append(p.behind, name+" (too old a version: upgrade it)")
 		case lifecycle.Connected(n):
 			p.behind = append(p.behind, name)
 		default:
 			p.down = append(p.down, name)
 		}
 	}
-	return p, err
+	return p
 }
 
 // rotationProgress is how far the present step of a rotation is.

@@ -2,6 +2,7 @@ package integration_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
+	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
 // runUpgrade runs "swarm upgrade" on m1 and restarts the daemons that ask for it, calling
@@ -109,5 +111,31 @@ func TestUpgradeStopsAndContinues(t *testing.T) {
 		if web, pinned, db := len(c.Serving("web")), len(c.Tasks("pinned")), len(c.Tasks("db")); web != 5 || pinned != 1 || db != 1 {
 			t.Errorf("%d tasks of web serve; pinned has had %d tasks and db %d", web, pinned, db)
 		}
+	})
+}
+
+// TestNodesSealOnlyOnceTheFormatAllows: one that joins before the upgrade is finalized could
+// not go back to the previous version otherwise.
+func TestNodesSealOnlyOnceTheFormatAllows(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Idle: 2}, func(ctx context.Context, c *cluster.Cluster) {
+		o, m1, i1, i2 := operator{c}, c.Nodes["m1"], c.Nodes["i1"], c.Nodes["i2"]
+		c.StopGracefully(m1)
+		cluster.FoundedWithFormat(m1, format.First)
+		c.Restart(m1)
+		if err := errors.Join(i1.Join(ctx, byWorker(c)), i2.Join(ctx, &nodepb.JoinClusterRequest{Token: c.Tokens.Manager})); err != nil {
+			t.Fatal(err)
+		}
+		if cluster.HasDataKey(i1) || cluster.HasDataKey(i2) {
+			t.Error("a node has sealed its disk")
+		}
+		o.restartsAs("i1", "active")
+		o.run(m1, "swarm update --autolock", 1, "finalize")
+		o.run(m1, "swarm upgrade --finalize", 0, "from state format 1 to 2")
+		c.Eventually("both to seal their disks", func() bool { return cluster.HasDataKey(i1) && cluster.HasDataKey(i2) })
+		o.run(m1, "swarm update --autolock", 0, "SWMKEY")
+		o.restartsAs("i1", "active")
+		key := o.enter("m1", "", "swarm unlock-key -q", 0, "")
+		o.restartsAs("i2", "locked")
+		o.enter("i2", key, "swarm unlock", 0, "^$")
 	})
 }

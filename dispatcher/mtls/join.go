@@ -29,8 +29,9 @@ const (
 
 // Join gets a certificate from the manager at addr (HOST or HOST:PORT) for
 // the join token. It takes 10 s at most, and changes nothing on this node:
-// save what it returns. subnets are those of the cluster's tasks. The options are added to those it dials with.
-func Join(ctx context.Context, addr, token string, opts ...grpc.DialOption) (c *Credentials, subnets []string, err error) {
+// save what it returns. answer has what else the manager told of the cluster. The options
+// are added to those it dials with.
+func Join(ctx context.Context, addr, token string, opts ...grpc.DialOption) (c *Credentials, answer *capb.IssueNodeCertificateResponse, err error) {
 	return join(ctx, addr, token, nil, opts)
 }
 
@@ -40,7 +41,7 @@ func Rejoin(ctx context.Context, addr, token string, former *Credentials, opts .
 	return c, err
 }
 
-func join(ctx context.Context, addr, token string, former *Credentials, opts []grpc.DialOption) (c *Credentials, subnets []string, err error) {
+func join(ctx context.Context, addr, token string, former *Credentials, opts []grpc.DialOption) (*Credentials, *capb.IssueNodeCertificateResponse, error) {
 	parsed, err := jointoken.Parse(token)
 	if err != nil {
 		return nil, nil, err
@@ -76,8 +77,8 @@ func join(ctx context.Context, addr, token string, former *Credentials, opts []g
 	if err != nil {
 		return nil, nil, err
 	}
-	c, err = Accept(key, resp)
-	return c, resp.GetSubnets(), err
+	c, err := Accept(key, resp)
+	return c, resp, err
 }
 
 func managerAddress(addr string) (string, error) {

@@ -1,8 +1,13 @@
 package cluster
 
 import (
-	"github.com/hashicorp/raft"
+	"os"
+	"path/filepath"
 
+	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/proto"
+
+	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore"
 )
 
@@ -58,4 +63,30 @@ func eachEntry(m *raftstore.Memory, f func(*raft.Log) error) error {
 		}
 	}
 	return nil
+}
+
+// FoundedWithFormat rewrites the log of the only manager, whose daemon is down, as if the
+// cluster had been founded with that state format.
+func FoundedWithFormat(n *Node, format uint32) {
+	n.cluster.must(eachEntry(n.disk, func(l *raft.Log) (err error) {
+		cmd := new(raftpb.Command)
+		if l.Type != raft.LogCommand || proto.Unmarshal(l.Data, cmd) != nil {
+			return nil
+		}
+		for _, c := range cmd.GetChanges() {
+			if founding := c.GetCreateCluster(); founding != nil {
+				founding.Format = format
+			}
+		}
+		if l.Data, err = proto.Marshal(cmd); err != nil {
+			return err
+		}
+		return n.disk.Log.StoreLog(l)
+	}))
+}
+
+// HasDataKey reports whether the node seals its disk.
+func HasDataKey(n *Node) bool {
+	_, err := os.Stat(filepath.Join(n.dir, "identity", "data.key"))
+	return err == nil
 }

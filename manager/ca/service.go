@@ -103,6 +103,7 @@ func (s *Service) IssueNodeCertificate(ctx context.Context, req *capb.IssueNodeC
 		ClusterId:      c.cluster.GetId(),
 		Role:           role,
 		Subnets:        c.Subnets,
+		Format:         format.Of(c.cluster),
 	}, nil
 }
 

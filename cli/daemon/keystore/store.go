@@ -60,9 +60,6 @@ func (s *Store) Create(unlockKey string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(s.dir, 0o700); err != nil {
-		return fmt.Errorf("save the data key: %w", err)
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.save(keyFile{current: seal.NewKey(), lock: lock})
@@ -71,7 +68,7 @@ func (s *Store) Create(unlockKey string) error {
 // save writes the key file. A key is used only once it is on disk.
 func (s *Store) save(f keyFile) error {
 	data, err := f.marshal()
-	if err == nil {
+	if err = errors.Join(err, os.MkdirAll(s.dir, 0o700)); err == nil {
 		err = atomicfile.Write(s.path(), data)
 	}
 	if err != nil {

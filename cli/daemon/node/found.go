@@ -38,7 +38,7 @@ func (n *Node) found(ctx context.Context, r *nodepb.InitClusterRequest) (*nodepb
 	if err != nil {
 		return nil, err
 	}
-	if err := n.become(ctx, s, f.Credentials, f); err != nil {
+	if err := n.become(ctx, s, f.Credentials, f.Cluster.GetFormat(), f); err != nil {
 		return nil, err
 	}
 	return initResponse(s, f.Node.GetId(), f.Cluster.GetRootCa(), f.Cluster)

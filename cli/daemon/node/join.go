@@ -42,12 +42,12 @@ func (n *Node) join(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.
 	if err := probe(n.cfg.Network, s); err != nil {
 		return nil, err
 	}
-	credentials, subnets, err := mtls.Join(ctx, remote, r.GetToken(), grpc.WithContextDialer(n.cfg.Network.Dial))
+	credentials, answer, err := mtls.Join(ctx, remote, r.GetToken(), grpc.WithContextDialer(n.cfg.Network.Dial))
 	if err != nil {
 		return nil, err
 	}
-	if err = h.MustBeApart(subnets); err == nil {
-		err = n.become(ctx, s, credentials, nil)
+	if err = h.MustBeApart(answer.GetSubnets()); err == nil {
+		err = n.become(ctx, s, credentials, answer.GetFormat(), nil)
 	}
 	if err != nil {
 		n.takeBack(ctx, remote, credentials)

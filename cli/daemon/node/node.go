@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/manager/divergence"
 	"github.com/muster/muster/manager/founding"
 	"github.com/muster/muster/proto/call"
+	"github.com/muster/muster/proto/format"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/raftstore"
 )
@@ -156,9 +157,9 @@ func (n *Node) load(ctx context.Context, unlockKey string) error {
 	return nil
 }
 
-// become makes the node a member with new credentials. The credentials are
-// saved last: a node without them is none. On an error nothing is left.
-func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls.Credentials, f *founding.Founding) (err error) {
+// become makes the node a member, with new credentials, of a cluster of that state format.
+// The credentials are saved last: a node without them is none. On an error nothing is left.
+func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls.Credentials, stateFormat uint32, f *founding.Founding) (err error) {
 	if err := n.cfg.wipe(); err != nil {
 		return err
 	}
@@ -172,8 +173,10 @@ func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls
 		}
 		err = errors.Join(err, n.cfg.wipe())
 	}()
-	if err := n.cfg.keys.Create(f.UnlockKey()); err != nil {
-		return err
+	if stateFormat >= format.Second { // before that, the previous version must read this disk
+		if err := n.cfg.keys.Create(f.UnlockKey()); err != nil {
+			return err
+		}
 	}
 	// The member outlives the request that begins it.
 	if m, err = n.startMember(context.WithoutCancel(ctx), s, credentials, f); err != nil {

@@ -254,7 +254,9 @@ type IssueNodeCertificateResponse struct {
 	// itself must not join.
 	Subnets []string `protobuf:"bytes,6,rep,name=subnets,proto3" json:"subnets,omitempty"`
 	// now is the issuer's clock.
-	Now           *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=now,proto3" json:"now,omitempty"`
+	Now *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=now,proto3" json:"now,omitempty"`
+	// format is the cluster's state format; 0 means 1.
+	Format        uint32 `protobuf:"varint,8,opt,name=format,proto3" json:"format,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -338,6 +340,13 @@ func (x *IssueNodeCertificateResponse) GetNow() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *IssueNodeCertificateResponse) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
 var File_ca_v1_ca_proto protoreflect.FileDescriptor
 
 const file_ca_v1_ca_proto_rawDesc = "" +
@@ -355,7 +364,7 @@ const file_ca_v1_ca_proto_rawDesc = "" +
 	"\x06former\x18\x03 \x01(\v2\x15.ca.v1.FormerIdentityR\x06former\"W\n" +
 	"\x0eFormerIdentity\x12'\n" +
 	"\x0fcertificate_pem\x18\x01 \x01(\fR\x0ecertificatePem\x12\x1c\n" +
-	"\tsignature\x18\x02 \x01(\fR\tsignature\"\x8c\x02\n" +
+	"\tsignature\x18\x02 \x01(\fR\tsignature\"\xa4\x02\n" +
 	"\x1cIssueNodeCertificateResponse\x12'\n" +
 	"\x0fcertificate_pem\x18\x01 \x01(\fR\x0ecertificatePem\x12\x19\n" +
 	"\broot_pem\x18\x02 \x01(\fR\arootPem\x12\x17\n" +
@@ -364,7 +373,8 @@ const file_ca_v1_ca_proto_rawDesc = "" +
 	"cluster_id\x18\x04 \x01(\tR\tclusterId\x12(\n" +
 	"\x04role\x18\x05 \x01(\x0e2\x14.cluster.v1.NodeRoleR\x04role\x12\x18\n" +
 	"\asubnets\x18\x06 \x03(\tR\asubnets\x12,\n" +
-	"\x03now\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x03now2\xe0\x01\n" +
+	"\x03now\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x03now\x12\x16\n" +
+	"\x06format\x18\b \x01(\rR\x06format2\xe0\x01\n" +
 	"\tCAService\x12`\n" +
 	"\tGetRootCA\x12\x17.ca.v1.GetRootCARequest\x1a\x18.ca.v1.GetRootCAResponse\" \xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x04\x01\x02\x03\x04\xe2\xf4\x18\fread cluster\x12q\n" +
 	"\x14IssueNodeCertificate\x12\".ca.v1.IssueNodeCertificateRequest\x1a#.ca.v1.IssueNodeCertificateResponse\"\x10\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x04\x01\x02\x03\x04Bt\n" +

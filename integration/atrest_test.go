@@ -141,3 +141,43 @@ func TestNobodyHaltsWithoutAMajority(t *testing.T) {
 		o.enter("m2", "", "node inspect m1", 0, "differs from that of m2")
 	})
 }
+
+// TestEverythingAtOnce: with autolock on and so short a log that snapshots are installed, a
+// manager is off while the unlock key and the root are rotated and a worker is promoted. Then
+// all are off for a year.
+func TestEverythingAtOnce(t *testing.T) {
+	cfg := cluster.Config{Managers: 3, Workers: 1, LogBytes: 4 << 10, KeepLogs: true, Spec: &clusterpb.ClusterSpec{Autolock: true}}
+	cluster.Run(t, cfg, func(_ context.Context, c *cluster.Cluster) {
+		o := operator{c}
+		first := o.enter("m1", "", "swarm unlock-key -q", 0, "")
+		c.PowerOff(c.Nodes["m3"])
+		o.enter("m1", "", "swarm ca --rotate --detach", 0, "")
+		o.enter("m1", "", "node promote w1", 0, "")
+		second := o.enter("m1", "", "swarm unlock-key -q --rotate", 0, "not confirmed by m3\\.")
+		o.enter("m1", strings.Repeat("correct horse ", 2000), "secret create password -", 0, "")
+		o.enter("m1", "", "swarm leader transfer w1", 0, "")
+		for _, n := range c.Nodes {
+			c.PowerOff(n)
+		}
+		time.Sleep(366 * 24 * time.Hour)
+
+		for name, key := range map[string]string{"m1": second, "m2": second, "m3": first, "w1": second} {
+			o.restartsAs(name, "locked")
+			o.enter(name, key, "swarm unlock", 0, "^$")
+		}
+		o.retry("swarm ca")
+		o.retry("swarm unlock-key")
+		o.retry("swarm health")
+		o.enter("m3", "", "secret ls --stale", 0, "password")
+		o.restartsAs("m3", "locked")
+		o.enter("m3", second, "swarm unlock", 0, "^$")
+		o.retry("swarm health")
+
+		keys := regexp.MustCompile(`PRIVATE KEY|SWMKEY|correct horse|` + c.State().Secrets().GetManagerSecret())
+		for _, n := range c.Nodes {
+			if log := strings.Join(n.Log.Take(), "\n"); keys.MatchString(log) {
+				t.Errorf("%s has logged %q", n.Name, keys.FindString(log))
+			}
+		}
+	})
+}

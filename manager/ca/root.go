@@ -7,6 +7,7 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/rsa"
+	"crypto/sha1" //nolint:gosec // see NewRoot
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -36,11 +37,19 @@ func NewRoot(clusterID string) (certPEM, keyPEM []byte, err error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("make root key: %w", err)
 	}
+	point, err := key.PublicKey.Bytes()
+	if err != nil {
+		return nil, nil, fmt.Errorf("make root key: %w", err)
+	}
+	// cfssl gives the key this id when it cross-signs (RFC 5280, 4.2.1.2), Go another one.
+	// OpenSSL finds no chain through a certificate whose id is not the one that leaves name.
+	keyID := sha1.Sum(point) //nolint:gosec // a name, which protects nothing
 	now := time.Now()
 	template := &x509.Certificate{
 		// Each root has a subject of its own. Some TLS libraries would take a
 		// cross-signed certificate for a self-signed one otherwise.
 		Subject:               pkix.Name{CommonName: "muster-ca-" + id.New(), Organization: []string{clusterID}},
+		SubjectKeyId:          keyID[:],
 		NotBefore:             now.Add(-mtls.Backdate),
 		NotAfter:              now.Add(rootLife),
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,

@@ -68,6 +68,9 @@ func TestCertificates(t *testing.T) {
 		if log := worker.LogTail(1000); strings.Count(log, "connected to the cluster") != 1 {
 			t.Errorf("the worker has lost its session:\n%s", log)
 		}
+		if found := grepDisk(t, manager, map[string]string{"key": "PRIVATE KEY"}); !slices.Equal(found, []string{"key in node.pem"}) {
+			t.Errorf("the keys of roots are in clear: %q", found)
+		}
 	})
 
 	t.Run("path traversal", func(t *testing.T) {

@@ -28,13 +28,17 @@ func (m *member) renewer() *mtls.Renewer {
 }
 
 // certify asks a manager for a certificate. None answers a node whose own is
-// not valid; a manager then helps itself, and a worker looks whether its clock is the cause.
+// not valid: it looks whether its clock is the cause, and a manager helps itself.
 func (m *member) certify(ctx context.Context, csr []byte) (resp *capb.IssueNodeCertificateResponse, err error) {
 	if m.trouble() != nil {
-		if m.manager != nil {
-			return m.manager.Reissue(ctx, csr)
+		skew := mtls.CheckClock(ctx, m.others(), grpc.WithContextDialer(m.connect.Dial))
+		if m.manager == nil {
+			return nil, cmp.Or(skew, errors.New("managers accept only a valid certificate"))
 		}
-		return nil, cmp.Or(mtls.CheckClock(ctx, m.others(), grpc.WithContextDialer(m.connect.Dial)), errors.New("managers accept only a valid certificate"))
+		if skew != nil { // anybody may have said so, which must not keep a manager out
+			m.log.ErrorContext(ctx, "this manager's certificate is not valid by its clock", "err", skew)
+		}
+		return m.manager.Reissue(ctx, csr)
 	}
 	err = m.ask(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 		resp, err = capb.NewCAServiceClient(conn).IssueNodeCertificate(ctx, &capb.IssueNodeCertificateRequest{CsrPem: csr})

@@ -147,7 +147,7 @@ const layers = `
 	internal/histogram < internal/metric < manager/metrics, cli/daemon/metrics;
 	manager/control < manager/metrics < manager;
 	dispatcher/mtls, internal/seal < cli/daemon/keystore < cli/daemon/node;
-	ingress, proto/spec < cli/daemon/address < cli/daemon/node;
+	ingress, internal/atomicfile, proto/spec < cli/daemon/address < cli/daemon/node;
 	dispatcher/agent, dispatcher/listen, manager/* < cli/daemon/connect < cli/daemon/node;
 	dispatcher/mtls, ingress/dns, internal/quota < cli/daemon/metrics < cli/daemon/node;
 

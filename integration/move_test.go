@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -112,16 +113,49 @@ func TestMoveOfWhoIsInNoCluster(t *testing.T) {
 	})
 }
 
-// TestNodeAnnouncesItsNewAddress: a manager does so by itself, but a copy of one does not.
+// TestNodeAnnouncesItsNewAddress: a manager does so by itself.
 func TestNodeAnnouncesItsNewAddress(t *testing.T) {
-	cluster.Run(t, cluster.Config{Managers: 3, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
-		m2, m3, clone := c.Nodes["m2"], c.Nodes["m3"], c.Nodes["i1"]
-		clone.CopyFrom(m2)
-		operator{c}.run(clone, "swarm move", 1, "this machine has a copy of its state directory")
+	cluster.Run(t, cluster.Config{Managers: 3}, func(ctx context.Context, c *cluster.Cluster) {
+		m3 := c.Nodes["m3"]
 		m3.Readdress(elsewhere)
 		known(c, m3)
-		known(c, m2)
-		c.Destroy(clone)
 		c.Eventually("three managers to vote", func() bool { return voters(ctx, t, c) == 3 })
+	})
+}
+
+// TestCopyOfANodeHalts: it neither leads nor takes the node's place, and it leaves without
+// taking the original along.
+func TestCopyOfANodeHalts(t *testing.T) {
+	const refusal = "this machine has a copy of its state directory"
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		o, m1, clone := operator{c}, c.Nodes["m1"], c.Nodes["i1"]
+		begin := func(original *cluster.Node, order ...*cluster.Node) {
+			clone.CopyFrom(original)
+			for _, n := range order {
+				c.Restart(n)
+			}
+		}
+		leave := func(original *cluster.Node) {
+			o.run(clone, "swarm leave", 1, refusal)
+			o.run(clone, "swarm leave --force", 0, "")
+			known(c, original)
+		}
+		for _, original := range []*cluster.Node{m1, c.Nodes["w1"]} {
+			begin(original, original, clone)
+			o.run(clone, "service create -d nginx", 1, refusal)
+			o.run(m1, "events --since 1h --until 0s", 0, "node copied "+original.ID[:8])
+			c.StopGracefully(original)
+			o.restartsAs(clone.Name, "error")
+			c.Restart(original)
+			leave(original)
+
+			// One that starts while the original is away finds out at its next look, or when it is asked.
+			begin(original, clone, original)
+			time.Sleep(16 * time.Second)
+			o.run(clone, "service create -d nginx", 1, refusal)
+			begin(original, clone, original)
+			o.run(clone, "swarm move", 1, refusal)
+			leave(original)
+		}
 	})
 }

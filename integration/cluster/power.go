@@ -104,7 +104,7 @@ func (n *Node) Readdress(addr netip.Addr) {
 }
 
 // CopyFrom gives a machine that is in no cluster a copy of the state directory of another.
-// Both daemons restart.
+// Both daemons are stopped.
 func (n *Node) CopyFrom(original *Node) {
 	c := n.cluster
 	c.t.Helper()
@@ -112,8 +112,9 @@ func (n *Node) CopyFrom(original *Node) {
 	c.StopGracefully(n)
 	n.Wipe()
 	c.must(os.CopyFS(n.dir, os.DirFS(original.dir)))
-	c.Restart(original)
-	c.Restart(n)
+	disk, err := survives(original.disk)
+	c.must(err)
+	n.disk = disk
 }
 
 // ShutDown switches a machine off as "systemctl poweroff" does. The error says

@@ -1,19 +1,14 @@
 package divergence
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 
-	"google.golang.org/grpc"
-
 	"github.com/muster/muster/internal/atomicfile"
 	"github.com/muster/muster/proto/call"
-	"github.com/muster/muster/proto/event"
-	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
 // markerFile keeps a manager halted over restarts: its snapshots may hold what is wrong.
@@ -44,10 +39,3 @@ func Check(dir string) error {
 
 // Unmark undoes Mark.
 func Unmark(dir string) error { return os.RemoveAll(filepath.Join(dir, markerFile)) }
-
-// Report has the manager at conn record that the caller halts.
-func Report(ctx context.Context, conn grpc.ClientConnInterface, finding string) error {
-	note := &eventspb.Note{Type: event.Node, Action: event.Diverged, Reason: finding}
-	_, err := eventspb.NewEventServiceClient(conn).ReportEvents(ctx, &eventspb.ReportEventsRequest{Notes: []*eventspb.Note{note}})
-	return err
-}

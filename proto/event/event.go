@@ -42,6 +42,8 @@ const (
 	Drop = "drop"
 	// Diverged is of a manager that halts because its state differs from the others'.
 	Diverged = "diverged"
+	// Copied is of a node whose state directory a second machine has tried to use.
+	Copied = "copied"
 )
 
 // Actions of users inside a task, which its node reports. The names are Docker's where it has one.

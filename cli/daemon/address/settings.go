@@ -9,9 +9,10 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
-	"github.com/containerd/errdefs"
+	"github.com/muster/muster/internal/atomicfile"
 )
 
 // Settings are what a node must remember of how it became a member.
@@ -24,6 +25,8 @@ type Settings struct {
 	DataPath netip.Addr `json:"data_path"`
 	// Managers are the control addresses known when the node joined.
 	Managers []string `json:"managers,omitempty"`
+	// Copy is set once another machine has proved to be this node at Advertise.
+	Copy bool `json:"copy,omitempty"`
 }
 
 // ListenHost is the address to listen on, empty for all of them. Written as
@@ -57,30 +60,15 @@ func Load(dir string) (Settings, error) {
 }
 
 // Save writes the settings so that a crash leaves the old file or the new one.
-func (s Settings) Save(dir string) (err error) {
+func (s Settings) Save(dir string) error {
 	data, err := json.MarshalIndent(s, "", "  ")
-	if err != nil {
-		return err
+	if err == nil {
+		err = atomicfile.Write(filepath.Join(dir, SettingsFile), data)
 	}
-	f, err := os.CreateTemp(dir, SettingsFile+".*")
 	if err != nil {
 		return fmt.Errorf("write member settings: %w", err)
 	}
-	defer func() {
-		if err != nil {
-			err = fmt.Errorf("write member settings: %w", errors.Join(err, os.Remove(f.Name())))
-		}
-	}()
-	if _, err = f.Write(data); err != nil {
-		return err
-	}
-	if err = f.Sync(); err != nil {
-		return err
-	}
-	if err = os.Rename(f.Name(), filepath.Join(dir, SettingsFile)); err != nil {
-		return err
-	}
-	return f.Close()
+	return nil
 }
 
 // Remove removes the settings in a state directory, if there are any.

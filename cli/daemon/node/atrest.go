@@ -15,13 +15,15 @@ import (
 	"github.com/muster/muster/manager/divergence"
 	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
 	"github.com/muster/muster/proto/format"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	replicapb "github.com/muster/muster/proto/replica/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
-// reportTimeout bounds telling the others that this manager halts.
+// reportTimeout bounds telling the others that this node halts.
 const reportTimeout = 3 * time.Second
 
 // stateGuard looks after what a member stores: that it is sealed as the cluster asks,
@@ -129,15 +131,24 @@ func (g *stateGuard) halt(ctx context.Context, finding string) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	err = errors.Join(divergence.Mark(n.cfg.StateDir, finding), m.resign(ctx),
-		m.ask(ctx, func(ctx context.Context, conn *grpc.ClientConn) error { return divergence.Report(ctx, conn, finding) }))
+		m.ask(ctx, reportHalt(event.Diverged, finding)))
 	n.member.Store(nil)
 	if err := errors.Join(err, m.stop()); err != nil {
 		n.log.WarnContext(ctx, "error while halting", "err", err)
 	}
 }
 
-// halted holds why a node that is in a cluster runs no member: it is locked, or its state
-// has diverged. Its containers run on.
+// reportHalt returns the call by which the cluster records that a daemon of this node halts.
+func reportHalt(action, reason string) func(context.Context, *grpc.ClientConn) error {
+	return func(ctx context.Context, conn *grpc.ClientConn) error {
+		notes := []*eventspb.Note{{Type: event.Node, Action: action, Reason: reason}}
+		_, err := eventspb.NewEventServiceClient(conn).ReportEvents(ctx, &eventspb.ReportEventsRequest{Notes: notes})
+		return err
+	}
+}
+
+// halted holds why a node that is in a cluster runs no member: it is locked, its state
+// has diverged, or it is a copy of another machine. Its containers run on.
 type halted struct{ reason atomic.Pointer[error] }
 
 func (h *halted) set(reason error) { h.reason.Store(&reason) }
@@ -171,7 +182,11 @@ func (l *Local) Unlock(ctx context.Context, r *nodepb.UnlockRequest) (*nodepb.Un
 	if !call.IsLocked(n.halted.err()) {
 		return nil, call.ErrNotLocked()
 	}
-	if err := n.load(context.WithoutCancel(ctx), r.GetKey()); err != nil {
+	switch err := n.load(context.WithoutCancel(ctx), r.GetKey()); {
+	case errors.Is(err, errCopy):
+		n.halted.set(err)
+		return nil, err
+	case err != nil:
 		n.log.WarnContext(ctx, "this manager stays locked", "err", err)
 		return nil, err
 	}

@@ -8,7 +8,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/daemon/address"
-	"github.com/muster/muster/cli/daemon/connect"
 	"github.com/muster/muster/dispatcher/mtls"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	memberpb "github.com/muster/muster/proto/member/v1"
@@ -75,8 +74,7 @@ func probe(network Network, s address.Settings) error {
 // that then could not become a member.
 func (n *Node) takeBack(ctx context.Context, manager string, credentials *mtls.Credentials) {
 	ctx = context.WithoutCancel(ctx)
-	c := connect.Connector{Dial: n.cfg.Network.Dial, Credentials: func() *mtls.Credentials { return credentials }}
-	err := c.Forget(ctx, func() []string { return []string{manager} })
+	err := connectAs(n, credentials).Forget(ctx, func() []string { return []string{manager} })
 	if err != nil {
 		n.log.WarnContext(ctx, "the cluster still lists this node, which did not join: remove it with muster node rm",
 			"id", credentials.Identity.NodeID, "err", err)

@@ -44,6 +44,12 @@ func (n *Node) leave(ctx context.Context, force bool) error {
 
 // farewell makes the cluster ready to be without this node.
 func (n *Node) farewell(ctx context.Context, m *member, force bool) error {
+	if originalAnswers(ctx, n, m.settings, m.holder.Current()) { // a copy that has not halted yet
+		if !force {
+			return copyRefusal(m.settings, m.identity())
+		}
+		return nil
+	}
 	if m.store != nil && alone(m.store) {
 		if !force {
 			return fmt.Errorf("this is the last manager: leaving ends the cluster and all its services; use --force if you mean it: %w", errdefs.ErrFailedPrecondition)

@@ -10,11 +10,9 @@ import (
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/connectivity"
 
 	"github.com/muster/muster/cli/daemon/address"
 	"github.com/muster/muster/dispatcher/mtls"
-	"github.com/muster/muster/manager/forward"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
@@ -37,8 +35,8 @@ func move(ctx context.Context, n *Node, r *nodepb.MoveNodeRequest) (*nodepb.Move
 	if err != nil {
 		return nil, err
 	}
-	if err := mustBeOriginal(ctx, m); err != nil {
-		return nil, err
+	if originalAnswers(ctx, n, old, m.holder.Current()) {
+		return nil, copyRefusal(old, m.identity())
 	}
 	n.log.InfoContext(ctx, "this node moves", "from", old.Advertise, "to", next.Advertise, "data_path", next.DataPath)
 	again, err := n.restart(ctx, m, func(ctx context.Context) (*member, error) {
@@ -103,40 +101,25 @@ const (
 	probeTimeout = 2 * time.Second
 )
 
-// mustBeOriginal returns an error of kind FailedPrecondition if another machine proves to be
-// this node at the address that this one lacks. By moving, the copy of a manager would take
-// over a vote without the log that goes with it.
-func mustBeOriginal(ctx context.Context, m *member) error {
-	h, err := m.node.cfg.Network.Host()
-	if err != nil || !h.Lost(m.settings) {
-		return err
-	}
-	conn, err := m.connect.Node(m.identity().NodeID, m.settings.Advertise.String())
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	if forward.Connect(ctx, conn, probeTimeout) && conn.GetState() == connectivity.Ready {
-		return fmt.Errorf("node %s answers at %s: this machine has a copy of its state directory; empty that directory and join with a token: %w",
-			m.identity().NodeID, m.settings.Advertise, errdefs.ErrFailedPrecondition)
-	}
-	return nil
-}
-
-// addressWatch moves a node whose machine has got another address in the same network.
+// addressWatch moves a node whose machine has got another address in the same network, and
+// halts one that turns out to be a copy.
 type addressWatch struct {
 	node *Node
 	// seen is the new address at the last look: one counts when it is seen twice in a row.
 	seen netip.Addr
-	// copyOf is the id of the node that this one has turned out to be a copy of. It does not
-	// move when the original is away later.
-	copyOf string
 }
 
 // look moves the node if that is due, and returns when to look again.
 func (w *addressWatch) look(ctx context.Context) time.Duration {
 	m, before := w.node.member.Load(), w.seen
-	if w.seen = w.successor(ctx, m); !w.seen.IsValid() || w.seen != before || !canAnnounce(ctx, m) {
+	if m != nil && originalAnswers(ctx, w.node, m.settings, m.holder.Current()) {
+		w.seen = netip.Addr{}
+		if !haltCopy(ctx, m) {
+			return moveRetry
+		}
+		return addressPeriod
+	}
+	if w.seen = w.successor(m); !w.seen.IsValid() || w.seen != before || !canAnnounce(ctx, m) {
 		return addressPeriod
 	}
 	to := netip.AddrPortFrom(w.seen, m.settings.Advertise.Port())
@@ -148,18 +131,13 @@ func (w *addressWatch) look(ctx context.Context) time.Duration {
 }
 
 // successor is the address that the member, which may be nil, should move to, if any.
-func (w *addressWatch) successor(ctx context.Context, m *member) (none netip.Addr) {
-	if m == nil || m.identity().NodeID == w.copyOf {
+func (w *addressWatch) successor(m *member) (none netip.Addr) {
+	if m == nil {
 		return none
 	}
 	h, err := w.node.cfg.Network.Host()
 	next, ok := h.Successor(m.settings)
 	if err != nil || !ok {
-		return none
-	}
-	if err := mustBeOriginal(ctx, m); errdefs.IsFailedPrecondition(err) {
-		w.copyOf = m.identity().NodeID
-		w.node.log.ErrorContext(ctx, "this node does not announce its address", "err", err)
 		return none
 	}
 	return next

@@ -124,8 +124,8 @@ func (n *Node) resume(ctx context.Context) error {
 	}
 	defer end()
 	err = n.load(ctx, "")
-	if call.IsLocked(err) || call.IsHalted(err) {
-		n.log.WarnContext(ctx, "this manager does not take part", "err", err)
+	if call.IsLocked(err) || call.IsHalted(err) || errors.Is(err, errCopy) {
+		n.log.WarnContext(ctx, "this node does not take part", "err", err)
 		n.halted.set(err)
 		return nil
 	}
@@ -147,6 +147,9 @@ func (n *Node) load(ctx context.Context, unlockKey string) error {
 	}
 	s, err := address.Load(n.cfg.StateDir)
 	if err != nil {
+		return err
+	}
+	if err := refuseCopy(ctx, n, s, credentials); err != nil {
 		return err
 	}
 	m, err := n.startMember(ctx, s, credentials, nil)

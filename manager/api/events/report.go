@@ -36,14 +36,19 @@ func (s *Server) ReportEvents(ctx context.Context, r *eventspb.ReportEventsReque
 	return &eventspb.ReportEventsResponse{}, nil
 }
 
+// mayHaltFor reports whether an action is a reason for which that node's daemon halts.
+func mayHaltFor(n *clusterpb.Node, action string) bool {
+	return action == event.Copied || action == event.Diverged && n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER
+}
+
 // admit returns the changes for a report. It copies what a node may say and no more:
 // a node cannot speak as a part of the leader.
 func admit(st *state.State, nodeID string, r *eventspb.ReportEventsRequest) (changes []*raftpb.Change) {
 	node, _ := st.Node(nodeID)
 	dropped := uint64(r.GetDropped())
 	for _, n := range r.GetNotes() {
-		if n.GetType() == event.Node && n.GetAction() == event.Diverged && node.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER {
-			note := &eventspb.Note{Type: event.Node, Id: nodeID, Action: event.Diverged, Reason: n.GetReason()}
+		if n.GetType() == event.Node && mayHaltFor(node, n.GetAction()) {
+			note := &eventspb.Note{Type: event.Node, Id: nodeID, Action: n.GetAction(), Reason: n.GetReason()}
 			event.BoundNote(note)
 			changes = append(changes, state.Note(note))
 			continue

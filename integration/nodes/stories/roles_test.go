@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
@@ -45,4 +46,55 @@ func TestRolesChangeUnderLoad(t *testing.T) {
 			t.Errorf("the raft data of %s: %v, want it gone", n.Name, err)
 		}
 	}
+}
+
+// TestManagersAreLostOneByOne: one dies and is replaced by the spare, one has a wrong clock,
+// then the quorum is lost for good, and at last the one that is left is cloned.
+func TestManagersAreLostOneByOne(t *testing.T) {
+	t.Parallel()
+	c := fleet.Start(t, 4, 3)
+	first, second, third, spare := c.Nodes[0], c.Nodes[1], c.Nodes[2], c.Nodes[3]
+	awaitManagers := func(want ...string) {
+		t.Helper()
+		c.Eventually(fmt.Sprint("the managers ", want), fleet.Converge, func() error {
+			r := first.Muster("swarm", "health", "--format", "{{.Healthy}}{{range .Managers}} {{.Hostname}}{{end}}")
+			if r.Stdout != "true "+strings.Join(want, " ")+"\n" {
+				return fmt.Errorf("%+v", first.Muster("swarm", "health"))
+			}
+			return nil
+		})
+	}
+	first.MustMuster("node", "update", "--label-add", "muster.spare=true", spare.Name)
+	first.MustMuster("swarm", "update", "--auto-promote", "--dead-manager-timeout", "10s")
+	second.KillDaemon()
+	awaitManagers(first.Name, third.Name, spare.Name)
+
+	old := strings.TrimSpace(first.MustMuster("swarm", "join-token", "-q", "worker"))
+	first.MustMuster("swarm", "join-token", "--rotate", "worker")
+	if err := nodes.SkewClock(third, -5*time.Hour); err == nil {
+		awaitLogLine(t, third, "clock is 5h0m0s behind the leader's")
+	} else if !errors.Is(err, errors.ErrUnsupported) {
+		t.Fatal(err)
+	}
+	third.KillDaemon()
+	spare.KillDaemon()
+	first.MustMuster("swarm", "init", "--force-new-cluster")
+	first.MustMuster("node", "rm", "--force", second.Name, third.Name, spare.Name)
+	awaitManagers(first.Name)
+
+	second.Start()
+	second.MustMuster("swarm", "leave", "--force")
+	refused(t, second, []string{"swarm", "join", "--token", old, "--advertise-addr", second.Addr.String(), first.Addr.String()}, "it was rotated")
+	c.Join(second, "worker")
+
+	identity := func(n *nodes.Node) string { return filepath.Join(n.StateDir(), "identity") }
+	settings, err := os.ReadFile(filepath.Join(first.StateDir(), "member.json"))
+	if err := errors.Join(err, os.WriteFile(filepath.Join(spare.StateDir(), "member.json"), settings, 0o600),
+		os.RemoveAll(identity(spare)), os.CopyFS(identity(spare), os.DirFS(identity(first)))); err != nil {
+		t.Fatal(err)
+	}
+	spare.Start()
+	refused(t, spare, []string{"node", "ls"}, "this machine has a copy of its state directory")
+	spare.MustMuster("swarm", "leave", "--force")
+	c.AwaitReady(2)
 }

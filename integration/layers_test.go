@@ -43,6 +43,7 @@ const layers = `
 	proto/*, internal/text < proto/fields < PROTO;
 	WIRE < proto/docker/dockertest;
 	proto/*, internal/text < proto/usage < PROTO;
+	proto/schedule, proto/* < proto/backup < PROTO;
 
 	# What is about no part of a cluster.
 	NOTHING < internal/thread;
@@ -62,6 +63,7 @@ const layers = `
 	raftstore/state < raftstore/journal, raftstore/journal/derive < raftstore;
 	raftstore/state < raftstore/digest, raftstore/storage < raftstore;
 	NOTHING < raftstore/transport < raftstore;
+	raftstore/state < raftstore/backup < manager/*;
 
 	# The wire between managers and workers. The worker's half knows no state.
 	PROTO < dispatcher/rpcerror < dispatcher/mtls < dispatcher/listen;
@@ -128,6 +130,7 @@ const layers = `
 	cli/render < cli/why < cli/*, cli/service;
 	cli/logprint < cli/logs < cli/service;
 	cli/logprint, cli/login < cli/* < cli;
+	cli/flags < cli/backupfile < cli/*;
 	cli/noun < cli/upgrade < cli/*;
 	PROTO < cli/daemon/program < cli/daemon/node;
 	cli/noun < cli/stats < cli/service;

@@ -1,0 +1,199 @@
+package backup
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/klauspost/compress/zstd"
+)
+
+// Magic is what an archive begins with. Its version and a newline follow.
+const Magic = "muster-backup "
+
+// version is that of the archives that Write makes, and the newest that Read knows.
+const version = 1
+
+// Limits of an archive, in bytes.
+const (
+	maxLine = 64 << 10
+	// maxState is of the snapshot once decompressed. Managers hold all of it in memory.
+	maxState = 16 << 30
+	// window is how far back compressed data may refer, so what a reader has to keep.
+	window = 1 << 20
+)
+
+// Manifest describes a backup. It holds nothing secret. Fields may be added without a new
+// version of the archive.
+type Manifest struct {
+	ClusterID string
+	// CreatedAt is when the backup was taken, by the clock of the manager with that Hostname.
+	CreatedAt time.Time
+	Hostname  string
+	// MusterVersion is that of the manager.
+	MusterVersion string
+	// Index is the log index of the last write in the backup.
+	Index uint64
+	// StateFormat is one of proto/format.
+	StateFormat uint32
+	// Stale: no quorum confirmed the state, so acknowledged writes may be missing.
+	Stale   bool
+	Objects Counts
+}
+
+// Counts says how many objects of each kind a backup holds.
+type Counts struct {
+	Nodes, Services, Tasks, Networks, Volumes, Secrets, Configs, Stacks, Users int
+}
+
+// Write writes an archive whose snapshot is what writeState writes.
+func Write(to io.Writer, m Manifest, writeState func(io.Writer) error) error {
+	manifest, err := json.Marshal(m)
+	if err != nil {
+		return fmt.Errorf("encode the manifest: %w", err)
+	}
+	sum := sha256.New()
+	summed := io.MultiWriter(to, sum)
+	if _, err := fmt.Fprintf(summed, "%s%d\n%s\n", Magic, version, manifest); err != nil {
+		return err
+	}
+	// One goroutine: a backup leaves the leader's other cores to the cluster.
+	z, err := zstd.NewWriter(summed, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(window))
+	if err != nil {
+		return fmt.Errorf("prepare compression: %w", err)
+	}
+	if err := writeState(z); err != nil {
+		return err
+	}
+	if err := z.Close(); err != nil {
+		return err
+	}
+	_, err = to.Write(sum.Sum(nil))
+	return err
+}
+
+// Verify reads an archive to its end. Its errors are those of [Read].
+func Verify(from io.Reader) (Manifest, error) {
+	return Read(from, func(Manifest, io.Reader) error { return nil })
+}
+
+// Read reads an archive to its end, and hands the snapshot to readState on the way. What
+// readState got may be trusted only once Read has returned nil.
+//
+// An error of from is returned as it is. What is no archive, or a damaged one, is of kind
+// InvalidArgument; an archive of a newer version, of kind FailedPrecondition.
+func Read(from io.Reader, readState func(Manifest, io.Reader) error) (Manifest, error) {
+	return read(from, maxState, readState)
+}
+
+func read(from io.Reader, limit int64, readState func(Manifest, io.Reader) error) (Manifest, error) {
+	src := &source{from: from}
+	in := &content{from: bufio.NewReaderSize(src, maxLine), sum: sha256.New()}
+	m, err := in.header()
+	if err != nil {
+		return Manifest{}, cmp.Or(src.err, err)
+	}
+	z, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(window))
+	if err != nil {
+		return Manifest{}, fmt.Errorf("prepare decompression: %w", err)
+	}
+	defer z.Close()
+	snapshot := &io.LimitedReader{R: z, N: limit + 1}
+	refusal := readState(m, snapshot)
+	// Damage is the better explanation of whatever readState found, so read on.
+	_, err = io.Copy(io.Discard, snapshot)
+	switch {
+	case src.err != nil:
+		return Manifest{}, src.err
+	case snapshot.N == 0:
+		return Manifest{}, invalid("the state in the backup is longer than the limit of %d bytes", limit)
+	case err != nil || !in.intact():
+		return Manifest{}, damaged()
+	case refusal != nil:
+		return Manifest{}, refusal
+	}
+	return m, nil
+}
+
+func invalid(format string, args ...any) error {
+	return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(format, args...))
+}
+
+func damaged() error { return invalid("the backup is damaged or cut short") }
+
+// source keeps the first error of a reader, which is no fault of the archive.
+type source struct {
+	from io.Reader
+	err  error
+}
+
+// Read implements io.Reader.
+func (s *source) Read(p []byte) (int, error) {
+	if s.err != nil {
+		return 0, s.err
+	}
+	n, err := s.from.Read(p)
+	if !errors.Is(err, io.EOF) {
+		s.err = err
+	}
+	return n, err
+}
+
+// content reads and hashes an archive up to the checksum at its end.
+type content struct {
+	from *bufio.Reader
+	sum  hash.Hash
+}
+
+// header reads the two lines that open an archive.
+func (c *content) header() (m Manifest, err error) {
+	line, err := c.line()
+	number, ours := strings.CutPrefix(line, Magic)
+	if !ours {
+		return m, invalid("this is not a backup of a muster cluster")
+	}
+	v, malformed := strconv.ParseUint(number, 10, 32)
+	if err != nil || malformed != nil || v == 0 {
+		return m, damaged()
+	}
+	if v > version {
+		return m, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
+			"the backup has archive version %d, but this program reads only up to version %d: install a newer version of muster", v, version))
+	}
+	if line, err = c.line(); err != nil || json.Unmarshal([]byte(line), &m) != nil {
+		return m, damaged()
+	}
+	return m, nil
+}
+
+func (c *content) line() (string, error) {
+	line, err := c.from.ReadSlice('\n')
+	c.sum.Write(line)
+	return strings.TrimSuffix(string(line), "\n"), err
+}
+
+// Read implements io.Reader. It holds back what may be the checksum.
+func (c *content) Read(p []byte) (int, error) {
+	if _, err := c.from.Peek(sha256.Size + 1); err != nil {
+		return 0, err
+	}
+	n, err := c.from.Read(p[:min(len(p), c.from.Buffered()-sha256.Size)])
+	c.sum.Write(p[:n])
+	return n, err
+}
+
+// intact reports whether exactly the checksum of what was read is left.
+func (c *content) intact() bool {
+	rest, _ := c.from.Peek(sha256.Size + 1) // less, with an error, is what is hoped for
+	return bytes.Equal(rest, c.sum.Sum(nil))
+}

@@ -1,0 +1,86 @@
+// Package backup turns a state into an archive of proto/backup, and back.
+package backup
+
+import (
+	"io"
+	"iter"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	archive "github.com/muster/muster/proto/backup"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Origin is what a manifest says that the state does not; see [archive.Manifest].
+type Origin struct {
+	Time                    time.Time
+	Hostname, MusterVersion string
+	Stale                   bool
+}
+
+// Write writes an archive of all of s, with its keys and secrets in clear. A state without
+// a cluster is refused with an error of kind FailedPrecondition.
+func Write(to io.Writer, s *state.State, o Origin) error {
+	if s.Cluster() == nil {
+		return errdefs.ErrFailedPrecondition.WithMessage("this manager has not received the cluster's state yet")
+	}
+	return archive.Write(to, manifestOf(s, o), func(w io.Writer) error { return state.WriteSnapshot(w, s) })
+}
+
+func manifestOf(s *state.State, o Origin) archive.Manifest {
+	return archive.Manifest{
+		ClusterID: s.Cluster().GetId(), Index: s.Index, StateFormat: format.Of(s.Cluster()),
+		CreatedAt: o.Time.UTC(), Hostname: o.Hostname, MusterVersion: o.MusterVersion, Stale: o.Stale,
+		Objects: archive.Counts{
+			Nodes: count(s.Nodes()), Services: count(s.Services()), Tasks: count(s.Tasks()),
+			Networks: count(s.Networks()), Volumes: count(s.Volumes()), Stacks: count(state.Stacks(s)), Users: count(state.UsersOf(s).All()),
+			Secrets: count(s.Files(clusterpb.FileKind_FILE_KIND_SECRET)), Configs: count(s.Files(clusterpb.FileKind_FILE_KIND_CONFIG)),
+		},
+	}
+}
+
+func count[T any](objects iter.Seq[T]) (n int) {
+	for range objects {
+		n++
+	}
+	return n
+}
+
+// Read reads and checks all of an archive. The state has a cluster and its secrets.
+//
+// An error of from is returned as it is. A backup that needs a newer version of muster is
+// of kind FailedPrecondition, and any other fault of it of kind InvalidArgument.
+func Read(from io.Reader) (*state.State, archive.Manifest, error) {
+	var s *state.State
+	m, err := archive.Read(from, func(m archive.Manifest, snapshot io.Reader) (err error) {
+		if err := format.CheckReadable(m.StateFormat); err != nil {
+			return err
+		}
+		if s, err = state.ReadSnapshot(snapshot); err != nil {
+			return unusable(err.Error())
+		}
+		return check(s, m)
+	})
+	if err != nil {
+		return nil, archive.Manifest{}, err
+	}
+	return s, m, nil
+}
+
+// check makes sure that the state is the one which "backup inspect" shows.
+func check(s *state.State, m archive.Manifest) error {
+	switch {
+	case s.Cluster() == nil || s.Secrets() == nil:
+		return unusable("it holds no cluster")
+	case s.Cluster().GetId() != m.ClusterID || s.Index != m.Index || format.Of(s.Cluster()) != m.StateFormat:
+		return unusable("it is not the one that the manifest describes")
+	}
+	return nil
+}
+
+func unusable(why string) error {
+	return errdefs.ErrInvalidArgument.WithMessage("the state in the backup cannot be used: " + why)
+}

@@ -37,8 +37,8 @@ type Env struct {
 	LookupEnv func(string) (string, bool)
 	// Environ has all of its variables, as NAME=VALUE.
 	Environ []string
-	// Dir is where relative paths of compose files start; the process's working
-	// directory when empty.
+	// Dir is where relative paths of compose files and backups start; the process's
+	// working directory when empty.
 	Dir string
 	// Now is the clock ages are counted from.
 	Now func() time.Time

@@ -1,0 +1,164 @@
+package backupfile
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"filippo.io/age"
+	"github.com/spf13/pflag"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/proto/backup"
+)
+
+const (
+	ageMagic = "age-encryption.org/"
+	// maxWorkFactor keeps a file from asking more than 1 GiB of scrypt. age writes 18.
+	maxWorkFactor = 20
+)
+
+// Decryption are the flags that say what a backup is opened with.
+type Decryption struct {
+	identityFiles  []string
+	passphraseFile string
+}
+
+// AddFlags defines --identity-file and --passphrase-file. age's name for the first,
+// --identity, is a global flag here.
+func (d *Decryption) AddFlags(set *pflag.FlagSet) {
+	flags.Repeatable(flags.Var(set, "identity-file", "i", "file with the private key of age that opens the backup", fileName, flags.Append(&d.identityFiles)))
+	flags.Var(set, "passphrase-file", "", "file with the passphrase of the backup, or - for standard input", fileName, flags.Into(&d.passphraseFile))
+}
+
+// Open returns the archive in the backup file of that name, which may be [Stdio]. If the
+// file needs a passphrase and no flag gives one, it asks at the terminal. Without flags it
+// also takes an archive that age has decrypted already.
+//
+// Damage shows only when the archive is read, as an error of the reader.
+func (d *Decryption) Open(ctx context.Context, env *command.Env, name string) (io.ReadCloser, error) {
+	if name == Stdio && (d.passphraseFile == Stdio || slices.Contains(d.identityFiles, Stdio)) {
+		return nil, command.Misusef("standard input cannot hold both the backup and what opens it: name a file for one of them")
+	}
+	if name == Stdio && atTerminal(env) {
+		return nil, command.Misusef("standard input is a terminal: name the backup's file, or redirect it")
+	}
+	f, err := open(env, name)
+	if err != nil {
+		return nil, command.Misusef("backup %s: %w", name, err)
+	}
+	archive, err := d.decrypt(ctx, env, bufio.NewReader(f))
+	if err != nil {
+		_ = f.Close()
+		return nil, err
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{archive, f}, nil
+}
+
+func (d *Decryption) decrypt(ctx context.Context, env *command.Env, file *bufio.Reader) (io.Reader, error) {
+	start, err := file.Peek(len(ageMagic))
+	switch plain := strings.HasPrefix(string(start), backup.Magic); {
+	case err != nil && !errors.Is(err, io.EOF):
+		return nil, err
+	case plain && (len(d.identityFiles) > 0 || d.passphraseFile != ""):
+		// Who gives a passphrase relies on it to prove where the file is from.
+		return nil, command.Misusef("the backup is not encrypted: if you decrypted it yourself, give no key or passphrase")
+	case plain:
+		return file, nil
+	case string(start) != ageMagic:
+		return nil, command.Misusef("this is not a backup of a muster cluster: it is not in age's binary format")
+	}
+	var refusal error
+	archive, err := age.Decrypt(file, identityFunc(func(stanzas []*age.Stanza) (fileKey []byte, _ error) {
+		if len(stanzas) > 0 && stanzas[0].Type == "scrypt" {
+			fileKey, refusal = d.unwrapWithPassphrase(ctx, env, stanzas)
+		} else {
+			fileKey, refusal = d.unwrapWithKeys(env, stanzas)
+		}
+		return fileKey, refusal
+	}))
+	switch {
+	case refusal != nil:
+		return nil, refusal
+	case err != nil:
+		return nil, explain(err)
+	}
+	return explained{archive}, nil
+}
+
+// identityFunc lets the file's header decide what is asked for.
+type identityFunc func([]*age.Stanza) (fileKey []byte, err error)
+
+// Unwrap implements age.Identity.
+func (f identityFunc) Unwrap(stanzas []*age.Stanza) ([]byte, error) { return f(stanzas) }
+
+func (d *Decryption) unwrapWithPassphrase(ctx context.Context, env *command.Env, stanzas []*age.Stanza) ([]byte, error) {
+	if d.passphraseFile == "" && (len(d.identityFiles) > 0 || !atTerminal(env)) {
+		return nil, command.Misusef("the backup is encrypted with a passphrase: give --passphrase-file, or type it at a terminal")
+	}
+	passphrase, err := readPassphrase(ctx, env, d.passphraseFile)
+	if err != nil {
+		return nil, err
+	}
+	id, err := age.NewScryptIdentity(passphrase)
+	if err != nil {
+		return nil, err
+	}
+	id.SetMaxWorkFactor(maxWorkFactor)
+	fileKey, err := id.Unwrap(stanzas)
+	if errors.Is(err, age.ErrIncorrectIdentity) {
+		return nil, errors.New("the passphrase does not open the backup")
+	}
+	return fileKey, explain(err)
+}
+
+func (d *Decryption) unwrapWithKeys(env *command.Env, stanzas []*age.Stanza) ([]byte, error) {
+	if len(d.identityFiles) == 0 {
+		return nil, command.Misusef("the backup is encrypted to a public key: name the file of the private key with --identity-file")
+	}
+	for _, name := range d.identityFiles {
+		content, err := readKeyFile(env, "identity-file", name)
+		if err != nil {
+			return nil, err
+		}
+		ids, err := age.ParseIdentities(strings.NewReader(content))
+		if err != nil {
+			return nil, command.Misusef("--identity-file %s must hold private keys of age (AGE-SECRET-KEY-...): %w", name, err)
+		}
+		for _, id := range ids {
+			if fileKey, err := id.Unwrap(stanzas); !errors.Is(err, age.ErrIncorrectIdentity) {
+				return fileKey, explain(err)
+			}
+		}
+	}
+	return nil, fmt.Errorf("no key in %s opens the backup", strings.Join(d.identityFiles, ", "))
+}
+
+// explain says what an error of age means. Those of the file system stay as they are.
+func explain(err error) error {
+	if _, system := errors.AsType[*fs.PathError](err); err == nil || system {
+		return err
+	}
+	// Not wrapped: age's errors may wrap io.EOF, which a reader would take for the end.
+	return errors.New("the backup is damaged or cut short: " + err.Error())
+}
+
+type explained struct{ io.Reader }
+
+// Read implements io.Reader.
+func (e explained) Read(p []byte) (int, error) {
+	n, err := e.Reader.Read(p)
+	if err == io.EOF { //nolint:errorlint // only io.EOF itself is the end
+		return n, err
+	}
+	return n, explain(err)
+}

@@ -1,0 +1,101 @@
+package backupfile
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"filippo.io/age"
+	"github.com/spf13/pflag"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/proto/backup"
+)
+
+// Recipients are the flags that name public keys.
+type Recipients struct{ keys, files []string }
+
+// AddFlags defines --recipient and --recipients-file, as age has them.
+func (r *Recipients) AddFlags(fs *pflag.FlagSet) {
+	// Keys are parsed later: the error of a flag shows its value, which may be a private key.
+	key := flags.Kind[string]{Name: "key", Parse: flags.Name.Parse}
+	flags.Repeatable(flags.Var(fs, "recipient", "r", "public key of age to encrypt to", key, flags.Append(&r.keys)))
+	flags.Repeatable(flags.Var(fs, "recipients-file", "R", "file with such keys, one a line", fileName, flags.Append(&r.files)))
+}
+
+// Given reports whether one of the flags was.
+func (r *Recipients) Given() bool { return len(r.keys)+len(r.files) > 0 }
+
+// Keys returns the keys that the flags name, unchecked.
+func (r *Recipients) Keys(env *command.Env) ([]string, error) {
+	keys := slices.Clone(r.keys)
+	for _, name := range r.files {
+		content, err := readKeyFile(env, "recipients-file", name)
+		if err != nil {
+			return nil, err
+		}
+		before := len(keys)
+		for line := range strings.Lines(content) {
+			if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "#") {
+				keys = append(keys, line)
+			}
+		}
+		if len(keys) == before {
+			return nil, command.Misusef("--recipients-file %s holds no key", name)
+		}
+	}
+	return keys, nil
+}
+
+// Encryption are the flags that say what a new backup is encrypted with.
+type Encryption struct {
+	recipients     Recipients
+	passphraseFile string
+}
+
+// AddFlags defines the flags of [Recipients] and --passphrase-file.
+func (e *Encryption) AddFlags(fs *pflag.FlagSet) {
+	e.recipients.AddFlags(fs)
+	flags.Var(fs, "passphrase-file", "", "file with the passphrase to encrypt with, or - for standard input", fileName, flags.Into(&e.passphraseFile))
+}
+
+// Check refuses flags that do not say how to encrypt, without reading or asking anything.
+func (e *Encryption) Check(env *command.Env) error {
+	switch {
+	case e.recipients.Given() && e.passphraseFile != "":
+		return command.Misusef("a backup is encrypted with a passphrase or to recipients, not both")
+	case !e.recipients.Given() && e.passphraseFile == "" && !atTerminal(env):
+		return command.Misusef("a backup is always encrypted: give --recipient or --passphrase-file, or run this at a terminal")
+	}
+	return nil
+}
+
+// Recipients returns what to encrypt to. Without flags it asks for a passphrase, twice.
+func (e *Encryption) Recipients(ctx context.Context, env *command.Env) ([]age.Recipient, error) {
+	if err := e.Check(env); err != nil {
+		return nil, err
+	}
+	if e.recipients.Given() {
+		keys, err := e.recipients.Keys(env)
+		if err != nil {
+			return nil, err
+		}
+		return backup.ParseRecipients(keys)
+	}
+	passphrase, err := readPassphrase(ctx, env, e.passphraseFile)
+	if err != nil {
+		return nil, err
+	}
+	if typed(env, e.passphraseFile) {
+		again, err := command.ReadSecret(ctx, env, "Confirm passphrase: ")
+		if err != nil {
+			return nil, err
+		}
+		if again != passphrase {
+			return nil, command.Misusef("the passphrases differ")
+		}
+	}
+	r, err := age.NewScryptRecipient(passphrase)
+	return []age.Recipient{r}, err
+}

@@ -1,0 +1,92 @@
+package backupfile
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/term"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+)
+
+// Stdio is the file name that stands for standard input or output.
+const Stdio = "-"
+
+// maxKeyFile bounds a file of keys or with a passphrase, in bytes.
+const maxKeyFile = 1 << 20
+
+// fileName is the kind of the flags that name a file.
+var fileName = flags.Kind[string]{Name: "file", Parse: flags.Name.Parse}
+
+// Path is where the file is that the user calls name.
+func Path(env *command.Env, name string) string {
+	if env.Dir == "" || filepath.IsAbs(name) {
+		return name
+	}
+	return filepath.Join(env.Dir, name)
+}
+
+// open opens a file, or standard input. Its error does not repeat the name.
+func open(env *command.Env, name string) (io.ReadCloser, error) {
+	if name == Stdio {
+		return io.NopCloser(env.In), nil
+	}
+	f, err := os.Open(Path(env, name))
+	if err != nil {
+		return nil, errors.Unwrap(err)
+	}
+	return f, nil
+}
+
+// readKeyFile returns the content of the file that a flag names.
+func readKeyFile(env *command.Env, flag, name string) (string, error) {
+	f, err := open(env, name)
+	if err != nil {
+		return "", command.Misusef("--%s %s: %w", flag, name, err)
+	}
+	defer f.Close()
+	data, err := io.ReadAll(io.LimitReader(f, maxKeyFile+1))
+	switch {
+	case err != nil:
+		return "", command.Misusef("--%s %s: %w", flag, name, err)
+	case len(data) > maxKeyFile:
+		return "", command.Misusef("--%s %s is longer than 1 MiB", flag, name)
+	}
+	return string(data), nil
+}
+
+// atTerminal reports whether somebody can be asked.
+func atTerminal(env *command.Env) bool {
+	f, ok := env.In.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}
+
+// typed reports whether the passphrase comes from the terminal, given --passphrase-file.
+func typed(env *command.Env, file string) bool {
+	return file == "" || file == Stdio && atTerminal(env)
+}
+
+// readPassphrase returns the one line of a file, or asks at the terminal if file is empty.
+func readPassphrase(ctx context.Context, env *command.Env, file string) (passphrase string, err error) {
+	if typed(env, file) {
+		passphrase, err = command.ReadSecret(ctx, env, "Enter passphrase: ")
+	} else {
+		passphrase, err = readKeyFile(env, "passphrase-file", file)
+		passphrase = strings.TrimRight(passphrase, "\r\n")
+	}
+	switch {
+	case err != nil:
+		return "", err
+	case passphrase == "":
+		return "", command.Misusef("the passphrase is empty")
+	case strings.ContainsAny(passphrase, "\r\n"):
+		// It could not be typed, here or for age.
+		return "", command.Misusef("--passphrase-file %s has several lines: a passphrase is one line", file)
+	}
+	return passphrase, nil
+}

@@ -25,7 +25,26 @@ func Write(path string, data []byte) error {
 
 // WriteFunc creates or replaces the file at path with what write writes. If write
 // fails, the file stays as it was.
-func WriteFunc(path string, write func(io.Writer) error) (err error) {
+func WriteFunc(path string, write func(io.Writer) error) error {
+	return publish(path, write, os.Rename)
+}
+
+// CreateFunc is WriteFunc for a file that must be new: otherwise its error is fs.ErrExist.
+func CreateFunc(path string, write func(io.Writer) error) error {
+	return publish(path, write, renameToNew)
+}
+
+func renameToNew(draft, path string) error {
+	if os.Link(draft, path) == nil { // which, unlike a rename, replaces nothing
+		return os.Remove(draft)
+	}
+	if _, err := os.Lstat(path); err == nil {
+		return &fs.PathError{Op: "create", Path: path, Err: fs.ErrExist}
+	}
+	return os.Rename(draft, path) // on a file system without links
+}
+
+func publish(path string, write func(io.Writer) error, rename func(draft, path string) error) (err error) {
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+draftInfix+"*")
 	if err != nil {
 		return err
@@ -42,10 +61,16 @@ func WriteFunc(path string, write func(io.Writer) error) (err error) {
 	if err := errors.Join(f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	if err := os.Rename(f.Name(), path); err != nil {
+	if err := rename(f.Name(), path); err != nil {
 		return err
 	}
 	return SyncDir(filepath.Dir(path))
+}
+
+// CutDraft returns the name of the file that a draft was to become, and other names as they are.
+func CutDraft(name string) (final string, isDraft bool) {
+	final, _, isDraft = strings.Cut(name, draftInfix)
+	return final, isDraft
 }
 
 // RemoveDrafts removes what interrupted writes have left in dir. No write may be
@@ -56,7 +81,7 @@ func RemoveDrafts(dir string) error {
 		return nil
 	}
 	for _, e := range entries {
-		if strings.Contains(e.Name(), draftInfix) {
+		if _, isDraft := CutDraft(e.Name()); isDraft {
 			err = errors.Join(err, os.Remove(filepath.Join(dir, e.Name())))
 		}
 	}

@@ -28,3 +28,18 @@ func TestFailedWriteLeavesTheOldFile(t *testing.T) {
 		t.Errorf("error %v, content %q, files %v", err, got, files)
 	}
 }
+
+func TestCreateReplacesNothing(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "file")
+	err := atomicfile.CreateFunc(path, func(io.Writer) error { // somebody else is faster
+		return atomicfile.CreateFunc(path, func(w io.Writer) error {
+			_, err := io.WriteString(w, "first")
+			return err
+		})
+	})
+	content, _ := os.ReadFile(path)
+	if entries, _ := os.ReadDir(dir); !errors.Is(err, os.ErrExist) || string(content) != "first" || len(entries) != 1 {
+		t.Errorf("got %v, %q, and the files %v", err, content, entries)
+	}
+}

@@ -1,0 +1,37 @@
+package s3
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/aws/smithy-go/aws-http-auth/credentials"
+)
+
+// Key is an access key.
+type Key struct{ credentials credentials.Credentials }
+
+// ParseKey reads aws_access_key_id, aws_secret_access_key and perhaps aws_session_token
+// from lines of NAME=VALUE, in any case. Other lines are ignored, so it takes AWS's file
+// of credentials with one profile, or a file of variables. Errors show no value.
+func ParseKey(content []byte) (Key, error) {
+	var c credentials.Credentials
+	fields := map[string]*string{"aws_access_key_id": &c.AccessKeyID, "aws_secret_access_key": &c.SecretAccessKey, "aws_session_token": &c.SessionToken}
+	for line := range strings.Lines(string(content)) {
+		name, value, _ := strings.Cut(strings.TrimPrefix(line, "export "), "=")
+		name, value = strings.ToLower(strings.TrimSpace(name)), strings.Trim(strings.TrimSpace(value), `"'`)
+		switch field := fields[name]; {
+		case field == nil:
+		case *field != "":
+			return Key{}, fmt.Errorf("it has %s twice: keep one profile", name)
+		case strings.ContainsFunc(value, func(r rune) bool { return r < ' ' || r > '~' }):
+			return Key{}, fmt.Errorf("its %s is not printable ASCII", name)
+		default:
+			*field = value
+		}
+	}
+	if c.AccessKeyID == "" || c.SecretAccessKey == "" {
+		return Key{}, errors.New("it needs the lines AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=..., both with a value")
+	}
+	return Key{c}, nil
+}

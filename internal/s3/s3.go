@@ -1,0 +1,162 @@
+// Package s3 puts, lists and deletes objects on a server that speaks Amazon S3's protocol:
+// https://docs.aws.amazon.com/AmazonS3/latest/API/. Three requests do not justify an SDK
+// in the binary; only their signatures are left to Amazon's library.
+package s3
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/md5" //nolint:gosec // the protocol's checksum
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/aws/smithy-go/aws-http-auth/sigv4"
+	v4 "github.com/aws/smithy-go/aws-http-auth/v4"
+
+	"github.com/muster/muster/internal/text"
+)
+
+const (
+	// maxAnswer bounds one answer, in bytes: a page has up to 1,000 keys of 1 KiB.
+	maxAnswer = 4 << 20
+	// maxPages and maxObjects bound a listing.
+	maxPages, maxObjects = 1000, 100_000
+)
+
+// Bucket is one bucket of a server. Calls are bounded by their contexts and not repeated.
+type Bucket struct {
+	// Transport makes the requests. Redirects are not followed: the signature is for one host.
+	Transport http.RoundTripper
+	// Endpoint is SCHEME://HOST[:PORT], or empty for Amazon. Region is us-east-1 when empty.
+	Endpoint, Region string
+	Name             string
+	Key              Key
+}
+
+// Object is an entry of a listing.
+type Object struct {
+	Key  string
+	Size int64
+}
+
+// Put stores an object wholly or not at all. Keys must need no escaping in a URL.
+func (b Bucket) Put(ctx context.Context, key string, data []byte) error {
+	_, err := b.do(ctx, http.MethodPut, key, nil, data)
+	return err
+}
+
+// Delete removes an object. One that is missing is no error.
+func (b Bucket) Delete(ctx context.Context, key string) error {
+	_, err := b.do(ctx, http.MethodDelete, key, nil, nil)
+	if r, ok := errors.AsType[*refusal](err); ok && r.Code == "NoSuchKey" {
+		return nil
+	}
+	return err
+}
+
+// List returns the objects whose keys begin with prefix.
+func (b Bucket) List(ctx context.Context, prefix string) (objects []Object, err error) {
+	query := url.Values{"list-type": {"2"}, "prefix": {prefix}}
+	for pages := 0; pages < maxPages && len(objects) < maxObjects; pages++ {
+		answer, err := b.do(ctx, http.MethodGet, "", query, nil)
+		if err != nil {
+			return nil, err
+		}
+		var page struct {
+			XMLName               xml.Name `xml:"ListBucketResult"`
+			Contents              []Object
+			IsTruncated           bool
+			NextContinuationToken string
+		}
+		if xml.Unmarshal(answer, &page) != nil || page.IsTruncated && page.NextContinuationToken == "" {
+			return nil, errors.New("the answer is not a listing of S3 (ListObjectsV2)")
+		}
+		if objects = append(objects, page.Contents...); !page.IsTruncated {
+			return objects, nil
+		}
+		query.Set("continuation-token", page.NextContinuationToken)
+	}
+	return nil, fmt.Errorf("the listing has more than %d objects or %d pages", maxObjects, maxPages)
+}
+
+func (b Bucket) region() string { return cmp.Or(b.Region, "us-east-1") }
+
+// url puts the bucket into the path, which every other server understands. Amazon prefers it
+// in the host, where its certificate covers no name with a dot.
+func (b Bucket) url(key string) string {
+	switch {
+	case b.Endpoint != "":
+		return strings.TrimSuffix(b.Endpoint, "/") + "/" + b.Name + "/" + key
+	case strings.Contains(b.Name, "."):
+		return "https://s3." + b.region() + ".amazonaws.com/" + b.Name + "/" + key
+	}
+	return "https://" + b.Name + ".s3." + b.region() + ".amazonaws.com/" + key
+}
+
+// do makes a request and returns the body of a successful answer.
+func (b Bucket) do(ctx context.Context, method, key string, query url.Values, body []byte) ([]byte, error) {
+	request, err := http.NewRequestWithContext(ctx, method, b.url(key), bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	request.URL.RawQuery = strings.ReplaceAll(query.Encode(), "+", "%20") // as it is signed
+	if err := b.sign(request, body); err != nil {
+		return nil, fmt.Errorf("sign the request: %w", err)
+	}
+	response, err := b.Transport.RoundTrip(request)
+	if err != nil {
+		return nil, fmt.Errorf("ask %s: %w", request.URL.Host, err)
+	}
+	defer response.Body.Close()
+	answer, err := io.ReadAll(io.LimitReader(response.Body, maxAnswer))
+	if response.StatusCode/100 != 2 {
+		r := &refusal{host: request.URL.Host, status: response.StatusCode}
+		_ = xml.Unmarshal(answer, r) // a proxy says it otherwise, and the status must do
+		return nil, r
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the answer of %s: %w", request.URL.Host, err)
+	}
+	return answer, nil
+}
+
+func (b Bucket) sign(request *http.Request, body []byte) error {
+	if request.Method == http.MethodPut {
+		sum := md5.Sum(body) //nolint:gosec // buckets with Object Lock ask for it
+		request.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
+	}
+	sum := sha256.Sum256(body)
+	signer := sigv4.New(func(o *v4.SignerOptions) {
+		o.DisableDoublePathEscape, o.AddPayloadHashHeader, o.HeaderRules = true, true, allHeaders{}
+	})
+	return signer.SignRequest(&sigv4.SignRequestInput{Request: request, PayloadHash: sum[:], Credentials: b.Key.credentials, Service: "s3", Region: b.region()})
+}
+
+type allHeaders struct{}
+
+// IsSigned implements v4.SignedHeaderRules.
+func (allHeaders) IsSigned(string) bool { return true }
+
+// refusal is an answer other than success.
+type refusal struct {
+	host          string
+	status        int
+	Code, Message string
+}
+
+// Error implements error.
+func (r *refusal) Error() string {
+	s := fmt.Sprintf("%s answers with HTTP status %d", r.host, r.status)
+	if r.Code != "" {
+		s += ": " + strings.Join(strings.Fields(text.Clean(r.Code+": "+r.Message, 300)), " ")
+	}
+	return s
+}

@@ -98,6 +98,11 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // as long as ther
 		return putUser(tx, k.PutUser.GetUser())
 	case *raftpb.Change_DeleteUser:
 		return deleteUser(tx, k.DeleteUser.GetName())
+	case *raftpb.Change_PutBackupSpec:
+		return putBackupSpec(tx, k.PutBackupSpec.GetSpec())
+	case *raftpb.Change_RecordBackup:
+		recordBackup(tx, k.RecordBackup)
+		return nil
 	case *raftpb.Change_CreateVolume:
 		return createVolume(tx, k.CreateVolume)
 	case *raftpb.Change_UpdateVolume:

@@ -24,7 +24,8 @@ func clusterKind() *kind[*clusterpb.Cluster] {
 		item: func(c *clusterpb.Cluster) *raftpb.SnapshotItem {
 			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Cluster{Cluster: c}}
 		},
-		object: (*raftpb.SnapshotItem).GetCluster,
+		object:  (*raftpb.SnapshotItem).GetCluster,
+		setBack: setBackBackups,
 	}
 }
 

@@ -313,6 +313,9 @@ func (tx *tx) deleteFile(d *raftpb.DeleteFile) error {
 }
 
 func checkFileUnused(tx *tx, f *clusterpb.File) error {
+	if IsBackupSecret(tx.cluster.one(), f) {
+		return refuse(precondition, "%s is in use by the backup schedule", file.Name(f.GetSpec()))
+	}
 	for v := range tx.Volumes() {
 		if volume.HasSecret(v, f.GetId()) {
 			return refuse(precondition, "%s is in use by volume %s", file.Name(f.GetSpec()), v.GetId())

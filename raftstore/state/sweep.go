@@ -112,7 +112,7 @@ func sweepNetwork(tx *tx, s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
 // sweepFile, unlike a removal by hand, leaves the contents that a stack may roll back to.
 func sweepFile(tx *tx, s *clusterpb.Stack, fileID string) error {
 	f, ok := tx.files.get(fileID)
-	if !ok {
+	if !ok || IsBackupSecret(tx.cluster.one(), f) {
 		return nil
 	}
 	for range tx.ServicesWith(fileID) {

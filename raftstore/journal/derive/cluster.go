@@ -19,6 +19,7 @@ func clusterEvents(d *diff, old, now *clusterpb.Cluster) {
 	a.compare("format", number(format.Of(old)), number(format.Of(now)))
 	a.changed(fields(old.GetSpec(), now.GetSpec()))
 	d.update(s, "", a)
+	backupEvents(d, s, old.GetBackups(), now.GetBackups())
 	switch was, is := old.GetRootRotation(), now.GetRootRotation(); {
 	case is != nil && !bytes.Equal(was.GetRootCa(), is.GetRootCa()):
 		d.add(s, "rotate: root-ca-started", "", nil)

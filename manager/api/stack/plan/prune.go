@@ -99,9 +99,12 @@ func firstUser(services iter.Seq[*clusterpb.Service]) string {
 	return ""
 }
 
-// fileUser names a service, or a volume that is not retired, which uses the file; empty if
-// there is none.
+// fileUser names what uses the file: a service, a volume that is not retired, or the backup
+// schedule. It is empty if nothing does.
 func fileUser(st *state.State, f *clusterpb.File, retired []*clusterpb.ObjectRef) string {
+	if state.IsBackupSecret(st.Cluster(), f) {
+		return "the backup schedule"
+	}
 	for v := range st.Volumes() {
 		if volume.HasSecret(v, f.GetId()) && !stack.Contains(retired, stack.Volume, v.GetId()) {
 			return volumeKey(v.GetSpec()).String()

@@ -1,0 +1,26 @@
+package derive
+
+import (
+	"strconv"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// backupEvents tells of changes to the backup schedule, and of each attempt. Attempts are
+// not compared by their times, which move when the clock is set back.
+func backupEvents(d *diff, s subject, old, now *clusterpb.BackupSchedule) {
+	a := attributes{"destination": now.GetSpec().GetDestination()}
+	switch {
+	case now == nil && old != nil:
+		d.add(s, "backup: unscheduled", "", nil)
+	case now.GetVersion() != old.GetVersion():
+		a["schedule"], a["keep"] = now.GetSpec().GetSchedule(), number(now.GetSpec().GetKeep())
+		d.add(s, "backup: scheduled", "", a)
+	case now.GetFailures() > old.GetFailures():
+		a["failures"] = number(now.GetFailures())
+		d.add(s, "backup: failed", now.GetLastFailure().GetErr(), a)
+	case now.GetFailures() < old.GetFailures() || now.GetLastSuccess().GetName() != old.GetLastSuccess().GetName():
+		a["file"], a["size"] = now.GetLastSuccess().GetName(), strconv.FormatInt(now.GetLastSuccess().GetSizeBytes(), 10)
+		d.add(s, "backup: stored", "", a)
+	}
+}

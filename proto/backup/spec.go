@@ -1,0 +1,88 @@
+package backup
+
+import (
+	"cmp"
+	"net/url"
+	"path"
+	"regexp"
+	"strings"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/schedule"
+)
+
+// maxLocation bounds a destination and an endpoint, in bytes. With the name of a file it
+// fits the 1,024 bytes of a key in S3.
+const maxLocation = 900
+
+var (
+	bucketName = regexp.MustCompile(`^[a-zA-Z0-9][\w.-]{1,253}[a-zA-Z0-9]$`)
+	// keyPrefix has only characters that no server or proxy escapes in a way of its own.
+	keyPrefix  = regexp.MustCompile(`^([\w-][\w.-]*/)*$`)
+	regionName = regexp.MustCompile(`^[\w-]{0,63}$`)
+)
+
+// S3Location splits a destination of the form s3://BUCKET[/PREFIX]; ok is false for others.
+// prefix is empty or ends with a slash.
+func S3Location(destination string) (bucket, prefix string, ok bool) {
+	rest, ok := strings.CutPrefix(destination, "s3://")
+	if !ok {
+		return "", "", false
+	}
+	if bucket, prefix, _ = strings.Cut(rest, "/"); prefix != "" && !strings.HasSuffix(prefix, "/") {
+		prefix += "/"
+	}
+	return bucket, prefix, true
+}
+
+// ValidateSpec checks a schedule as far as that needs no cluster. Errors are of kind
+// InvalidArgument.
+func ValidateSpec(s *clusterpb.BackupSpec) error {
+	if _, err := ParseRecipients(s.GetRecipients()); err != nil {
+		return err
+	}
+	if strings.TrimSpace(s.GetSchedule()) == schedule.Manual {
+		return invalid(`schedule %s would never take a backup: use a cron expression, or "muster swarm backup FILE"`, schedule.Manual)
+	}
+	_, err := schedule.Parse(s.GetSchedule(), s.GetTimeZone())
+	return cmp.Or(err, text.Check(s), text.CheckLine("schedule", s.GetSchedule()), validateDestination(s))
+}
+
+func validateDestination(s *clusterpb.BackupSpec) error {
+	to := s.GetDestination()
+	bucket, prefix, isS3 := S3Location(to)
+	switch {
+	case len(to) > maxLocation:
+		return invalid("destination %s: use at most %d bytes", text.Quote(to), maxLocation)
+	case !isS3 && !path.IsAbs(to):
+		return invalid("destination %s: use an absolute directory or s3://BUCKET[/PREFIX]", text.Quote(to))
+	case !isS3 && s.GetS3Endpoint()+s.GetS3Region()+s.GetS3Secret() != "":
+		return invalid("destination %s is a directory: an S3 endpoint, region or secret goes with s3://BUCKET[/PREFIX]", text.Quote(to))
+	case !isS3:
+		return text.CheckLine("destination", to)
+	case strings.Contains(to, "@"): // not shown, as it may hold a password
+		return invalid("the destination has an @: put the access key into a secret, and name that with --s3-secret")
+	case !bucketName.MatchString(bucket):
+		return invalid("bucket %s: use 3 to 255 letters, digits, dots, dashes and underscores; name the server with --s3-endpoint", text.Quote(bucket))
+	case !keyPrefix.MatchString(prefix):
+		return invalid("prefix %s: use names of letters, digits, dots, dashes and underscores, separated by slashes", text.Quote(prefix))
+	case !regionName.MatchString(s.GetS3Region()):
+		return invalid("S3 region %s: use a name such as eu-central-1", text.Quote(s.GetS3Region()))
+	case s.GetS3Secret() == "":
+		return invalid("destination %s needs an access key: name the secret that holds it with --s3-secret", text.Quote(to))
+	}
+	return validateEndpoint(s.GetS3Endpoint())
+}
+
+func validateEndpoint(endpoint string) error {
+	switch u, err := url.Parse(endpoint); {
+	case endpoint == "":
+	case strings.Contains(endpoint, "@"):
+		return invalid("the S3 endpoint has an @: put the access key into a secret, and name that with --s3-secret")
+	case err != nil || len(endpoint) > maxLocation || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" ||
+		strings.TrimSuffix(endpoint, "/") != u.Scheme+"://"+u.Host:
+		return invalid("S3 endpoint %s: use https://HOST[:PORT] or http://HOST[:PORT]", text.Quote(endpoint))
+	}
+	return nil
+}

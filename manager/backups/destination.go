@@ -1,0 +1,79 @@
+package backups
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/muster/muster/internal/s3"
+	"github.com/muster/muster/proto/backup"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const (
+	// requestTimeout bounds one request to a destination. Storing a file gets as long again
+	// as it takes at slowestRate, in bytes a second.
+	requestTimeout = time.Minute
+	slowestRate    = 64 << 10
+)
+
+// destination keeps files. Each method returns within a time limit.
+type destination interface {
+	// list returns the files whose names begin with prefix.
+	list(ctx context.Context, prefix string) ([]file, error)
+	// put stores a file wholly or not at all.
+	put(ctx context.Context, name string, data []byte) error
+	// remove deletes a file, if it is there.
+	remove(ctx context.Context, name string) error
+}
+
+// bounded gives a request that sends size bytes its time limit. who is what it waits for.
+func bounded(ctx context.Context, who string, size int) (context.Context, context.CancelFunc) {
+	limit := requestTimeout + time.Duration(size/slowestRate)*time.Second
+	return context.WithTimeoutCause(ctx, limit, fmt.Errorf("%s did not answer within %s", who, limit))
+}
+
+func (s *Scheduler) destinationOf(st *state.State) (destination, error) {
+	spec := st.Cluster().GetBackups().GetSpec()
+	name, prefix, isS3 := backup.S3Location(spec.GetDestination())
+	if !isS3 {
+		return directory{spec.GetDestination(), &s.disks}, nil
+	}
+	content, _ := state.BackupSecret(st, spec) // the state keeps it from being removed
+	key, err := s3.ParseKey(content)
+	if err != nil {
+		return nil, fmt.Errorf("secret %s holds no access key: %w", spec.GetS3Secret(), err)
+	}
+	return bucket{s3.Bucket{Transport: s.web, Endpoint: spec.GetS3Endpoint(), Region: spec.GetS3Region(), Name: name, Key: key}, prefix}, nil
+}
+
+// bucket is a destination on an S3 server.
+type bucket struct {
+	s3     s3.Bucket
+	prefix string
+}
+
+func (b bucket) list(ctx context.Context, prefix string) (files []file, err error) {
+	ctx, cancel := bounded(ctx, "the server", 0)
+	defer cancel()
+	objects, err := b.s3.List(ctx, b.prefix+prefix)
+	for _, o := range objects {
+		if name, ok := strings.CutPrefix(o.Key, b.prefix); ok && !strings.Contains(name, "/") {
+			files = append(files, file{name, o.Size})
+		}
+	}
+	return files, err
+}
+
+func (b bucket) put(ctx context.Context, name string, data []byte) error {
+	ctx, cancel := bounded(ctx, "the server", len(data))
+	defer cancel()
+	return b.s3.Put(ctx, b.prefix+name, data)
+}
+
+func (b bucket) remove(ctx context.Context, name string) error {
+	ctx, cancel := bounded(ctx, "the server", 0)
+	defer cancel()
+	return b.s3.Delete(ctx, b.prefix+name)
+}

@@ -1,0 +1,105 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+
+	"github.com/muster/muster/internal/atomicfile"
+)
+
+// directory is a destination on this machine. It is made when it is missing.
+type directory struct {
+	path  string
+	turns *turns
+}
+
+func (d directory) list(ctx context.Context, prefix string) ([]file, error) {
+	var files []file
+	err := d.turns.run(ctx, d.path, 0, func() error {
+		entries, err := os.ReadDir(d.path)
+		for _, e := range entries {
+			if !e.Type().IsRegular() || !strings.HasPrefix(e.Name(), prefix) {
+				continue
+			}
+			if info, err := e.Info(); err == nil { // else it is gone by now
+				files = append(files, file{e.Name(), info.Size()})
+			}
+		}
+		return unlessMissing(err)
+	})
+	if err != nil {
+		return nil, err // files may still be written to
+	}
+	return files, nil
+}
+
+func (d directory) put(ctx context.Context, name string, data []byte) error {
+	return d.turns.run(ctx, d.path, len(data), func() error {
+		if err := os.MkdirAll(d.path, 0o700); err != nil {
+			return err
+		}
+		return atomicfile.Write(filepath.Join(d.path, name), data)
+	})
+}
+
+func (d directory) remove(ctx context.Context, name string) error {
+	return d.turns.run(ctx, d.path, 0, func() error { return unlessMissing(os.Remove(filepath.Join(d.path, name))) })
+}
+
+func unlessMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// turns runs what may hang for ever, one at a time for each directory. So a dead mount
+// costs one thread, however often it is tried.
+type turns struct {
+	mu   sync.Mutex
+	busy map[string]chan struct{} // closed when the directory is free again
+}
+
+// run waits for f no longer than a request that sends size bytes may take; f then goes on alone.
+func (t *turns) run(ctx context.Context, dir string, size int, f func() error) error {
+	ctx, cancel := bounded(ctx, "directory "+dir, size)
+	defer cancel()
+	for ctx.Err() == nil {
+		result := make(chan error, 1)
+		select {
+		case <-ctx.Done():
+		case <-t.start(dir, func() { result <- f() }):
+			if len(result) > 0 { // else it was an earlier call that ended
+				return <-result
+			}
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// start starts f unless the directory is busy, and returns what is closed once it is free.
+func (t *turns) start(dir string, f func()) <-chan struct{} {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if free, busy := t.busy[dir]; busy {
+		return free
+	}
+	if t.busy == nil {
+		t.busy = make(map[string]chan struct{})
+	}
+	free := make(chan struct{})
+	t.busy[dir] = free
+	go func() {
+		f()
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		delete(t.busy, dir)
+		close(free)
+	}()
+	return free
+}

@@ -1,0 +1,88 @@
+package backups
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/muster/muster/internal/atomicfile"
+	"github.com/muster/muster/proto/backup"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const (
+	// nameTime is ISO 8601's basic format, which has no colon and sorts as text.
+	nameTime = "20060102T150405Z"
+	// skew is how far the last leader's clock may be ahead for its file to count as current.
+	skew = time.Minute
+)
+
+// file is one at a destination. Its size is in bytes.
+type file struct {
+	name string
+	size int64
+}
+
+func prefixOf(clusterID string) string { return "muster-" + clusterID + "-" }
+
+// nameOf names the backup that was begun at a time, of the state with that index.
+func nameOf(clusterID string, at time.Time, index uint64) string {
+	return fmt.Sprintf("%s%s-%d.age", prefixOf(clusterID), at.UTC().Format(nameTime), index)
+}
+
+// parsed is a name and what it says.
+type parsed struct {
+	name  string
+	at    time.Time
+	index uint64
+}
+
+// parse takes only the very names that nameOf makes for the cluster.
+func parse(clusterID, name string) (p parsed, ours bool) {
+	at, index, _ := strings.Cut(strings.TrimSuffix(strings.TrimPrefix(name, prefixOf(clusterID)), ".age"), "-")
+	p.name = name
+	p.at, _ = time.Parse(nameTime, at) // what does not parse gives another name
+	p.index, _ = strconv.ParseUint(index, 10, 64)
+	return p, nameOf(clusterID, p.at, p.index) == name
+}
+
+func (p parsed) compare(other parsed) int {
+	return cmp.Or(p.at.Compare(other.at), cmp.Compare(p.index, other.index))
+}
+
+// current finds a backup that was taken under the present schedule, since its last due time.
+func current(files []file, st *state.State, now time.Time) (file, bool) {
+	b := st.Cluster().GetBackups()
+	for _, f := range files {
+		p, ours := parse(st.Cluster().GetId(), f.name)
+		if ours && b.GetVersion() <= p.index && p.index <= st.Index && p.at.Sub(now) < skew && backup.DueAfter(b.GetSpec(), p.at).After(now) {
+			return f, true
+		}
+	}
+	return file{}, false
+}
+
+// expired returns what to delete once the backup latest is stored, so that keep remain with
+// it; 0 keeps all. Drafts that a crash has left go too. Only older files are considered.
+func expired(files []file, clusterID, latest string, keep uint32) (names []string) {
+	newest, _ := parse(clusterID, latest)
+	var older []parsed
+	for _, f := range files {
+		name, isDraft := atomicfile.CutDraft(f.name)
+		switch p, ours := parse(clusterID, name); {
+		case !ours || p.compare(newest) >= 0:
+		case isDraft:
+			names = append(names, f.name)
+		case keep > 0:
+			older = append(older, p)
+		}
+	}
+	slices.SortFunc(older, parsed.compare)
+	for older = slices.Compact(older); len(older) > 0 && uint32(len(older)) >= keep; older = older[1:] {
+		names = append(names, older[0].name)
+	}
+	return names
+}

@@ -1,0 +1,69 @@
+package backups
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestExpired(t *testing.T) {
+	name := func(day int, index uint64) string {
+		return nameOf("c1", time.Date(2026, 1, day, 0, 0, 0, 0, time.UTC), index)
+	}
+	latest, draft := name(5, 50), name(2, 20)+".new-123"
+	var files []file
+	for _, n := range []string{
+		name(3, 100), name(1, 10), name(3, 99), name(3, 100), latest, draft,
+		name(9, 90), name(9, 91) + ".new-1", // of a clock that was ahead
+		name(1, 11) + ".keep", "copy-" + name(1, 12), strings.Replace(name(1, 13), "c1", "c2", 1), strings.TrimSuffix(name(1, 14), ".age"),
+		"muster-c1-before-upgrade.age", "muster-c1-20260101T000000Z-015.age",
+	} {
+		files = append(files, file{name: n})
+	}
+	for keep, want := range map[uint32][]string{
+		0: {draft},
+		1: {draft, name(1, 10), name(3, 99), name(3, 100)},
+		2: {draft, name(1, 10), name(3, 99)},
+		4: {draft},
+	} {
+		if got := expired(files, "c1", latest, keep); !slices.Equal(got, want) {
+			t.Errorf("keep %d: deletes %q, want %q", keep, got, want)
+		}
+	}
+}
+
+func TestHangingDirectoryCostsOneThread(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var (
+			disks turns
+			calls atomic.Int32
+		)
+		thawed := make(chan struct{})
+		hang := func() error {
+			calls.Add(1)
+			<-thawed
+			return nil
+		}
+		for range 3 {
+			if err := disks.run(t.Context(), "/nfs", 0, hang); err == nil || err.Error() != "directory /nfs did not answer within 1m0s" {
+				t.Fatalf("got %v", err)
+			}
+		}
+		if err := disks.run(t.Context(), "/other", 0, func() error { return nil }); err != nil || calls.Load() != 1 {
+			t.Errorf("another directory: %v, with %d calls hanging", err, calls.Load())
+		}
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		if disks.run(ended, "/other", 0, hang) == nil {
+			t.Error("a former leader went on")
+		}
+		time.AfterFunc(time.Second, func() { close(thawed) })
+		if err := disks.run(t.Context(), "/nfs", 0, hang); err != nil || calls.Load() != 2 {
+			t.Errorf("after the thaw: %v, %d calls", err, calls.Load())
+		}
+	})
+}

@@ -1,0 +1,254 @@
+package backups
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"filippo.io/age"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/backup"
+	"github.com/muster/muster/raftstore/state"
+	"github.com/muster/muster/raftstore/storetest"
+)
+
+// fault is what the server does with the requests of a method.
+type fault int
+
+const (
+	denies fault = iota + 1
+	// hangs carries the request out, and never answers.
+	hangs
+)
+
+// scene is a leader and an S3 server, on a fake clock.
+type scene struct {
+	*testing.T
+	store  *raftstore.Store
+	key    *age.X25519Identity
+	resign func()
+
+	mu      sync.Mutex
+	objects map[string][]byte
+	faults  map[string]fault
+	puts    int
+}
+
+func inScene(t *testing.T, f func(*scene)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		key, err := age.GenerateX25519Identity()
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := &scene{T: t, store: storetest.New(t), key: key, objects: map[string][]byte{}}
+		s.propose(state.CreateCluster(&raftpb.CreateCluster{Id: "c1", Format: format.Newest}), state.PutFile(&raftpb.PutFile{
+			Id: "f1", Spec: &clusterpb.FileSpec{Kind: clusterpb.FileKind_FILE_KIND_SECRET, Name: "key"},
+			Content: []byte("AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=key"),
+		}))
+		s.pass(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute + time.Second)))
+		s.lead()
+		defer func() { s.resign() }()
+		f(s)
+	})
+}
+
+// lead starts a scheduler that knows nothing but the state.
+func (s *scene) lead() {
+	scheduler := New(Config{Store: s.store, Hostname: "m1", Log: slog.New(slog.DiscardHandler)})
+	scheduler.web.RegisterProtocol("fake", s)
+	term, cancel := context.WithCancel(s.Context())
+	var running sync.WaitGroup
+	running.Go(func() { _ = scheduler.Lead(term) })
+	s.resign = func() {
+		cancel()
+		running.Wait()
+	}
+	synctest.Wait()
+}
+
+func (s *scene) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	if s.serve(w, r) == hangs {
+		<-r.Context().Done()
+		return nil, context.Cause(r.Context())
+	}
+	return w.Result(), nil
+}
+
+func (s *scene) serve(w http.ResponseWriter, r *http.Request) fault {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch key := strings.TrimPrefix(r.URL.Path, "/bucket/"); {
+	case s.faults[r.Method] == denies:
+		w.WriteHeader(http.StatusForbidden)
+	case r.Method == http.MethodPut:
+		s.objects[key], _ = io.ReadAll(r.Body)
+		s.puts++
+	case r.Method == http.MethodDelete:
+		delete(s.objects, key)
+	default:
+		fmt.Fprint(w, "<ListBucketResult>")
+		for key, data := range s.objects { // all of them: the prefix must not be relied on
+			fmt.Fprintf(w, "<Contents><Key>%s</Key><Size>%d</Size></Contents>", key, len(data))
+		}
+		fmt.Fprint(w, "</ListBucketResult>")
+	}
+	return s.faults[r.Method]
+}
+
+func (s *scene) fail(method string, how fault) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.faults = map[string]fault{method: how}
+}
+
+func (s *scene) mend() { s.fail("", 0) }
+
+func (s *scene) propose(changes ...*raftpb.Change) {
+	s.Helper()
+	if err := s.store.Propose(s.Context(), changes...); err != nil {
+		s.Fatal(err)
+	}
+}
+
+// schedule asks for a backup at every fifth minute.
+func (s *scene) schedule(keep uint32) {
+	s.propose(state.PutBackupSpec(&clusterpb.BackupSpec{
+		Schedule: "*/5 * * * *", Keep: keep, Recipients: []string{s.key.Recipient().String()},
+		Destination: "s3://bucket/prod", S3Endpoint: "fake://s3", S3Secret: "key",
+	}))
+	s.pass(time.Second)
+}
+
+func (s *scene) pass(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+func (s *scene) outcome() *clusterpb.BackupSchedule { return s.store.State().Cluster().GetBackups() }
+
+// expect checks how many files were ever stored and how many are there, and the failures in
+// a row with a part of the last one's text.
+func (s *scene) expect(puts, files int, failures uint32, why string) {
+	s.Helper()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b := s.outcome()
+	if s.puts != puts || len(s.objects) != files || b.GetFailures() != failures || !strings.Contains(b.GetLastFailure().GetErr(), why) {
+		s.Fatalf("%d stored, %q there, %v\nwant %d stored, %d there, %d failures by %q", s.puts, slices.Sorted(maps.Keys(s.objects)), b, puts, files, failures, why)
+	}
+	if last := b.GetLastSuccess(); last != nil && failures == 0 {
+		data := s.objects["prod/"+last.GetName()]
+		r, err := age.Decrypt(bytes.NewReader(data), s.key)
+		if err == nil {
+			_, _, err = backup.Read(r)
+		}
+		if err != nil || int64(len(data)) != last.GetSizeBytes() {
+			s.Fatalf("%v has %d bytes: %v", last, len(data), err)
+		}
+	}
+}
+
+func TestScheduleAndRetention(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.schedule(2)
+		s.expect(1, 1, 0, "")
+		s.pass(15 * time.Minute)
+		s.expect(4, 2, 0, "")
+
+		s.resign()
+		s.pass(15 * time.Minute)
+		s.lead()
+		s.pass(time.Second)
+		s.expect(5, 2, 0, "") // three due times count as one
+
+		s.schedule(0) // the file of a second ago may have other recipients
+		s.expect(6, 3, 0, "")
+		s.propose(state.PutBackupSpec(nil))
+		s.pass(5 * time.Minute)
+		s.expect(6, 3, 0, "")
+	})
+}
+
+func TestFailuresBackOffAndDeleteNothing(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.schedule(0)
+		s.schedule(0)
+		s.fail(http.MethodPut, denies)
+		s.schedule(1)
+		s.expect(2, 2, 1, "store the backup: s3 answers with HTTP status 403")
+		s.pass((10 + 20 + 40) * time.Second)
+		s.expect(2, 2, 4, "403")
+		s.mend()
+		s.pass(80 * time.Second)
+		s.expect(3, 1, 0, "")
+	})
+}
+
+func TestNewLeaderAdoptsAnUnrecordedFile(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.fail(http.MethodPut, hangs)
+		s.schedule(0)
+		s.resign()
+		s.lead()
+		s.pass(time.Second)
+		if s.expect(1, 1, 0, ""); s.outcome().GetLastSuccess() == nil {
+			s.Fatal("the file was not recorded")
+		}
+
+		// One from before the last due time is too old.
+		s.pass(4 * time.Minute)
+		s.resign()
+		s.pass(5 * time.Minute)
+		s.mend()
+		s.lead()
+		s.pass(time.Second)
+		s.expect(3, 3, 0, "")
+	})
+}
+
+func TestHangingServer(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.fail(http.MethodPut, hangs)
+		s.schedule(0)
+		s.pass(requestTimeout)
+		s.expect(1, 1, 1, "the server did not answer within 1m0s")
+		s.schedule(0)
+		s.mend()
+		s.schedule(0) // which does not wait for the attempt that hangs
+		s.expect(3, 3, 0, "")
+	})
+}
+
+// TestRetentionFails: backups go on, and the retries make no further files.
+func TestRetentionFails(t *testing.T) {
+	for method, why := range map[string]string{http.MethodGet: "cannot be listed", http.MethodDelete: "cannot be deleted"} {
+		inScene(t, func(s *scene) {
+			s.fail(method, denies)
+			s.schedule(0)
+			s.expect(1, 1, 0, "") // a key that may only write is enough to keep all
+			s.schedule(1)
+			s.pass(30 * time.Second)
+			s.expect(2, 2, 3, why)
+			s.mend()
+			s.pass(40 * time.Second)
+			s.expect(2, 1, 0, "")
+		})
+	}
+}

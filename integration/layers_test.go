@@ -52,6 +52,7 @@ const layers = `
 	NOTHING < internal/atomicfile < dispatcher/mtls, internal/sealdb;
 	NOTHING < internal/boltfile, internal/seal < internal/sealdb < raftstore/storage, worker/*;
 	NOTHING < internal/https < manager/login, cli/*;
+	internal/text < internal/s3 < manager/*, manager/api/*;
 	NOTHING < internal/histogram < raftstore, ingress/dns;
 	NOTHING < internal/quota < cli/dashboard, dispatcher/listen, ingress/gossip, manager/*;
 	NOTHING < internal/repeat < raftstore, dispatcher/listen, cli/daemon/metrics;
@@ -63,7 +64,7 @@ const layers = `
 	raftstore/state < raftstore/journal, raftstore/journal/derive < raftstore;
 	raftstore/state < raftstore/digest, raftstore/storage < raftstore;
 	NOTHING < raftstore/transport < raftstore;
-	raftstore/state < raftstore/backup < manager/*;
+	raftstore/state < raftstore/backup < manager/*, manager/api/*;
 
 	# The wire between managers and workers. The worker's half knows no state.
 	PROTO < dispatcher/rpcerror < dispatcher/mtls < dispatcher/listen;
@@ -130,7 +131,8 @@ const layers = `
 	cli/render < cli/why < cli/*, cli/service;
 	cli/logprint < cli/logs < cli/service;
 	cli/logprint, cli/login < cli/* < cli;
-	cli/flags < cli/backupfile < cli/*;
+	cli/flags < cli/backupfile < cli/backup;
+	cli/noun < cli/backup < cli/*;
 	cli/noun < cli/upgrade < cli/*;
 	PROTO < cli/daemon/program < cli/daemon/node;
 	cli/noun < cli/stats < cli/service;

@@ -81,6 +81,7 @@ var optional = map[string]string{
 	"WatchEventsRequest.since":              "no earliest time",
 	"WatchEventsRequest.until":              "no end",
 	"RunServiceRequest.args":                "the job's own",
+	"SetBackupScheduleRequest.spec":         "the schedule is removed",
 	"SetAutoscaleRequest.policy":            "autoscaling is switched off",
 }
 

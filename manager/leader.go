@@ -68,5 +68,6 @@ func (m *Manager) lead(term context.Context) error {
 		return whereabouts.Run(term, whereabouts.Config{Store: m.cfg.Store, Node: m.cfg.Node, Log: m.cfg.Log.With("part", "whereabouts")})
 	})
 	g.Go(func() error { return m.autoscaler.Lead(term) })
+	g.Go(func() error { return m.backups.Lead(term) })
 	return g.Wait()
 }

@@ -14,12 +14,14 @@ import (
 	"github.com/muster/muster/dispatcher"
 	"github.com/muster/muster/dispatcher/plan"
 	"github.com/muster/muster/manager/api"
+	"github.com/muster/muster/manager/api/backup"
 	"github.com/muster/muster/manager/api/events"
 	"github.com/muster/muster/manager/api/node"
 	"github.com/muster/muster/manager/api/service"
 	"github.com/muster/muster/manager/api/system"
 	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/manager/autoscale"
+	"github.com/muster/muster/manager/backups"
 	"github.com/muster/muster/manager/ca"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/forward"
@@ -32,6 +34,7 @@ import (
 	"github.com/muster/muster/manager/scheduler"
 	"github.com/muster/muster/manager/secretdriver"
 	"github.com/muster/muster/manager/upgrade"
+	backuppb "github.com/muster/muster/proto/backup/v1"
 	capb "github.com/muster/muster/proto/ca/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -58,13 +61,15 @@ type Config struct {
 	// role. It must not wait for it to be up.
 	Node func(id, addr string) (*grpc.ClientConn, error)
 	// Connect opens a bare connection to HOST:PORT. It is how the leader finds out
-	// whether it reaches a new manager, and how it asks a Prometheus server or an
+	// whether it reaches a new manager, and how it asks a Prometheus or S3 server or an
 	// identity provider.
 	Connect func(ctx context.Context, addr string) (net.Conn, error)
 	// Images finds out what image references stand for.
 	Images service.Images
 	// ExternalCA is how external certificate authorities are reached.
 	ExternalCA ca.Client
+	// Hostname and Version are what backups say of the manager that took them.
+	Hostname, Version string
 	// PluginDir holds the sockets of secret drivers.
 	PluginDir string
 	// Gossip tells what membership gossip says of each node, by node id.
@@ -78,6 +83,7 @@ type Manager struct {
 	dispatcher *dispatcher.Server
 	broker     *logbroker.Broker
 	autoscaler *autoscale.Autoscaler
+	backups    *backups.Scheduler
 	roles      *membership.Reconciler
 	inside     *forward.Inside // what only the leader answers
 	director   director
@@ -95,6 +101,9 @@ func New(cfg Config) (*Manager, error) {
 	})
 	m.broker = logbroker.New(logbroker.Config{Store: cfg.Store, Nodes: m.dispatcher, Log: cfg.Log.With("part", "logs")})
 	m.autoscaler = autoscale.New(autoscale.Config{Store: cfg.Store, Node: cfg.Node, Connect: cfg.Connect, Log: cfg.Log.With("part", "autoscale")})
+	m.backups = backups.New(backups.Config{
+		Store: cfg.Store, Connect: cfg.Connect, Hostname: cfg.Hostname, Version: cfg.Version, Log: cfg.Log.With("part", "backups"),
+	})
 	m.roles = &membership.Reconciler{Store: cfg.Store, Lock: membership.NewLock(), Log: cfg.Log.With("part", "roles")}
 	var err error
 	if m.inside, err = forward.NewInside(m.register, m.Standing, authz.Guard{Store: func() *raftstore.Store { return cfg.Store }}); err != nil {
@@ -122,6 +131,9 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	eventspb.RegisterEventServiceServer(s, &events.Server{Store: m.cfg.Store, Journal: m.cfg.Store.Events})
 	systempb.RegisterSystemServiceServer(s, &system.Server{Store: m.cfg.Store, Node: m.cfg.Node, NamedImages: namedImages})
 	upgradepb.RegisterFormatServiceServer(s, &upgrade.Server{Store: m.cfg.Store, Ask: upgrade.AskOver(m.cfg.Node)})
+	backuppb.RegisterBackupServiceServer(s, &backup.Server{
+		Store: m.cfg.Store, Taker: backup.Taker{Hostname: m.cfg.Hostname, Version: m.cfg.Version, Log: m.cfg.Log.With("part", "backups")},
+	})
 	controlpb.RegisterLogServiceServer(s, m.broker)
 	logspb.RegisterLogsServiceServer(s, m.broker)
 	capb.RegisterCAServiceServer(s, ca.NewService(caState{m.cfg.Store}, m.cfg.ExternalCA, m.cfg.Log.With("part", "ca")))

@@ -12,8 +12,10 @@ import (
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/dispatcher/rpcerror"
+	"github.com/muster/muster/manager/api/backup"
 	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/manager/forward"
+	backuppb "github.com/muster/muster/proto/backup/v1"
 	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -42,6 +44,9 @@ func (n *Node) ServeLocal(ctx context.Context, l net.Listener, s Answers) error 
 		grpc.UnknownServiceHandler(socket{n}.toCluster),
 		grpc.MaxRecvMsgSize(call.MaxMessage),
 	)...)
+	backuppb.RegisterStaleBackupServiceServer(server, &backup.StaleServer{
+		Store: n.Store, Taker: backup.Taker{Hostname: n.cfg.Name, Version: n.cfg.Version, Log: n.log.With("part", "backups")},
+	})
 	nodepb.RegisterLocalServiceServer(server, s)
 	controlpb.RegisterImageServiceServer(server, s)
 	return listen.Serve(ctx, server, listen.Local(l))

@@ -150,6 +150,8 @@ func (m *member) assembleManager(ctx context.Context) error {
 		Gossip:  m.gossip.view,
 		Log:     m.log,
 
+		Hostname:   m.node.cfg.Name,
+		Version:    m.node.cfg.Version,
 		PluginDir:  m.node.cfg.PluginDir,
 		ExternalCA: ca.Client{Dial: m.node.cfg.Network.Dial, Credentials: m.holder.Current},
 	})

@@ -1031,9 +1031,10 @@ const file_backup_v1_backup_proto_rawDesc = "" +
 	"\x10AnnounceResponse2\xf8\x01\n" +
 	"\rBackupService\x12d\n" +
 	"\fCreateBackup\x12\x1e.backup.v1.CreateBackupRequest\x1a\x10.backup.v1.Chunk\" \xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster0\x01\x12\x80\x01\n" +
-	"\x11SetBackupSchedule\x12#.backup.v1.SetBackupScheduleRequest\x1a$.backup.v1.SetBackupScheduleResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster2\xfb\x02\n" +
-	"\x0fRecoveryService\x12[\n" +
-	"\x11CreateStaleBackup\x12#.backup.v1.CreateStaleBackupRequest\x1a\x10.backup.v1.Chunk\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x040\x01\x12Q\n" +
+	"\x11SetBackupSchedule\x12#.backup.v1.SetBackupScheduleRequest\x1a$.backup.v1.SetBackupScheduleResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster2q\n" +
+	"\x12StaleBackupService\x12[\n" +
+	"\x11CreateStaleBackup\x12#.backup.v1.CreateStaleBackupRequest\x1a\x10.backup.v1.Chunk\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x040\x012\x9e\x02\n" +
+	"\x0fRecoveryService\x12Q\n" +
 	"\aRestore\x12\x19.backup.v1.RestoreRequest\x1a\x1a.backup.v1.RestoreResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04(\x01\x12g\n" +
 	"\x0fPreviewRecovery\x12!.backup.v1.PreviewRecoveryRequest\x1a\".backup.v1.PreviewRecoveryResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12O\n" +
 	"\aRecover\x12\x19.backup.v1.RecoverRequest\x1a\x1a.backup.v1.RecoverResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x042\xb0\x01\n" +
@@ -1096,7 +1097,7 @@ var file_backup_v1_backup_proto_depIdxs = []int32{
 	19, // 10: backup.v1.ProbeResponse.events:type_name -> events.v1.Event
 	1,  // 11: backup.v1.BackupService.CreateBackup:input_type -> backup.v1.CreateBackupRequest
 	3,  // 12: backup.v1.BackupService.SetBackupSchedule:input_type -> backup.v1.SetBackupScheduleRequest
-	2,  // 13: backup.v1.RecoveryService.CreateStaleBackup:input_type -> backup.v1.CreateStaleBackupRequest
+	2,  // 13: backup.v1.StaleBackupService.CreateStaleBackup:input_type -> backup.v1.CreateStaleBackupRequest
 	5,  // 14: backup.v1.RecoveryService.Restore:input_type -> backup.v1.RestoreRequest
 	8,  // 15: backup.v1.RecoveryService.PreviewRecovery:input_type -> backup.v1.PreviewRecoveryRequest
 	10, // 16: backup.v1.RecoveryService.Recover:input_type -> backup.v1.RecoverRequest
@@ -1104,7 +1105,7 @@ var file_backup_v1_backup_proto_depIdxs = []int32{
 	15, // 18: backup.v1.SurvivorService.Announce:input_type -> backup.v1.AnnounceRequest
 	0,  // 19: backup.v1.BackupService.CreateBackup:output_type -> backup.v1.Chunk
 	4,  // 20: backup.v1.BackupService.SetBackupSchedule:output_type -> backup.v1.SetBackupScheduleResponse
-	0,  // 21: backup.v1.RecoveryService.CreateStaleBackup:output_type -> backup.v1.Chunk
+	0,  // 21: backup.v1.StaleBackupService.CreateStaleBackup:output_type -> backup.v1.Chunk
 	7,  // 22: backup.v1.RecoveryService.Restore:output_type -> backup.v1.RestoreResponse
 	9,  // 23: backup.v1.RecoveryService.PreviewRecovery:output_type -> backup.v1.PreviewRecoveryResponse
 	11, // 24: backup.v1.RecoveryService.Recover:output_type -> backup.v1.RecoverResponse
@@ -1130,7 +1131,7 @@ func file_backup_v1_backup_proto_init() {
 			NumEnums:      0,
 			NumMessages:   17,
 			NumExtensions: 0,
-			NumServices:   3,
+			NumServices:   4,
 		},
 		GoTypes:           file_backup_v1_backup_proto_goTypes,
 		DependencyIndexes: file_backup_v1_backup_proto_depIdxs,

@@ -179,10 +179,122 @@ var BackupService_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	RecoveryService_CreateStaleBackup_FullMethodName = "/backup.v1.RecoveryService/CreateStaleBackup"
-	RecoveryService_Restore_FullMethodName           = "/backup.v1.RecoveryService/Restore"
-	RecoveryService_PreviewRecovery_FullMethodName   = "/backup.v1.RecoveryService/PreviewRecovery"
-	RecoveryService_Recover_FullMethodName           = "/backup.v1.RecoveryService/Recover"
+	StaleBackupService_CreateStaleBackup_FullMethodName = "/backup.v1.StaleBackupService/CreateStaleBackup"
+)
+
+// StaleBackupServiceClient is the client API for StaleBackupService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// StaleBackupService saves the state of one manager, over its own socket only: without a
+// quorum it cannot know whether a user still has a role.
+type StaleBackupServiceClient interface {
+	// CreateStaleBackup streams an archive of what this manager's disk holds.
+	CreateStaleBackup(ctx context.Context, in *CreateStaleBackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[Chunk], error)
+}
+
+type staleBackupServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewStaleBackupServiceClient(cc grpc.ClientConnInterface) StaleBackupServiceClient {
+	return &staleBackupServiceClient{cc}
+}
+
+func (c *staleBackupServiceClient) CreateStaleBackup(ctx context.Context, in *CreateStaleBackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[Chunk], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &StaleBackupService_ServiceDesc.Streams[0], StaleBackupService_CreateStaleBackup_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[CreateStaleBackupRequest, Chunk]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type StaleBackupService_CreateStaleBackupClient = grpc.ServerStreamingClient[Chunk]
+
+// StaleBackupServiceServer is the server API for StaleBackupService service.
+// All implementations must embed UnimplementedStaleBackupServiceServer
+// for forward compatibility.
+//
+// StaleBackupService saves the state of one manager, over its own socket only: without a
+// quorum it cannot know whether a user still has a role.
+type StaleBackupServiceServer interface {
+	// CreateStaleBackup streams an archive of what this manager's disk holds.
+	CreateStaleBackup(*CreateStaleBackupRequest, grpc.ServerStreamingServer[Chunk]) error
+	mustEmbedUnimplementedStaleBackupServiceServer()
+}
+
+// UnimplementedStaleBackupServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedStaleBackupServiceServer struct{}
+
+func (UnimplementedStaleBackupServiceServer) CreateStaleBackup(*CreateStaleBackupRequest, grpc.ServerStreamingServer[Chunk]) error {
+	return status.Error(codes.Unimplemented, "method CreateStaleBackup not implemented")
+}
+func (UnimplementedStaleBackupServiceServer) mustEmbedUnimplementedStaleBackupServiceServer() {}
+func (UnimplementedStaleBackupServiceServer) testEmbeddedByValue()                            {}
+
+// UnsafeStaleBackupServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to StaleBackupServiceServer will
+// result in compilation errors.
+type UnsafeStaleBackupServiceServer interface {
+	mustEmbedUnimplementedStaleBackupServiceServer()
+}
+
+func RegisterStaleBackupServiceServer(s grpc.ServiceRegistrar, srv StaleBackupServiceServer) {
+	// If the following call panics, it indicates UnimplementedStaleBackupServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&StaleBackupService_ServiceDesc, srv)
+}
+
+func _StaleBackupService_CreateStaleBackup_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(CreateStaleBackupRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(StaleBackupServiceServer).CreateStaleBackup(m, &grpc.GenericServerStream[CreateStaleBackupRequest, Chunk]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type StaleBackupService_CreateStaleBackupServer = grpc.ServerStreamingServer[Chunk]
+
+// StaleBackupService_ServiceDesc is the grpc.ServiceDesc for StaleBackupService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var StaleBackupService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "backup.v1.StaleBackupService",
+	HandlerType: (*StaleBackupServiceServer)(nil),
+	Methods:     []grpc.MethodDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "CreateStaleBackup",
+			Handler:       _StaleBackupService_CreateStaleBackup_Handler,
+			ServerStreams: true,
+		},
+	},
+	Metadata: "backup/v1/backup.proto",
+}
+
+const (
+	RecoveryService_Restore_FullMethodName         = "/backup.v1.RecoveryService/Restore"
+	RecoveryService_PreviewRecovery_FullMethodName = "/backup.v1.RecoveryService/PreviewRecovery"
+	RecoveryService_Recover_FullMethodName         = "/backup.v1.RecoveryService/Recover"
 )
 
 // RecoveryServiceClient is the client API for RecoveryService service.
@@ -191,8 +303,6 @@ const (
 //
 // RecoveryService is what a daemon does without a quorum, over its own socket only.
 type RecoveryServiceClient interface {
-	// CreateStaleBackup streams an archive of what this manager's disk holds.
-	CreateStaleBackup(ctx context.Context, in *CreateStaleBackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[Chunk], error)
 	// Restore makes this node, which is in no cluster, the only manager of the cluster
 	// in an archive. Nothing changes before all of the archive has been checked.
 	Restore(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[RestoreRequest, RestoreResponse], error)
@@ -210,28 +320,9 @@ func NewRecoveryServiceClient(cc grpc.ClientConnInterface) RecoveryServiceClient
 	return &recoveryServiceClient{cc}
 }
 
-func (c *recoveryServiceClient) CreateStaleBackup(ctx context.Context, in *CreateStaleBackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[Chunk], error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &RecoveryService_ServiceDesc.Streams[0], RecoveryService_CreateStaleBackup_FullMethodName, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	x := &grpc.GenericClientStream[CreateStaleBackupRequest, Chunk]{ClientStream: stream}
-	if err := x.ClientStream.SendMsg(in); err != nil {
-		return nil, err
-	}
-	if err := x.ClientStream.CloseSend(); err != nil {
-		return nil, err
-	}
-	return x, nil
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type RecoveryService_CreateStaleBackupClient = grpc.ServerStreamingClient[Chunk]
-
 func (c *recoveryServiceClient) Restore(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[RestoreRequest, RestoreResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &RecoveryService_ServiceDesc.Streams[1], RecoveryService_Restore_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &RecoveryService_ServiceDesc.Streams[0], RecoveryService_Restore_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -268,8 +359,6 @@ func (c *recoveryServiceClient) Recover(ctx context.Context, in *RecoverRequest,
 //
 // RecoveryService is what a daemon does without a quorum, over its own socket only.
 type RecoveryServiceServer interface {
-	// CreateStaleBackup streams an archive of what this manager's disk holds.
-	CreateStaleBackup(*CreateStaleBackupRequest, grpc.ServerStreamingServer[Chunk]) error
 	// Restore makes this node, which is in no cluster, the only manager of the cluster
 	// in an archive. Nothing changes before all of the archive has been checked.
 	Restore(grpc.ClientStreamingServer[RestoreRequest, RestoreResponse]) error
@@ -286,10 +375,6 @@ type RecoveryServiceServer interface {
 // NOTE: this should be embedded by value instead of pointer to avoid a nil
 // pointer dereference when methods are called.
 type UnimplementedRecoveryServiceServer struct{}
-
-func (UnimplementedRecoveryServiceServer) CreateStaleBackup(*CreateStaleBackupRequest, grpc.ServerStreamingServer[Chunk]) error {
-	return status.Error(codes.Unimplemented, "method CreateStaleBackup not implemented")
-}
 
 func (UnimplementedRecoveryServiceServer) Restore(grpc.ClientStreamingServer[RestoreRequest, RestoreResponse]) error {
 	return status.Error(codes.Unimplemented, "method Restore not implemented")
@@ -322,17 +407,6 @@ func RegisterRecoveryServiceServer(s grpc.ServiceRegistrar, srv RecoveryServiceS
 	}
 	s.RegisterService(&RecoveryService_ServiceDesc, srv)
 }
-
-func _RecoveryService_CreateStaleBackup_Handler(srv interface{}, stream grpc.ServerStream) error {
-	m := new(CreateStaleBackupRequest)
-	if err := stream.RecvMsg(m); err != nil {
-		return err
-	}
-	return srv.(RecoveryServiceServer).CreateStaleBackup(m, &grpc.GenericServerStream[CreateStaleBackupRequest, Chunk]{ServerStream: stream})
-}
-
-// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type RecoveryService_CreateStaleBackupServer = grpc.ServerStreamingServer[Chunk]
 
 func _RecoveryService_Restore_Handler(srv interface{}, stream grpc.ServerStream) error {
 	return srv.(RecoveryServiceServer).Restore(&grpc.GenericServerStream[RestoreRequest, RestoreResponse]{ServerStream: stream})
@@ -394,11 +468,6 @@ var RecoveryService_ServiceDesc = grpc.ServiceDesc{
 		},
 	},
 	Streams: []grpc.StreamDesc{
-		{
-			StreamName:    "CreateStaleBackup",
-			Handler:       _RecoveryService_CreateStaleBackup_Handler,
-			ServerStreams: true,
-		},
 		{
 			StreamName:    "Restore",
 			Handler:       _RecoveryService_Restore_Handler,

@@ -1,0 +1,72 @@
+// Package backup answers requests for a backup of the cluster, and for its schedule.
+package backup
+
+import (
+	"fmt"
+	"io"
+	"log/slog"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/manager/api/once"
+	backuppb "github.com/muster/muster/proto/backup/v1"
+	"github.com/muster/muster/proto/call"
+	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/backup"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Taker is the manager that takes a backup.
+type Taker struct {
+	Hostname, Version string
+	Log               *slog.Logger
+}
+
+// send streams an archive. A state never changes, so writes go on meanwhile.
+func (t Taker) send(out grpc.ServerStreamingServer[backuppb.Chunk], st *state.State, stale bool) error {
+	// Logged beforehand: the keys come first, so half of a backup gives them away too.
+	t.Log.Info("sending a backup", "to", call.From(out.Context()).String(), "index", st.Index, "stale", stale)
+	return chunk.Send(func(data []byte) error { return out.Send(&backuppb.Chunk{Data: data}) }, func(w io.Writer) error {
+		return backup.Write(w, st, backup.Origin{Time: time.Now(), Hostname: t.Hostname, MusterVersion: t.Version, Stale: stale})
+	})
+}
+
+// Server implements BackupService.
+type Server struct {
+	backuppb.UnimplementedBackupServiceServer
+
+	Store once.Store
+	Taker Taker
+}
+
+// CreateBackup sends the leader's state, which a quorum has confirmed as for any call.
+func (s *Server) CreateBackup(_ *backuppb.CreateBackupRequest, out backuppb.BackupService_CreateBackupServer) error {
+	return s.Taker.send(out, s.Store.State(), false)
+}
+
+// StaleServer implements StaleBackupService.
+type StaleServer struct {
+	backuppb.UnimplementedStaleBackupServiceServer
+
+	// Store returns nil while the node is no manager.
+	Store func() *raftstore.Store
+	Taker Taker
+}
+
+// CreateStaleBackup goes by the disk: a manager that has started without a quorum has
+// applied nothing of its log, and a follower may not know yet that its last entries were
+// acknowledged.
+func (s *StaleServer) CreateStaleBackup(_ *backuppb.CreateStaleBackupRequest, out backuppb.StaleBackupService_CreateStaleBackupServer) error {
+	store := s.Store()
+	if store == nil {
+		return fmt.Errorf("this node is not a manager, so its disk does not hold the cluster's state: %w", errdefs.ErrFailedPrecondition)
+	}
+	st, err := raftstore.Recorded(store)
+	if err != nil {
+		return err
+	}
+	return s.Taker.send(out, st, true)
+}

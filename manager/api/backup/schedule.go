@@ -1,0 +1,57 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/s3"
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/proto/backup"
+	backuppb "github.com/muster/muster/proto/backup/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// SetBackupSchedule replaces or removes the schedule. Removing none is NotFound.
+func (s *Server) SetBackupSchedule(ctx context.Context, r *backuppb.SetBackupScheduleRequest) (*backuppb.SetBackupScheduleResponse, error) {
+	return once.Write[*backuppb.SetBackupScheduleResponse]{
+		Decide: func(st *state.State) (*raftpb.Change, error) {
+			return state.PutBackupSpec(r.GetSpec()), check(st, r.GetSpec())
+		},
+		Answer: func(st *state.State, _ string) (*backuppb.SetBackupScheduleResponse, error) {
+			return &backuppb.SetBackupScheduleResponse{Schedule: st.Cluster().GetBackups()}, nil
+		},
+	}.Do(ctx, s.Store)
+}
+
+func check(st *state.State, spec *clusterpb.BackupSpec) error {
+	switch {
+	case spec != nil:
+		return cmp.Or(backup.ValidateSpec(spec), format.Require(st.Cluster(), format.Second, "a backup schedule"), checkSecret(st, spec))
+	case st.Cluster().GetBackups() == nil:
+		return fmt.Errorf("there is no backup schedule: %w", errdefs.ErrNotFound)
+	}
+	return nil
+}
+
+func checkSecret(st *state.State, spec *clusterpb.BackupSpec) error {
+	name := spec.GetS3Secret()
+	switch content, exists := state.BackupSecret(st, spec); {
+	case name == "":
+	case !exists:
+		return fmt.Errorf("there is no secret %s: %w", text.Quote(name), errdefs.ErrNotFound)
+	case len(content) == 0:
+		return fmt.Errorf("secret %s has a driver: the access key must be in a secret that the cluster keeps: %w", name, errdefs.ErrInvalidArgument)
+	default:
+		if _, err := s3.ParseKey(content); err != nil {
+			return fmt.Errorf("secret %s holds no access key: %w: %w", name, err, errdefs.ErrInvalidArgument)
+		}
+	}
+	return nil
+}

@@ -26,6 +26,14 @@ groups:
           summary: "Manager {{ $labels.instance }} has seen more than 3 elections in 15 minutes"
           description: "Check the disks of the managers and the network between them."
 
+      - alert: MusterBackupOverdue
+        expr: max without (instance) (muster_backup_overdue) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A scheduled backup of the cluster is overdue"
+          description: "Run: muster swarm backup schedule show"
+
       - alert: MusterSlowDisk
         expr: histogram_quantile(0.99, rate(muster_raft_fsync_duration_seconds_bucket[5m])) > 0.25
         for: 10m

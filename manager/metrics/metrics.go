@@ -43,6 +43,7 @@ func (e *Exporter) Collect(out metric.Out) {
 	st := e.cfg.Store.State()
 	collectNodes(out, st)
 	collectTasks(out, st)
+	collectBackups(out, st.Cluster().GetBackups())
 	e.collectServices(out, st)
 	e.collectQueues(out)
 	out <- e.progress.scheduling

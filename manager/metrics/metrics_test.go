@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -11,10 +12,12 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/metric"
 	"github.com/muster/muster/manager/control"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore"
@@ -93,5 +96,23 @@ func TestAFollowerExportsOnlyItsRaftMember(t *testing.T) {
 				t.Errorf("it exports %s", line)
 			}
 		}
+	})
+}
+
+func TestBackups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := storetest.New(t)
+		e := New(Config{Store: store, Dispatcher: func() (int, int) { return 0, 0 }, Controllers: func() []*control.Controller { return nil }})
+		scrape(t, e, "backup_scheduled 0", "backup_overdue 0", "backup_last_success_timestamp_seconds 0")
+		err := store.Propose(t.Context(),
+			state.CreateCluster(&raftpb.CreateCluster{Id: "c", Format: format.Newest}), state.PutBackupSpec(&clusterpb.BackupSpec{Schedule: "@daily"}))
+		version := store.State().Cluster().GetBackups().GetVersion()
+		err = errors.Join(err, store.Propose(t.Context(),
+			state.RecordBackup(version, &clusterpb.BackupAttempt{At: &timestamppb.Timestamp{Seconds: 60}, SizeBytes: 7}),
+			state.RecordBackup(version, &clusterpb.BackupAttempt{Err: "full"})))
+		if err != nil {
+			t.Fatal(err)
+		}
+		scrape(t, e, "backup_scheduled 1", "backup_overdue 1", "backup_consecutive_failures 1", "backup_last_success_timestamp_seconds 60", "backup_last_size_bytes 7")
 	})
 }

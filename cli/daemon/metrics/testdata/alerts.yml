@@ -7,6 +7,7 @@ tests:
       - {series: 'muster_raft_has_leader', values: 1x30}
       - {series: 'muster_raft_member_reachable', values: 1x30}
       - {series: 'muster_raft_term', values: 2x20 9x9}
+      - {series: 'muster_backup_overdue', values: 0x27 1x2}
       - {series: 'muster_raft_fsync_duration_seconds_bucket{le="0.128"}', values: 0+10x30}
       - {series: 'muster_raft_fsync_duration_seconds_bucket{le="0.512"}', values: 0+10x30}
       - {series: 'muster_raft_fsync_duration_seconds_bucket{le="+Inf"}', values: 0+10x30}
@@ -37,6 +38,7 @@ tests:
       - {series: 'muster_raft_has_leader', values: 0x30}
       - {series: 'muster_raft_member_reachable', values: 0x30}
       - {series: 'muster_raft_term', values: 2+1x30}
+      - {series: 'muster_backup_overdue', values: 1x30}
       - {series: 'muster_raft_fsync_duration_seconds_bucket{le="0.128"}', values: 0+5x30}
       - {series: 'muster_raft_fsync_duration_seconds_bucket{le="0.512"}', values: 0+10x30}
       - {series: 'muster_raft_fsync_duration_seconds_bucket{le="+Inf"}', values: 0+10x30}
@@ -64,6 +66,7 @@ tests:
           - {labels: '{alertname="MusterNoLeader"}', value: 1}
           - {labels: '{alertname="MusterManagerUnreachable"}', value: 1}
           - {labels: '{alertname="MusterFrequentElections"}', value: 1}
+          - {labels: '{alertname="MusterBackupOverdue"}', value: 1}
           - {labels: '{alertname="MusterSlowDisk"}', value: 1}
           - {labels: '{alertname="MusterScrapeFailing"}', value: 1}
           - {labels: '{alertname="MusterNodeNotReady"}', value: 1}

@@ -1,0 +1,32 @@
+package health
+
+import (
+	"time"
+
+	"github.com/muster/muster/proto/backup"
+	quorumpb "github.com/muster/muster/proto/quorum/v1"
+)
+
+// checkBackups judges the schedule, if there is one. A failure that retries may still mend
+// is a warning.
+func (a *assessment) checkBackups() {
+	const check = quorumpb.Problem_CHECK_BACKUP
+	b := a.state.Cluster().GetBackups()
+	to, failure, overdue := b.GetSpec().GetDestination(), b.GetLastFailure(), backup.Overdue(b, a.now)
+	last := "none has succeeded"
+	if at := b.GetLastSuccess().GetAt(); at != nil {
+		last = "the last success was at " + at.AsTime().Format(time.RFC3339)
+	}
+	switch {
+	case b.GetFailures() > 0:
+		report := a.warnf
+		if overdue {
+			report = a.failf
+		}
+		report(check, "", "scheduled backups to %s fail on %s (%s): %s", to, failure.GetHostname(), last, failure.GetErr())
+	case overdue:
+		a.failf(check, "", "the scheduled backup to %s is overdue: %s", to, last)
+	case b != nil && b.GetLastSuccess() == nil:
+		a.warnf(check, "", "the first scheduled backup to %s has not finished yet", to)
+	}
+}

@@ -113,7 +113,8 @@ func elsewhere(cmd *cobra.Command, name string) (paths []string) {
 // BadFlag is FlagError, but where the word before the flag names no command of
 // a group, that is what is wrong.
 func BadFlag(cmd *cobra.Command, err error) error {
-	if words := cmd.Flags().Args(); cmd.HasSubCommands() && len(words) > 0 {
+	isGroup := cmd.HasSubCommands() && cmd.Use == cmd.Name() // "swarm backup FILE" is none
+	if words := cmd.Flags().Args(); isGroup && len(words) > 0 {
 		return unknown(cmd, words[0])
 	}
 	return FlagError(cmd.CommandPath(), err)

@@ -17,7 +17,7 @@ func Items(ctx context.Context, env *Env, request *systempb.ListItemsRequest) (i
 		return nil, err
 	}
 	var warnings []string
-	err = awaitLeader(ctx, env.Err, func() error {
+	err = AwaitLeader(ctx, env.Err, func() error {
 		items, warnings = nil, nil
 		stream, err := client.ListItems(ctx, request)
 		for err == nil {

@@ -41,15 +41,16 @@ func retryUnavailable(w io.Writer) grpc.UnaryClientInterceptor {
 		case !rule.Leader:
 			return ask()
 		case !rule.Write:
-			return awaitLeader(ctx, w, ask)
+			return AwaitLeader(ctx, w, ask)
 		}
 		var write outcome
-		return write.explain(ctx, awaitLeader(ctx, w, func() error { return write.note(ask()) }))
+		return write.explain(ctx, AwaitLeader(ctx, w, func() error { return write.note(ask()) }))
 	}
 }
 
-// awaitLeader repeats ask for as long as it is Unavailable, up to retryLimit.
-func awaitLeader(ctx context.Context, w io.Writer, ask func() error) error {
+// AwaitLeader repeats ask for as long as it is Unavailable, up to 30 s, and tells on w what
+// it waits for. Only streams need it: the connection does it for other calls.
+func AwaitLeader(ctx context.Context, w io.Writer, ask func() error) error {
 	delays := backoff.NewExponentialBackOff()
 	// The pauses are short, because the manager that is asked waits for a leader itself.
 	delays.InitialInterval, delays.Multiplier, delays.MaxInterval = 100*time.Millisecond, 1.2, 500*time.Millisecond

@@ -3,6 +3,7 @@ package swarm
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/muster/muster/cli/backup"
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/upgrade"
 )
@@ -10,6 +11,7 @@ import (
 // New returns the swarm command.
 func New(env *command.Env) *cobra.Command {
 	return command.Group("swarm", "Create, join and leave a cluster",
+		backup.New(env),
 		newCACommand(env),
 		newHealthCommand(env),
 		newInitCommand(env),

@@ -1,0 +1,78 @@
+// Package backup has "swarm backup" and the commands below it.
+package backup
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/backupfile"
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/proto/backup"
+)
+
+type options struct {
+	encryption   backupfile.Encryption
+	force, stale bool
+}
+
+// New returns the backup command.
+func New(env *command.Env) *cobra.Command {
+	var o options
+	cmd := &cobra.Command{
+		Use:   "backup [OPTIONS] FILE",
+		Short: "Save the cluster's state in an encrypted file",
+		Long: "Save the cluster's state, with its CA, keys and secrets, in FILE, or write it to standard output if FILE is -. " +
+			"The cluster keeps running, and the backup holds every acknowledged write. Images and the content of volumes are not in it. " +
+			"It is encrypted in age's format, to public keys or with a passphrase, which is asked for if no option names one.",
+		Args: command.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd.Context(), env, args[0]) },
+	}
+	o.encryption.AddFlags(cmd.Flags())
+	flags.On(cmd.Flags(), &o.force, "force", "", "replace FILE if it exists")
+	flags.On(cmd.Flags(), &o.stale, "stale", "", "save what this manager's disk holds, which may be out of date; works without a quorum")
+	cmd.AddCommand(newInspectCommand(env), newKeygenCommand(env), newScheduleCommand(env))
+	return cmd
+}
+
+func (o *options) run(ctx context.Context, env *command.Env, name string) error {
+	// All that can be refused is, before anybody types a passphrase.
+	out, err := newOutput(env, name, o.force)
+	if err != nil {
+		return err
+	}
+	if err := o.encryption.Check(env); err != nil {
+		return err
+	}
+	from, err := connect(env, o.stale)
+	if err != nil {
+		return err
+	}
+	recipients, err := o.encryption.Recipients(ctx, env)
+	if err != nil {
+		return err
+	}
+	archive, m, err := from.fetch(ctx, env.Err)
+	if err != nil {
+		return err
+	}
+	err = out.write(func(w io.Writer) error {
+		return backup.Encrypt(w, recipients, func(w io.Writer) error {
+			_, err := w.Write(archive)
+			return err
+		})
+	})
+	if err != nil {
+		return err
+	}
+	if m.Stale {
+		env.Warn("no quorum has confirmed this backup: it may lack acknowledged writes, and hold some that were not")
+	}
+	if name != backupfile.Stdio {
+		fmt.Fprintf(env.Out, "Saved cluster %s at log index %d in %s.\n", command.Printable(m.ClusterID), m.Index, name)
+	}
+	return nil
+}

@@ -1,0 +1,78 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/proto/backup"
+	backuppb "github.com/muster/muster/proto/backup/v1"
+)
+
+// silenceLimit is how long a manager may send nothing, as when its disk hangs.
+const silenceLimit = time.Minute
+
+// source is a manager that is asked for an archive.
+type source struct {
+	conn  grpc.ClientConnInterface
+	stale bool
+}
+
+func connect(env *command.Env, stale bool) (source, error) {
+	if stale {
+		if _, err := env.Local(); err != nil { // it says that a socket is needed
+			return source{}, err
+		}
+	}
+	conn, err := env.Control()
+	return source{conn, stale}, err
+}
+
+// fetch returns an archive that has been checked. It is held in memory, compressed, so that
+// it can be asked for again after a change of leader, and nothing is written before it is whole.
+func (s source) fetch(ctx context.Context, notices io.Writer) (archive []byte, m backup.Manifest, err error) {
+	ask := func() (err error) {
+		archive, m, err = s.receive(ctx)
+		return err
+	}
+	if s.stale {
+		err = ask()
+	} else if err = command.AwaitLeader(ctx, notices, ask); errdefs.IsUnavailable(err) {
+		err = fmt.Errorf("no backup was taken (--stale on a manager needs no quorum): %w", err)
+	}
+	return archive, m, err
+}
+
+func (s source) receive(ctx context.Context) ([]byte, backup.Manifest, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	silence := time.AfterFunc(silenceLimit, func() { cancel(fmt.Errorf("the manager has sent nothing of the backup for %s", silenceLimit)) })
+	defer silence.Stop()
+	stream, err := s.open(ctx)
+	if err != nil {
+		return nil, backup.Manifest{}, err
+	}
+	var archive bytes.Buffer
+	m, err := backup.Verify(io.TeeReader(chunk.Receive(func() (*backuppb.Chunk, error) {
+		silence.Reset(silenceLimit)
+		return stream.Recv()
+	}), &archive))
+	if err != nil && ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	return archive.Bytes(), m, err
+}
+
+func (s source) open(ctx context.Context) (grpc.ServerStreamingClient[backuppb.Chunk], error) {
+	if s.stale {
+		return backuppb.NewStaleBackupServiceClient(s.conn).CreateStaleBackup(ctx, &backuppb.CreateStaleBackupRequest{})
+	}
+	return backuppb.NewBackupServiceClient(s.conn).CreateBackup(ctx, &backuppb.CreateBackupRequest{})
+}

@@ -1,0 +1,136 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/backupfile"
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/proto/backup"
+	backuppb "github.com/muster/muster/proto/backup/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+const (
+	// firstLimit bounds the wait for the first backup. It outlasts a destination that hangs.
+	firstLimit = 5 * time.Minute
+	// pollPeriod is how often the outcome is asked for.
+	pollPeriod = 200 * time.Millisecond
+)
+
+func newScheduleCommand(env *command.Env) *cobra.Command {
+	return command.Group("schedule", "Have the leader take backups", newSetCommand(env), newShowCommand(env), &cobra.Command{
+		Use:     "rm",
+		Aliases: []string{"remove"},
+		Short:   "Remove the schedule; the backups stay",
+		Args:    command.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			_, err := putSchedule(cmd.Context(), env, nil)
+			return err
+		},
+	})
+}
+
+func newSetCommand(env *command.Env) *cobra.Command {
+	var (
+		spec       = &clusterpb.BackupSpec{Schedule: "@daily"}
+		recipients backupfile.Recipients
+		detach     bool
+	)
+	cmd := &cobra.Command{
+		Use:   "set [OPTIONS] DESTINATION",
+		Short: "Create or replace the schedule, and take the first backup",
+		Long: "Have the leader store backups at DESTINATION, which is an absolute directory on its machine or s3://BUCKET[/PREFIX]. " +
+			"They are encrypted to public keys, so the cluster cannot read them. " +
+			"The first one is taken at once; the exit status is 1 if it fails, and the schedule stays.",
+		Args: command.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if !recipients.Given() {
+				return command.Misusef(`scheduled backups are encrypted to a public key: give --recipient or --recipients-file; "muster swarm backup keygen" makes one`)
+			}
+			spec.Destination = args[0]
+			if spec.Recipients, err = recipients.Keys(env); err != nil {
+				return err
+			}
+			return runSet(cmd.Context(), env, spec, detach)
+		},
+	}
+	fs := cmd.Flags()
+	recipients.AddFlags(fs)
+	flags.Default(flags.Var(fs, "schedule", "", `when to take one: a cron expression, @hourly, @daily or "@every DURATION"`, flags.Name, flags.Into(&spec.Schedule)), spec.GetSchedule())
+	flags.Default(flags.Var(fs, "time-zone", "", "time zone of the schedule, such as Europe/Berlin", flags.Name, flags.Into(&spec.TimeZone)), "UTC")
+	flags.Default(flags.Var(fs, "keep", "", "number of backups to keep; older ones are deleted", flags.Count, flags.Into(&spec.Keep)), "all")
+	flags.Var(fs, "s3-secret", "", "secret that holds AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", flags.Name, flags.Into(&spec.S3Secret))
+	flags.Var(fs, "s3-endpoint", "", "URL of the S3 server, if it is not Amazon's", flags.Name, flags.Into(&spec.S3Endpoint))
+	flags.Default(flags.Var(fs, "s3-region", "", "region of the bucket", flags.Name, flags.Into(&spec.S3Region)), "us-east-1")
+	flags.On(fs, &detach, "detach", "d", "do not wait for the first backup")
+	return cmd
+}
+
+func runSet(ctx context.Context, env *command.Env, spec *clusterpb.BackupSpec, detach bool) error {
+	// Also here, so that a private key given by mistake does not leave this machine.
+	if err := backup.ValidateSpec(spec); err != nil {
+		return err
+	}
+	b, err := putSchedule(ctx, env, spec)
+	if err != nil || detach {
+		return err
+	}
+	if b, err = awaitFirst(ctx, env, b); err != nil {
+		return err
+	}
+	first := b.GetLastSuccess()
+	if first == nil {
+		return fmt.Errorf("the schedule is set and the leader keeps trying, but the first backup failed on %s: %s", b.GetLastFailure().GetHostname(), b.GetLastFailure().GetErr())
+	}
+	fmt.Fprintf(env.Out, "%s stored %s (%s) in %s.\nThe next backup is due at %s.\n",
+		command.Printable(first.GetHostname()), first.GetName(), render.Size(first.GetSizeBytes()), spec.GetDestination(), inZone(spec, backup.NextAttempt(b)))
+	return nil
+}
+
+// awaitFirst returns the schedule once it has an outcome.
+func awaitFirst(ctx context.Context, env *command.Env, b *clusterpb.BackupSchedule) (_ *clusterpb.BackupSchedule, err error) {
+	version, limit := b.GetVersion(), time.After(firstLimit)
+	for b != nil && b.GetVersion() == version {
+		if b.GetLastSuccess() != nil || b.GetFailures() > 0 {
+			return b, nil
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-limit:
+			return nil, fmt.Errorf(`the schedule is set, but its first backup has not ended in %s: see "muster swarm backup schedule show"`, firstLimit)
+		case <-time.After(pollPeriod):
+		}
+		if b, err = getSchedule(ctx, env); err != nil {
+			return nil, fmt.Errorf("the schedule is set, but the outcome of its first backup is unknown: %w", err)
+		}
+	}
+	return nil, errors.New("the schedule was replaced or removed before its first backup ended")
+}
+
+func putSchedule(ctx context.Context, env *command.Env, spec *clusterpb.BackupSpec) (*clusterpb.BackupSchedule, error) {
+	client, err := command.Client(env, backuppb.NewBackupServiceClient)()
+	if err != nil {
+		return nil, err
+	}
+	r, err := client.SetBackupSchedule(ctx, &backuppb.SetBackupScheduleRequest{Spec: spec})
+	return r.GetSchedule(), err
+}
+
+// getSchedule returns nil if there is none.
+func getSchedule(ctx context.Context, env *command.Env) (*clusterpb.BackupSchedule, error) {
+	client, err := command.Client(env, controlpb.NewClusterServiceClient)()
+	if err != nil {
+		return nil, err
+	}
+	r, err := client.GetCluster(ctx, &controlpb.GetClusterRequest{})
+	return r.GetCluster().GetBackups(), err
+}

@@ -1,0 +1,120 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/proto/backup"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+func newShowCommand(env *command.Env) *cobra.Command {
+	var format string
+	cmd := &cobra.Command{
+		Use:   "show [OPTIONS]",
+		Short: "Show the schedule and how its last backups ended",
+		Args:  command.NoArgs,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return runShow(cmd.Context(), env, format) },
+	}
+	cmd.Flags().StringVarP(&format, "format", "f", "", "output format: json or a Go template")
+	return cmd
+}
+
+func runShow(ctx context.Context, env *command.Env, format string) error {
+	if err := render.CheckInspect(format, "json"); err != nil {
+		return err
+	}
+	b, err := getSchedule(ctx, env)
+	switch {
+	case err != nil:
+		return err
+	case b == nil:
+		return fmt.Errorf(`there is no backup schedule: "muster swarm backup schedule set" makes one: %w`, errdefs.ErrNotFound)
+	case format != "":
+		return render.Inspect(env.Out, format, []any{reportOf(b, env.Now())})
+	}
+	writeSchedule(env.Out, b, env.Now())
+	return nil
+}
+
+// report is what "schedule show" shows to programs.
+type report struct {
+	Schedule, TimeZone, Destination string
+	Recipients                      []string
+	Keep                            uint32
+	S3Endpoint, S3Region, S3Secret  string `json:",omitempty"`
+	LastSuccess, LastFailure        *attempt
+	Failures                        uint32
+	Overdue                         bool
+	NextAttempt                     time.Time `json:",omitzero"`
+}
+
+type attempt struct {
+	At                    time.Time
+	Hostname, File, Error string `json:",omitempty"`
+	Size                  int64  `json:",omitempty"`
+}
+
+func reportOf(b *clusterpb.BackupSchedule, now time.Time) report {
+	s := b.GetSpec()
+	return report{
+		Schedule: s.GetSchedule(), TimeZone: s.GetTimeZone(), Destination: s.GetDestination(), Recipients: s.GetRecipients(), Keep: s.GetKeep(),
+		S3Endpoint: s.GetS3Endpoint(), S3Region: s.GetS3Region(), S3Secret: s.GetS3Secret(),
+		LastSuccess: attemptOf(b.GetLastSuccess()), LastFailure: attemptOf(b.GetLastFailure()), Failures: b.GetFailures(),
+		Overdue: backup.Overdue(b, now), NextAttempt: backup.NextAttempt(b).UTC(),
+	}
+}
+
+func attemptOf(a *clusterpb.BackupAttempt) *attempt {
+	if a == nil {
+		return nil
+	}
+	return &attempt{At: a.GetAt().AsTime(), Hostname: a.GetHostname(), File: a.GetName(), Error: a.GetErr(), Size: a.GetSizeBytes()}
+}
+
+func writeSchedule(w io.Writer, b *clusterpb.BackupSchedule, now time.Time) {
+	field, s := render.Fields(w), b.GetSpec()
+	field("Schedule", s.GetSchedule())
+	field("Time zone", s.GetTimeZone())
+	field("Destination", s.GetDestination())
+	field("S3 endpoint", s.GetS3Endpoint())
+	field("S3 region", s.GetS3Region())
+	field("S3 secret", s.GetS3Secret())
+	if s.GetKeep() > 0 {
+		field("Keep", s.GetKeep())
+	} else {
+		field("Keep", "all")
+	}
+	for _, key := range s.GetRecipients() {
+		field("Recipient", render.Ellipsis(key, 70)) // a post-quantum one would fill the screen
+	}
+	when := func(a *clusterpb.BackupAttempt) string {
+		return render.Ago(a.GetAt(), now) + " on " + command.Printable(a.GetHostname())
+	}
+	if a := b.GetLastSuccess(); a != nil {
+		field("Last success", fmt.Sprintf("%s: %s (%s)", when(a), a.GetName(), render.Size(a.GetSizeBytes())))
+	}
+	if a := b.GetLastFailure(); a != nil {
+		field("Last failure", when(a)+": "+command.Printable(a.GetErr()))
+	}
+	if b.GetFailures() > 0 {
+		field("Failures", fmt.Sprintf("%d in a row", b.GetFailures()))
+	}
+	if next := backup.NextAttempt(b); next.After(now) {
+		field("Next attempt", inZone(s, next))
+	} else {
+		field("Next attempt", "now")
+	}
+}
+
+func inZone(s *clusterpb.BackupSpec, t time.Time) string {
+	return render.InZone(timestamppb.New(t), s.GetTimeZone())
+}

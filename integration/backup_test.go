@@ -1,0 +1,108 @@
+package integration_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"filippo.io/age"
+
+	"github.com/muster/muster/integration/cluster"
+	archive "github.com/muster/muster/proto/backup"
+	"github.com/muster/muster/raftstore/backup"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// withBackupKey gives the commands a directory with the key pair "key", and returns what opens
+// a backup with it.
+func withBackupKey(c *cluster.Cluster) (open func(name string) (*state.State, archive.Manifest)) {
+	c.WorkDir = c.T().TempDir()
+	operator{c}.run(c.Nodes["m1"], "swarm backup keygen key", 0, "age1")
+	check := func(err error) {
+		if err != nil {
+			c.T().Fatal(err)
+		}
+	}
+	keys, err := os.Open(filepath.Join(c.WorkDir, "key"))
+	check(err)
+	defer keys.Close()
+	ids, err := age.ParseIdentities(keys)
+	check(err)
+	return func(name string) (*state.State, archive.Manifest) {
+		f, err := os.Open(filepath.Join(c.WorkDir, name))
+		check(err)
+		defer f.Close()
+		r, err := age.Decrypt(f, ids...)
+		check(err)
+		st, m, err := backup.Read(r)
+		check(err)
+		return st, m
+	}
+}
+
+func TestBackupHoldsAcknowledgedWrites(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3}, func(_ context.Context, c *cluster.Cluster) {
+		o, open, old := operator{c}, withBackupKey(c), c.Leader()
+		last, other := c.Others(old)[0], c.Others(old)[1]
+		holds := func(file, service string, stale bool) {
+			t.Helper()
+			st, m := open(file)
+			if _, ok := st.ServiceByName(service); !ok || m.Stale != stale || len(st.Secrets().GetRootCaKey()) == 0 {
+				c.T().Errorf("%s lacks service %s or the root's key, or stale is not %t: %+v", file, service, stale, m)
+			}
+		}
+
+		// A backup waits out an election, and a deposed leader takes none.
+		o.run(old, "service create -d --name first nginx", 0, "")
+		c.Isolate(old)
+		o.run(last, "swarm backup -R key.pub during", 0, "Saved cluster")
+		holds("during", "first", false)
+		o.run(last, "service create -d --name second nginx", 0, "")
+		o.run(old, "swarm backup -R key.pub deposed", 1, "--stale on a manager needs no quorum")
+
+		// A manager that restarts without a quorum has applied nothing, and its disk has it all.
+		c.Crash(other)
+		c.Crash(last)
+		c.Restart(last)
+		o.run(last, "swarm backup --stale -R key.pub alone", 0, "no quorum has confirmed this backup")
+		holds("alone", "second", true)
+		c.Restart(other)
+		c.Heal(old)
+	})
+}
+
+func TestScheduledBackupsOutliveTheirLeader(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3}, func(_ context.Context, c *cluster.Cluster) {
+		open := withBackupKey(c)
+		until := func(due time.Time) { time.Sleep(time.Until(due)) }
+		start := time.Now().Truncate(10 * time.Second).Add(10 * time.Second)
+		until(start.Add(time.Second))
+		if got := c.Nodes["m2"].Muster(c.T().Context(), "swarm", "backup", "schedule", "set", "-R", "key.pub", "--schedule", "@every 10s", c.WorkDir+"/shared"); got.Status != 0 {
+			c.T().Fatalf("%+v", got)
+		}
+		// The leader dies just before a due time, while it records the backup, and just after.
+		for i, offset := range []time.Duration{-time.Millisecond, 500 * time.Microsecond, time.Second} {
+			leader := c.Leader()
+			until(start.Add(time.Duration(i+1)*10*time.Second + offset))
+			c.Crash(leader)
+			c.Leader()
+			c.Restart(leader)
+		}
+		until(start.Add(39 * time.Second))
+		files, err := os.ReadDir(filepath.Join(c.WorkDir, "shared"))
+		var periods []int
+		for _, f := range files {
+			_, m := open("shared/" + f.Name())
+			periods = append(periods, int(m.CreatedAt.Sub(start)/(10*time.Second)))
+		}
+		if err != nil || fmt.Sprint(periods) != "[0 1 2 3]" {
+			c.T().Fatalf("backups were taken in the periods %v, want one in each: %v", periods, err)
+		}
+		if b := c.State().Cluster().GetBackups(); b.GetLastSuccess().GetName() != files[3].Name() || b.GetLastFailure() != nil {
+			c.T().Errorf("the state says %v", b)
+		}
+	})
+}

@@ -2,6 +2,7 @@ package command
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -85,12 +86,16 @@ func (e *Env) Confirmed(question string) bool {
 	return slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer)))
 }
 
+// usualWidth is taken for a terminal that tells no size, such as a serial console.
+const usualWidth = 80
+
 // NewEnv returns the environment of a process with these streams. Close the
 // returned function's connection when the command is done.
 func NewEnv(in io.Reader, out, err *os.File, version string) (env *Env, closeConn func() error) {
 	env = &Env{In: in, Out: out, Err: err, LookupEnv: os.LookupEnv, Environ: os.Environ(), Now: time.Now, Version: version}
 	if fd := int(out.Fd()); term.IsTerminal(fd) {
-		env.Width, _, _ = term.GetSize(fd)
+		columns, _, _ := term.GetSize(fd)
+		env.Width = cmp.Or(max(columns, 0), usualWidth)
 	}
 	if fd := int(err.Fd()); term.IsTerminal(fd) && redraws(env.Getenv("TERM")) {
 		env.Screen = func() (columns, rows int) {

@@ -1,6 +1,21 @@
 package command
 
-import "testing"
+import (
+	"os"
+	"testing"
+)
+
+// TestTerminalWithoutASize: it is a terminal all the same, which no archive is written to.
+func TestTerminalWithoutASize(t *testing.T) {
+	pty, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
+	if err != nil {
+		t.Skipf("needs a terminal: %v", err)
+	}
+	defer pty.Close()
+	if env, _ := NewEnv(nil, pty, pty, "test"); env.Width != usualWidth {
+		t.Errorf("the width is %d", env.Width)
+	}
+}
 
 func TestRedraws(t *testing.T) {
 	for kind, want := range map[string]bool{"": false, "dumb": false, "xterm-256color": true, "linux": true} {

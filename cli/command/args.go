@@ -73,6 +73,9 @@ func Group(use, short string, commands ...*cobra.Command) *cobra.Command {
 	return cmd
 }
 
+// IsGroup reports whether a command only holds others. "swarm backup FILE" also runs itself.
+func IsGroup(cmd *cobra.Command) bool { return cmd.HasSubCommands() && cmd.Use == cmd.Name() }
+
 func unknown(cmd *cobra.Command, name string) error {
 	hint := ""
 	if near := suggestions(cmd, name); len(near) > 0 {
@@ -113,8 +116,7 @@ func elsewhere(cmd *cobra.Command, name string) (paths []string) {
 // BadFlag is FlagError, but where the word before the flag names no command of
 // a group, that is what is wrong.
 func BadFlag(cmd *cobra.Command, err error) error {
-	isGroup := cmd.HasSubCommands() && cmd.Use == cmd.Name() // "swarm backup FILE" is none
-	if words := cmd.Flags().Args(); isGroup && len(words) > 0 {
+	if words := cmd.Flags().Args(); IsGroup(cmd) && len(words) > 0 {
 		return unknown(cmd, words[0])
 	}
 	return FlagError(cmd.CommandPath(), err)

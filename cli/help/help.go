@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/muster/muster/cli/flags"
+
+	"github.com/muster/muster/cli/command"
 )
 
 // Install makes root and all commands below it show their help in our layout,
@@ -46,10 +48,14 @@ func write(w io.Writer, cmd *cobra.Command, width int) {
 }
 
 func useLine(cmd *cobra.Command) string {
-	if cmd.HasAvailableSubCommands() {
-		return cmd.CommandPath() + " COMMAND"
+	switch below := cmd.CommandPath() + " COMMAND"; {
+	case !cmd.HasAvailableSubCommands():
+		return cmd.UseLine()
+	case command.IsGroup(cmd):
+		return below
+	default:
+		return cmd.UseLine() + "\n       " + below
 	}
-	return cmd.UseLine()
 }
 
 func writeCommands(w io.Writer, cmd *cobra.Command) {

@@ -231,7 +231,7 @@ func TestLayersAreDrawn(t *testing.T) {
 	_, section, _ := strings.Cut(string(text), "\n## Layers\n")
 	_, drawing, _ := strings.Cut(section, "```")
 	drawing, _, _ = strings.Cut(drawing, "```")
-	words := strings.FieldsFunc(drawing, func(r rune) bool { return r < 'a' || r > 'z' })
+	words := strings.FieldsFunc(drawing, func(r rune) bool { return (r < 'a' || r > 'z') && (r < '0' || r > '9') })
 	for _, pkg := range load(t) {
 		for _, dir := range strings.Split(pkg.Dir, "/")[:min(2, strings.Count(pkg.Dir, "/")+1)] {
 			if !slices.Contains(words, dir) {

@@ -157,7 +157,7 @@ type explained struct{ io.Reader }
 // Read implements io.Reader.
 func (e explained) Read(p []byte) (int, error) {
 	n, err := e.Reader.Read(p)
-	if err == io.EOF { //nolint:errorlint // only io.EOF itself is the end
+	if err == io.EOF { // only io.EOF itself is the end
 		return n, err
 	}
 	return n, explain(err)

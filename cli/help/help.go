@@ -8,9 +8,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/muster/muster/cli/flags"
-
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
 )
 
 // Install makes root and all commands below it show their help in our layout,

@@ -11,6 +11,7 @@ import (
 
 	_ "github.com/muster/muster/proto/access/v1"
 	_ "github.com/muster/muster/proto/autoscale/v1"
+	_ "github.com/muster/muster/proto/backup/v1"
 	_ "github.com/muster/muster/proto/ca/v1"
 	"github.com/muster/muster/proto/call"
 	_ "github.com/muster/muster/proto/containers/v1"

@@ -206,9 +206,9 @@ func (tx *tx) revoke(nodeID string, expiresAt *timestamppb.Timestamp) {
 	set(tx, &tx.cluster, c)
 }
 
-// PutBackupSpec replaces the backup schedule, or removes it if spec is nil.
-func PutBackupSpec(spec *clusterpb.BackupSpec) *raftpb.Change {
-	return &raftpb.Change{Kind: &raftpb.Change_PutBackupSpec{PutBackupSpec: &raftpb.PutBackupSpec{Spec: spec}}}
+// PutBackupSpec replaces the backup schedule, or removes it if next is nil.
+func PutBackupSpec(next *clusterpb.BackupSpec) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_PutBackupSpec{PutBackupSpec: &raftpb.PutBackupSpec{Spec: next}}}
 }
 
 // RecordBackup records an attempt, unless the schedule no longer has that version.
@@ -221,10 +221,10 @@ func IsBackupSecret(c *clusterpb.Cluster, f *clusterpb.File) bool {
 	return f.GetSpec().GetKind() == clusterpb.FileKind_FILE_KIND_SECRET && f.GetSpec().GetName() == c.GetBackups().GetSpec().GetS3Secret()
 }
 
-// BackupSecret returns the present content of the secret that spec names. It is empty if
+// BackupSecret returns the present content of the secret that b names. It is empty if
 // a driver keeps it.
-func BackupSecret(s *State, spec *clusterpb.BackupSpec) (content []byte, exists bool) {
-	f, exists := s.FileByName(clusterpb.FileKind_FILE_KIND_SECRET, spec.GetS3Secret())
+func BackupSecret(s *State, b *clusterpb.BackupSpec) (content []byte, exists bool) {
+	f, exists := s.FileByName(clusterpb.FileKind_FILE_KIND_SECRET, b.GetS3Secret())
 	content, _ = s.FileContent(f.GetId(), file.Present(f).GetNumber())
 	return content, exists
 }

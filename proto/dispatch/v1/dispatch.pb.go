@@ -588,8 +588,11 @@ type Register struct {
 	Images      []*v1.NodeImage        `protobuf:"bytes,2,rep,name=images,proto3" json:"images,omitempty"`
 	// instance is a random id of this run of the daemon: it tells a node that
 	// comes back from another machine that has a copy of its identity.
-	Instance      string           `protobuf:"bytes,3,opt,name=instance,proto3" json:"instance,omitempty"`
-	Volumes       []*v1.NodeVolume `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	Instance string           `protobuf:"bytes,3,opt,name=instance,proto3" json:"instance,omitempty"`
+	Volumes  []*v1.NodeVolume `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	// epoch is that of the last recovery that the node knows of. A manager of an earlier one
+	// refuses the session.
+	Epoch         uint64 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -650,6 +653,13 @@ func (x *Register) GetVolumes() []*v1.NodeVolume {
 		return x.Volumes
 	}
 	return nil
+}
+
+func (x *Register) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
 }
 
 // Registered accepts the session.
@@ -2127,8 +2137,10 @@ type Settings struct {
 	Volumes []*v1.Volume `protobuf:"bytes,9,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	// manager_ids are the nodes whose role is manager, and voter_ids those of them that
 	// have their vote. Both are sorted, and empty if the leader is too old to tell.
-	ManagerIds    []string `protobuf:"bytes,80,rep,name=manager_ids,json=managerIds,proto3" json:"manager_ids,omitempty"`
-	VoterIds      []string `protobuf:"bytes,81,rep,name=voter_ids,json=voterIds,proto3" json:"voter_ids,omitempty"`
+	ManagerIds []string `protobuf:"bytes,80,rep,name=manager_ids,json=managerIds,proto3" json:"manager_ids,omitempty"`
+	VoterIds   []string `protobuf:"bytes,81,rep,name=voter_ids,json=voterIds,proto3" json:"voter_ids,omitempty"`
+	// epoch is that of the cluster's last recovery; 0 if there was none.
+	Epoch         uint64 `protobuf:"varint,82,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2259,6 +2271,13 @@ func (x *Settings) GetVoterIds() []string {
 		return x.VoterIds
 	}
 	return nil
+}
+
+func (x *Settings) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
 }
 
 // ImageSource says which other nodes hold an image.
@@ -2442,12 +2461,13 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\brecorded\x18\x04 \x01(\v2\x1d.dispatch.v1.StatusesRecordedH\x00R\brecorded\x126\n" +
 	"\theartbeat\x18\x05 \x01(\v2\x16.dispatch.v1.HeartbeatH\x00R\theartbeat\x122\n" +
 	"\x04logs\x18\x06 \x01(\v2\x1c.dispatch.v1.LogSubscriptionH\x00R\x04logsB\x06\n" +
-	"\x04kind\"\xcc\x01\n" +
+	"\x04kind\"\xe2\x01\n" +
 	"\bRegister\x12C\n" +
 	"\vdescription\x18\x01 \x01(\v2\x1b.cluster.v1.NodeDescriptionB\x04\xe0\xf3\x18\x01R\vdescription\x12-\n" +
 	"\x06images\x18\x02 \x03(\v2\x15.cluster.v1.NodeImageR\x06images\x12\x1a\n" +
 	"\binstance\x18\x03 \x01(\tR\binstance\x120\n" +
-	"\avolumes\x18\x04 \x03(\v2\x16.cluster.v1.NodeVolumeR\avolumes\"q\n" +
+	"\avolumes\x18\x04 \x03(\v2\x16.cluster.v1.NodeVolumeR\avolumes\x12\x14\n" +
+	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\"q\n" +
 	"\n" +
 	"Registered\x12\x1d\n" +
 	"\n" +
@@ -2564,7 +2584,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\tencrypted\x18\a \x01(\bR\tencrypted\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8a\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa0\x04\n" +
 	"\bSettings\x12\x1d\n" +
 	"\n" +
 	"self_index\x18\x01 \x01(\rR\tselfIndex\x120\n" +
@@ -2583,7 +2603,8 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\avolumes\x18\t \x03(\v2\x12.cluster.v1.VolumeR\avolumes\x12\x1f\n" +
 	"\vmanager_ids\x18P \x03(\tR\n" +
 	"managerIds\x12\x1b\n" +
-	"\tvoter_ids\x18Q \x03(\tR\bvoterIds\"i\n" +
+	"\tvoter_ids\x18Q \x03(\tR\bvoterIds\x12\x14\n" +
+	"\x05epoch\x18R \x01(\x04R\x05epoch\"i\n" +
 	"\vImageSource\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x14\n" +

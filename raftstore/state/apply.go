@@ -113,6 +113,11 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // as long as ther
 		return advanceVolumeMove(tx, k.AdvanceVolumeMove)
 	case *raftpb.Change_RemoveVolume:
 		return removeVolume(tx, k.RemoveVolume)
+	case *raftpb.Change_CancelVolumeOrders:
+		cancelVolumeOrders(tx)
+		return nil
+	case *raftpb.Change_SetRecovery:
+		return setRecovery(tx, k.SetRecovery.GetRecovery())
 	case *raftpb.Change_PutNode:
 		return tx.putNode(k.PutNode)
 	case *raftpb.Change_ObserveNode:

@@ -20,6 +20,9 @@ func clusterEvents(d *diff, old, now *clusterpb.Cluster) {
 	a.changed(fields(old.GetSpec(), now.GetSpec()))
 	d.update(s, "", a)
 	backupEvents(d, s, old.GetBackups(), now.GetBackups())
+	if now.GetRecovery().GetEpoch() != old.GetRecovery().GetEpoch() {
+		d.add(s, "recover", "", nil)
+	}
 	switch was, is := old.GetRootRotation(), now.GetRootRotation(); {
 	case is != nil && !bytes.Equal(was.GetRootCa(), is.GetRootCa()):
 		d.add(s, "rotate: root-ca-started", "", nil)

@@ -39,6 +39,15 @@ func (t *term) register(ctx context.Context, nodeID string, reg *dispatchpb.Regi
 	}
 }
 
+// mustBeCurrent refuses a node that follows a later recovery than this manager knows of.
+func (t *term) mustBeCurrent(ctx context.Context, nodeID string, reg *dispatchpb.Register) error {
+	if reg.GetEpoch() <= t.cfg.Store.State().Cluster().GetRecovery().GetEpoch() {
+		return nil
+	}
+	t.log.WarnContext(ctx, "a node says that the cluster was recovered without this manager", "node", nodeID, "epoch", reg.GetEpoch())
+	return fmt.Errorf("this manager is from before the recovery that node %s follows: %w", nodeID, errdefs.ErrFailedPrecondition)
+}
+
 // warnContested tells that the node listens for the cluster where services
 // publish: it is left out there, and says so itself.
 func (t *term) warnContested(ctx context.Context, n *clusterpb.Node, d *clusterpb.NodeDescription) {

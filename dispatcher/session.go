@@ -90,6 +90,9 @@ func (t *term) serve(str stream, nodeID string) error {
 	case reg == nil:
 		return str.Send(redirect(t.cfg.Leader()))
 	}
+	if err := t.mustBeCurrent(ctx, nodeID, reg); err != nil {
+		return err
+	}
 	by := daemon{call.From(ctx).Addr, reg.GetInstance()}
 	if err := t.alone(ctx, nodeID, by); err != nil {
 		return err

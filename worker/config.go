@@ -67,6 +67,10 @@ type Config struct {
 	Managers []string
 	Local    string
 	Dial     func(ctx context.Context, addr string) (*grpc.ClientConn, error)
+	// Recovery returns the epoch of the last recovery that the node knows of, and the managers
+	// that announced it; Announced receives when they have. Both may be nil.
+	Recovery  func() (epoch uint64, managers []string)
+	Announced <-chan struct{}
 	// Own are the ports on which the node listens for the cluster, but for that of
 	// the traffic between nodes, which managers tell.
 	Own []port.Key

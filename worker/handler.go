@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/dispatcher/agent"
@@ -28,7 +29,8 @@ func (h *handler) Register(ctx context.Context) (*dispatchpb.Register, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list volumes: %w", err)
 	}
-	return &dispatchpb.Register{Description: desc, Images: h.images.atRegistration(ctx), Volumes: volumes, Instance: h.instance}, nil
+	epoch, _ := (*Worker)(h).recovery()
+	return &dispatchpb.Register{Description: desc, Images: h.images.atRegistration(ctx), Volumes: volumes, Instance: h.instance, Epoch: epoch}, nil
 }
 
 // newInstance names a run of the daemon.
@@ -81,6 +83,10 @@ func (h *handler) acknowledged() (index uint64, news bool) {
 
 // Assignments implements agent.Handler.
 func (h *handler) Assignments(a *dispatchpb.Assignments) error {
+	// Such a manager refuses the session, unless it is of an older version or had it already.
+	if epoch, _ := (*Worker)(h).recovery(); a.GetSettings().GetEpoch() < epoch {
+		return fmt.Errorf("they are from before the cluster was recovered: %w", errdefs.ErrFailedPrecondition)
+	}
 	next, gone, err := (*Worker)(h).told().apply(a)
 	if err != nil {
 		return err

@@ -53,6 +53,14 @@ func (h *held) own(ports []port.Key) []port.Key {
 	return ports
 }
 
+func (h *held) peerList() []*dispatchpb.Peer {
+	peers := make([]*dispatchpb.Peer, 0, len(h.peers))
+	for _, p := range h.peers {
+		peers = append(peers, p.Peer)
+	}
+	return peers
+}
+
 // localNetworks returns the ids of the networks that end at the node.
 func (h *held) localNetworks() map[string]bool {
 	local := make(map[string]bool)

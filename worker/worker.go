@@ -125,6 +125,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	g.Go(func() error {
 		return agent.Run(ctx, agent.Config{
 			Managers: w.managers, Local: w.cfg.Local, Dial: w.cfg.Dial, Handler: (*handler)(w), Log: w.cfg.Log,
+			Superseded: w.cfg.Announced,
 		})
 	})
 	return g.Wait()
@@ -168,6 +169,9 @@ func (w *Worker) Observed(yield func(*clusterpb.Task, *clusterpb.TaskStatus) boo
 // Networks returns the cluster's networks as the node last heard of them.
 func (w *Worker) Networks() []*dispatchpb.Network { return w.told().settings.GetNetworks() }
 
+// Peers returns the other nodes as the node last heard of them.
+func (w *Worker) Peers() []*dispatchpb.Peer { return w.told().peerList() }
+
 // Unrecorded is how many statuses of tasks wait for managers to record them.
 func (w *Worker) Unrecorded() int { return w.reports.Len() }
 
@@ -196,10 +200,23 @@ func (w *Worker) look() *ingress.Want {
 	return wantOf(h, snapshots, w.cfg.NodeID, w.dataAddr, w.cfg.Own...)
 }
 
-// managers returns the managers to try: those the cluster named last, and
-// those the daemon was given.
+// recovery returns the epoch before which no manager is followed, and who announced it.
+func (w *Worker) recovery() (epoch uint64, managers []string) {
+	if w.cfg.Recovery != nil {
+		epoch, managers = w.cfg.Recovery()
+	}
+	return max(epoch, w.told().settings.GetEpoch()), managers
+}
+
+// managers returns the managers to try: those the cluster named last, unless it was
+// recovered since, those that announced that, and those the daemon was given.
 func (w *Worker) managers() (all []string) {
-	for _, addr := range slices.Concat(w.told().settings.GetManagers(), w.cfg.Managers) {
+	epoch, announced := w.recovery()
+	named := w.told().settings
+	if named.GetEpoch() < epoch {
+		named = nil
+	}
+	for _, addr := range slices.Concat(named.GetManagers(), announced, w.cfg.Managers) {
 		if !slices.Contains(all, addr) {
 			all = append(all, addr)
 		}
@@ -213,11 +230,7 @@ func (w *Worker) passOn(h *held) {
 	if w.cfg.Heard == nil || h.settings == nil {
 		return
 	}
-	peers := make([]*dispatchpb.Peer, 0, len(h.peers))
-	for _, p := range h.peers {
-		peers = append(peers, p.Peer)
-	}
-	w.cfg.Heard(h.settings, peers)
+	w.cfg.Heard(h.settings, h.peerList())
 }
 
 // forget drops what is remembered of a task of which nothing is left.

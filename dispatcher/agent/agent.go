@@ -45,7 +45,10 @@ type Config struct {
 	// KeepaliveParams.
 	Dial    func(ctx context.Context, addr string) (*grpc.ClientConn, error)
 	Handler Handler
-	Log     *slog.Logger
+	// Superseded receives when the managers have been replaced by others: the session
+	// ends, and Managers are tried at once. It may be nil.
+	Superseded <-chan struct{}
+	Log        *slog.Logger
 
 	// leaving: a session is opened for the good-bye alone.
 	leaving bool

@@ -40,6 +40,8 @@ func Run(ctx context.Context, cfg Config) error {
 		}
 		select {
 		case <-ctx.Done():
+		case <-cfg.Superseded:
+			retry.Reset()
 		case <-time.After(max(retryMin, retry.NextBackOff()-time.Since(began))):
 		}
 	}

@@ -44,6 +44,8 @@ func (c *connection) talk(ctx context.Context, out *sender, in <-chan *dispatchp
 			return c.leave(context.WithoutCancel(ctx), out, in, ended)
 		case err := <-ended:
 			return fmt.Errorf("session with manager %s: %w", c.addr, err)
+		case <-c.cfg.Superseded:
+			return fmt.Errorf("manager %s may be from before a recovery: %w", c.addr, errdefs.ErrUnavailable)
 		case err := <-behind.failed:
 			return fmt.Errorf("apply assignments of manager %s: %w", c.addr, err)
 		case <-c.cfg.Handler.Due():

@@ -30,6 +30,8 @@ type Gate struct {
 	Peer func(ctx context.Context) (call.Principal, error)
 	// Standing tells what nodes are by now; nil where nobody knows.
 	Standing Standing
+	// StandingFor takes the place of Standing for some methods, by their full names.
+	StandingFor map[string]Standing
 	// Users knows the users. Where it is nil, only a manager can bring in a call of one.
 	Users Users
 }
@@ -67,6 +69,9 @@ func (g Gate) enter(ctx context.Context, method string, now time.Time) (context.
 	peer, err := g.peer(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if standing, ok := g.StandingFor[method]; ok {
+		g.Standing = standing
 	}
 	certified := peer.Kind
 	peer, may, err := g.standing(peer, now)

@@ -24,6 +24,7 @@ func settingsOf(v View) *dispatchpb.Settings {
 		DataPathPort:    c.GetDataPathPort(),
 		GossipKeys:      v.Secrets().GetGossipKeys(),
 		Format:          c.GetFormat(),
+		Epoch:           c.GetRecovery().GetEpoch(),
 		ClusterId:       c.GetId(),
 		HeartbeatPeriod: durationpb.New(spec.HeartbeatPeriod(c.GetSpec())),
 	}

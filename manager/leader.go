@@ -19,6 +19,7 @@ import (
 	"github.com/muster/muster/manager/orchestrator/restart"
 	"github.com/muster/muster/manager/orchestrator/runs"
 	"github.com/muster/muster/manager/orchestrator/update"
+	"github.com/muster/muster/manager/recovery"
 	"github.com/muster/muster/manager/scheduler"
 	"github.com/muster/muster/manager/stacks"
 	"github.com/muster/muster/manager/volumes"
@@ -66,6 +67,9 @@ func (m *Manager) lead(term context.Context) error {
 	g.Go(func() error { return m.roles.Lead(term) })
 	g.Go(func() error {
 		return whereabouts.Run(term, whereabouts.Config{Store: m.cfg.Store, Node: m.cfg.Node, Log: m.cfg.Log.With("part", "whereabouts")})
+	})
+	g.Go(func() error {
+		return recovery.Announcer{Store: m.cfg.Store, Dial: m.cfg.Node, Log: m.cfg.Log.With("part", "recovery")}.Lead(term)
 	})
 	g.Go(func() error { return m.autoscaler.Lead(term) })
 	g.Go(func() error { return m.backups.Lead(term) })

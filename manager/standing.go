@@ -19,6 +19,15 @@ func (m *Manager) Standing(nodeID string, kind call.Callers) (call.Callers, erro
 	return standing(m.cfg.Store.State(), leads, nodeID, kind)
 }
 
+// SurvivorStanding is Standing for the calls of a manager that recovers the cluster. One that
+// has restored a backup is new to everybody, so its certificate is enough.
+func (m *Manager) SurvivorStanding(nodeID string, kind call.Callers) (call.Callers, error) {
+	if kind != call.Manager {
+		return m.Standing(nodeID, kind)
+	}
+	return standing(m.cfg.Store.State(), false, nodeID, kind)
+}
+
 func standing(st *state.State, leads bool, nodeID string, kind call.Callers) (call.Callers, error) {
 	if removed(st, nodeID) {
 		return 0, call.ErrRemoved(nodeID)

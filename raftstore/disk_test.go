@@ -373,39 +373,3 @@ func TestFullDiskIsNotTakenForDamage(t *testing.T) {
 		restart(t, m)
 	})
 }
-
-func TestForceNewCluster(t *testing.T) {
-	run(t, 3, func(b *bubble) {
-		t, ms := b.T, b.members
-		propose(t, ms[0], node("a"))
-		eventually(t, "copy", func() bool { return has(ms[2], "a") })
-		ms[0].stop()
-		ms[1].stop()
-		m := ms[2]
-		time.Sleep(time.Minute)
-		if err := m.Propose(t.Context(), node("b")); !errdefs.IsUnavailable(err) {
-			t.Fatalf("write without a quorum: %v", err)
-		}
-		m.stop()
-		if err := raftstore.ForceNewCluster(t.Context(), m.config); err != nil {
-			t.Fatal(err)
-		}
-		m.start()
-		if err := m.AwaitLeadership(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		propose(t, m, node("b"))
-		if !has(m, "a") || len(m.Members()) != 1 {
-			t.Errorf("has a: %v, members %v", has(m, "a"), m.Members())
-		}
-		restart(t, m)
-		if !has(m, "a") || !has(m, "b") {
-			t.Error("lost by a restart")
-		}
-
-		empty := raftstore.Config{ID: "m9", Dir: t.TempDir(), Transport: m.link}
-		if err := raftstore.ForceNewCluster(t.Context(), empty); err == nil {
-			t.Error("forced a cluster from nothing")
-		}
-	})
-}

@@ -170,32 +170,3 @@ func (g *Group) awaitLog(ctx context.Context, id string, index uint64) error {
 	}
 	return nil
 }
-
-// ForceNewCluster makes a member whose quorum is lost for good the only one,
-// with all it has in its log, even what was not committed. The store must be
-// closed, and every other former member must be wiped before it joins again.
-func ForceNewCluster(ctx context.Context, c Config) error {
-	rc, err := c.raftConfig(nil)
-	if err != nil {
-		return err
-	}
-	d, err := openDisk(ctx, c, rc.Logger)
-	if err != nil {
-		return err
-	}
-	l := newLink(c, rc)
-	err = recoverLone(rc, d, l)
-	return errors.Join(err, l.Close(), d.close())
-}
-
-func recoverLone(rc *raft.Config, d *disk, l *link) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = d.damaged(fmt.Errorf("%v", p))
-		}
-	}()
-	if err := raft.RecoverCluster(rc, NewFSM(), d.log, d.stable, d.snapshots, l, lone(string(rc.LocalID), l)); err != nil {
-		return d.damaged(fmt.Errorf("force a new cluster: %w", err))
-	}
-	return nil
-}

@@ -2,9 +2,11 @@ package raftstore
 
 import (
 	"fmt"
+	"strconv"
 
 	"github.com/hashicorp/raft"
 
+	eventspb "github.com/muster/muster/proto/events/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -13,23 +15,59 @@ import (
 // manager answers, since [Store.State] has entries only once a quorum confirms
 // them. Do not decide by it what the cluster does.
 func Recorded(s *Store) (*state.State, error) {
-	fsm := NewFSM()
-	from, err := restoreNewest(fsm, s.disk.snapshots)
+	fsm, _, err := s.disk.replay()
 	if err != nil {
 		return nil, err
 	}
-	last, err := s.disk.log.LastIndex()
+	return fsm.State(), nil
+}
+
+// RecordedEvents returns the events that led to [Recorded] after a log index, oldest first,
+// as far as the journal keeps them.
+func RecordedEvents(s *Store, after uint64) (events []*eventspb.Event, err error) {
+	fsm, _, err := s.disk.replay()
 	if err != nil {
-		return nil, fmt.Errorf("read the raft log: %w", err)
+		return nil, err
+	}
+	for view, at := fsm.events.View(), (&eventspb.Position{Index: after}); ; at = events[len(events)-1].GetPosition() {
+		next, _, err := view.After(at)
+		if err != nil || len(next) == 0 {
+			return events, err
+		}
+		events = append(events, next...)
+	}
+}
+
+// LastEntry returns the index and the term of the last entry that a member holds, in its
+// log or in a snapshot; zeros if it has none. It does not wait for the disk.
+func LastEntry(s *Store) (index, term uint64) {
+	stats := s.raft.Stats() // the only place where raft tells the term
+	for _, key := range []string{"last_log_term", "last_snapshot_term"} {
+		n, _ := strconv.ParseUint(stats[key], 10, 64)
+		term = max(term, n)
+	}
+	return s.raft.LastIndex(), term
+}
+
+// replay applies all that the disk holds, and returns the index of the last entry.
+func (d *disk) replay() (fsm *FSM, index uint64, err error) {
+	fsm = NewFSM()
+	from, err := restoreNewest(fsm, d.snapshots)
+	if err != nil {
+		return nil, 0, err
+	}
+	last, err := d.log.LastIndex()
+	if err != nil {
+		return nil, 0, fmt.Errorf("read the raft log: %w", err)
 	}
 	for i := from + 1; i <= last; i++ {
 		entry := new(raft.Log)
-		if err := s.disk.log.GetLog(i, entry); err != nil {
-			return nil, fmt.Errorf("read entry %d of the raft log: %w", i, err)
+		if err := d.log.GetLog(i, entry); err != nil {
+			return nil, 0, fmt.Errorf("read entry %d of the raft log: %w", i, err)
 		}
 		fsm.Apply(entry)
 	}
-	return fsm.State(), nil
+	return fsm, max(from, last), nil
 }
 
 // restoreNewest restores the newest snapshot, if there is one, and returns the

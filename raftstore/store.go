@@ -82,6 +82,9 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 	}
 	s.Events, s.Digests, s.Files = &s.fsm.events, &s.fsm.digests, d.files
 	s.Group = Group{store: s, changing: semaphore.NewWeighted(1)}
+	if err := d.dropRecoveredLog(); err != nil {
+		return nil, errors.Join(d.openError(err), s.link.Close(), d.close())
+	}
 	measured, err := measure(d.log)
 	if err != nil {
 		return nil, errors.Join(d.damaged(err), s.link.Close(), d.close())

@@ -70,6 +70,12 @@ type Env struct {
 // Warn tells about something that does not stop the command.
 func (e *Env) Warn(text string) { fmt.Fprintf(e.Err, "muster: warning: %s\n", text) }
 
+// AtTerminal reports whether In is a terminal, so that somebody can be asked.
+func (e *Env) AtTerminal() bool {
+	f, ok := e.In.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}
+
 // Agreed names what a command is about, asks, and reports whether the answer is yes.
 func (e *Env) Agreed(what string, names []string, question string) bool {
 	fmt.Fprintln(e.Err, what)

@@ -139,10 +139,5 @@ func firstUnlockKey(s *clusterpb.ClusterSpec) string {
 	return unlockkey.New()
 }
 
-// UnlockKey is that of the new cluster; empty without autolock, and for a nil Founding.
-func (f *Founding) UnlockKey() string {
-	if f == nil {
-		return ""
-	}
-	return f.Cluster.GetUnlockKey()
-}
+// UnlockKey is that of the new cluster; empty without autolock.
+func (f *Founding) UnlockKey() string { return f.Cluster.GetUnlockKey() }

@@ -33,3 +33,20 @@ func TestLostIdentity(t *testing.T) {
 		t.Errorf("what was left of a founding stays: %v", err)
 	}
 }
+
+// TestCrashBeforeCredentials resumes after a restore that has written all but the credentials.
+func TestCrashBeforeCredentials(t *testing.T) {
+	n := New(Config{Network: struct{ Network }{}, StateDir: t.TempDir(), Log: slog.New(slog.DiscardHandler)})
+	restored := origin{restore: func() error { return os.Mkdir(n.cfg.raftDir(), 0o700) }}
+	if err := errors.Join(n.cfg.prepare(restored), address.Settings{}.Save(n.cfg.StateDir)); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(n.resume(t.Context()), n.mustBeAlone()); err != nil {
+		t.Errorf("it cannot try again: %v", err)
+	}
+	for _, path := range []string{n.cfg.raftDir(), n.cfg.unfinishedFile()} {
+		if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("%s stays: %v", path, err)
+		}
+	}
+}

@@ -16,7 +16,7 @@ func (n *Node) found(ctx context.Context, r *nodepb.InitClusterRequest) (*nodepb
 	}
 	defer end()
 	if r.GetForceNewCluster() {
-		return n.forceNewCluster(ctx)
+		return recoverer{node: n}.forceNewCluster(ctx, r)
 	}
 	if err := n.mustBeAlone(); err != nil {
 		return nil, err
@@ -38,7 +38,7 @@ func (n *Node) found(ctx context.Context, r *nodepb.InitClusterRequest) (*nodepb
 	if err != nil {
 		return nil, err
 	}
-	if err := n.become(ctx, s, f.Credentials, f.Cluster.GetFormat(), f); err != nil {
+	if err := n.become(ctx, s, f.Credentials, origin{founding: f, format: f.Cluster.GetFormat(), unlockKey: f.UnlockKey()}); err != nil {
 		return nil, err
 	}
 	return initResponse(s, f.Node.GetId(), f.Cluster.GetRootCa(), f.Cluster)

@@ -58,8 +58,13 @@ func (g *gossiper) last() (*dispatchpb.Settings, []string) {
 
 // managers are the control addresses of the managers known now.
 func (g *gossiper) managers() []string {
-	if s, _ := g.last(); len(s.GetManagers()) > 0 {
+	s, _ := g.last()
+	epoch, announced := g.member.survivor.recovery()
+	switch {
+	case len(s.GetManagers()) > 0 && s.GetEpoch() >= epoch:
 		return s.GetManagers()
+	case len(announced) > 0:
+		return announced
 	}
 	return g.member.settings.Managers
 }

@@ -46,7 +46,7 @@ func (n *Node) join(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.
 		return nil, err
 	}
 	if err = h.MustBeApart(answer.GetSubnets()); err == nil {
-		err = n.become(ctx, s, credentials, answer.GetFormat(), nil)
+		err = n.become(ctx, s, credentials, origin{format: answer.GetFormat()})
 	}
 	if err != nil {
 		n.takeBack(ctx, remote, credentials)

@@ -19,6 +19,7 @@ import (
 	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	recoverypb "github.com/muster/muster/proto/recovery/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -49,6 +50,7 @@ func (n *Node) ServeLocal(ctx context.Context, l net.Listener, s Answers) error 
 	})
 	nodepb.RegisterLocalServiceServer(server, s)
 	controlpb.RegisterImageServiceServer(server, s)
+	recoverypb.RegisterRecoveryServiceServer(server, recoverer{node: n})
 	return listen.Serve(ctx, server, listen.Local(l))
 }
 

@@ -59,6 +59,8 @@ type member struct {
 	stats *stats.Sampler
 	guard *stateGuard
 
+	survivor *survivor
+
 	listener *listen.Listener
 	targets  *forward.Inside // answers the calls that name this node
 	uplink   *forward.Uplink // takes reads from the socket to a manager; used by workers
@@ -106,6 +108,9 @@ func (n *Node) startMember(ctx context.Context, s address.Settings, credentials 
 // assemble makes the parts and returns what runs them all.
 func (m *member) assemble(ctx context.Context) (run func(context.Context) error, err error) {
 	m.gossip, m.roles, m.uplink = newGossiper(m), newRoleFollower(m), newUplink(m)
+	if m.survivor, err = newSurvivor(m); err != nil {
+		return nil, err
+	}
 	m.events = audit.New(m.ask, m.log.With("part", "events"))
 	if m.machine, err = m.node.cfg.Machine(func(index uint64) { m.worker.Applied(index) }, func(index uint64) { m.worker.Named(index) }); err != nil {
 		return nil, err
@@ -128,6 +133,7 @@ func (m *member) assemble(ctx context.Context) (run func(context.Context) error,
 	}
 	return func(ctx context.Context) error {
 		defer m.uplink.Close()
+		defer m.survivor.stop()
 		err := m.run(ctx)
 		return errors.Join(err, db.Close())
 	}, nil

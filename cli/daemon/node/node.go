@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/manager/divergence"
 	"github.com/muster/muster/manager/founding"
+	"github.com/muster/muster/manager/recovery"
 	"github.com/muster/muster/proto/call"
-	"github.com/muster/muster/proto/format"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/raftstore"
 )
@@ -39,6 +39,8 @@ type Node struct {
 	failed chan error
 	// roleChanged holds a token once the member has a certificate of another role.
 	roleChanged chan struct{}
+	// superseded holds a token once a manager has been told of a recovery without it.
+	superseded chan struct{}
 }
 
 // New returns a node that does nothing until it is run.
@@ -47,7 +49,7 @@ func New(cfg Config) *Node {
 	return &Node{
 		cfg: cfg, log: cfg.Log, peers: &connect.Peers{Dial: cfg.Network.Dial},
 		changing: make(chan struct{}, 1), resumed: make(chan struct{}), failed: make(chan error, 1),
-		roleChanged: make(chan struct{}, 1),
+		roleChanged: make(chan struct{}, 1), superseded: make(chan struct{}, 1),
 	}
 }
 
@@ -68,6 +70,8 @@ func (n *Node) Run(ctx context.Context) error {
 		case err = <-n.failed:
 		case <-n.roleChanged:
 			n.changeRole(ctx)
+		case <-n.superseded:
+			stepAside(ctx, n)
 		case <-look.C:
 			look.Reset(addresses.look(ctx))
 		}
@@ -139,10 +143,14 @@ func (n *Node) load(ctx context.Context, unlockKey string) error {
 		if err := n.cfg.mustHaveLostNothing(); err != nil {
 			return err
 		}
-		// What a founding or joining that broke off has left is of no use.
+		// What a founding, join or restore that broke off has left is of no use.
 		return n.cfg.wipe()
 	}
-	if err := cmp.Or(divergence.Check(n.cfg.StateDir), err); err != nil {
+	notice, noticeErr := recovery.ReadNotice(n.cfg.StateDir)
+	if err := cmp.Or(divergence.Check(n.cfg.StateDir), notice.Refusal(), noticeErr, err); err != nil {
+		return err
+	}
+	if err := n.cfg.unmarkUnfinished(); err != nil {
 		return err
 	}
 	s, err := address.Load(n.cfg.StateDir)
@@ -160,9 +168,21 @@ func (n *Node) load(ctx context.Context, unlockKey string) error {
 	return nil
 }
 
-// become makes the node a member, with new credentials, of a cluster of that state format.
-// The credentials are saved last: a node without them is none. On an error nothing is left.
-func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls.Credentials, stateFormat uint32, f *founding.Founding) (err error) {
+// origin is where a new member's state comes from. Without founding and restore, that is
+// from other managers.
+type origin struct {
+	// format is the state format of the cluster.
+	format   uint32
+	founding *founding.Founding
+	// restore writes the raft directory.
+	restore func() error
+	// unlockKey locks the node's keys from the start, unless it is empty.
+	unlockKey string
+}
+
+// become makes the node a member with new credentials. The credentials are
+// saved last: a node without them is none. On an error nothing is left.
+func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls.Credentials, from origin) (err error) {
 	if err := n.cfg.wipe(); err != nil {
 		return err
 	}
@@ -176,16 +196,14 @@ func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls
 		}
 		err = errors.Join(err, n.cfg.wipe())
 	}()
-	if stateFormat >= format.Second { // before that, the previous version must read this disk
-		if err := n.cfg.keys.Create(f.UnlockKey()); err != nil {
-			return err
-		}
-	}
-	// The member outlives the request that begins it.
-	if m, err = n.startMember(context.WithoutCancel(ctx), s, credentials, f); err != nil {
+	if err := n.cfg.prepare(from); err != nil {
 		return err
 	}
-	if m.store != nil && f == nil {
+	// The member outlives the request that begins it.
+	if m, err = n.startMember(context.WithoutCancel(ctx), s, credentials, from.founding); err != nil {
+		return err
+	}
+	if m.store != nil && from.founding == nil && from.restore == nil {
 		if err := m.askForVote(context.WithoutCancel(ctx), m.others); err != nil {
 			return err
 		}
@@ -194,6 +212,9 @@ func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls
 		return err
 	}
 	if err := n.cfg.keys.SaveCredentials(m.holder.Current()); err != nil {
+		return err
+	}
+	if err := n.cfg.unmarkUnfinished(); err != nil {
 		return err
 	}
 	n.member.Store(m)

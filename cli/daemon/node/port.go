@@ -17,6 +17,7 @@ import (
 	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
 	"github.com/muster/muster/proto/call"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	recoverypb "github.com/muster/muster/proto/recovery/v1"
 	systempb "github.com/muster/muster/proto/system/v1"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
@@ -44,12 +45,20 @@ func (m controlPort) standing(nodeID string, kind call.Callers) (call.Callers, e
 	return kind, nil
 }
 
-// standingFor is standing, for a protocol.
+// survivorStanding is standing for SurvivorService, which a manager that nobody knows may call.
+func (m controlPort) survivorStanding(nodeID string, kind call.Callers) (call.Callers, error) {
+	if m.manager != nil {
+		return m.manager.SurvivorStanding(nodeID, kind)
+	}
+	return m.standing(nodeID, kind)
+}
+
+// standingFor is standing, for a protocol. Of gRPC it is the most that any method allows.
 func (m controlPort) standingFor(protocol string) mtls.Standing {
 	if protocol == listen.ProtocolRaft && m.manager != nil {
 		return m.roles.raftStanding
 	}
-	return m.standing
+	return m.survivorStanding
 }
 
 // entrance is how the control port proves who this node is and finds out who
@@ -127,7 +136,11 @@ func ofStrangers() []grpc.ServerOption {
 // server is the gRPC side of the control port, for peers of which little or much
 // is taken.
 func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
-	gate := mtls.Gate{Peer: m.holder.Peer, Standing: m.standing, Users: m.users()}
+	gate := mtls.Gate{Peer: m.holder.Peer, Standing: m.standing, Users: m.users(), StandingFor: map[string]mtls.Standing{
+		recoverypb.SurvivorService_Probe_FullMethodName:            m.survivorStanding,
+		recoverypb.SurvivorService_ListLoggedEvents_FullMethodName: m.survivorStanding,
+		recoverypb.SurvivorService_Announce_FullMethodName:         m.survivorStanding,
+	}}
 	opts := slices.Concat(listen.LogRefusals(m.log.With("part", "port")), rpcerror.ServerOptions(), gate.ServerOptions(), limits)
 	opts = append(opts,
 		grpc.Creds(listen.ServerCredentials()),
@@ -140,6 +153,7 @@ func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
 	autoscalepb.RegisterTrafficServiceServer(s, trafficServer{machine: m.machine})
 	nodepb.RegisterVolumeDataServiceServer(s, volumes.Server{Store: m.machine.Volumes})
 	systempb.RegisterDiskServiceServer(s, m.machine.Disk)
+	recoverypb.RegisterSurvivorServiceServer(s, m.survivor)
 	if m.manager != nil {
 		m.manager.Register(s)
 		m.guard.register(s)

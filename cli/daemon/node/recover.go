@@ -1,39 +1,275 @@
 package node
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/hashicorp/raft"
 
+	"github.com/muster/muster/cli/daemon/address"
+	"github.com/muster/muster/cli/daemon/connect"
+	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/manager/ca"
+	"github.com/muster/muster/manager/recovery"
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/network"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	recoverypb "github.com/muster/muster/proto/recovery/v1"
+	"github.com/muster/muster/proto/role"
 	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/backup"
+	"github.com/muster/muster/raftstore/state"
 )
 
-// forceNewCluster makes this manager the only one, with the state it has: the
-// way out when the majority of the managers is lost for good. Services, nodes
-// and tokens stay; the other managers must be wiped before they join again.
-func (n *Node) forceNewCluster(ctx context.Context) (*nodepb.InitClusterResponse, error) {
-	m := n.member.Load()
-	if m == nil || m.store == nil {
-		return nil, fmt.Errorf("--force-new-cluster continues from the state of a manager, which this node is not: %w", errdefs.ErrFailedPrecondition)
+// recoverer implements RecoveryService. See manager/recovery/DESIGN.md.
+type recoverer struct {
+	recoverypb.UnimplementedRecoveryServiceServer
+	node *Node
+}
+
+// Recover makes this manager the only one, with all that its disk holds.
+func (r recoverer) Recover(ctx context.Context, req *recoverypb.RecoverRequest) (*recoverypb.RecoverResponse, error) {
+	end, err := r.node.begin(ctx)
+	if err != nil {
+		return nil, err
 	}
-	again, err := n.restart(ctx, m, func(ctx context.Context) (*member, error) {
-		// Nobody is talked to: the transport only lends its address.
-		store := n.cfg.raft(m.identity().NodeID)
-		_, store.Transport = raft.NewInmemTransport(raft.ServerAddress(m.settings.Advertise.String()))
-		if err := raftstore.ForceNewCluster(ctx, store); err != nil {
-			return nil, err
-		}
-		return n.startMember(ctx, m.settings, m.holder.Current(), nil)
+	defer end()
+	return r.recover(ctx, req)
+}
+
+// forceNewCluster is Docker's way to ask for a forced recovery. The caller has called begin.
+func (r recoverer) forceNewCluster(ctx context.Context, req *nodepb.InitClusterRequest) (*nodepb.InitClusterResponse, error) {
+	done, err := r.recover(ctx, &recoverypb.RecoverRequest{
+		AdvertiseAddr: req.GetAdvertiseAddr(), ListenAddr: req.GetListenAddr(), DataPathAddr: req.GetDataPathAddr(), Force: true,
 	})
 	if err != nil {
 		return nil, err
 	}
-	if err := again.store.AwaitLeadership(ctx); err != nil {
+	m := r.node.member.Load()
+	st := m.store.State()
+	return initResponse(m.settings, done.GetNodeId(), st.Cluster().GetRootCa(), st.Secrets())
+}
+
+func (r recoverer) recover(ctx context.Context, req *recoverypb.RecoverRequest) (*recoverypb.RecoverResponse, error) {
+	n, m := r.node, r.node.member.Load()
+	if m == nil || m.store == nil {
+		return nil, fmt.Errorf(`a recovery goes on from the state of a manager, which this node is not: run it on one, or use "muster swarm restore": %w`,
+			errdefs.ErrFailedPrecondition)
+	}
+	s, err := recoveredSettings(ctx, m, req)
+	if err != nil {
 		return nil, err
 	}
-	st := again.store.State()
-	return initResponse(m.settings, m.identity().NodeID, st.Cluster().GetRootCa(), st.Secrets())
+	st, err := raftstore.Recorded(m.store)
+	if err != nil {
+		return nil, err
+	}
+	c := caseOf(m.identity().NodeID, s)
+	c.Found = recovery.Survey(ctx, st, c.Self, m.connect.Node)
+	c.Own, c.Members = m.survivor.progress(), m.store.Members()
+	plan, err := r.preview(ctx, st, c, m.connect.Node, req)
+	if err != nil || req.GetDryRun() {
+		return &recoverypb.RecoverResponse{Preview: plan.Preview}, err
+	}
+	again, err := n.restart(ctx, m, func(ctx context.Context) (*member, error) {
+		if err := r.rewrite(ctx, c, m.settings, s); err != nil {
+			return nil, err
+		}
+		return n.startMember(ctx, s, m.holder.Current(), nil)
+	})
+	if err == nil {
+		err = awaitRecovered(ctx, again)
+	}
+	return &recoverypb.RecoverResponse{Preview: plan.Preview, NodeId: c.Self}, err
+}
+
+// recoveredSettings are the member's, with the addresses that are asked for or that its
+// machine has by now.
+func recoveredSettings(ctx context.Context, m *member, req *recoverypb.RecoverRequest) (address.Settings, error) {
+	h, err := m.node.cfg.Network.Host()
+	if err != nil {
+		return address.Settings{}, err
+	}
+	to := &nodepb.MoveNodeRequest{AdvertiseAddr: req.GetAdvertiseAddr(), ListenAddr: req.GetListenAddr(), DataPathAddr: req.GetDataPathAddr()}
+	if to.GetAdvertiseAddr() == "" && !h.Lost(m.settings) {
+		to.AdvertiseAddr, to.DataPathAddr = m.settings.Advertise.String(), cmp.Or(to.GetDataPathAddr(), m.settings.DataPath.String())
+		if to.GetListenAddr() != "" { // its port is advertised
+			to.AdvertiseAddr = m.settings.Advertise.Addr().String()
+		}
+	}
+	if originalAnswers(ctx, m.node, m.settings, m.holder.Current()) {
+		return address.Settings{}, copyRefusal(m.settings, m.identity())
+	}
+	s, err := moved(m, to)
+	if err != nil {
+		return s, err
+	}
+	s.Managers = []string{s.Advertise.String()}
+	if s.Listen.Port() != m.settings.Listen.Port() {
+		err = probe(m.node.cfg.Network, s)
+	}
+	return s, err
+}
+
+// rewrite changes the disk of a manager that is stopped. The settings go first: with the
+// old log at a new address it can be recovered again.
+func (r recoverer) rewrite(ctx context.Context, c recovery.Case, old, next address.Settings) error {
+	cfg := &r.node.cfg
+	notice, err := recovery.ReadNotice(cfg.StateDir)
+	if err != nil {
+		return err
+	}
+	if notice.Outdated || notice.Removed {
+		return fmt.Errorf("another manager has recovered the cluster meanwhile: %w", errdefs.ErrFailedPrecondition)
+	}
+	if err := next.Save(cfg.StateDir); err != nil {
+		return err
+	}
+	if err := r.write(ctx, c, nil); err != nil {
+		return errors.Join(err, old.Save(cfg.StateDir))
+	}
+	return nil
+}
+
+// write makes the raft directory that of the only manager. It plans again, since the log
+// may have grown until the store was closed.
+func (r recoverer) write(ctx context.Context, c recovery.Case, from *state.State) error {
+	c.Now = time.Now()
+	r.node.log.WarnContext(ctx, "this node recovers the cluster as its only manager", "from_backup", from != nil)
+	return raftstore.Recover(ctx, r.node.cfg.raft(c.Self), raftstore.Recovery{Addr: c.Addr, From: from, Decide: c.Changes})
+}
+
+func caseOf(self string, s address.Settings) recovery.Case {
+	return recovery.Case{Self: self, Addr: s.Advertise.String(), DataAddr: s.DataPath.String(), Now: time.Now()}
+}
+
+// mode is what both kinds of request say.
+type mode interface {
+	GetDryRun() bool
+	GetForce() bool
+}
+
+// preview plans a recovery, and returns its refusal unless the mode overrides that.
+func (r recoverer) preview(ctx context.Context, st *state.State, c recovery.Case, dial recovery.Dial, how mode) (recovery.Plan, error) {
+	if ctx.Err() != nil { // no node has answered, and that says nothing about them
+		return recovery.Plan{}, context.Cause(ctx)
+	}
+	plan, err := recovery.Decide(st, c)
+	if err != nil {
+		return recovery.Plan{}, err
+	}
+	if err := recovery.Refusal(plan.Preview); err != nil && !how.GetDryRun() && !how.GetForce() {
+		return *plan, err
+	}
+	if plan.Longest != nil {
+		if plan.Preview.Lost, err = recovery.LostEvents(ctx, dial, plan.Longest, plan.Kept); err != nil {
+			r.node.log.WarnContext(ctx, "cannot list the events that a recovery loses", "node", plan.Longest.GetId(), "err", err)
+		}
+	}
+	return *plan, nil
+}
+
+// awaitRecovered waits until the only manager takes writes.
+func awaitRecovered(ctx context.Context, m *member) error {
+	leading, cancel := context.WithTimeoutCause(ctx, leadTimeout,
+		fmt.Errorf("the cluster is recovered, but has no leader after %s: %w", leadTimeout, errdefs.ErrUnavailable))
+	defer cancel()
+	if err := m.store.AwaitLeadership(leading); err != nil {
+		return err
+	}
+	m.awaitRouting(ctx)
+	return nil
+}
+
+// Restore makes this node the only manager of the cluster in an archive.
+func (r recoverer) Restore(stream recoverypb.RecoveryService_RestoreServer) error {
+	ctx := stream.Context()
+	first, err := stream.Recv()
+	if errors.Is(err, io.EOF) || err == nil && (first.GetOptions() == nil || len(first.GetData()) > 0) {
+		err = fmt.Errorf("the first message of a restore has its options, and no data: %w", errdefs.ErrInvalidArgument)
+	}
+	if err != nil {
+		return err
+	}
+	opts := first.GetOptions()
+	if opts.GetIsolated() && opts.GetAvailability() != 0 {
+		return fmt.Errorf("the node of an isolated copy is drained: leave the availability out: %w", errdefs.ErrInvalidArgument)
+	}
+	if err := cmp.Or(text.Check(opts), r.node.mustBeAlone()); err != nil {
+		return err
+	}
+	// Before begin: a client that sends slowly must not keep the daemon from stopping.
+	st, _, err := backup.Read(chunk.Receive(stream.Recv))
+	if err != nil {
+		return err
+	}
+	resp, err := r.restore(ctx, st, opts)
+	if err != nil {
+		return err
+	}
+	return stream.SendAndClose(resp)
+}
+
+func (r recoverer) restore(ctx context.Context, st *state.State, opts *recoverypb.RestoreOptions) (*recoverypb.RestoreResponse, error) {
+	n := r.node
+	end, err := n.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	s, err := r.restoredSettings(st, opts)
+	if err != nil {
+		return nil, err
+	}
+	c := caseOf(id.New(), s)
+	c.Availability, c.Isolated = opts.GetAvailability(), opts.GetIsolated()
+	credentials, err := ca.AuthorityOf(st.Cluster(), st.Secrets()).Via(ca.Client{Dial: n.cfg.Network.Dial}).Issue(ctx, c.Self, role.Manager)
+	if err != nil {
+		return nil, fmt.Errorf("make this node's certificate with the root in the backup: %w", err)
+	}
+	dial := connect.Connector{Dial: n.cfg.Network.Dial, Credentials: func() *mtls.Credentials { return credentials }}.Node
+	if !c.Isolated {
+		c.Found = recovery.Survey(ctx, st, c.Self, dial)
+	}
+	plan, err := r.preview(ctx, st, c, dial, opts)
+	resp := &recoverypb.RestoreResponse{Preview: plan.Preview, Autolock: st.Cluster().GetSpec().GetAutolock()}
+	if err != nil || opts.GetDryRun() {
+		return resp, err
+	}
+	err = n.become(ctx, s, credentials, origin{
+		format:    format.Second, // the recovery raises it that far at least
+		unlockKey: st.Secrets().GetUnlockKey(),
+		restore:   func() error { return r.write(ctx, c, st) },
+	})
+	if err != nil {
+		return nil, err
+	}
+	resp.NodeId = c.Self
+	return resp, awaitRecovered(ctx, n.member.Load())
+}
+
+// restoredSettings are those of a machine that can be a manager of that state.
+func (r recoverer) restoredSettings(st *state.State, opts *recoverypb.RestoreOptions) (s address.Settings, err error) {
+	if err := r.node.mustBeAlone(); err != nil {
+		return s, err
+	}
+	h, err := r.node.cfg.Network.Host()
+	if err != nil {
+		return s, err
+	}
+	if s, err = h.Resolve(opts.GetAdvertiseAddr(), opts.GetListenAddr(), opts.GetDataPathAddr()); err != nil {
+		return s, err
+	}
+	var subnets []string
+	for n := range st.Networks() {
+		subnets = append(subnets, network.Subnets(n)...)
+	}
+	return s, cmp.Or(h.MustBeApart(subnets), probe(r.node.cfg.Network, s))
 }

@@ -102,11 +102,11 @@ func (f *roleFollower) warnings() []string {
 
 // raftStanding is the manager's, but a member without a vote hears present managers only.
 // With its empty log it would otherwise elect a former one that still counts on the vote
-// which this node once had.
+// which this node once had. Nor is one from before a recovery heard.
 func (f *roleFollower) raftStanding(nodeID string, kind call.Callers) (call.Callers, error) {
 	store, managers := f.member.store, f.told.Load().GetManagerIds()
 	votes := slices.ContainsFunc(store.Members(), func(m raftstore.Member) bool { return m.Voter && m.ID == store.ID() })
-	if !votes && len(managers) > 0 && !slices.Contains(managers, nodeID) {
+	if !votes && len(managers) > 0 && !slices.Contains(managers, nodeID) || !f.member.survivor.hearsRaft(nodeID) {
 		return call.Worker, nil
 	}
 	return f.member.manager.RaftStanding(nodeID, kind)

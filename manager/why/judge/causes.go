@@ -122,7 +122,7 @@ var causes = map[whypb.Cause]struct {
 	whypb.Cause_CAUSE_NO_QUORUM: {"no quorum", broken, []string{
 		"Ask another manager too: this one may be the one that is cut off.",
 		"Bring the missing managers back. Until then tasks keep running, but nothing is changed or replaced.",
-		"Only if they are lost for good, on one manager that is left: muster swarm init --force-new-cluster",
+		"Only if they are lost for good, on one manager that is left: muster swarm recover",
 	}},
 	whypb.Cause_CAUSE_CERTIFICATE_EXPIRED: {"certificate expired", broken, []string{
 		"Check the clocks. A manager renews its own certificate; a worker has to join again:",

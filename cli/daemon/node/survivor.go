@@ -1,0 +1,211 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/manager/recovery"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	recoverypb "github.com/muster/muster/proto/recovery/v1"
+	"github.com/muster/muster/raftstore"
+)
+
+// survivor is a member's part in a recovery by another node, and implements
+// SurvivorService. See manager/recovery/DESIGN.md.
+type survivor struct {
+	recoverypb.UnimplementedSurvivorServiceServer
+
+	member    *member
+	notice    atomic.Pointer[recovery.Notice]
+	announced chan struct{} // holds a token when the worker is to look for other managers
+
+	mu      sync.Mutex // held while a notice is saved
+	stopped bool
+}
+
+// newSurvivor reads the last notice, and discards a log that it has outdated.
+func newSurvivor(m *member) (*survivor, error) {
+	cfg := &m.node.cfg
+	notice, err := recovery.ReadNotice(cfg.StateDir)
+	if err != nil {
+		return nil, err
+	}
+	if notice.Outdated {
+		store := cfg.raft("")
+		if err := store.Wipe(); err != nil {
+			return nil, fmt.Errorf("discard the log from before the cluster was recovered: %w", err)
+		}
+		notice.Outdated = false
+		if err := notice.Save(cfg.StateDir); err != nil {
+			return nil, err
+		}
+	}
+	s := &survivor{member: m, announced: make(chan struct{}, 1)}
+	s.notice.Store(&notice)
+	return s, nil
+}
+
+// stop ends the saving of notices: the directory is the next member's.
+func (s *survivor) stop() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stopped = true
+}
+
+// epoch is that of the last recovery which this node knows of in any way.
+func (s *survivor) epoch() uint64 {
+	told, _ := s.member.gossip.last()
+	epoch := max(s.notice.Load().Epoch, told.GetEpoch())
+	if store := s.member.store; store != nil {
+		epoch = max(epoch, store.State().Cluster().GetRecovery().GetEpoch())
+	}
+	return epoch
+}
+
+// recovery is [worker.Config.Recovery].
+func (s *survivor) recovery() (epoch uint64, managers []string) {
+	return s.epoch(), s.notice.Load().Managers
+}
+
+// hearsRaft reports whether a manager may speak raft to this one: not if it may still lead
+// or vote by a log from before the last recovery.
+func (s *survivor) hearsRaft(nodeID string) bool {
+	store, epoch := s.member.store, s.epoch()
+	if told, _ := s.member.gossip.last(); epoch == 0 || told.GetEpoch() == epoch && slices.Contains(told.GetManagerIds(), nodeID) {
+		return true
+	}
+	if index, _ := raftstore.LastEntry(store); index < epoch { // its own members are outdated
+		return false
+	}
+	return slices.ContainsFunc(store.Members(), func(m raftstore.Member) bool { return m.ID == nodeID }) || !recovery.Untold(store.State(), nodeID)
+}
+
+// progress is how far this node has come.
+func (s *survivor) progress() *recoverypb.ProbeResponse {
+	m := s.member
+	r := &recoverypb.ProbeResponse{Epoch: s.epoch(), Index: m.machine.Plane.Index()}
+	if m.store != nil {
+		leader, _ := m.store.Leader()
+		r.Index, r.Term = raftstore.LastEntry(m.store)
+		r.HasLeader = leader != ""
+	}
+	return r
+}
+
+// Probe implements SurvivorService.
+func (s *survivor) Probe(_ context.Context, req *recoverypb.ProbeRequest) (*recoverypb.ProbeResponse, error) {
+	m, r := s.member, s.progress()
+	told, _ := m.gossip.last()
+	r.RemovedNodes, r.Tasks = told.GetRemovedNodes(), make(map[string]string)
+	for _, p := range m.worker.Peers() {
+		if p.GetIndex() > req.GetLastNodeIndex() {
+			r.NewerNodes = append(r.NewerNodes, &clusterpb.FormerNode{
+				Id: p.GetId(), Hostname: p.GetHostname(), Addr: p.GetControlAddr(), Manager: slices.Contains(told.GetManagerIds(), p.GetId()),
+			})
+		}
+	}
+	for t, status := range m.worker.Observed {
+		if !lifecycle.Ended(status.GetState()) {
+			r.Tasks[t.GetId()] = t.GetServiceName()
+		}
+	}
+	return r, nil
+}
+
+// ListLoggedEvents implements SurvivorService.
+func (s *survivor) ListLoggedEvents(_ context.Context, req *recoverypb.ListLoggedEventsRequest) (*recoverypb.ListLoggedEventsResponse, error) {
+	if s.member.store == nil {
+		return nil, fmt.Errorf("this node is a worker, which has no log: %w", errdefs.ErrFailedPrecondition)
+	}
+	events, err := raftstore.RecordedEvents(s.member.store, req.GetAfter())
+	events = slices.DeleteFunc(events, func(e *eventspb.Event) bool { return e.GetType() == event.Task })
+	return &recoverypb.ListLoggedEventsResponse{Events: events[max(0, len(events)-recovery.MaxEvents):]}, err
+}
+
+// maxAnnounced bounds the managers in an announcement.
+const maxAnnounced = 100
+
+// Announce implements SurvivorService.
+func (s *survivor) Announce(ctx context.Context, req *recoverypb.AnnounceRequest) (*recoverypb.AnnounceResponse, error) {
+	malformed := func(addr string) bool { _, err := netip.ParseAddrPort(addr); return err != nil }
+	if req.GetEpoch() == 0 || len(req.GetManagers()) > maxAnnounced || slices.ContainsFunc(req.GetManagers(), malformed) {
+		return nil, fmt.Errorf("an announcement has an epoch, and IP:PORT of at most %d managers: %w", maxAnnounced, errdefs.ErrInvalidArgument)
+	}
+	m, notice := s.member, recovery.Notice{Epoch: req.GetEpoch(), At: req.GetAt().AsTime(), Managers: req.GetManagers()}
+	if m.store != nil {
+		index, _ := raftstore.LastEntry(m.store)
+		// A removed manager keeps its log, which nobody has asked for, until it leaves.
+		notice.Removed = req.GetRemoved() && index < notice.Epoch
+		notice.Outdated = !req.GetRemoved() && 0 < index && index < notice.Epoch
+	}
+	if err := s.keep(notice); err != nil {
+		return nil, err
+	}
+	m.log.InfoContext(ctx, "the cluster was recovered", "at", notice.At, "epoch", notice.Epoch, "managers", notice.Managers)
+	if told, _ := m.gossip.last(); told.GetEpoch() < notice.Epoch {
+		signal(s.announced)
+	}
+	if notice.Outdated || notice.Removed {
+		signal(m.node.superseded)
+	}
+	if notice.Outdated {
+		return nil, fmt.Errorf("this former manager is discarding its log: %w", errdefs.ErrUnavailable)
+	}
+	return &recoverypb.AnnounceResponse{}, nil
+}
+
+// keep saves a notice, unless this node knows a later epoch.
+func (s *survivor) keep(notice recovery.Notice) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stopped {
+		return fmt.Errorf("this node is restarting or stopping: %w", errdefs.ErrUnavailable)
+	}
+	if known := s.epoch(); known > notice.Epoch {
+		return fmt.Errorf("this node follows a later recovery (epoch %d, not %d): %w", known, notice.Epoch, errdefs.ErrFailedPrecondition)
+	}
+	if err := notice.Save(s.member.node.cfg.StateDir); err != nil {
+		return err
+	}
+	s.notice.Store(&notice)
+	return nil
+}
+
+// stepAside takes a former manager out of its raft group. It starts again with an empty log,
+// as a newly promoted node does, or halts if it was removed. The notice is on disk, so a
+// daemon that crashes meanwhile does the same.
+func stepAside(ctx context.Context, n *Node) {
+	end, err := n.begin(ctx)
+	if err != nil {
+		return
+	}
+	defer end()
+	m := n.member.Load()
+	if m == nil {
+		return
+	}
+	switch notice := m.survivor.notice.Load(); {
+	case notice.Removed:
+		n.log.ErrorContext(ctx, "this manager halts", "err", notice.Refusal())
+		n.halted.set(notice.Refusal())
+		n.member.Store(nil)
+		err = m.stop()
+	case notice.Outdated:
+		n.log.WarnContext(ctx, "the cluster was recovered without this manager: it discards its log and rejoins", "at", notice.At)
+		_, err = n.restart(ctx, m, func(ctx context.Context) (*member, error) {
+			return n.startMember(ctx, m.settings, m.holder.Current(), nil)
+		})
+	}
+	if err != nil {
+		n.log.ErrorContext(ctx, "error while stepping aside", "err", err)
+	}
+}

@@ -1,0 +1,101 @@
+package recovery
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/event"
+	"github.com/muster/muster/proto/lifecycle"
+	recoverypb "github.com/muster/muster/proto/recovery/v1"
+	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Bounds of the pause before the nodes that have not been told are tried again.
+const retryMin, retryMax = 250 * time.Millisecond, 20 * time.Second
+
+// Announcer tells the nodes of the last recovery. Who has not been told is in the state, so
+// the next leader goes on where this one stops.
+type Announcer struct {
+	Store *raftstore.Store
+	Dial  Dial
+	Log   *slog.Logger
+}
+
+// Lead announces until every node has been told or the term is over, and returns nil then.
+func (a Announcer) Lead(term context.Context) error {
+	term = event.ByComponent(term, "recovery")
+	retry := backoff.NewExponentialBackOff()
+	retry.InitialInterval, retry.MaxInterval = retryMin, retryMax
+	for first := true; len(a.Store.State().Cluster().GetRecovery().GetPending()) > 0; first = false {
+		if err := a.round(term, first); err != nil && term.Err() == nil {
+			a.Log.WarnContext(term, "cannot record which nodes know of the recovery: will retry", "err", err)
+		}
+		select {
+		case <-term.Done():
+			return nil
+		case <-time.After(retry.NextBackOff()):
+		}
+	}
+	return nil
+}
+
+// round tries every pending node once. Failures are logged in the first one only.
+func (a Announcer) round(ctx context.Context, first bool) error {
+	st := a.Store.State()
+	r, nodes := st.Cluster().GetRecovery(), toTell(st)
+	var managers []string
+	for _, m := range a.Store.Members() {
+		managers = append(managers, m.Addr)
+	}
+	errs := callAll(ctx, a.Dial, nodes, func(ctx context.Context, i int, c recoverypb.SurvivorServiceClient) error {
+		_, stays := st.Node(nodes[i].GetId())
+		_, err := c.Announce(ctx, &recoverypb.AnnounceRequest{Epoch: r.GetEpoch(), At: r.GetAt(), Managers: managers, Removed: !stays})
+		return err
+	})
+	next := &clusterpb.Recovery{Epoch: r.GetEpoch(), At: r.GetAt()}
+	for i, n := range nodes {
+		if errs[i] == nil {
+			a.Log.InfoContext(ctx, "told a node of the recovery", "node", n.GetId(), "hostname", n.GetHostname())
+			continue
+		}
+		next.Pending = append(next.Pending, n)
+		if first {
+			a.Log.InfoContext(ctx, "cannot tell a node of the recovery: will retry", "node", n.GetId(), "hostname", n.GetHostname(), "err", errs[i])
+		}
+	}
+	if len(next.GetPending()) == len(r.GetPending()) {
+		return nil
+	}
+	return a.Store.Propose(ctx, state.SetRecovery(next))
+}
+
+// toTell returns the pending nodes that are worth a call, at their present addresses. A
+// removed manager is, since it would go on as one, until its machine is seen to be another node.
+func toTell(st *state.State) (nodes []*clusterpb.FormerNode) {
+	taken := make(map[string]bool)
+	for n := range st.Nodes() {
+		taken[addrOf(n)] = taken[addrOf(n)] || lifecycle.Connected(n)
+	}
+	for _, former := range st.Cluster().GetRecovery().GetPending() {
+		n, stays := st.Node(former.GetId())
+		if addr := addrOf(n); addr != "" {
+			former = &clusterpb.FormerNode{Id: former.GetId(), Hostname: former.GetHostname(), Addr: addr, Manager: former.GetManager()}
+		}
+		if stays || former.GetManager() && !taken[former.GetAddr()] {
+			nodes = append(nodes, former)
+		}
+	}
+	return nodes
+}
+
+// Untold reports whether a node has not been told of the last recovery, and so may still
+// hold a log from before it.
+func Untold(st *state.State, nodeID string) bool {
+	return slices.ContainsFunc(st.Cluster().GetRecovery().GetPending(), func(n *clusterpb.FormerNode) bool { return n.GetId() == nodeID })
+}

@@ -1,0 +1,91 @@
+package recovery
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	recoverypb "github.com/muster/muster/proto/recovery/v1"
+)
+
+// Refusal returns the refusal of a preview as an error of kind FailedPrecondition, or nil.
+func Refusal(p *recoverypb.Preview) error {
+	if p.GetRefusal() == "" {
+		return nil
+	}
+	return errdefs.ErrFailedPrecondition.WithMessage(p.GetRefusal())
+}
+
+func hasLog(a *recoverypb.ProbeResponse) bool { return a.GetTerm() > 0 }
+
+// compareLogs orders logs as raft's elections do, within an epoch.
+func compareLogs(a, b *recoverypb.ProbeResponse) int {
+	return cmp.Or(cmp.Compare(a.GetEpoch(), b.GetEpoch()), cmp.Compare(a.GetTerm(), b.GetTerm()), cmp.Compare(a.GetIndex(), b.GetIndex()))
+}
+
+// judge finds out what is lost, and whether there is a better way than this recovery.
+func (p *planner) judge() {
+	var managers []Finding // that answer, and are not outdated; the longest log first
+	for _, f := range p.Found {
+		counts := p.removals[f.Node.GetId()] == "" || f.Answer.GetHasLeader()
+		if hasLog(f.Answer) && counts && f.Answer.GetEpoch() >= p.state.Cluster().GetRecovery().GetEpoch() {
+			managers = append(managers, f)
+		}
+	}
+	slices.SortStableFunc(managers, func(a, b Finding) int { return compareLogs(b.Answer, a.Answer) })
+	if p.Own == nil {
+		p.judgeRestore(managers)
+	} else {
+		p.judgeRecover(managers)
+	}
+	if p.Preview.GetRefusal() != "" {
+		p.Preview.Refusal += ", or add --force to go on all the same"
+	}
+}
+
+func (p *planner) judgeRestore(managers []Finding) {
+	if len(managers) == 0 {
+		return
+	}
+	best := managers[0]
+	if best.Answer.GetIndex() > p.Kept {
+		p.Longest = best.Node
+	}
+	p.Preview.Refusal = fmt.Sprintf(`the cluster still has manager %s, without a quorum: run "muster swarm recover" there to keep what it has`, nameOf(best.Node))
+	if i := slices.IndexFunc(managers, hasLeader); i >= 0 {
+		p.Preview.Refusal = fmt.Sprintf("the cluster still works, with manager %s: add --isolated to look at a copy", nameOf(managers[i].Node))
+	}
+}
+
+func hasLeader(f Finding) bool { return f.Answer.GetHasLeader() }
+
+func (p *planner) judgeRecover(managers []Finding) {
+	voters, answering := 0, 0
+	for _, m := range p.Members {
+		if m.Voter {
+			voters++
+		}
+		if m.Voter && (m.ID == p.Self || slices.ContainsFunc(managers, func(f Finding) bool { return f.Node.GetId() == m.ID })) {
+			answering++
+		}
+	}
+	quorum := voters/2 + 1
+	if len(managers) > 0 && compareLogs(managers[0].Answer, p.Own) > 0 {
+		p.Longest = managers[0].Node
+	}
+	ahead := slices.ContainsFunc(p.Preview.GetNodes(), (*recoverypb.NodeReport).GetAhead)
+	// Every write was on a quorum, and the silent voters are none.
+	p.Preview.Complete = p.Longest == nil && !ahead && voters-answering < quorum
+
+	later := slices.IndexFunc(p.Found, func(f Finding) bool { return f.Answer.GetEpoch() > p.state.Cluster().GetRecovery().GetEpoch() })
+	switch {
+	case later >= 0:
+		p.Preview.Refusal = fmt.Sprintf("%s follows a later recovery of the cluster: wait until its manager tells this one to rejoin", nameOf(p.Found[later].Node))
+	case p.Own.GetHasLeader() || answering >= quorum || slices.ContainsFunc(managers, hasLeader):
+		p.Preview.Refusal = `the cluster has a quorum: remove lost managers with "muster node rm --force"`
+	case p.Longest != nil:
+		p.Preview.Refusal = fmt.Sprintf(`manager %s has a longer log than this one: run "muster swarm recover" there`, nameOf(p.Longest))
+	}
+}

@@ -1,0 +1,281 @@
+package recovery
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/id"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	recoverypb "github.com/muster/muster/proto/recovery/v1"
+	"github.com/muster/muster/proto/role"
+	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Case is all that a plan depends on, beside the state.
+type Case struct {
+	// Self is the id of the manager that goes on. Addr is HOST:PORT of its control port, and
+	// DataAddr the IP address of its tunnel endpoint.
+	Self, Addr, DataAddr string
+	// Own is how far that manager has come, and Members are those of its raft group. Both
+	// are nil in a restore.
+	Own     *recoverypb.ProbeResponse
+	Members []raftstore.Member
+	// Availability and Isolated are as in [recoverypb.RestoreOptions].
+	Availability clusterpb.NodeSpec_Availability
+	Isolated     bool
+
+	// Found is the result of a [Survey]; an isolated restore makes none.
+	Found []Finding
+	Now   time.Time
+}
+
+// Plan is what a recovery does.
+type Plan struct {
+	// Epoch is the log index at which Changes are made.
+	Epoch   uint64
+	Changes []*raftpb.Change
+	// Preview lacks the lost events, which Longest has.
+	Preview *recoverypb.Preview
+	// Longest is the manager with the longest log, if that is longer than what is kept.
+	Longest *clusterpb.FormerNode
+	// Kept is the index of the last log entry that is kept.
+	Kept uint64
+}
+
+// Decide plans the recovery of a state. It is pure. The error is FailedPrecondition if no
+// recovery can go on from that state, even by force.
+func Decide(st *state.State, c Case) (*Plan, error) {
+	if _, known := st.Node(c.Self); c.Own != nil && !known {
+		return nil, fmt.Errorf("this manager has not received the cluster's state, or was removed from it: recover another one, or restore a backup: %w",
+			errdefs.ErrFailedPrecondition)
+	}
+	if st.Index > maxIndex {
+		return nil, fmt.Errorf("the state has log index %d, which no cluster reaches: %w", st.Index, errdefs.ErrFailedPrecondition)
+	}
+	p := &planner{Case: c, state: st, removals: removalsOf(st, c)}
+	p.Kept = max(st.Index, c.Own.GetIndex())
+	p.Epoch = epochAfter(p.Kept, c.Found, c.Now)
+	p.Preview = &recoverypb.Preview{
+		ClusterId: st.Cluster().GetId(), LastWrite: timestamppb.New(st.Time), Volumes: state.VolumeOrders(st),
+		RaisesFormat: format.Of(st.Cluster()) < format.Second, UnknownTasks: unknownTasks(st, c.Found),
+	}
+	pending := p.planNodes()
+	p.judge()
+	p.add(
+		state.RaiseFormat(format.Second, []string{c.Self}),
+		state.CancelVolumeOrders(),
+		state.SetRecovery(&clusterpb.Recovery{Epoch: p.Epoch, At: timestamppb.New(c.Now), Pending: pending}),
+	)
+	if c.Isolated && st.Cluster().GetBackups() != nil { // it would delete the original's backups
+		p.add(&raftpb.Change{Kind: &raftpb.Change_PutBackupSpec{PutBackupSpec: &raftpb.PutBackupSpec{}}})
+	}
+	return &p.Plan, nil
+}
+
+// Changes is [Decide] as [raftstore.Recovery] needs it.
+func (c Case) Changes(st *state.State) (epoch uint64, changes []*raftpb.Change, err error) {
+	p, err := Decide(st, c)
+	if err != nil {
+		return 0, nil, err
+	}
+	return p.Epoch, p.Changes, nil
+}
+
+type planner struct {
+	Case
+	Plan
+
+	state *state.State
+	// removals say why nodes do not stay, by id.
+	removals map[string]string
+}
+
+func (p *planner) add(changes ...*raftpb.Change) { p.Plan.Changes = append(p.Plan.Changes, changes...) }
+
+const (
+	// maxIndex leaves room for every epoch and entry to come.
+	maxIndex = 1 << 62
+	// unseen is how many entries there may be beyond the highest that any node tells of.
+	unseen = 1_000_000
+	// credible is how far an index that a node tells may be ahead of the clock.
+	credible = 365 * 24 * time.Hour
+)
+
+// epochAfter returns an index above all that were used. The clock in microseconds is one,
+// even of nodes that do not answer. What nodes tell counts in case that clock was ahead at
+// an earlier recovery.
+func epochAfter(kept uint64, found []Finding, now time.Time) uint64 {
+	micros := func(t time.Time) uint64 { return uint64(max(t.UnixMicro(), 0)) }
+	highest := kept
+	for _, f := range found {
+		if told := max(f.Answer.GetIndex(), f.Answer.GetEpoch()); told < micros(now.Add(credible)) {
+			highest = max(highest, told)
+		}
+	}
+	return max(micros(now), highest+unseen)
+}
+
+// removalsOf returns why nodes do not stay, by id. Some may be unknown to the state.
+func removalsOf(st *state.State, c Case) map[string]string {
+	removals, revoked := make(map[string]string), revokedIn(st)
+	named := 0
+	for _, f := range c.Found {
+		for _, nodeID := range f.Answer.GetRemovedNodes() {
+			if id.Valid(nodeID) && nodeID != c.Self && !revoked[nodeID] && removals[nodeID] == "" && named < maxNamed {
+				removals[nodeID] = nameOf(f.Node) + " knows that it was removed"
+				named++
+			}
+		}
+	}
+	for _, f := range c.Found {
+		if replaces(st, c, f) {
+			removals[f.Node.GetId()] = "this machine has its address"
+		}
+	}
+	if c.Isolated {
+		for n := range st.Nodes() {
+			removals[n.GetId()] = "the copy is isolated"
+		}
+	}
+	return removals
+}
+
+// replaces reports whether the recovering machine has taken the place of a node.
+func replaces(st *state.State, c Case, f Finding) bool {
+	n, _ := st.Node(f.Node.GetId())
+	return f.Answer == nil && (f.Node.GetAddr() == c.Addr || n.GetDescription().GetDataAddr() == c.DataAddr)
+}
+
+func nameOf(n *clusterpb.FormerNode) string { return cmp.Or(n.GetHostname(), n.GetId()) }
+
+// planNodes leaves Self the only manager, and returns the nodes that have to be told.
+func (p *planner) planNodes() (pending []*clusterpb.FormerNode) {
+	p.add(p.self())
+	findings := p.findings()
+	for _, f := range findings {
+		node := proto.CloneOf(f.Node)
+		node.Manager = node.GetManager() || hasLog(f.Answer)
+		n, known := p.state.Node(node.GetId())
+		report := &recoverypb.NodeReport{Node: node, Removal: p.removals[node.GetId()], Ahead: f.Answer.GetIndex() > p.Kept}
+		if f.Err != nil {
+			report.Err = text.Clean(f.Err.Error(), maxErr)
+		}
+		switch {
+		case report.GetRemoval() != "":
+		case !known:
+			report.Added = true
+			p.add(newWorker(node.GetId()))
+		case n.GetRole() == role.Manager:
+			p.add(demote(n)...)
+		}
+		// A manager is told even if it is removed, so that it stops.
+		if !p.Isolated && node.GetAddr() != "" && !replaces(p.state, p.Case, f) && (report.GetRemoval() == "" || node.GetManager()) {
+			pending = append(pending, node)
+		}
+		p.Preview.Nodes = append(p.Preview.Nodes, report)
+	}
+	for _, nodeID := range slices.Sorted(maps.Keys(p.removals)) {
+		if _, known := p.state.Node(nodeID); !known { // only a node can be revoked
+			p.add(newWorker(nodeID))
+		}
+		p.add(state.ForgetNode(p.state, nodeID, p.Now))
+	}
+	slices.SortStableFunc(p.Preview.GetNodes(), func(a, b *recoverypb.NodeReport) int {
+		return cmp.Or(trueFirst(a.GetNode().GetManager(), b.GetNode().GetManager()), cmp.Compare(nameOf(a.GetNode()), nameOf(b.GetNode())))
+	})
+	return pending
+}
+
+// maxErr bounds why a node gave no answer, in bytes.
+const maxErr = 500
+
+func trueFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	}
+	return 1
+}
+
+// findings has one for every other node, also for those that the survey did not know of.
+// Nodes that answered come first: they are told first, and wait for no timeout.
+func (p *planner) findings() []Finding {
+	findings, found, revoked := []Finding(nil), make(map[string]bool), revokedIn(p.state)
+	for _, f := range p.Found {
+		if found[f.Node.GetId()] = true; !revoked[f.Node.GetId()] {
+			findings = append(findings, f)
+		}
+	}
+	for _, n := range othersOf(p.state, p.Self) {
+		if !found[n.GetId()] {
+			findings = append(findings, Finding{Node: n})
+		}
+	}
+	slices.SortStableFunc(findings, func(a, b Finding) int { return trueFirst(a.Answer != nil, b.Answer != nil) })
+	return findings
+}
+
+// self makes the recovering node a voter. A new one takes over the spec of the node that it replaces.
+func (p *planner) self() *raftpb.Change {
+	n, _ := p.state.Node(p.Self)
+	like := n
+	for _, f := range p.Found {
+		if like == nil && replaces(p.state, p.Case, f) {
+			like, _ = p.state.Node(f.Node.GetId())
+		}
+	}
+	spec := specOf(like)
+	spec.Role, spec.Availability = role.Manager, cmp.Or(p.Availability, spec.GetAvailability())
+	if p.Isolated {
+		spec.Availability = clusterpb.NodeSpec_AVAILABILITY_DRAIN
+	}
+	return state.PutNode(&raftpb.PutNode{Id: p.Self, Version: n.GetVersion(), Spec: spec, Role: role.Manager, RaftAddr: p.Addr})
+}
+
+func specOf(n *clusterpb.Node) *clusterpb.NodeSpec {
+	return cmp.Or(proto.CloneOf(n.GetSpec()), new(clusterpb.NodeSpec))
+}
+
+func newWorker(nodeID string) *raftpb.Change {
+	return state.PutNode(&raftpb.PutNode{Id: nodeID, Spec: new(clusterpb.NodeSpec), Role: role.Worker})
+}
+
+// demote makes a manager a worker that keeps its desired role. manager/membership promotes
+// it again, but not before it has said that it runs no manager any more.
+func demote(n *clusterpb.Node) []*raftpb.Change {
+	spec, description := specOf(n), cmp.Or(proto.CloneOf(n.GetDescription()), new(clusterpb.NodeDescription))
+	spec.Role, description.RunsManager = role.Desired(n), true
+	return []*raftpb.Change{
+		state.PutNode(&raftpb.PutNode{Id: n.GetId(), Version: n.GetVersion(), Spec: spec, Role: role.Worker}),
+		state.ObserveNode(&raftpb.ObserveNode{Id: n.GetId(), Description: description}),
+	}
+}
+
+// maxServices bounds how many services a preview counts unknown tasks of.
+const maxServices = 1000
+
+func unknownTasks(st *state.State, found []Finding) map[string]uint32 {
+	counts := make(map[string]uint32)
+	for _, f := range found {
+		for taskID, service := range f.Answer.GetTasks() {
+			service = text.Clean(service, maxName)
+			if _, known := st.Task(taskID); !known && (len(counts) < maxServices || counts[service] > 0) {
+				counts[service]++
+			}
+		}
+	}
+	return counts
+}

@@ -1,0 +1,201 @@
+package recovery_test
+
+import (
+	"bytes"
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/manager/recovery"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	recoverypb "github.com/muster/muster/proto/recovery/v1"
+	"github.com/muster/muster/proto/role"
+	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/state"
+	"github.com/muster/muster/raftstore/storetest"
+)
+
+type answer = recoverypb.ProbeResponse
+
+// idOf makes a name as long as an id.
+func idOf(name string) string { return strings.Repeat("0", 25-len(name)) + name }
+
+// cluster has the managers m1 to m5 and the worker w1, in the first state format.
+func cluster(t testing.TB) *state.State {
+	t.Helper()
+	changes := []*raftpb.Change{state.CreateCluster(&raftpb.CreateCluster{Id: "c1"})}
+	for _, name := range []string{"m1", "m2", "m3", "m4", "m5", "w1"} {
+		put := &raftpb.PutNode{Id: idOf(name), Role: role.Manager, RaftAddr: name + ":2377"}
+		if name == "w1" {
+			put.Role, put.RaftAddr = role.Worker, ""
+		}
+		changes = append(changes, state.PutNode(put),
+			state.ObserveNode(&raftpb.ObserveNode{Id: idOf(name), Description: &clusterpb.NodeDescription{Hostname: name, ControlAddr: name + ":2377"}}))
+	}
+	return storetest.State(t, changes...)
+}
+
+func found(name string, a *answer) recovery.Finding {
+	return recovery.Finding{Node: &clusterpb.FormerNode{Id: idOf(name), Hostname: name, Addr: name + ":2377", Manager: name[0] == 'm'}, Answer: a}
+}
+
+// restore is the case of a new machine, and recovering that of m1, one of so many voters.
+func restore(findings ...recovery.Finding) recovery.Case {
+	return recovery.Case{Self: idOf("new"), Addr: "new:2377", DataAddr: "new", Found: findings, Now: storetest.Start().Add(time.Hour)}
+}
+
+func recovering(voters int, findings ...recovery.Finding) recovery.Case {
+	c := restore(findings...)
+	c.Self, c.Addr, c.Own = idOf("m1"), "m1:2377", &answer{Term: 2, Index: 100}
+	for _, name := range []string{"m1", "m2", "m3", "m4", "m5"}[:voters] {
+		c.Members = append(c.Members, raftstore.Member{ID: idOf(name), Voter: true})
+	}
+	return c
+}
+
+func apply(st *state.State, p *recovery.Plan, c recovery.Case) (*state.State, error) {
+	next, out := st.Apply(p.Epoch, &raftpb.Command{ProposedAt: timestamppb.New(c.Now), Changes: p.Changes})
+	return next, out.Err
+}
+
+func TestJudgement(t *testing.T) {
+	same, removesM2 := &answer{Term: 2, Index: 100}, &answer{RemovedNodes: []string{idOf("m2")}}
+	for name, c := range map[string]struct {
+		recovery.Case
+		refusal  string
+		complete bool
+	}{
+		"one of two has every write":    {recovering(2), "", true},
+		"one of three may not":          {recovering(3), "", false},
+		"two of four have":              {recovering(4, found("m2", same)), "", true},
+		"two of five may not":           {recovering(5, found("m2", same)), "", false},
+		"a worker has seen more":        {recovering(2, found("w1", &answer{Index: 101})), "", false},
+		"a quorum that is electing":     {recovering(3, found("m2", same)), "has a quorum", true},
+		"another manager has a leader":  {recovering(5, found("m2", &answer{Term: 2, Index: 100, HasLeader: true})), "has a quorum", false},
+		"a longer log":                  {recovering(5, found("m2", &answer{Term: 2, Index: 101})), "m2 has a longer log", false},
+		"a later term":                  {recovering(5, found("m2", &answer{Term: 3, Index: 99})), "m2 has a longer log", false},
+		"more entries of an older term": {recovering(5, found("m2", &answer{Term: 1, Index: 200})), "", false},
+		"a later recovery":              {recovering(3, found("w1", &answer{Epoch: 5000, Index: 5000})), "w1 follows a later recovery", false},
+		"restore without managers":      {restore(found("m1", nil), found("w1", &answer{Index: 500})), "", false},
+		"restore beside a survivor":     {restore(found("m2", same)), `still has manager m2, without a quorum`, false},
+		"beside a promoted one":         {restore(found("w1", &answer{Term: 2, HasLeader: true})), "still works", false},
+		"beside a removed one":          {restore(found("m2", same), found("w1", removesM2)), "", false},
+		"a leader cannot be lied away":  {restore(found("m2", &answer{Term: 2, HasLeader: true}), found("w1", removesM2)), "still works", false},
+	} {
+		p, err := recovery.Decide(cluster(t), c.Case)
+		if err != nil {
+			t.Fatal(name, err)
+		}
+		if got := p.Preview.GetRefusal(); !strings.Contains(got, c.refusal) || (got == "") != (c.refusal == "") || p.Preview.GetComplete() != c.complete {
+			t.Errorf("%s: refusal %q and complete %v, want %q and %v", name, got, p.Preview.GetComplete(), c.refusal, c.complete)
+		}
+	}
+}
+
+func TestEpoch(t *testing.T) {
+	clock := uint64(restore().Now.UnixMicro())
+	for told, want := range map[uint64]uint64{
+		500:            clock,
+		clock + 7:      clock + 1_000_007, // the clock of an earlier recovery was ahead
+		math.MaxUint64: clock,             // a lie
+	} {
+		if p, err := recovery.Decide(cluster(t), restore(found("w1", &answer{Index: told}))); err != nil || p.Epoch != want {
+			t.Errorf("a node tells %d: %+v, %v, want epoch %d", told, p, err, want)
+		}
+	}
+}
+
+func TestRecoveredState(t *testing.T) {
+	st := cluster(t)
+	c := recovering(5, found("m2", nil), found("w1", &answer{RemovedNodes: []string{idOf("m1"), idOf("m2"), idOf("gone"), "../junk"}}), found("late", &answer{}))
+	p, err := recovery.Decide(st, c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if st, err = apply(st, p, c); err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for n := range st.Nodes() {
+		got = append(got, strings.TrimLeft(n.GetId(), "0")+":"+n.GetRole().String()[10:11]+role.Desired(n).String()[10:11])
+		// Or it would be promoted again before it has discarded its log.
+		if role.Desired(n) != n.GetRole() && !n.GetDescription().GetRunsManager() {
+			t.Errorf("%s is said to run no manager", n.GetId())
+		}
+	}
+	for _, r := range st.Cluster().GetRemovedNodes() {
+		got = append(got, "-"+strings.TrimLeft(r.GetId(), "0"))
+	}
+	for _, n := range st.Cluster().GetRecovery().GetPending() {
+		got = append(got, "?"+n.GetHostname())
+	}
+	if got, want := strings.Join(got, " "), "m1:MM m3:WM m4:WM m5:WM w1:WW late:WW -m2 -gone ?w1 ?late ?m2 ?m3 ?m4 ?m5"; got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+	if format.Of(st.Cluster()) != format.Second || !p.Preview.GetRaisesFormat() {
+		t.Errorf("format %d, previewed as raised: %v", format.Of(st.Cluster()), p.Preview.GetRaisesFormat())
+	}
+	if _, err := recovery.Decide(state.NewState(), c); !errdefs.IsFailedPrecondition(err) {
+		t.Errorf("a manager without state: %v", err)
+	}
+}
+
+// TestIsolatedCopyTakesNoBackups: its retention would delete those of the original.
+func TestIsolatedCopyTakesNoBackups(t *testing.T) {
+	st := storetest.Apply(t, cluster(t), &raftpb.Change{Kind: &raftpb.Change_PutBackupSpec{
+		PutBackupSpec: &raftpb.PutBackupSpec{Spec: &clusterpb.BackupSpec{Schedule: "@daily", Destination: "/backups", Keep: 1}},
+	}})
+	c := restore()
+	c.Isolated = true
+	p, err := recovery.Decide(st, c)
+	if err == nil {
+		st, err = apply(st, p, c)
+	}
+	if err != nil || st.Cluster().GetBackups() != nil || len(st.Cluster().GetRecovery().GetPending()) > 0 {
+		t.Errorf("%v, %v", st.Cluster(), err)
+	}
+}
+
+// FuzzRestore restores whatever a backup with a right checksum may hold, beside a node that
+// answers anything. What is restored has to be readable at the next start.
+func FuzzRestore(f *testing.F) {
+	f.Add(storetest.Snapshot(f, cluster(f)), uint64(500), idOf("m2"), false)
+	f.Add(storetest.Snapshot(f, cluster(f)), uint64(math.MaxUint64), "", true)
+	f.Add(storetest.Snapshot(f, state.NewState()), uint64(0), idOf("x"), false)
+	f.Fuzz(func(t *testing.T, snapshot []byte, index uint64, removed string, isolated bool) {
+		from, err := state.ReadSnapshot(bytes.NewReader(snapshot))
+		if err != nil {
+			return
+		}
+		c := restore(found("w1", &answer{Index: index, RemovedNodes: []string{removed}}))
+		c.Isolated = isolated
+		disk := raftstore.NewMemory()
+		err = raftstore.Recover(t.Context(), raftstore.Config{ID: c.Self, Memory: disk}, raftstore.Recovery{Addr: c.Addr, From: from, Decide: c.Changes})
+		metas, _ := disk.Snapshots.List()
+		if (err == nil) != (len(metas) == 1) {
+			t.Fatalf("%d snapshots after %v", len(metas), err)
+		}
+		if err != nil {
+			return
+		}
+		_, content, err := disk.Snapshots.Open(metas[0].ID)
+		if err != nil {
+			t.Fatal(err)
+		}
+		st, err := state.ReadSnapshot(content)
+		if err != nil || st.Index <= from.Index || st.Index != st.Cluster().GetRecovery().GetEpoch() {
+			t.Fatalf("restored %v from index %d: %v", st, from.Index, err)
+		}
+		for n := range st.Nodes() {
+			if role.Votes(n) != (n.GetId() == c.Self) {
+				t.Errorf("node %v", n)
+			}
+		}
+	})
+}

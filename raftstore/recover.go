@@ -1,0 +1,121 @@
+package raftstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/containerd/errdefs"
+	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/proto/event"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Recovery is how a member becomes the only one of its cluster.
+type Recovery struct {
+	// Addr is HOST:PORT, at which members that are added later reach this one.
+	Addr string
+	// From is the state to go on from. If it is nil, that is all that the member's disk
+	// holds, even what was not committed.
+	From *state.State
+	// Decide returns the changes to that state, and the log index at which they are made.
+	// It must be above every index that was ever used.
+	Decide func(*state.State) (index uint64, changes []*raftpb.Change, err error)
+}
+
+// Recover replaces a member's log by one snapshot in which it is the only member. Its store
+// must be closed. After an error or a crash the disk holds what it did, or the result.
+func Recover(ctx context.Context, c Config, r Recovery) error {
+	d, err := openDisk(ctx, c, raftLogger(c.log()))
+	if err != nil {
+		return err
+	}
+	return errors.Join(recoverOn(ctx, d, c, r), d.close())
+}
+
+func recoverOn(ctx context.Context, d *disk, c Config, r Recovery) error {
+	fsm, last, err := d.replay()
+	if err != nil {
+		return d.damaged(err)
+	}
+	if r.From != nil {
+		fsm.state.Store(r.From)
+	}
+	if last == 0 && r.From == nil {
+		return fmt.Errorf("this manager has no state to go on from: %w", errdefs.ErrFailedPrecondition)
+	}
+	index, changes, err := r.Decide(fsm.State())
+	if err != nil {
+		return err
+	}
+	if used := max(last, fsm.State().Index); index <= used {
+		return fmt.Errorf("cannot go on at log index %d, which is not above %d: %w", index, used, errdefs.ErrInvalidArgument)
+	}
+	data, err := proto.Marshal(&raftpb.Command{ProposedAt: timestamppb.New(c.clock()()), Changes: changes, Origin: event.OriginOf(ctx)})
+	if err != nil {
+		return fmt.Errorf("encode command: %w", err)
+	}
+	if out, _ := fsm.Apply(&raft.Log{Type: raft.LogCommand, Index: index, Data: data}).(state.Outcome); out.Err != nil {
+		return out.Err
+	}
+	if err := d.saveLone(fsm, index, c.ID, r.Addr); err != nil {
+		return fmt.Errorf("save the recovered state: %w", err)
+	}
+	return d.dropRecoveredLog()
+}
+
+// saveLone writes the snapshot of a recovery, which takes effect when it is complete.
+func (d *disk) saveLone(fsm *FSM, index uint64, id, addr string) error {
+	// Snapshots are ordered by term first. Raft's next term is at least this one.
+	term, err := d.lastTerm()
+	if err != nil {
+		return err
+	}
+	if d.files != nil {
+		d.files.Snapshots.Retain(1) // no log leads on from the older ones
+	}
+	_, encoder := raft.NewInmemTransport(raft.ServerAddress(addr)) // a store wants one, and sends nothing
+	sink, err := d.snapshots.Create(raft.SnapshotVersionMax, index, term, lone(id, encoder), index, encoder)
+	if err != nil {
+		return err
+	}
+	return snapshot{fsm.State(), fsm.events.View()}.Persist(sink)
+}
+
+// lastTerm is that of the newest snapshot or entry, and 1 if there is none.
+func (d *disk) lastTerm() (uint64, error) {
+	term := uint64(1)
+	metas, err := d.snapshots.List()
+	if err != nil {
+		return 0, err
+	}
+	if len(metas) > 0 {
+		term = max(term, metas[0].Term)
+	}
+	last, err := d.log.LastIndex()
+	if err != nil || last == 0 {
+		return term, err
+	}
+	var entry raft.Log
+	err = d.log.GetLog(last, &entry)
+	return max(term, entry.Term), err
+}
+
+// dropRecoveredLog is the second half of a recovery, and a start does it if a crash came
+// between: entries from before must never be sent to a new member.
+func (d *disk) dropRecoveredLog() error {
+	metas, err := d.snapshots.List()
+	if err != nil || len(metas) == 0 || metas[0].Index != metas[0].ConfigurationIndex {
+		return err
+	}
+	first, firstErr := d.log.FirstIndex()
+	last, lastErr := d.log.LastIndex()
+	if err := errors.Join(firstErr, lastErr); err != nil || last == 0 || last >= metas[0].Index {
+		return err
+	}
+	return d.log.DeleteRange(first, last)
+}

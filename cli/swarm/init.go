@@ -46,7 +46,7 @@ func newInitCommand(env *command.Env) *cobra.Command {
 	}), "24")
 	flags.Default(flags.Var(fs, "availability", "", "active, pause or drain", flags.Availability, flags.Into(&r.Availability)), "active")
 	command.CompleteFlag(cmd, "availability", flags.Availabilities()...)
-	flags.On(fs, &r.ForceNewCluster, "force-new-cluster", "", "keep the state on this manager's disk and drop all other managers; use it when they are lost for good")
+	flags.On(fs, &r.ForceNewCluster, "force-new-cluster", "", `go on with this manager alone, as "muster swarm recover --force --yes" does`)
 	opts.settings.addFlags(fs)
 	settingsByDefault(fs)
 	return cmd
@@ -70,8 +70,7 @@ func runInit(ctx context.Context, env *command.Env, opts *initOptions) error {
 		return err
 	}
 	if opts.request.GetForceNewCluster() {
-		fmt.Fprintf(env.Out, "The cluster continues with node %s as its only manager. Remove the lost ones with \"muster node rm --force\";\n"+
-			"those that come back can join again after \"muster swarm leave --force\".\n\n", r.GetNodeId())
+		fmt.Fprintf(env.Out, "The cluster continues with node %s as its only manager.\n%s\n", r.GetNodeId(), afterRecovery)
 	} else {
 		fmt.Fprintf(env.Out, "Created a cluster with node %s as its first manager.\n\n", r.GetNodeId())
 		if opts.request.GetEncryptDataPath() {

@@ -20,6 +20,8 @@ func New(env *command.Env) *cobra.Command {
 		newLeaderCommand(env),
 		newLeaveCommand(env),
 		newMoveCommand(env),
+		newRecoverCommand(env),
+		newRestoreCommand(env),
 		newUnlockCommand(env),
 		newUnlockKeyCommand(env),
 		newUpdateCommand(env),

@@ -1,0 +1,94 @@
+package swarm
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/eventstream"
+	"github.com/muster/muster/cli/render"
+	recoverypb "github.com/muster/muster/proto/recovery/v1"
+)
+
+// writePreview says what a recovery keeps and loses, in words that hold before and after it.
+func writePreview(w io.Writer, p *recoverypb.Preview) error {
+	fmt.Fprintf(w, "Cluster %s, as of %s.\n\n", command.Printable(p.GetClusterId()), p.GetLastWrite().AsTime().Local().Format(time.RFC3339))
+	if err := writeNodes(w, p.GetNodes()); err != nil {
+		return err
+	}
+	fmt.Fprintln(w, verdict(p))
+	if lost := p.GetLost(); len(lost) > 0 {
+		fmt.Fprintln(w, "The newest of them:")
+		for _, e := range lost {
+			fmt.Fprintln(w, "  "+command.Printable(eventstream.Line(e)))
+		}
+	}
+	var tasks []string
+	for _, service := range slices.Sorted(maps.Keys(p.GetUnknownTasks())) {
+		tasks = append(tasks, fmt.Sprintf("%d of %s", p.GetUnknownTasks()[service], service))
+	}
+	writeList(w, "Tasks that are newer than this state are removed", tasks)
+	writeList(w, "Moves and removals of these volumes are cancelled", p.GetVolumes())
+	if p.GetRaisesFormat() {
+		fmt.Fprintln(w, `The state format is raised, as by "muster swarm upgrade --finalize".`)
+	}
+	fmt.Fprintln(w)
+	return nil
+}
+
+func writeList(w io.Writer, what string, items []string) {
+	if len(items) > 0 {
+		fmt.Fprintf(w, "%s: %s.\n", what, command.Printable(strings.Join(items, ", ")))
+	}
+}
+
+func verdict(p *recoverypb.Preview) string {
+	switch {
+	case p.GetComplete():
+		return "No acknowledged write is lost."
+	case len(p.GetLost()) > 0 || slices.ContainsFunc(p.GetNodes(), (*recoverypb.NodeReport).GetAhead):
+		return "There were later writes, which are lost."
+	}
+	return "Any later write is lost; no node has told of one."
+}
+
+func writeNodes(w io.Writer, nodes []*recoverypb.NodeReport) error {
+	if len(nodes) == 0 {
+		return nil
+	}
+	var rows []render.Row
+	for _, r := range nodes {
+		n, was := r.GetNode(), "worker"
+		if n.GetManager() {
+			was = "manager"
+		}
+		rows = append(rows, render.Row{"Node": cmp.Or(n.GetHostname(), n.GetId()), "Address": n.GetAddr(), "Role": was, "Status": nodeStatus(r)})
+	}
+	table := render.Table{{Field: "Node", Header: "NODE"}, {Field: "Address", Header: "ADDRESS"}, {Field: "Role", Header: "ROLE"}, {Field: "Status", Header: "STATUS"}}
+	if err := table.Write(w, "", rows); err != nil {
+		return err
+	}
+	fmt.Fprintln(w)
+	return nil
+}
+
+func nodeStatus(r *recoverypb.NodeReport) string {
+	status := "answers"
+	switch {
+	case r.GetRemoval() != "":
+		return "is removed: " + r.GetRemoval()
+	case r.GetErr() != "":
+		status = "unreachable: " + r.GetErr()
+	case r.GetAhead():
+		status = "answers, has seen later writes"
+	}
+	if r.GetAdded() {
+		return "joined later, is added as a worker; " + status
+	}
+	return status
+}

@@ -1,0 +1,67 @@
+package swarm
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/cli/command"
+	recoverypb "github.com/muster/muster/proto/recovery/v1"
+)
+
+// terminal returns one at which a line was typed.
+func terminal(t *testing.T, line string) *os.File {
+	t.Helper()
+	keys, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		t.Skip("no pseudoterminals:", err)
+	}
+	t.Cleanup(func() { _ = keys.Close() })
+	number, err := unix.IoctlGetInt(int(keys.Fd()), unix.TIOCGPTN)
+	if err == nil {
+		err = unix.IoctlSetPointerInt(int(keys.Fd()), unix.TIOCSPTLCK, 0)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	tty, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = tty.Close() })
+	fmt.Fprintln(keys, line)
+	return tty
+}
+
+func TestRecoveryAsksAtATerminal(t *testing.T) {
+	for name, c := range map[string]struct {
+		opts           recoveryOptions
+		typed, refusal string
+		dryRuns        []bool // of the calls
+		asks, fails    bool
+	}{
+		"yes":           {typed: "y", dryRuns: []bool{true, false}, asks: true},
+		"no":            {typed: "", dryRuns: []bool{true}, asks: true, fails: true},
+		"--yes":         {opts: recoveryOptions{yes: true}, dryRuns: []bool{false}},
+		"--dry-run":     {opts: recoveryOptions{dryRun: true, yes: true}, typed: "y", dryRuns: []bool{true}},
+		"refused":       {typed: "y", refusal: "a quorum", dryRuns: []bool{true}, fails: true},
+		"--force, asks": {opts: recoveryOptions{force: true}, typed: "y", refusal: "a quorum", dryRuns: []bool{true, false}, asks: true},
+	} {
+		var out, questions strings.Builder
+		var dryRuns []bool
+		done, err := c.opts.run(&command.Env{In: terminal(t, c.typed), Out: &out, Err: &questions}, "Go on?", func(dryRun bool) (*recoverypb.Preview, error) {
+			dryRuns = append(dryRuns, dryRun)
+			return &recoverypb.Preview{ClusterId: "c1", Refusal: c.refusal}, nil
+		})
+		if !slices.Equal(dryRuns, c.dryRuns) || done != slices.Contains(dryRuns, false) || (err != nil) != c.fails || (questions.Len() > 0) != c.asks {
+			t.Errorf("%s: dry runs %v, done %v, %v, asked %q", name, dryRuns, done, err, &questions)
+		}
+		if strings.Count(out.String(), "Cluster c1") != 1 {
+			t.Errorf("%s: want one preview:\n%s", name, &out)
+		}
+	}
+}

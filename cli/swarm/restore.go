@@ -1,0 +1,97 @@
+package swarm
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/backupfile"
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/internal/chunk"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	recoverypb "github.com/muster/muster/proto/recovery/v1"
+)
+
+type restoreOptions struct {
+	recoveryOptions
+	decryption   backupfile.Decryption
+	isolated     bool
+	availability clusterpb.NodeSpec_Availability
+}
+
+func newRestoreCommand(env *command.Env) *cobra.Command {
+	opts := new(restoreOptions)
+	cmd := &cobra.Command{
+		Use:   "restore [OPTIONS] FILE",
+		Short: "Make this node the only manager of the cluster in a backup",
+		Long: `Make this node, which is in no cluster, the only manager of the cluster in a backup. FILE is - for standard input. Any machine that reaches the cluster's nodes will do, whatever its address.
+
+It checks all of the backup, asks every node how far it has come and shows what would be lost; at a terminal it then asks for confirmation. Tasks that the backup has keep running. While a manager is left, use "muster swarm recover" there.`,
+		Args: command.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error { return runRestore(cmd.Context(), env, opts, args[0]) },
+	}
+	fs := cmd.Flags()
+	opts.addFlags(fs, "this machine's only address", "0.0.0.0:2377", "a manager of the cluster still answers")
+	opts.decryption.AddFlags(fs)
+	flags.On(fs, &opts.isolated, "isolated", "", "make a copy to look at, which runs no task and never contacts the cluster's nodes")
+	flags.Var(fs, "availability", "", "active, pause or drain (default that of the node which had this address, or active)", flags.Availability, flags.Into(&opts.availability))
+	command.CompleteFlag(cmd, "availability", flags.Availabilities()...)
+	return cmd
+}
+
+func runRestore(ctx context.Context, env *command.Env, opts *restoreOptions, name string) error {
+	client, err := recoveryClient(env)
+	if err != nil {
+		return err
+	}
+	file, err := opts.decryption.Open(ctx, env, name)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	// Kept in memory, compressed, so that what is restored is what was previewed.
+	archive, err := io.ReadAll(file)
+	if err != nil {
+		return err
+	}
+	var r *recoverypb.RestoreResponse
+	done, err := opts.run(env, "Restore this backup?", func(dryRun bool) (_ *recoverypb.Preview, err error) {
+		r, err = restore(ctx, client, archive, &recoverypb.RestoreOptions{
+			AdvertiseAddr: opts.advertise, ListenAddr: opts.listen, DataPathAddr: opts.dataPath,
+			DryRun: dryRun, Force: opts.force, Isolated: opts.isolated, Availability: opts.availability,
+		})
+		return r.GetPreview(), err
+	})
+	if !done {
+		return err
+	}
+	if opts.isolated {
+		fmt.Fprintf(env.Out, "Restored an isolated copy with node %s as its manager. \"muster swarm leave --force\" discards it.\n", r.GetNodeId())
+	} else {
+		fmt.Fprintf(env.Out, "Restored the cluster with node %s as its only manager.\n%s", r.GetNodeId(), afterRecovery)
+		fmt.Fprintln(env.Out, "Join tokens and credentials are those of the backup: rotate or revoke again what was since.")
+	}
+	if r.GetAutolock() { // the key is the backup's, which may not be the last one
+		return confirmAutolock(ctx, env)
+	}
+	return nil
+}
+
+func restore(ctx context.Context, client recoverypb.RecoveryServiceClient, archive []byte, opts *recoverypb.RestoreOptions) (*recoverypb.RestoreResponse, error) {
+	stream, err := client.Restore(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err = stream.Send(&recoverypb.RestoreRequest{Options: opts}); err == nil {
+		err = chunk.Copy(func(data []byte) error { return stream.Send(&recoverypb.RestoreRequest{Data: data}) }, bytes.NewReader(archive))
+	}
+	if err != nil && !errors.Is(err, io.EOF) { // at EOF the daemon has refused, and its answer says why
+		return nil, err
+	}
+	return stream.CloseAndRecv()
+}

@@ -1,0 +1,329 @@
+package integration_test
+
+import (
+	"bytes"
+	"context"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/integration/cluster"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	recoverypb "github.com/muster/muster/proto/recovery/v1"
+	"github.com/muster/muster/raftstore/backup"
+)
+
+// archive is a backup of the cluster as it is now, without encryption.
+func (o operator) archive() string {
+	o.T().Helper()
+	var b bytes.Buffer
+	if err := backup.Write(&b, o.State(), backup.Origin{Time: time.Now()}); err != nil {
+		o.T().Fatal(err)
+	}
+	return b.String()
+}
+
+// restore restores an archive on a machine, and returns the output.
+func (o operator) restore(name, archive, options, want string) string {
+	o.T().Helper()
+	out := o.enter(name, archive, "swarm restore - "+options, 0, want)
+	status, err := o.Nodes[name].Local().GetStatus(o.T().Context(), &nodepb.GetStatusRequest{})
+	if err != nil {
+		o.T().Fatal(err)
+	}
+	o.Nodes[name].ID = status.GetNodeId()
+	return out
+}
+
+// serve creates the service web, and returns a check that just its containers run on the
+// workers, since they were first started.
+func (o operator) serve(replicas uint32, workers ...string) (undisturbed func()) {
+	o.T().Helper()
+	o.CreateService("web", replicas)
+	o.Eventually("web to serve", func() bool { return len(o.Serving("web")) == int(replicas) })
+	want := slices.Sorted(slices.Values(ids(o.Serving("web"))))
+	return func() {
+		o.T().Helper()
+		time.Sleep(20 * time.Second) // for what must not happen
+		var running []string
+		for _, name := range workers {
+			for _, task := range o.Nodes[name].Runtime.Running() {
+				if running = append(running, task); o.Nodes[name].Runtime.Count("Start", task) != 1 {
+					o.T().Errorf("task %s was started again", task)
+				}
+			}
+		}
+		if slices.Sort(running); !slices.Equal(running, want) {
+			o.T().Fatalf("tasks %v run, want %v", running, want)
+		}
+	}
+}
+
+// awaitSessions waits until the cluster has told these nodes of the recovery, and they hold its state.
+func (o operator) awaitSessions(within time.Duration, names ...string) {
+	o.T().Helper()
+	o.Within(within, "nodes to follow the recovered cluster", func() bool {
+		st := o.State()
+		return !slices.ContainsFunc(names, func(name string) bool {
+			n, _ := st.Node(o.Nodes[name].ID)
+			return !lifecycle.Connected(n) || o.Nodes[name].Kernel.Index() < st.Cluster().GetRecovery().GetEpoch()
+		})
+	})
+}
+
+// TestRecover: two of three managers are lost, and come back as a quorum of their own while
+// the recovered one is away.
+func TestRecover(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
+		o, m1, m2, m3 := operator{c}, c.Nodes["m1"], c.Nodes["m2"], c.Nodes["m3"]
+		undisturbed := o.serve(2, "w1", "w2")
+		o.run(m1, "swarm recover", 1, "the cluster has a quorum")
+		o.run(m1, "swarm recover --dry-run", 1, "No acknowledged write is lost")
+		o.run(c.Nodes["w1"], "swarm recover", 1, "the state of a manager, which this node is not")
+
+		c.PowerOff(m2)
+		c.PowerOff(m3)
+		m1.Readdress(netip.MustParseAddr("198.51.100.77")) // too far to move by itself
+		o.enter("m1", "", "swarm recover --dry-run", 0, `(?s)m2 .*manager +unreachable.*w1 .*worker +answers.*Any later write is lost.*Nothing was changed`)
+		o.run(m1, "swarm recover --advertise-addr 203.0.113.1", 2, "on no interface of this host")
+		o.run(m1, "swarm health", 1, "quorum")
+		o.run(m1, "swarm recover", 0, "continues with node "+m1.ID)
+		o.awaitSessions(2*time.Second, "w1", "w2")
+		o.run(m1, "events --tail 50 --no-follow", 0, "cluster recover")
+
+		c.Crash(m1)
+		c.Restart(m2)
+		c.Restart(m3)
+		c.Crash(c.Nodes["w1"]) // what it was told is on its disk
+		c.Restart(c.Nodes["w1"])
+		o.run(m2, "service rm web", 0, "web")
+		undisturbed()
+
+		c.Restart(m1)
+		c.Eventually("the former managers to rejoin", func() bool {
+			return c.StateOn(m2) != nil && c.StateOn(m3) != nil && len(c.State().Cluster().GetRecovery().GetPending()) == 0
+		})
+		o.awaitVoters("m1", "m2", "m3")
+		undisturbed()
+		c.Destroy(m1)
+		undisturbed()
+		scale(ctx, c.T(), c, "web", 3)
+		c.Eventually("three tasks", func() bool { return len(c.Serving("web")) == 3 })
+	})
+}
+
+// TestFormerManagersAreNotHeard: while the recovered manager has no leader, it would hear
+// any other that has a certificate.
+func TestFormerManagersAreNotHeard(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		o, m1, m2, w1 := operator{c}, c.Nodes["m1"], c.Nodes["m2"], c.Nodes["w1"]
+		former, err := m2.Credentials()
+		if err != nil {
+			c.T().Fatal(err)
+		}
+		c.PowerOff(m2)
+		c.PowerOff(c.Nodes["m3"])
+		time.Sleep(time.Second)
+		o.run(m1, "swarm recover", 0, "")
+		o.run(m1, "node promote w1", 0, "")
+		c.Crash(w1)
+		time.Sleep(5 * time.Second)
+		if w1.DialRaft(ctx, m1, former) {
+			c.T().Error("a manager without a leader hears a former one")
+		}
+		c.Restart(w1)
+
+		// Nor can it take nodes back.
+		conn, err := w1.Connect(m1, former)
+		if err != nil {
+			c.T().Fatal(err)
+		}
+		defer conn.Close()
+		later := &recoverypb.AnnounceRequest{Epoch: 1 << 60, At: timestamppb.Now(), Managers: []string{m2.ControlAddr()}}
+		if _, err := recoverypb.NewSurvivorServiceClient(conn).Announce(ctx, later); !errdefs.IsPermissionDenied(err) {
+			c.T().Errorf("a demoted manager announces a recovery: %v", err)
+		}
+
+		// One that was removed meanwhile halts, also after a restart.
+		o.run(m1, "node rm --force m2", 0, "")
+		c.Restart(m2)
+		c.Eventually("m2 to halt", func() bool { return c.StateOn(m2) == nil })
+		o.restartsAs("m2", "error")
+		o.run(m2, "swarm recover --force", 1, `recovered without it at 2000-`)
+		o.run(m2, "swarm leave --force", 0, "")
+		if err := m2.Join(ctx, byWorker(c)); err != nil {
+			c.T().Error(err)
+		}
+	})
+}
+
+func TestRecoverWithAShorterLog(t *testing.T) {
+	cfg := cluster.Config{Managers: 5, Workers: 2, Spec: &clusterpb.ClusterSpec{Autolock: true}}
+	cluster.Run(t, cfg, func(_ context.Context, c *cluster.Cluster) {
+		o, m1, m2 := operator{c}, c.Nodes["m1"], c.Nodes["m2"]
+		key := o.enter("m1", "", "swarm unlock-key -q", 0, "")
+		c.PowerOff(m1)
+		o.run(m2, "node rm --force w2", 0, "")
+		o.run(m2, "service create --name late v1", 0, "")
+		time.Sleep(time.Second)
+		for _, name := range []string{"m3", "m4", "m5"} {
+			c.Destroy(c.Nodes[name])
+		}
+		c.Restart(m1)
+		c.Isolate(m2) // or it would send its log while it leads
+		time.Sleep(time.Second)
+		c.Heal(m2)
+		o.run(m1, "swarm recover", 1, "swarm unlock")
+		o.enter("m1", key, "swarm unlock", 0, "")
+
+		o.run(m2, "swarm recover --dry-run", 0, "Any later write is lost")
+		o.enter("m1", "", "swarm recover --dry-run", 1,
+			`(?s)w2 .*is removed: \w+ knows.*There were later writes.* service create .*name=late.*removed: 1 of late\..*manager m2 has a longer log`)
+		o.run(m1, "swarm recover", 1, `run "muster swarm recover" there`)
+		o.run(m1, "swarm recover --force", 0, "")
+		o.awaitVoters("m1", "m2")
+		if _, back := c.State().Node(c.Nodes["w2"].ID); back || c.Service("late") != nil {
+			c.T().Errorf("w2 is back: %v; the lost service: %v", back, c.Service("late"))
+		}
+		o.restartsAs("m1", "locked")
+		o.enter("m1", key, "swarm unlock", 0, "")
+	})
+}
+
+// TestRestore: nodes and services have come and gone since the backup, and the only manager
+// comes back after its cluster was restored on another machine.
+func TestRestore(t *testing.T) {
+	cfg := cluster.Config{Managers: 1, Workers: 3, Idle: 2, Spec: &clusterpb.ClusterSpec{Autolock: true}}
+	cluster.Run(t, cfg, func(ctx context.Context, c *cluster.Cluster) {
+		o, m1, w3, i1, i2 := operator{c}, c.Nodes["m1"], c.Nodes["w3"], c.Nodes["i1"], c.Nodes["i2"]
+		o.run(m1, "node update --availability pause w3", 0, "")
+		undisturbed := o.serve(2, "w1", "w2", "i2")
+		archive, key := o.archive(), o.enter("m1", "", "swarm unlock-key -q", 0, "")
+
+		newKey := o.enter("m1", "", "swarm unlock-key -q --rotate", 0, "")
+		o.run(m1, "node rm --force w3", 0, "")
+		if err := i2.Join(ctx, byWorker(c)); err != nil {
+			c.T().Fatal(err)
+		}
+		o.run(m1, "service create --name late --replicas 3 v1", 0, "")
+
+		o.enter("w1", archive, "swarm restore -", 1, "is part of cluster")
+		o.enter("i1", archive, "swarm restore -", 1, "the cluster still works, with manager m1")
+		c.PowerOff(m1)
+		o.enter("i1", archive, "swarm restore --dry-run -", 0,
+			`(?s)m1 .*unreachable.*i2 .*joined later.*w1 .*has seen later writes.*w3 .*is removed.*3 of late.*Nothing was changed`)
+		o.enter("i1", "", "info", 0, "Swarm: inactive")
+
+		// The second time is as after a crash: nodes have followed a manager that is gone.
+		for range 2 {
+			c.Crash(i1)
+			i1.Wipe()
+			c.Restart(i1)
+			o.restore("i1", archive, "--availability drain", "(?s)Restored the cluster.*"+regexp.QuoteMeta(strings.TrimSpace(key)))
+			o.awaitSessions(2*time.Second, "w1", "w2", "i2")
+		}
+		undisturbed()
+		if _, back := c.State().Node(w3.ID); back || len(c.Serving("web")) != 2 {
+			c.T().Errorf("w3 is back: %v; serving: %v", back, c.Serving("web"))
+		}
+		o.restartsAs("i1", "locked")
+		o.enter("i1", key, "swarm unlock", 0, "")
+
+		c.Restart(m1)
+		o.enter("m1", newKey, "swarm unlock", 0, "")
+		o.awaitVoters("i1", "m1")
+		undisturbed()
+
+		// The low-water mark moves again: a task waits for it, but not until its time is over.
+		o.run(m1, "service scale -d web=1", 0, "")
+		c.Within(3*time.Second, "a task to stop", func() bool { return len(c.Nodes["w1"].Runtime.Running())+len(c.Nodes["w2"].Runtime.Running()) == 1 })
+	})
+}
+
+// TestRestoreAfterAYear: on a new disk in the manager's machine. Every certificate has expired.
+func TestRestoreAfterAYear(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		o, m1, w1 := operator{c}, c.Nodes["m1"], c.Nodes["w1"]
+		o.serve(1)
+		o.run(m1, "node update --label-add rack=7 m1", 0, "")
+		archive := o.archive()
+		c.PowerOff(w1)
+		c.PowerOff(m1)
+		m1.Wipe()
+		time.Sleep(366 * 24 * time.Hour)
+		c.Restart(m1)
+		c.Restart(w1)
+		o.restore("m1", archive, "", `(?s)m1 .*is removed: this machine has its address.*w1 .*expired`)
+		n, _ := c.State().Node(m1.ID)
+		if spec := n.GetSpec(); spec.GetLabels()["rack"] != "7" || spec.GetAvailability() != clusterpb.NodeSpec_AVAILABILITY_DRAIN {
+			c.T().Errorf("the new manager has %v, want the spec of the node that it replaces", spec)
+		}
+		if err := w1.Join(ctx, byWorker(c)); err != nil {
+			c.T().Fatal(err)
+		}
+		o.awaitSessions(time.Minute, "w1")
+		c.Eventually("web to run again", func() bool { return len(w1.Runtime.Running()) == 1 })
+	})
+}
+
+func TestRestoreOfACopyOrOfGarbage(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 1}, func(_ context.Context, c *cluster.Cluster) {
+		o, i1 := operator{c}, c.Nodes["i1"]
+		undisturbed := o.serve(1, "w1", "i1")
+		archive := o.archive()
+		flipped := []byte(archive)
+		flipped[len(flipped)/2] ^= 1
+		for _, bad := range []string{"", "PK\x03\x04 something else entirely", archive[:len(archive)-1], archive[:len(archive)/2], string(flipped), archive + "x"} {
+			o.enter("i1", bad, "swarm restore --force -", 2, `^muster: .*(not a backup|damaged or cut short).*\n$`)
+			o.enter("i1", "", "info", 0, "Swarm: inactive")
+		}
+
+		o.enter("i1", archive, "swarm restore --isolated --availability active -", 2, "is drained")
+		o.restore("i1", archive, "--isolated", "an isolated copy")
+		o.enter("i1", "", "node ls --format {{.Hostname}},{{.Availability}}", 0, `^i1,Drain\n$`)
+		o.run(i1, "service rm web", 0, "web")
+		undisturbed()
+		o.run(i1, "swarm leave --force", 0, "")
+		o.run(c.Nodes["m1"], "service scale web=2", 0, "")
+	})
+}
+
+// TestRestoreRemovesNoVolume: the backup says to remove a volume that was made anew since.
+func TestRestoreRemovesNoVolume(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 1}, func(_ context.Context, c *cluster.Cluster) {
+		o, m1, w1 := operator{c}, c.Nodes["m1"], c.Nodes["w1"]
+		const create = "service create --name db --mount type=volume,src=data,dst=/data v1"
+		o.run(m1, create, 0, "")
+		o.run(m1, "service rm db", 0, "")
+		time.Sleep(time.Minute)
+		c.Crash(w1)
+		o.run(m1, "volume rm data", 0, "")
+		archive := o.archive()
+		c.Restart(w1)
+		c.Eventually("the volume to be gone", func() bool { _, ok := c.State().Volume("data"); return !ok })
+		o.run(m1, create, 0, "")
+		file := filepath.Join(cluster.VolumeDir(w1, "data"), "rows")
+		if err := os.WriteFile(file, nil, 0o600); err != nil {
+			c.T().Fatal(err)
+		}
+		c.Destroy(m1)
+
+		o.restore("i1", archive, "", "volumes are cancelled: data")
+		o.awaitSessions(2*time.Second, "w1")
+		time.Sleep(time.Minute)
+		if _, err := os.Stat(file); err != nil {
+			c.T().Error(err)
+		}
+		o.run(c.Nodes["i1"], "volume ls", 0, "data")
+	})
+}

@@ -32,6 +32,8 @@
 //
 //	```console          run on m1
 //	```console NODE     run on another machine
+//	```console NODE lost=OTHER
+//	                    the same, after the power of another one is cut
 //	```console real     not run, as it needs real machines; that muster has these
 //	                    commands and flags, and make these targets, is checked
 //

@@ -32,6 +32,7 @@ const onRealMachines = "real"
 // block is what one block of a page shows: commands, or a file.
 type block struct {
 	on       string // a machine, or onRealMachines
+	lost     string // a machine that is switched off before, if any
 	commands []example
 
 	file, content string
@@ -113,7 +114,8 @@ func readBlocks(t *testing.T, page, text string) (blocks []block) {
 		case isFence:
 			in, console = true, len(words) > 0 && words[0] == "console"
 			if console {
-				blocks = append(blocks, block{on: append(words, "m1")[1]})
+				_, lost, _ := strings.Cut(fence, " lost=")
+				blocks = append(blocks, block{on: append(words, "m1")[1], lost: lost})
 			}
 		case !console:
 			if strings.HasPrefix(shown, "muster ") {
@@ -228,6 +230,10 @@ func (r *reader) try(t *testing.T, b block) {
 	on := r.cluster.Nodes[b.on]
 	if on == nil {
 		t.Fatalf("%s: no machine is called %s; a block that is not run says %q", b.commands[0].at, b.on, onRealMachines)
+	}
+	if b.lost != "" {
+		r.cluster.PowerOff(r.cluster.Nodes[b.lost])
+		time.Sleep(time.Second) // until the others have noticed
 	}
 	for _, e := range b.commands {
 		line, input := e.piped()

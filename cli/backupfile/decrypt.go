@@ -46,7 +46,7 @@ func (d *Decryption) Open(ctx context.Context, env *command.Env, name string) (i
 	if name == Stdio && (d.passphraseFile == Stdio || slices.Contains(d.identityFiles, Stdio)) {
 		return nil, command.Misusef("standard input cannot hold both the backup and what opens it: name a file for one of them")
 	}
-	if name == Stdio && atTerminal(env) {
+	if name == Stdio && env.AtTerminal() {
 		return nil, command.Misusef("standard input is a terminal: name the backup's file, or redirect it")
 	}
 	f, err := open(env, name)
@@ -102,7 +102,7 @@ type identityFunc func([]*age.Stanza) (fileKey []byte, err error)
 func (f identityFunc) Unwrap(stanzas []*age.Stanza) ([]byte, error) { return f(stanzas) }
 
 func (d *Decryption) unwrapWithPassphrase(ctx context.Context, env *command.Env, stanzas []*age.Stanza) ([]byte, error) {
-	if d.passphraseFile == "" && (len(d.identityFiles) > 0 || !atTerminal(env)) {
+	if d.passphraseFile == "" && (len(d.identityFiles) > 0 || !env.AtTerminal()) {
 		return nil, command.Misusef("the backup is encrypted with a passphrase: give --passphrase-file, or type it at a terminal")
 	}
 	passphrase, err := readPassphrase(ctx, env, d.passphraseFile)

@@ -65,7 +65,7 @@ func (e *Encryption) Check(env *command.Env) error {
 	switch {
 	case e.recipients.Given() && e.passphraseFile != "":
 		return command.Misusef("a backup is encrypted with a passphrase or to recipients, not both")
-	case !e.recipients.Given() && e.passphraseFile == "" && !atTerminal(env):
+	case !e.recipients.Given() && e.passphraseFile == "" && !env.AtTerminal():
 		return command.Misusef("a backup is always encrypted: give --recipient or --passphrase-file, or run this at a terminal")
 	}
 	return nil

@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"golang.org/x/term"
-
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/flags"
 )
@@ -60,15 +58,9 @@ func readKeyFile(env *command.Env, flag, name string) (string, error) {
 	return string(data), nil
 }
 
-// atTerminal reports whether somebody can be asked.
-func atTerminal(env *command.Env) bool {
-	f, ok := env.In.(*os.File)
-	return ok && term.IsTerminal(int(f.Fd()))
-}
-
 // typed reports whether the passphrase comes from the terminal, given --passphrase-file.
 func typed(env *command.Env, file string) bool {
-	return file == "" || file == Stdio && atTerminal(env)
+	return file == "" || file == Stdio && env.AtTerminal()
 }
 
 // readPassphrase returns the one line of a file, or asks at the terminal if file is empty.

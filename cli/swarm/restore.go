@@ -32,8 +32,9 @@ func newRestoreCommand(env *command.Env) *cobra.Command {
 		Long: `Make this node, which is in no cluster, the only manager of the cluster in a backup. FILE is - for standard input. Any machine that reaches the cluster's nodes will do, whatever its address.
 
 It checks all of the backup, asks every node how far it has come and shows what would be lost; at a terminal it then asks for confirmation. Tasks that the backup has keep running. While a manager is left, use "muster swarm recover" there.`,
-		Args: command.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error { return runRestore(cmd.Context(), env, opts, args[0]) },
+		Args:              command.ExactArgs(1),
+		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
+		RunE:              func(cmd *cobra.Command, args []string) error { return runRestore(cmd.Context(), env, opts, args[0]) },
 	}
 	fs := cmd.Flags()
 	opts.addFlags(fs, "this machine's only address", "0.0.0.0:2377", "a manager of the cluster still answers")

@@ -78,7 +78,7 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 		state.SetRecovery(&clusterpb.Recovery{Epoch: p.Epoch, At: timestamppb.New(c.Now), Pending: pending}),
 	)
 	if c.Isolated && st.Cluster().GetBackups() != nil { // it would delete the original's backups
-		p.add(&raftpb.Change{Kind: &raftpb.Change_PutBackupSpec{PutBackupSpec: &raftpb.PutBackupSpec{}}})
+		p.add(state.PutBackupSpec(nil))
 	}
 	return &p.Plan, nil
 }

@@ -148,9 +148,7 @@ func TestRecoveredState(t *testing.T) {
 
 // TestIsolatedCopyTakesNoBackups: its retention would delete those of the original.
 func TestIsolatedCopyTakesNoBackups(t *testing.T) {
-	st := storetest.Apply(t, cluster(t), &raftpb.Change{Kind: &raftpb.Change_PutBackupSpec{
-		PutBackupSpec: &raftpb.PutBackupSpec{Spec: &clusterpb.BackupSpec{Schedule: "@daily", Destination: "/backups", Keep: 1}},
-	}})
+	st := storetest.Apply(t, cluster(t), state.PutBackupSpec(&clusterpb.BackupSpec{Schedule: "@daily", Destination: "/backups", Keep: 1}))
 	c := restore()
 	c.Isolated = true
 	p, err := recovery.Decide(st, c)

@@ -171,6 +171,22 @@ func finishRootRotation(tx *tx, f *raftpb.FinishRootRotation) error {
 	return nil
 }
 
+// SetRecovery records the cluster's last recovery, and which nodes have not been told of it.
+func SetRecovery(r *clusterpb.Recovery) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_SetRecovery{SetRecovery: &raftpb.SetRecovery{Recovery: r}}}
+}
+
+func setRecovery(tx *tx, r *clusterpb.Recovery) error {
+	old := tx.cluster.one()
+	if old == nil {
+		return noCluster()
+	}
+	c := shallow(old)
+	c.Recovery = r
+	set(tx, &tx.cluster, c)
+	return nil
+}
+
 func noCluster() error { return refuse(notFound, "there is no cluster yet") }
 
 // revoked reports whether the node was removed and its certificate may still

@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/proto/volume"
 )
 
@@ -295,4 +296,52 @@ func volumesAdmit(tx *tx, t *clusterpb.Task, n *clusterpb.Node) bool {
 		v, _ := tx.Volume(name)
 		return volume.Unavailable(v) != "" || !volume.Allows(v.GetMove(), n.GetId())
 	})
+}
+
+// CancelVolumeOrders cancels what [VolumeOrders] lists.
+func CancelVolumeOrders() *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_CancelVolumeOrders{CancelVolumeOrders: &raftpb.CancelVolumeOrders{}}}
+}
+
+// VolumeOrders returns the names of the volumes that are being moved or removed, or that a
+// stack is about to remove, in order.
+func VolumeOrders(s *State) (names []string) {
+	for v := range s.Volumes() {
+		if v.GetRemoved() || volume.Moving(v.GetMove()) {
+			names = append(names, v.GetId())
+		}
+	}
+	for st := range RetiringStacks(s) {
+		for _, ref := range st.GetRetired() {
+			if isVolume(ref) {
+				names = append(names, ref.GetName())
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func isVolume(ref *clusterpb.ObjectRef) bool { return ref.GetKind() == stack.Volume }
+
+// cancelVolumeOrders leaves it to what nodes report where each volume is.
+func cancelVolumeOrders(tx *tx) {
+	for _, old := range slices.Collect(tx.Volumes()) {
+		switch {
+		case old.GetRemoved():
+			remove(tx, &tx.volumes, old)
+		case volume.Moving(old.GetMove()):
+			v := proto.CloneOf(old)
+			v.Move.Phase, v.Move.Err = volume.Failed, "the cluster was recovered"
+			putVolume(tx, v)
+		}
+	}
+	for _, old := range slices.Collect(tx.stacks.with(stackRetiring, "")) {
+		if slices.ContainsFunc(old.GetRetired(), isVolume) {
+			s := shallow(old)
+			s.Version, s.Retired = tx.index, slices.DeleteFunc(slices.Clone(old.GetRetired()), isVolume)
+			set(tx, &tx.stacks, s)
+			sweepStack(tx, s.GetId()) // its record goes if only volumes were left
+		}
+	}
 }

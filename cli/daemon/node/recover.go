@@ -84,10 +84,11 @@ func (r recoverer) recover(ctx context.Context, req *recoverypb.RecoverRequest) 
 		}
 		return n.startMember(ctx, s, m.holder.Current(), nil)
 	})
-	if err == nil {
-		err = awaitRecovered(ctx, again)
+	if err != nil {
+		return nil, err
 	}
-	return &recoverypb.RecoverResponse{Preview: plan.Preview, NodeId: c.Self}, err
+	again.awaitRouting(ctx)
+	return &recoverypb.RecoverResponse{Preview: plan.Preview, NodeId: c.Self}, awaitRecovered(ctx, again)
 }
 
 // recoveredSettings are the member's, with the addresses that are asked for or that its
@@ -178,14 +179,10 @@ func (r recoverer) preview(ctx context.Context, st *state.State, c recovery.Case
 
 // awaitRecovered waits until the only manager takes writes.
 func awaitRecovered(ctx context.Context, m *member) error {
-	leading, cancel := context.WithTimeoutCause(ctx, leadTimeout,
+	ctx, cancel := context.WithTimeoutCause(ctx, leadTimeout,
 		fmt.Errorf("the cluster is recovered, but has no leader after %s: %w", leadTimeout, errdefs.ErrUnavailable))
 	defer cancel()
-	if err := m.store.AwaitLeadership(leading); err != nil {
-		return err
-	}
-	m.awaitRouting(ctx)
-	return nil
+	return m.store.AwaitLeadership(ctx)
 }
 
 // Restore makes this node the only manager of the cluster in an archive.

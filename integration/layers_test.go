@@ -41,6 +41,7 @@ const layers = `
 	proto/* < proto/role < proto/spec;
 	proto/call/v1 < proto/quorum/v1 < proto/*/v1;
 	proto/*, internal/text < proto/fields < PROTO;
+	proto/event, proto/fields < proto/audit < PROTO;
 	WIRE < proto/docker/dockertest;
 	proto/*, internal/text < proto/usage < PROTO;
 	proto/schedule, proto/* < proto/backup < PROTO;
@@ -153,6 +154,7 @@ const layers = `
 	manager/control < manager/metrics < manager;
 	dispatcher/mtls, internal/seal < cli/daemon/keystore < cli/daemon/node;
 	ingress, internal/atomicfile, proto/spec < cli/daemon/address < cli/daemon/node;
+	internal/repeat, manager/* < cli/daemon/auditlog < cli/daemon/node;
 	dispatcher/agent, dispatcher/listen, manager/* < cli/daemon/connect < cli/daemon/node;
 	dispatcher/mtls, ingress/dns, internal/quota < cli/daemon/metrics < cli/daemon/node;
 

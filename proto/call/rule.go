@@ -26,6 +26,10 @@ type Rule struct {
 	Callers Callers
 	// Permission is what a [Person] needs to call it (proto/access); empty if none may.
 	Permission string
+	// Audited methods have every call recorded in the audit log; others only refusals.
+	// Unless its proto file says otherwise, a method is audited if it writes, or if people
+	// can call it and its permission is for more than to look.
+	Audited bool
 }
 
 // Lookup returns the rule of a method, written as gRPC does:
@@ -70,6 +74,16 @@ func ruleOf(method protoreflect.MethodDescriptor) (r Rule, ok bool) {
 	r.Leader, r.Target = answer == callpb.Answer_ANSWER_LEADER, answer == callpb.Answer_ANSWER_TARGET
 	r.Stale, _ = proto.GetExtension(options, callpb.E_Stale).(bool)
 	r.Stream = method.IsStreamingClient() || method.IsStreamingServer()
+	r.Audited = r.Write || (r.Callers&Local != 0 || r.Permission != "") && !onlyLooks(r.Permission)
+	if proto.HasExtension(options, callpb.E_Audited) {
+		r.Audited, _ = proto.GetExtension(options, callpb.E_Audited).(bool)
+	}
 	known := effect != callpb.Effect_EFFECT_UNSPECIFIED && answer != callpb.Answer_ANSWER_UNSPECIFIED && r.Callers != 0
 	return r, known
+}
+
+// onlyLooks reports whether a permission yields neither secrets nor the data of tasks.
+func onlyLooks(permission string) bool {
+	verb, _, _ := strings.Cut(permission, " ")
+	return verb == "read" || verb == "logs" || verb == "resolve" || verb == "trace"
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	_ "github.com/muster/muster/proto/access/v1"
+	_ "github.com/muster/muster/proto/audit/v1"
 	_ "github.com/muster/muster/proto/autoscale/v1"
 	_ "github.com/muster/muster/proto/backup/v1"
 	_ "github.com/muster/muster/proto/ca/v1"
@@ -92,21 +93,21 @@ func TestLookup(t *testing.T) {
 	users := call.Manager | call.Local
 	tests := map[string]call.Rule{
 		"/ca.v1.CAService/GetRootCA":                 {Leader: true, Callers: call.Anyone, Permission: "read cluster"},
-		"/ca.v1.CAService/IssueNodeCertificate":      {Write: true, Leader: true, Callers: call.Anyone},
-		"/control.v1.ClusterService/GetJoinToken":    {Leader: true, Callers: users, Permission: "manage cluster"},
-		"/control.v1.ClusterService/RotateJoinToken": {Write: true, Leader: true, Callers: users, Permission: "manage cluster"},
+		"/ca.v1.CAService/IssueNodeCertificate":      {Write: true, Leader: true, Callers: call.Anyone, Audited: true},
+		"/control.v1.ClusterService/GetJoinToken":    {Leader: true, Callers: users, Permission: "manage cluster", Audited: true},
+		"/control.v1.ClusterService/RotateJoinToken": {Write: true, Leader: true, Callers: users, Permission: "manage cluster", Audited: true},
 		"/control.v1.NodeService/ListNodes":          {Leader: true, Stale: true, Callers: users | call.Reader, Permission: "read node"},
-		"/control.v1.NodeService/RemoveNode":         {Write: true, Leader: true, Callers: users, Permission: "remove node"},
+		"/control.v1.NodeService/RemoveNode":         {Write: true, Leader: true, Callers: users, Permission: "remove node", Audited: true},
 		"/control.v1.ServiceService/FollowService":   {Leader: true, Stream: true, Callers: users, Permission: "read service"},
-		"/control.v1.ServiceService/ControlRollout":  {Write: true, Leader: true, Callers: users, Permission: "update service"},
+		"/control.v1.ServiceService/ControlRollout":  {Write: true, Leader: true, Callers: users, Permission: "update service", Audited: true},
 		"/control.v1.LogService/SubscribeLogs":       {Leader: true, Stream: true, Callers: users, Permission: "logs service"},
-		"/control.v1.ImageService/PullImage":         {Write: true, Stream: true, Callers: call.Local, Permission: "manage image"},
+		"/control.v1.ImageService/PullImage":         {Write: true, Stream: true, Callers: call.Local, Permission: "manage image", Audited: true},
 		"/control.v1.ImageService/ListImages":        {Callers: call.Local, Permission: "read image"},
 		"/dispatch.v1.DispatcherService/Session":     {Write: true, Stream: true, Callers: call.AnyNode},
 		"/logs.v1.LogsService/PublishLogs":           {Leader: true, Stream: true, Callers: call.AnyNode},
-		"/member.v1.MemberService/AddManager":        {Write: true, Leader: true, Callers: call.Manager},
-		"/member.v1.MemberService/Leave":             {Write: true, Leader: true, Callers: call.AnyNode},
-		"/node.v1.LocalService/LeaveCluster":         {Write: true, Callers: call.Local},
+		"/member.v1.MemberService/AddManager":        {Write: true, Leader: true, Callers: call.Manager, Audited: true},
+		"/member.v1.MemberService/Leave":             {Write: true, Leader: true, Callers: call.AnyNode, Audited: true},
+		"/node.v1.LocalService/LeaveCluster":         {Write: true, Callers: call.Local, Audited: true},
 		"/node.v1.PeerService/FetchBlob":             {Stream: true, Callers: call.AnyNode},
 		"/node.v1.TraceService/TryConnection":        {Target: true, Callers: call.Manager},
 	}

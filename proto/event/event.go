@@ -11,6 +11,8 @@ import (
 
 // The types of objects that events are about.
 const (
+	// Audit is a record of the audit log. Only a filter that names the type selects it.
+	Audit   = "audit"
 	Cluster = "cluster"
 	Config  = "config"
 	Image   = "image"
@@ -26,7 +28,7 @@ const (
 
 // Types lists all types.
 func Types() []string {
-	return []string{Cluster, Config, Image, Network, Node, Secret, Service, Stack, Task, User, Volume}
+	return []string{Audit, Cluster, Config, Image, Network, Node, Secret, Service, Stack, Task, User, Volume}
 }
 
 // Actions that several types have, or that programs wait for. As in Docker, services,

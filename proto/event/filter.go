@@ -30,8 +30,8 @@ func FilterKeys() []string {
 	return []string{"by", Config, container, "event", Image, "label", Network, Node, "scope", Secret, Service, Stack, Task, "type", Volume}
 }
 
-// Filter selects events; the zero value selects all. As in Docker, an event must match
-// one value of each key, and every label.
+// Filter selects events; the zero value selects all but those of type [Audit]. As in
+// Docker, an event must match one value of each key, and every label.
 type Filter struct{ values map[string][]string }
 
 // ParseFilter reads at most 100 terms of the form KEY=VALUE. Its error is an
@@ -71,6 +71,9 @@ func brokenRule(key, value string) string {
 
 // Match reports whether f selects e.
 func (f Filter) Match(e *eventspb.Event) bool {
+	if e.GetType() == Audit && f.values["type"] == nil {
+		return false
+	}
 	for key, values := range f.values {
 		matched := 0
 		for _, value := range values {
@@ -86,7 +89,7 @@ func (f Filter) Match(e *eventspb.Event) bool {
 }
 
 func matches(e *eventspb.Event, key, want string) bool {
-	if key == e.GetType() && names(want, e.GetId(), e.GetName()) {
+	if key == e.GetType() && Names(want, e.GetId(), e.GetName()) {
 		return true
 	}
 	switch key {
@@ -107,20 +110,20 @@ func matches(e *eventspb.Event, key, want string) bool {
 		}
 		return begins(name, want, ":@")
 	case Service:
-		return names(want, e.GetServiceId(), e.GetServiceName())
+		return Names(want, e.GetServiceId(), e.GetServiceName())
 	case Stack:
 		return e.GetLabels()[stack.Label] == want
 	case Node:
-		return names(want, e.GetNodeId(), e.GetNodeName())
+		return Names(want, e.GetNodeId(), e.GetNodeName())
 	case Task:
 		return e.GetType() == Task && want == e.GetName()+"."+e.GetId()
 	}
 	return false
 }
 
-// names reports whether want is an object's name, its id, or a prefix of the id.
+// Names reports whether want is an object's name, its id, or a prefix of the id.
 // Volumes have their name for an id, and no prefix stands for a name.
-func names(want, objectID, name string) bool {
+func Names(want, objectID, name string) bool {
 	return want == name || want == objectID || objectID != name && len(want) >= minPrefix && strings.HasPrefix(objectID, want)
 }
 

@@ -20,8 +20,8 @@ import (
 const (
 	// maxText bounds a path or a value that is shown, in bytes.
 	maxText = 512
-	// hidden stands for a credential or the content of a file.
-	hidden = "(hidden)"
+	// Hidden stands for a text that is not shown, such as a credential or the content of a file.
+	Hidden = "(hidden)"
 )
 
 // Diff returns the fields in which two messages differ. Paths leave out the steps that
@@ -138,7 +138,7 @@ func (d *differences) fieldText(m protoreflect.Message, f protoreflect.FieldDesc
 	case !m.Has(f) && (f.HasPresence() || f.Cardinality() == protoreflect.Repeated || f.Enum() != nil || v.String() == ""):
 		return ""
 	case credential.IsSecret(f):
-		return hidden
+		return Hidden
 	case f.IsMap():
 		for key, value := range v.Map().Range {
 			if d.masked() {
@@ -161,7 +161,7 @@ func (d *differences) fieldText(m protoreflect.Message, f protoreflect.FieldDesc
 // valueText writes the value of f, or one of its elements.
 func (d *differences) valueText(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
 	if d.hides(f, v) {
-		return hidden
+		return Hidden
 	}
 	switch value := v.Interface().(type) {
 	case nil:

@@ -29,25 +29,33 @@ const (
 // Record is one line of the audit log. It holds no secret.
 type Record struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// time must stay the first field: readers find it without decoding the line.
+	// time is by the leader's clock for a committed change, and else by that of node.
 	Time *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
-	Call *v1.Attribution        `protobuf:"bytes,2,opt,name=call,proto3" json:"call,omitempty"`
+	// id is the same on all nodes that have the record.
+	Id   string          `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	Call *v1.Attribution `protobuf:"bytes,3,opt,name=call,proto3" json:"call,omitempty"`
 	// node is the host name of the node that took the call. A committed change has it
 	// only if the call came from a node or its socket.
-	Node string `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
+	Node string `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
 	// result is one of audit.Results.
-	Result string `protobuf:"bytes,4,opt,name=result,proto3" json:"result,omitempty"`
-	Error  string `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
-	// request holds the fields of the request by their paths. A committed change has
-	// objects instead.
-	Request map[string]string `protobuf:"bytes,6,rep,name=request,proto3" json:"request,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// index is the raft log entry of a committed change, and 0 otherwise.
-	Index   uint64    `protobuf:"varint,7,opt,name=index,proto3" json:"index,omitempty"`
+	Result string `protobuf:"bytes,5,opt,name=result,proto3" json:"result,omitempty"`
+	// error says why a call was denied, what kind of error it failed with, or why there
+	// is a gap.
+	Error string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
+	// request holds the fields of the request by their paths. A committed change has none.
+	Request map[string]string `protobuf:"bytes,7,rep,name=request,proto3" json:"request,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// objects are what a committed change changed, or the task that a call went into.
 	Objects []*Object `protobuf:"bytes,8,rep,name=objects,proto3" json:"objects,omitempty"`
 	// omitted counts the fields and objects that did not fit into the record.
 	Omitted uint32 `protobuf:"varint,9,opt,name=omitted,proto3" json:"omitted,omitempty"`
+	// exit_code is that of a session's process, if the caller stayed until its end.
+	ExitCode *int32 `protobuf:"varint,10,opt,name=exit_code,json=exitCode,proto3,oneof" json:"exit_code,omitempty"`
 	// lost counts the records that a gap stands for.
-	Lost          uint32 `protobuf:"varint,10,opt,name=lost,proto3" json:"lost,omitempty"`
+	Lost uint64 `protobuf:"varint,11,opt,name=lost,proto3" json:"lost,omitempty"`
+	// index is the raft log entry that the record was made of, or 0.
+	Index uint64 `protobuf:"varint,12,opt,name=index,proto3" json:"index,omitempty"`
+	// copied_at is set in a manager's copy of another node's record: the time of that entry.
+	CopiedAt      *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=copied_at,json=copiedAt,proto3" json:"copied_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -89,6 +97,13 @@ func (x *Record) GetTime() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Record) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
 func (x *Record) GetCall() *v1.Attribution {
 	if x != nil {
 		return x.Call
@@ -124,13 +139,6 @@ func (x *Record) GetRequest() map[string]string {
 	return nil
 }
 
-func (x *Record) GetIndex() uint64 {
-	if x != nil {
-		return x.Index
-	}
-	return 0
-}
-
 func (x *Record) GetObjects() []*Object {
 	if x != nil {
 		return x.Objects
@@ -145,20 +153,42 @@ func (x *Record) GetOmitted() uint32 {
 	return 0
 }
 
-func (x *Record) GetLost() uint32 {
+func (x *Record) GetExitCode() int32 {
+	if x != nil && x.ExitCode != nil {
+		return *x.ExitCode
+	}
+	return 0
+}
+
+func (x *Record) GetLost() uint64 {
 	if x != nil {
 		return x.Lost
 	}
 	return 0
 }
 
-// Object is what a committed change did to one object.
+func (x *Record) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *Record) GetCopiedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CopiedAt
+	}
+	return nil
+}
+
+// Object is an object of the cluster that a call concerned.
 type Object struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Type  string                 `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
-	Id    string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	Name  string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	// action is create, update or remove.
+	// type is as in events.
+	Type string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
+	Id   string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	Name string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	// action is create, update or remove; empty if the object was not changed.
 	Action        string    `protobuf:"bytes,4,opt,name=action,proto3" json:"action,omitempty"`
 	Changes       []*Change `protobuf:"bytes,5,rep,name=changes,proto3" json:"changes,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -296,7 +326,7 @@ type Position struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	File  uint64                 `protobuf:"varint,1,opt,name=file,proto3" json:"file,omitempty"`
 	// offset is in bytes.
-	Offset        uint32 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
+	Offset        uint64 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -338,7 +368,7 @@ func (x *Position) GetFile() uint64 {
 	return 0
 }
 
-func (x *Position) GetOffset() uint32 {
+func (x *Position) GetOffset() uint64 {
 	if x != nil {
 		return x.Offset
 	}
@@ -347,13 +377,18 @@ func (x *Position) GetOffset() uint32 {
 
 type ReadAuditRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// cursor is that of the previous page; empty for the oldest record.
+	// cursor is that of the previous page; empty for the first.
 	Cursor map[string]*Position `protobuf:"bytes,1,rep,name=cursor,proto3" json:"cursor,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// since and until leave out earlier and later records.
 	Since *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
 	Until *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=until,proto3" json:"until,omitempty"`
-	// filters are KEY=VALUE; see audit.ParseFilter.
-	Filters       []string `protobuf:"bytes,4,rep,name=filters,proto3" json:"filters,omitempty"`
+	// filters are KEY=VALUE, at most 100; see audit.ParseFilter.
+	Filters []string `protobuf:"bytes,4,rep,name=filters,proto3" json:"filters,omitempty"`
+	// tail lets the first page start late, but before the last so many records that match.
+	// 0 starts with the oldest.
+	Tail uint32 `protobuf:"varint,5,opt,name=tail,proto3" json:"tail,omitempty"`
+	// wait holds back an answer for up to 10 s while nothing follows the cursor.
+	Wait          bool `protobuf:"varint,6,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -416,6 +451,20 @@ func (x *ReadAuditRequest) GetFilters() []string {
 	return nil
 }
 
+func (x *ReadAuditRequest) GetTail() uint32 {
+	if x != nil {
+		return x.Tail
+	}
+	return 0
+}
+
+func (x *ReadAuditRequest) GetWait() bool {
+	if x != nil {
+		return x.Wait
+	}
+	return false
+}
+
 type ReadAuditResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Records []*Record              `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`
@@ -423,8 +472,8 @@ type ReadAuditResponse struct {
 	Cursor map[string]*Position `protobuf:"bytes,2,rep,name=cursor,proto3" json:"cursor,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// more says that the end has not been reached, even if records is empty.
 	More bool `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
-	// warning says why records are missing from the page.
-	Warning       string `protobuf:"bytes,4,opt,name=warning,proto3" json:"warning,omitempty"`
+	// warnings say why records are missing from the page.
+	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -480,17 +529,15 @@ func (x *ReadAuditResponse) GetMore() bool {
 	return false
 }
 
-func (x *ReadAuditResponse) GetWarning() string {
+func (x *ReadAuditResponse) GetWarnings() []string {
 	if x != nil {
-		return x.Warning
+		return x.Warnings
 	}
-	return ""
+	return nil
 }
 
 type ListAuditNodesRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// workers asks a manager for the workers too.
-	Workers       bool `protobuf:"varint,1,opt,name=workers,proto3" json:"workers,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -525,17 +572,12 @@ func (*ListAuditNodesRequest) Descriptor() ([]byte, []int) {
 	return file_audit_v1_audit_proto_rawDescGZIP(), []int{6}
 }
 
-func (x *ListAuditNodesRequest) GetWorkers() bool {
-	if x != nil {
-		return x.Workers
-	}
-	return false
-}
-
 type ListAuditNodesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// names are host names by node id.
-	Names         map[string]string `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Names map[string]string `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// alone says that the node is no manager, and names only itself.
+	Alone         bool `protobuf:"varint,2,opt,name=alone,proto3" json:"alone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -577,26 +619,38 @@ func (x *ListAuditNodesResponse) GetNames() map[string]string {
 	return nil
 }
 
+func (x *ListAuditNodesResponse) GetAlone() bool {
+	if x != nil {
+		return x.Alone
+	}
+	return false
+}
+
 var File_audit_v1_audit_proto protoreflect.FileDescriptor
 
 const file_audit_v1_audit_proto_rawDesc = "" +
 	"\n" +
-	"\x14audit/v1/audit.proto\x12\baudit.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x89\x03\n" +
+	"\x14audit/v1/audit.proto\x12\baudit.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x82\x04\n" +
 	"\x06Record\x12.\n" +
-	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12(\n" +
-	"\x04call\x18\x02 \x01(\v2\x14.call.v1.AttributionR\x04call\x12\x12\n" +
-	"\x04node\x18\x03 \x01(\tR\x04node\x12\x16\n" +
-	"\x06result\x18\x04 \x01(\tR\x06result\x12\x14\n" +
-	"\x05error\x18\x05 \x01(\tR\x05error\x127\n" +
-	"\arequest\x18\x06 \x03(\v2\x1d.audit.v1.Record.RequestEntryR\arequest\x12\x14\n" +
-	"\x05index\x18\a \x01(\x04R\x05index\x12*\n" +
+	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12(\n" +
+	"\x04call\x18\x03 \x01(\v2\x14.call.v1.AttributionR\x04call\x12\x12\n" +
+	"\x04node\x18\x04 \x01(\tR\x04node\x12\x16\n" +
+	"\x06result\x18\x05 \x01(\tR\x06result\x12\x14\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\x127\n" +
+	"\arequest\x18\a \x03(\v2\x1d.audit.v1.Record.RequestEntryR\arequest\x12*\n" +
 	"\aobjects\x18\b \x03(\v2\x10.audit.v1.ObjectR\aobjects\x12\x18\n" +
-	"\aomitted\x18\t \x01(\rR\aomitted\x12\x12\n" +
-	"\x04lost\x18\n" +
-	" \x01(\rR\x04lost\x1a:\n" +
+	"\aomitted\x18\t \x01(\rR\aomitted\x12 \n" +
+	"\texit_code\x18\n" +
+	" \x01(\x05H\x00R\bexitCode\x88\x01\x01\x12\x12\n" +
+	"\x04lost\x18\v \x01(\x04R\x04lost\x12\x14\n" +
+	"\x05index\x18\f \x01(\x04R\x05index\x127\n" +
+	"\tcopied_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\bcopiedAt\x1a:\n" +
 	"\fRequestEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x84\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\f\n" +
+	"\n" +
+	"_exit_code\"\x84\x01\n" +
 	"\x06Object\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
@@ -609,36 +663,38 @@ const file_audit_v1_audit_proto_rawDesc = "" +
 	"\x02to\x18\x03 \x01(\tR\x02to\"6\n" +
 	"\bPosition\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\x04R\x04file\x12\x16\n" +
-	"\x06offset\x18\x02 \x01(\rR\x06offset\"\x9f\x02\n" +
+	"\x06offset\x18\x02 \x01(\x04R\x06offset\"\xc7\x02\n" +
 	"\x10ReadAuditRequest\x12>\n" +
 	"\x06cursor\x18\x01 \x03(\v2&.audit.v1.ReadAuditRequest.CursorEntryR\x06cursor\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x120\n" +
 	"\x05until\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x18\n" +
-	"\afilters\x18\x04 \x03(\tR\afilters\x1aM\n" +
+	"\afilters\x18\x04 \x03(\tR\afilters\x12\x12\n" +
+	"\x04tail\x18\x05 \x01(\rR\x04tail\x12\x12\n" +
+	"\x04wait\x18\x06 \x01(\bR\x04wait\x1aM\n" +
 	"\vCursorEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12(\n" +
-	"\x05value\x18\x02 \x01(\v2\x12.audit.v1.PositionR\x05value:\x028\x01\"\xfd\x01\n" +
+	"\x05value\x18\x02 \x01(\v2\x12.audit.v1.PositionR\x05value:\x028\x01\"\xff\x01\n" +
 	"\x11ReadAuditResponse\x12*\n" +
 	"\arecords\x18\x01 \x03(\v2\x10.audit.v1.RecordR\arecords\x12?\n" +
 	"\x06cursor\x18\x02 \x03(\v2'.audit.v1.ReadAuditResponse.CursorEntryR\x06cursor\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\x12\x18\n" +
-	"\awarning\x18\x04 \x01(\tR\awarning\x1aM\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\x12\x1a\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\x1aM\n" +
 	"\vCursorEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12(\n" +
-	"\x05value\x18\x02 \x01(\v2\x12.audit.v1.PositionR\x05value:\x028\x01\"1\n" +
-	"\x15ListAuditNodesRequest\x12\x18\n" +
-	"\aworkers\x18\x01 \x01(\bR\aworkers\"\x95\x01\n" +
+	"\x05value\x18\x02 \x01(\v2\x12.audit.v1.PositionR\x05value:\x028\x01\"\x17\n" +
+	"\x15ListAuditNodesRequest\"\xab\x01\n" +
 	"\x16ListAuditNodesResponse\x12A\n" +
-	"\x05names\x18\x01 \x03(\v2+.audit.v1.ListAuditNodesResponse.NamesEntryR\x05names\x1a8\n" +
+	"\x05names\x18\x01 \x03(\v2+.audit.v1.ListAuditNodesResponse.NamesEntryR\x05names\x12\x14\n" +
+	"\x05alone\x18\x02 \x01(\bR\x05alone\x1a8\n" +
 	"\n" +
 	"NamesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\xed\x01\n" +
-	"\fAuditService\x12f\n" +
-	"\tReadAudit\x12\x1a.audit.v1.ReadAuditRequest\x1a\x1b.audit.v1.ReadAuditResponse\" \xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\n" +
-	"read audit\x80\xf6\x18\x00\x12u\n" +
-	"\x0eListAuditNodes\x12\x1f.audit.v1.ListAuditNodesRequest\x1a .audit.v1.ListAuditNodesResponse\" \xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\n" +
-	"read audit\x80\xf6\x18\x00B\x8c\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\xe5\x01\n" +
+	"\fAuditService\x12b\n" +
+	"\tReadAudit\x12\x1a.audit.v1.ReadAuditRequest\x1a\x1b.audit.v1.ReadAuditResponse\"\x1c\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\n" +
+	"read audit\x12q\n" +
+	"\x0eListAuditNodes\x12\x1f.audit.v1.ListAuditNodesRequest\x1a .audit.v1.ListAuditNodesResponse\"\x1c\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\n" +
+	"read auditB\x8c\x01\n" +
 	"\fcom.audit.v1B\n" +
 	"AuditProtoP\x01Z/github.com/muster/muster/proto/audit/v1;auditv1\xa2\x02\x03AXX\xaa\x02\bAudit.V1\xca\x02\bAudit\\V1\xe2\x02\x14Audit\\V1\\GPBMetadata\xea\x02\tAudit::V1b\x06proto3"
 
@@ -679,24 +735,25 @@ var file_audit_v1_audit_proto_depIdxs = []int32{
 	13, // 1: audit.v1.Record.call:type_name -> call.v1.Attribution
 	8,  // 2: audit.v1.Record.request:type_name -> audit.v1.Record.RequestEntry
 	1,  // 3: audit.v1.Record.objects:type_name -> audit.v1.Object
-	2,  // 4: audit.v1.Object.changes:type_name -> audit.v1.Change
-	9,  // 5: audit.v1.ReadAuditRequest.cursor:type_name -> audit.v1.ReadAuditRequest.CursorEntry
-	12, // 6: audit.v1.ReadAuditRequest.since:type_name -> google.protobuf.Timestamp
-	12, // 7: audit.v1.ReadAuditRequest.until:type_name -> google.protobuf.Timestamp
-	0,  // 8: audit.v1.ReadAuditResponse.records:type_name -> audit.v1.Record
-	10, // 9: audit.v1.ReadAuditResponse.cursor:type_name -> audit.v1.ReadAuditResponse.CursorEntry
-	11, // 10: audit.v1.ListAuditNodesResponse.names:type_name -> audit.v1.ListAuditNodesResponse.NamesEntry
-	3,  // 11: audit.v1.ReadAuditRequest.CursorEntry.value:type_name -> audit.v1.Position
-	3,  // 12: audit.v1.ReadAuditResponse.CursorEntry.value:type_name -> audit.v1.Position
-	4,  // 13: audit.v1.AuditService.ReadAudit:input_type -> audit.v1.ReadAuditRequest
-	6,  // 14: audit.v1.AuditService.ListAuditNodes:input_type -> audit.v1.ListAuditNodesRequest
-	5,  // 15: audit.v1.AuditService.ReadAudit:output_type -> audit.v1.ReadAuditResponse
-	7,  // 16: audit.v1.AuditService.ListAuditNodes:output_type -> audit.v1.ListAuditNodesResponse
-	15, // [15:17] is the sub-list for method output_type
-	13, // [13:15] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	12, // 4: audit.v1.Record.copied_at:type_name -> google.protobuf.Timestamp
+	2,  // 5: audit.v1.Object.changes:type_name -> audit.v1.Change
+	9,  // 6: audit.v1.ReadAuditRequest.cursor:type_name -> audit.v1.ReadAuditRequest.CursorEntry
+	12, // 7: audit.v1.ReadAuditRequest.since:type_name -> google.protobuf.Timestamp
+	12, // 8: audit.v1.ReadAuditRequest.until:type_name -> google.protobuf.Timestamp
+	0,  // 9: audit.v1.ReadAuditResponse.records:type_name -> audit.v1.Record
+	10, // 10: audit.v1.ReadAuditResponse.cursor:type_name -> audit.v1.ReadAuditResponse.CursorEntry
+	11, // 11: audit.v1.ListAuditNodesResponse.names:type_name -> audit.v1.ListAuditNodesResponse.NamesEntry
+	3,  // 12: audit.v1.ReadAuditRequest.CursorEntry.value:type_name -> audit.v1.Position
+	3,  // 13: audit.v1.ReadAuditResponse.CursorEntry.value:type_name -> audit.v1.Position
+	4,  // 14: audit.v1.AuditService.ReadAudit:input_type -> audit.v1.ReadAuditRequest
+	6,  // 15: audit.v1.AuditService.ListAuditNodes:input_type -> audit.v1.ListAuditNodesRequest
+	5,  // 16: audit.v1.AuditService.ReadAudit:output_type -> audit.v1.ReadAuditResponse
+	7,  // 17: audit.v1.AuditService.ListAuditNodes:output_type -> audit.v1.ListAuditNodesResponse
+	16, // [16:18] is the sub-list for method output_type
+	14, // [14:16] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_audit_v1_audit_proto_init() }
@@ -704,6 +761,7 @@ func file_audit_v1_audit_proto_init() {
 	if File_audit_v1_audit_proto != nil {
 		return
 	}
+	file_audit_v1_audit_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

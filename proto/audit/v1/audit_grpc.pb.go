@@ -30,12 +30,12 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// AuditService reads the audit log of one node.
+// AuditService reads the audit log of one node. It needs no quorum.
 type AuditServiceClient interface {
-	// ReadAudit returns the next page of records, oldest first. It needs no quorum.
+	// ReadAudit returns the next page of records, oldest first.
 	ReadAudit(ctx context.Context, in *ReadAuditRequest, opts ...grpc.CallOption) (*ReadAuditResponse, error)
-	// ListAuditNodes returns the nodes whose logs can be read through this one, as
-	// far as it knows: all on a manager, itself on a worker. It needs no quorum.
+	// ListAuditNodes returns the nodes whose logs can be read through this one: the
+	// managers that it knows, or itself if it is no manager.
 	ListAuditNodes(ctx context.Context, in *ListAuditNodesRequest, opts ...grpc.CallOption) (*ListAuditNodesResponse, error)
 }
 
@@ -71,12 +71,12 @@ func (c *auditServiceClient) ListAuditNodes(ctx context.Context, in *ListAuditNo
 // All implementations must embed UnimplementedAuditServiceServer
 // for forward compatibility.
 //
-// AuditService reads the audit log of one node.
+// AuditService reads the audit log of one node. It needs no quorum.
 type AuditServiceServer interface {
-	// ReadAudit returns the next page of records, oldest first. It needs no quorum.
+	// ReadAudit returns the next page of records, oldest first.
 	ReadAudit(context.Context, *ReadAuditRequest) (*ReadAuditResponse, error)
-	// ListAuditNodes returns the nodes whose logs can be read through this one, as
-	// far as it knows: all on a manager, itself on a worker. It needs no quorum.
+	// ListAuditNodes returns the nodes whose logs can be read through this one: the
+	// managers that it knows, or itself if it is no manager.
 	ListAuditNodes(context.Context, *ListAuditNodesRequest) (*ListAuditNodesResponse, error)
 	mustEmbedUnimplementedAuditServiceServer()
 }

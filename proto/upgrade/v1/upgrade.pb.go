@@ -362,7 +362,7 @@ var File_upgrade_v1_upgrade_proto protoreflect.FileDescriptor
 const file_upgrade_v1_upgrade_proto_rawDesc = "" +
 	"\n" +
 	"\x18upgrade/v1/upgrade.proto\x12\n" +
-	"upgrade.v1\x1a\x12call/v1/call.proto\"B\n" +
+	"upgrade.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\"B\n" +
 	"\aProgram\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -381,10 +381,10 @@ const file_upgrade_v1_upgrade_proto_rawDesc = "" +
 	"\n" +
 	"old_format\x18\x01 \x01(\rR\toldFormat\x12\x1d\n" +
 	"\n" +
-	"new_format\x18\x02 \x01(\rR\tnewFormat2\xf7\x01\n" +
-	"\x0eProgramService\x12m\n" +
+	"new_format\x18\x02 \x01(\rR\tnewFormat2\xfb\x01\n" +
+	"\x0eProgramService\x12q\n" +
 	"\n" +
-	"GetProgram\x12\x1d.upgrade.v1.GetProgramRequest\x1a\x1e.upgrade.v1.GetProgramResponse\" \xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster\x12v\n" +
+	"GetProgram\x12\x1d.upgrade.v1.GetProgramRequest\x1a\x1e.upgrade.v1.GetProgramResponse\"$\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster\x80\xf6\x18\x00\x12v\n" +
 	"\rRestartDaemon\x12 .upgrade.v1.RestartDaemonRequest\x1a!.upgrade.v1.RestartDaemonResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster2\x8d\x01\n" +
 	"\rFormatService\x12|\n" +
 	"\x0fFinalizeUpgrade\x12\".upgrade.v1.FinalizeUpgradeRequest\x1a#.upgrade.v1.FinalizeUpgradeResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage clusterB\x9c\x01\n" +

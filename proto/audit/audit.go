@@ -1,0 +1,106 @@
+// Package audit holds the rules about records of the audit log: who is named in one, what
+// of a request or a change it may show, how large it gets, and which records a filter
+// selects. See cli/daemon/auditlog/DESIGN.md.
+package audit
+
+import (
+	"cmp"
+	"context"
+	"path"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+
+	auditpb "github.com/muster/muster/proto/audit/v1"
+	"github.com/muster/muster/proto/call"
+	callpb "github.com/muster/muster/proto/call/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+)
+
+// The results of a record.
+const (
+	// OK is a call that succeeded, or a change that was committed.
+	OK = "ok"
+	// Started is a stream that is under way. Another record follows at its end.
+	Started = "started"
+	// Denied is a call that its caller may not make.
+	Denied = "denied"
+	// Failed is a call that ended with another error.
+	Failed = "failed"
+	// Unknown is a call that was cut off, and may have had its effect.
+	Unknown = "unknown"
+	// Gap stands for records that were not written.
+	Gap = "gap"
+)
+
+// Results lists all results.
+func Results() []string { return []string{OK, Started, Denied, Failed, Unknown, Gap} }
+
+// ResultOf returns the result of a call that ended with err, which is of errdefs' kinds or nil.
+func ResultOf(err error) string {
+	switch {
+	case err == nil:
+		return OK
+	case errdefs.IsPermissionDenied(err), errdefs.IsUnauthorized(err):
+		return Denied
+	case errdefs.IsUnavailable(err) && !call.IsNoLeader(err), errdefs.IsCanceled(err), errdefs.IsDeadlineExceeded(err):
+		return Unknown
+	}
+	return Failed
+}
+
+// Compare orders records by time. Of two at one time, a record comes before its copy.
+func Compare(a, b *auditpb.Record) int {
+	return cmp.Or(a.GetTime().AsTime().Compare(b.GetTime().AsTime()), cmp.Compare(a.GetIndex(), b.GetIndex()))
+}
+
+// Anonymous is the user of a caller who proved no identity.
+const Anonymous = "anonymous"
+
+// Attribute says who makes the call that ctx serves. method may be gRPC's full name.
+func Attribute(ctx context.Context, method string) *callpb.Attribution {
+	p := call.From(ctx)
+	a := &callpb.Attribution{Method: path.Base(method), User: cmp.Or(p.User, Anonymous), Credential: p.CredentialID, Source: call.Host(p.Addr)}
+	switch p.Kind {
+	case call.Local:
+		a.User, a.Source = cmp.Or(p.User, "root"), cmp.Or(a.GetSource(), "socket")
+	case call.Manager, call.Worker:
+		a.User = "node/" + p.NodeID
+	default:
+	}
+	if call.HasRequestID(ctx) {
+		a.RequestId = call.RequestID(ctx)
+	}
+	boundCall(a)
+	return a
+}
+
+// Proposer returns the attribution of a command that is proposed in ctx. It is nil unless
+// ctx serves an audited call of the leader and the cluster's state format has the field.
+func Proposer(ctx context.Context, c *clusterpb.Cluster) *callpb.Attribution {
+	method, _ := grpc.Method(ctx)
+	if rule, _ := call.Lookup(method); !rule.Audited || !rule.Leader || format.Of(c) < format.Second {
+		return nil
+	}
+	return Attribute(ctx, method)
+}
+
+// Committed tells the node where the call in ctx came in that a command with its
+// [Proposer] is committed, so that the node adds no record of its own.
+func Committed(ctx context.Context, c *clusterpb.Cluster) {
+	if Proposer(ctx, c) != nil {
+		call.SetRecorded(ctx)
+	}
+}
+
+// Refuser records that an HTTP server of the daemon, which server names, has denied a request
+// without making a call. why must not hold what the caller sent. It never blocks.
+type Refuser func(ctx context.Context, who call.Principal, server, why string)
+
+// Refuse calls f, which is nil where there is no audit log.
+func (f Refuser) Refuse(ctx context.Context, who call.Principal, server, why string) {
+	if f != nil {
+		f(ctx, who, server, why)
+	}
+}

@@ -1,0 +1,89 @@
+package audit
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/muster/muster/internal/text"
+	auditpb "github.com/muster/muster/proto/audit/v1"
+	callpb "github.com/muster/muster/proto/call/v1"
+	"github.com/muster/muster/proto/fields"
+)
+
+// Bounds of a record, in bytes.
+const (
+	maxText    = 512
+	maxName    = 128 // of each part of an attribution
+	maxRequest = 4 << 10
+	// maxObjects is enough to name each object of the largest stack.
+	maxObjects = 160 << 10
+	// overhead is about what JSON adds to the texts of an object or a change.
+	overhead = 48
+)
+
+// misplaced matches credentials that were typed where a name belongs: the cluster's tokens
+// and keys, and the login in a URL or an image reference.
+var misplaced = regexp.MustCompile(`(MSTR|MSTRUSR|SWMTKN|SWMKEY)-1-[^\s"]+|AGE-SECRET-KEY-[^\s"]+|[^\s/"]+@[^\s/@]+/`)
+
+func line(s string) string { return bounded(s, maxText) }
+
+func bounded(s string, limit int) string {
+	if strings.ContainsAny(s, "-@") {
+		s = misplaced.ReplaceAllLiteralString(s, fields.Hidden)
+	}
+	return strings.ReplaceAll(strings.ReplaceAll(text.Clean(s, limit), "\n", " "), "\t", " ")
+}
+
+// Bound makes the texts of r single lines of bounded length, and drops the fields and
+// objects that do not fit. It keeps the names of objects rather than their changes.
+func Bound(r *auditpb.Record) {
+	r.Id, r.Node, r.Result, r.Error = bounded(r.GetId(), maxName), line(r.GetNode()), bounded(r.GetResult(), maxName), line(r.GetError())
+	if r.GetCall() != nil {
+		boundCall(r.GetCall())
+	}
+	var omitted int
+	r.Request, omitted = boundMap(r.GetRequest(), maxRequest)
+	r.Omitted += uint32(omitted)
+
+	room := maxObjects
+	drops := func(texts ...*string) bool {
+		for _, s := range texts {
+			if room >= 0 {
+				*s = line(*s)
+				room -= len(*s)
+			}
+		}
+		if room -= overhead; room < 0 {
+			r.Omitted++
+		}
+		return room < 0
+	}
+	r.Objects = slices.DeleteFunc(r.GetObjects(), func(o *auditpb.Object) bool { return drops(&o.Type, &o.Id, &o.Name, &o.Action) })
+	for _, o := range r.GetObjects() {
+		o.Changes = slices.DeleteFunc(o.GetChanges(), func(c *auditpb.Change) bool { return drops(&c.Field, &c.From, &c.To) })
+	}
+}
+
+func boundCall(a *callpb.Attribution) {
+	for _, s := range []*string{&a.Method, &a.User, &a.Credential, &a.Source, &a.RequestId} {
+		*s = bounded(*s, maxName)
+	}
+}
+
+// boundMap takes the entries that fit, those with the shortest paths first: they say
+// what a request is about.
+func boundMap(m map[string]string, room int) (kept map[string]string, omitted int) {
+	kept = make(map[string]string)
+	keys := slices.Sorted(maps.Keys(m))
+	slices.SortStableFunc(keys, func(a, b string) int { return strings.Count(a, ".") - strings.Count(b, ".") })
+	for i, key := range keys {
+		k, v := line(key), line(m[key])
+		if room -= len(k) + len(v) + len(requestPrefix); room < 0 {
+			return kept, len(keys) - i
+		}
+		kept[k] = v
+	}
+	return kept, 0
+}

@@ -1,0 +1,93 @@
+package audit
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/text"
+	auditpb "github.com/muster/muster/proto/audit/v1"
+	"github.com/muster/muster/proto/event"
+)
+
+// maxFilters bounds the work that one reader causes for each record.
+const maxFilters = 100
+
+// FilterKeys lists the keys that ParseFilter knows.
+func FilterKeys() []string {
+	return []string{"credential", "method", "node", "object", "result", "source", "user"}
+}
+
+// Filter selects records; the zero value selects all. A record must match one value of
+// each key. A gap may stand for any record, so only the keys result and node leave it out.
+type Filter struct{ values map[string][]string }
+
+// ParseFilter reads at most 100 terms of the form KEY=VALUE. Its error is an InvalidArgument.
+func ParseFilter(terms []string) (Filter, error) {
+	if len(terms) > maxFilters {
+		return Filter{}, fmt.Errorf("%d filters: at most %d are allowed: %w", len(terms), maxFilters, errdefs.ErrInvalidArgument)
+	}
+	f := Filter{values: make(map[string][]string)}
+	for _, term := range terms {
+		key, value, _ := strings.Cut(term, "=")
+		switch {
+		case value == "" || !slices.Contains(FilterKeys(), key):
+			return Filter{}, fmt.Errorf("filter %s: must be KEY=VALUE with one of the keys %s: %w",
+				text.Quote(term), strings.Join(FilterKeys(), ", "), errdefs.ErrInvalidArgument)
+		case key == "result" && !slices.Contains(Results(), value):
+			return Filter{}, fmt.Errorf("filter %s: result must be one of %s: %w", text.Quote(term), strings.Join(Results(), ", "), errdefs.ErrInvalidArgument)
+		}
+		f.values[key] = append(f.values[key], value)
+	}
+	return f, nil
+}
+
+// Match reports whether f selects r.
+func (f Filter) Match(r *auditpb.Record) bool {
+	for key, values := range f.values {
+		if !slices.ContainsFunc(values, func(want string) bool { return matches(r, key, want) }) {
+			return false
+		}
+	}
+	return true
+}
+
+func matches(r *auditpb.Record, key, want string) bool {
+	switch {
+	case key == "result":
+		return r.GetResult() == want
+	case key == "node":
+		return r.GetNode() == want
+	case r.GetResult() == Gap && r.GetCall() == nil:
+		return true
+	}
+	switch key {
+	case "credential":
+		return strings.HasPrefix(r.GetCall().GetCredential(), want)
+	case "method":
+		return strings.EqualFold(r.GetCall().GetMethod(), want)
+	case "source":
+		return r.GetCall().GetSource() == want
+	case "user":
+		return r.GetCall().GetUser() == want
+	}
+	return concerns(r, want)
+}
+
+// concerns reports whether a record names an object, a task of it, or has the name in its request.
+func concerns(r *auditpb.Record, want string) bool {
+	for _, o := range r.GetObjects() {
+		if event.Names(want, o.GetId(), o.GetName()) || want == o.GetType()+"/"+o.GetName() ||
+			o.GetType() == event.Task && strings.HasPrefix(o.GetName(), strings.TrimPrefix(want, event.Service+"/")+".") {
+			return true
+		}
+	}
+	for _, value := range r.GetRequest() {
+		if value == want {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,102 @@
+package audit
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/muster/muster/internal/text"
+	auditpb "github.com/muster/muster/proto/audit/v1"
+	"github.com/muster/muster/proto/call"
+	"github.com/muster/muster/proto/credential"
+	"github.com/muster/muster/proto/fields"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+)
+
+// shownFields are the texts that a record may hold: they name or place something. All
+// others are hidden, since people put passwords into arguments, labels, options and URLs.
+var shownFields = strings.Fields( //nolint:gochecknoglobals // a constant
+	`addr addresses advertise_addr affinities aliases allow apparmor cap_add cap_drop client_id constraints container_id
+	credential_id data_path_addr description digest dir driver file from group groups groups_claim host_ip hostname id image
+	images issuer listen_addr name name_pattern names network network_id node node_id path pinned reference remote_addr
+	remove_labels schedule service services session_id signal source spread stack stop_signal subject subnet subnets subpath
+	taints target task task_id time_zone tls_sans to tolerations user username_claim version CreateDashboardLinkRequest.role
+	Grant.labels NodeSpec.labels`)
+
+// program matches the name of one, but not a whole command line or a variable in its place.
+var program = regexp.MustCompile(`^[\w./+-]+$`)
+
+// Shown reports whether a record may hold the text of a field.
+func Shown(f protoreflect.FieldDescriptor) bool {
+	name := string(f.Name())
+	return !credential.IsSecret(f) && f.Kind() != protoreflect.BytesKind &&
+		(slices.Contains(shownFields, name) || slices.Contains(shownFields, string(f.Parent().Name())+"."+name))
+}
+
+// Changes returns the fields in which two messages of one type differ. Of a text that is
+// not [Shown] it tells only that it is set.
+func Changes(from, to proto.Message) (changes []*auditpb.Change) {
+	for _, c := range fields.Masked(from, to, Shown) {
+		changes = append(changes, &auditpb.Change{Field: c.GetField(), From: c.GetFrom(), To: c.GetTo()})
+	}
+	return changes
+}
+
+// Request returns the fields that are set in a request, by their paths, masked like [Changes].
+func Request(m proto.Message) map[string]string {
+	var args []string
+	if open, ok := m.(*insidepb.OpenSessionRequest); ok {
+		m = open.GetStart()
+		args = slices.Concat(open.GetStart().GetExec().GetCommand().GetArgs(), open.GetStart().GetDebug().GetCommand().GetArgs())
+	}
+	set := make(map[string]string)
+	for _, c := range Changes(m.ProtoReflect().Type().Zero().Interface(), m) {
+		set[c.GetField()] = c.GetTo()
+	}
+	if len(args) > 0 && program.MatchString(args[0]) {
+		set["program"] = args[0]
+	}
+	return set
+}
+
+// Reason returns what a record may say of the error of a call. Errors quote what they
+// refuse, so that is only the kind, except for a denial that repeats nothing hidden of the
+// request, which may be nil.
+func Reason(err error, request proto.Message) string {
+	switch why := line(err.Error()); {
+	case call.IsNoLeader(err):
+		return "no leader"
+	case ResultOf(err) == Denied && (request == nil || !repeats(why, request)):
+		return why
+	}
+	return errdefs.Resolve(err).Error()
+}
+
+// repeats reports whether message has a part of a hidden text of the request: eight bytes
+// in a row, or all of a shorter one. Fewer than four match by chance too often.
+func repeats(message string, request proto.Message) (found bool) {
+	const shortest, run = 4, 8
+	parts := make(map[string]bool)
+	for i := range message {
+		for n := shortest; n <= run && i+n <= len(message); n++ {
+			parts[message[i:i+n]] = true
+		}
+	}
+	_ = text.Each(request, func(f protoreflect.FieldDescriptor, key bool, s string) error {
+		if key || Shown(f) {
+			return nil
+		}
+		if f.Name() == "env" {
+			_, s, _ = strings.Cut(s, "=")
+		}
+		for i, n := 0, min(len(s), run); !found && i+n <= len(s); i++ {
+			found = parts[s[i:i+n]]
+		}
+		return nil
+	})
+	return found
+}

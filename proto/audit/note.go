@@ -1,0 +1,84 @@
+package audit
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	auditpb "github.com/muster/muster/proto/audit/v1"
+	callpb "github.com/muster/muster/proto/call/v1"
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/proto/id"
+)
+
+const (
+	// requestPrefix begins the attributes that are fields of the request.
+	requestPrefix = "request."
+	// maxNoted bounds those, in bytes, so that the others fit into an event too.
+	maxNoted = 1 << 10
+)
+
+// ToNote returns a record in the form of an event, in which a node sends it to the leader.
+// Of the objects it names the first, without its changes. r must have been through [Bound].
+func ToNote(r *auditpb.Record) *eventspb.Note {
+	a := map[string]string{
+		"at": r.GetTime().AsTime().Format(time.RFC3339Nano), "method": r.GetCall().GetMethod(),
+		"source": r.GetCall().GetSource(), "credential": r.GetCall().GetCredential(), "requestID": r.GetCall().GetRequestId(),
+	}
+	request, omitted := boundMap(r.GetRequest(), maxNoted)
+	for field, value := range request {
+		a[requestPrefix+field] = value
+	}
+	if all := r.GetObjects(); len(all) > 0 {
+		a["object.type"], a["object.id"], a["object.name"] = all[0].GetType(), all[0].GetId(), all[0].GetName()
+		omitted += len(all) - 1
+	}
+	if omitted += int(r.GetOmitted()); omitted > 0 {
+		a["omitted"] = strconv.Itoa(omitted)
+	}
+	if r.ExitCode != nil {
+		a[event.ExitCode] = strconv.Itoa(int(r.GetExitCode()))
+	}
+	maps.DeleteFunc(a, func(_, value string) bool { return value == "" })
+	n := &eventspb.Note{
+		Type: event.Audit, Id: r.GetId(), Action: r.GetResult(), Reason: r.GetError(), Attributes: a,
+		Origin: &eventspb.Origin{User: r.GetCall().GetUser()},
+	}
+	event.BoundNote(n)
+	return n
+}
+
+// FromNote returns the record in a note, or nil if it has none. A note cannot pose as a
+// committed change: its id is of another form, and its object has no action.
+func FromNote(n *eventspb.Note) *auditpb.Record {
+	a := n.GetAttributes()
+	at, err := time.Parse(time.RFC3339Nano, a["at"])
+	if n.GetType() != event.Audit || err != nil || !timestamppb.New(at).IsValid() || !id.Valid(n.GetId()) ||
+		n.GetAction() == Gap || !slices.Contains(Results(), n.GetAction()) {
+		return nil
+	}
+	omitted, _ := strconv.ParseUint(a["omitted"], 10, 31) // 0 if there is none
+	r := &auditpb.Record{
+		Time: timestamppb.New(at), Id: n.GetId(), Result: n.GetAction(), Error: n.GetReason(), Request: make(map[string]string), Omitted: uint32(omitted),
+		Call: &callpb.Attribution{Method: a["method"], User: n.GetOrigin().GetUser(), Credential: a["credential"], Source: a["source"], RequestId: a["requestID"]},
+	}
+	for key, value := range a {
+		if field, ok := strings.CutPrefix(key, requestPrefix); ok {
+			r.Request[field] = value
+		}
+	}
+	if a["object.type"] != "" {
+		r.Objects = []*auditpb.Object{{Type: a["object.type"], Id: a["object.id"], Name: a["object.name"]}}
+	}
+	if code, err := strconv.ParseInt(a[event.ExitCode], 10, 32); err == nil {
+		exitCode := int32(code)
+		r.ExitCode = &exitCode
+	}
+	Bound(r)
+	return r
+}

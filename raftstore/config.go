@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/muster/muster/internal/seal"
+	auditpb "github.com/muster/muster/proto/audit/v1"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -33,6 +34,9 @@ type Config struct {
 	Transport Transport
 
 	Log *slog.Logger // nothing is logged when nil
+	// Audit, when set, gets the audit records of each entry that is applied, also of those
+	// that are applied again after a restart. It must not block or change them.
+	Audit func([]*auditpb.Record)
 
 	// HeartbeatTimeout is how long a follower waits for its leader before it
 	// stands for election; 500 ms when 0. Elections time out after the same.

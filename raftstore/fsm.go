@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
+	auditpb "github.com/muster/muster/proto/audit/v1"
 	eventspb "github.com/muster/muster/proto/events/v1"
 	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -23,6 +24,7 @@ type FSM struct {
 	state   atomic.Pointer[state.State]
 	events  journal.Journal
 	digests digest.Recorder
+	audit   func([]*auditpb.Record) // see Config.Audit
 
 	mu   sync.Mutex
 	subs map[*Subscription]struct{}
@@ -65,7 +67,11 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 			panic(fmt.Sprintf("raftstore: entry %d: %v", l.Index, err))
 		}
 		after, out := next.Apply(l.Index, cmd)
-		events = append(events, derive.Events(next, after, cmd, out)...)
+		records := derive.Records(next, after, cmd, out)
+		if len(records) > 0 && f.audit != nil {
+			f.audit(records)
+		}
+		events = append(events, derive.WithRecords(derive.Events(next, after, cmd, out), after, records)...)
 		f.digests.Applied(next, after)
 		next, answers[i] = after, out
 		touched = append(touched, out.Touched...)

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/proto/audit"
 	"github.com/muster/muster/proto/event"
 	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -23,7 +24,8 @@ const callTimeout = 30 * time.Second
 
 // Propose commits changes as one log entry and returns once this member has
 // applied it: after nil, State shows the result. It works on the leader only.
-// Events name who acts in ctx as the cause: see [event.OriginOf].
+// Events name who acts in ctx as the cause: see [event.OriginOf]. So does the audit log,
+// if ctx serves an audited call.
 //
 // An error of kind Unavailable means that the outcome is unknown or nothing
 // happened: another member leads, leadership was lost on the way, or the store
@@ -55,6 +57,7 @@ func (s *Store) ProposeRequest(ctx context.Context, request state.Request, chang
 		RequestId:  request.ID,
 		RequestOf:  request.Of,
 		Origin:     format.Strip(cluster, event.OriginOf(ctx)),
+		Call:       audit.Proposer(ctx, cluster),
 	}
 	if err := checkWritable(cluster, cmd); err != nil {
 		return "", err
@@ -83,6 +86,9 @@ func (s *Store) ProposeRequest(ctx context.Context, request state.Request, chang
 	})
 	if err != nil {
 		return "", err
+	}
+	if out.Err == nil {
+		audit.Committed(ctx, cluster)
 	}
 	return out.ObjectID, out.Err
 }

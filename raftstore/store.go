@@ -80,6 +80,7 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 		now:   c.clock(),
 		room:  semaphore.NewWeighted(underWay),
 	}
+	s.fsm.audit = c.Audit
 	s.Events, s.Digests, s.Files = &s.fsm.events, &s.fsm.digests, d.files
 	s.Group = Group{store: s, changing: semaphore.NewWeighted(1)}
 	if err := d.dropRecoveredLog(); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/proto/audit"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
@@ -16,8 +17,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// ReportEvents records the notes of a node about its own tasks. It counts all others
-// as dropped and does not refuse them, which would lose the rest of the report.
+// ReportEvents records the notes of a node about its own tasks and the calls that it took.
+// It counts all others as dropped and does not refuse them, which would lose the rest of
+// the report.
 func (s *Server) ReportEvents(ctx context.Context, r *eventspb.ReportEventsRequest) (*eventspb.ReportEventsResponse, error) {
 	nodeID, err := call.Node(ctx)
 	if err != nil {
@@ -26,7 +28,11 @@ func (s *Server) ReportEvents(ctx context.Context, r *eventspb.ReportEventsReque
 	if n := len(r.GetNotes()); n > event.MaxNotes {
 		return nil, fmt.Errorf("%d notes: at most %d are allowed: %w", n, event.MaxNotes, errdefs.ErrInvalidArgument)
 	}
-	if !s.limits.allow(nodeID, len(r.GetNotes())) {
+	bucket := nodeID
+	if len(r.GetNotes()) > 0 && r.GetNotes()[0].GetType() == event.Audit {
+		bucket += "/audit" // so that neither kind holds up the other
+	}
+	if !s.limits.allow(bucket, len(r.GetNotes())) {
 		return nil, fmt.Errorf("node %s reports more than %d events a second: %w", nodeID, notesPerSecond, errdefs.ErrResourceExhausted)
 	}
 	request := state.Request{ID: call.RequestID(ctx), Of: call.RequestOf(ctx)}
@@ -51,6 +57,10 @@ func admit(st *state.State, nodeID string, r *eventspb.ReportEventsRequest) (cha
 			note := &eventspb.Note{Type: event.Node, Id: nodeID, Action: n.GetAction(), Reason: n.GetReason()}
 			event.BoundNote(note)
 			changes = append(changes, state.Note(note))
+			continue
+		}
+		if record := audit.FromNote(n); record != nil {
+			changes = append(changes, state.Note(audit.ToNote(record)))
 			continue
 		}
 		t, exists := st.Task(n.GetId())

@@ -9,6 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/proto/audit"
 	"github.com/muster/muster/proto/call"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -78,6 +79,9 @@ func (w Write[T]) attempt(ctx context.Context, store Store, r state.Request) (ob
 	s := store.State()
 	if done, ok := s.Applied(r.ID); ok {
 		err := state.AppliedError(done, r.Of)
+		if err == nil {
+			audit.Committed(ctx, s.Cluster())
+		}
 		return done.GetObjectId(), errdefs.IsConflict(err), err
 	}
 	change, err := w.Decide(s)

@@ -1,0 +1,177 @@
+package derive
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/proto/audit"
+	auditpb "github.com/muster/muster/proto/audit/v1"
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/pod"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Records returns what the audit log holds of cmd: the change that an audited call made,
+// or the copies of the records that a node has reported. Like [Events], it returns nothing
+// for a command that was refused or repeated.
+func Records(before, after *state.State, cmd *raftpb.Command, out state.Outcome) (records []*auditpb.Record) {
+	if _, repeated := before.Applied(cmd.GetRequestId()); repeated || out.Err != nil {
+		return nil
+	}
+	d := &diff{before: before, after: after}
+	if cmd.GetCall() != nil {
+		records = append(records, &auditpb.Record{
+			// An index alone comes again in a cluster that was restored.
+			Id:   fmt.Sprintf("%d-%x", after.Index, cmd.GetProposedAt().AsTime().UnixNano()),
+			Time: timestamppb.New(after.Time), Call: proto.CloneOf(cmd.GetCall()), Result: audit.OK, Objects: d.objects(out.Touched),
+		})
+	}
+	for _, c := range cmd.GetChanges() {
+		if c.GetNote().GetType() != event.Audit {
+			continue
+		}
+		if r := audit.FromNote(c.GetNote()); r != nil {
+			r.CopiedAt = timestamppb.New(after.Time)
+			records = append(records, r)
+		}
+	}
+	for _, r := range records {
+		r.Index, r.Node = after.Index, d.nodeName(cmd.GetOrigin().GetNodeId())
+		audit.Bound(r)
+	}
+	return records
+}
+
+// WithRecords appends an event for each record of a command to its other events.
+func WithRecords(events []*eventspb.Event, after *state.State, records []*auditpb.Record) []*eventspb.Event {
+	for _, r := range records {
+		n := audit.ToNote(r)
+		e := &eventspb.Event{
+			Position: &eventspb.Position{Index: after.Index, Number: uint32(len(events) + 1)}, Time: timestamppb.New(after.Time),
+			Type: event.Audit, Action: n.GetAction(), Id: n.GetId(), Reason: n.GetReason(), Attributes: n.GetAttributes(),
+			By: r.GetCall().GetUser(), NodeName: r.GetNode(),
+		}
+		event.Bound(e)
+		events = append(events, e)
+	}
+	return events
+}
+
+// objects lists what a command changed, a stack before its members. Tasks count only
+// where nothing else changed: those of a removed node are a consequence.
+func (d *diff) objects(touched []state.Ref) []*auditpb.Object {
+	isTask := func(ref state.Ref) bool { return ref.Kind == state.KindTask }
+	if others := slices.DeleteFunc(slices.Clone(touched), isTask); len(others) > 0 {
+		touched = others
+	}
+	var stacks, rest []*auditpb.Object
+	seen := make(map[object]bool, len(touched))
+	for _, ref := range touched {
+		key := object{ref.Kind, ref.ID}
+		if seen[key] || ref.Kind == state.KindFileContent { // which shows as a revision of its file
+			continue
+		}
+		seen[key] = true
+		switch o := d.object(key); {
+		case o.GetType() == event.Cluster && len(o.GetChanges()) == 0: // it only keeps count
+		case ref.Kind == state.KindStack:
+			stacks = append(stacks, o)
+		default:
+			rest = append(rest, o)
+		}
+	}
+	return append(stacks, rest...)
+}
+
+// object compares the fields of one object that calls can set.
+func (d *diff) object(key object) *auditpb.Object {
+	o := &auditpb.Object{Type: string(key.kind), Id: key.id, Name: key.id, Action: event.Update}
+	switch key.kind {
+	case state.KindCluster:
+		o.Id = d.after.Cluster().GetId()
+		describe(o, d.before.Cluster(), d.after.Cluster(), "spec format root_ca root_rotation backups recovery")
+	case state.KindSecrets:
+		o.Type, o.Id = event.Cluster, d.after.Cluster().GetId()
+		describe(o, d.before.Secrets(), d.after.Secrets(), "root_ca_key next_root_ca_key worker_secret manager_secret unlock_key")
+	case state.KindFile:
+		spec := describeBy(d, o, (*state.State).File, "spec revisions").GetSpec()
+		o.Type, o.Name = file.Word(spec.GetKind()), spec.GetName()
+	case state.KindNetwork:
+		o.Name = describeBy(d, o, (*state.State).Network, "spec removed").GetSpec().GetName()
+	case state.KindNode:
+		describeBy(d, o, (*state.State).Node, "spec role raft_addr")
+		o.Name = d.nodeName(key.id)
+	case state.KindService:
+		o.Name = describeBy(d, o, (*state.State).Service, serviceFields(d, key.id)).GetSpec().GetName()
+	case state.KindStack:
+		describeBy(d, o, state.Stack, "removing")
+	case state.KindTask:
+		o.Name = pod.ShortName(describeBy(d, o, (*state.State).Task, "desired attachments"))
+	case state.KindUser:
+		describeBy(d, o, userNamed, "grants credentials disabled identity")
+	case state.KindVolume:
+		describeBy(d, o, (*state.State).Volume, "spec policy move removed")
+	default: // a kind without a line here must not change unseen
+	}
+	return o
+}
+
+// serviceFields has the status of a rollout or a job only if a call changed nothing else.
+func serviceFields(d *diff, serviceID string) string {
+	const asked = "spec images restarts files paused_to_zero autoscale"
+	old, _ := d.before.Service(serviceID)
+	if now, _ := d.after.Service(serviceID); proto.Equal(only(old, asked), only(now, asked)) {
+		return "update rebalance job"
+	}
+	return asked
+}
+
+// message is a pointer to a generated message.
+type message interface {
+	comparable
+	proto.Message
+}
+
+// describeBy is describe for the object of o's id, which it returns.
+func describeBy[M message](d *diff, o *auditpb.Object, get func(*state.State, string) (M, bool), names string) M {
+	old, _ := get(d.before, o.GetId())
+	now, _ := get(d.after, o.GetId())
+	describe(o, old, now, names)
+	return cmp.Or(now, old)
+}
+
+// describe sets the action of o, and its changes in the fields of these names.
+func describe[M message](o *auditpb.Object, old, now M, names string) {
+	var none M
+	switch none {
+	case now:
+		o.Action = event.Remove
+		return
+	case old:
+		o.Action = event.Create
+	}
+	o.Changes = slices.DeleteFunc(audit.Changes(only(old, names), only(now, names)), func(c *auditpb.Change) bool {
+		return strings.HasSuffix(c.GetField(), ".version")
+	})
+}
+
+// only returns a shallow copy of m with the fields of these names.
+func only(m proto.Message, names string) proto.Message {
+	from := m.ProtoReflect()
+	to := from.Type().New()
+	for name := range strings.FieldsSeq(names) {
+		if f := from.Descriptor().Fields().ByName(protoreflect.Name(name)); f != nil && from.Has(f) {
+			to.Set(f, from.Get(f))
+		}
+	}
+	return to.Interface()
+}

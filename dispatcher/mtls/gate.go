@@ -34,41 +34,73 @@ type Gate struct {
 	StandingFor map[string]Standing
 	// Users knows the users. Where it is nil, only a manager can bring in a call of one.
 	Users Users
+	// Auditor sees every call, also those that are refused; nil where none comes in from outside.
+	Auditor Auditor
+}
+
+// Auditor keeps a record of calls. Its methods must call serve once and return its error.
+// [call.From] tells who calls, as far as the gate found out before it refused the call.
+// [call.IsForwarded] is true only of calls that came in at another manager.
+type Auditor interface {
+	Unary(ctx context.Context, method string, request any, serve func() error) error
+	Stream(in grpc.ServerStream, method string, serve func(grpc.ServerStream) error) error
+}
+
+// unaudited keeps no record.
+type unaudited struct{}
+
+func (unaudited) Unary(_ context.Context, _ string, _ any, serve func() error) error { return serve() }
+
+func (unaudited) Stream(in grpc.ServerStream, _ string, serve func(grpc.ServerStream) error) error {
+	return serve(in)
 }
 
 // ServerOptions make a server ask the gate before every call.
 func (g Gate) ServerOptions() []grpc.ServerOption {
+	if g.Auditor == nil {
+		g.Auditor = unaudited{}
+	}
 	return []grpc.ServerOption{
-		grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
-			ctx, err := g.enter(ctx, info.FullMethod, time.Now())
-			if err != nil {
-				return nil, err
-			}
-			if m, ok := req.(proto.Message); ok {
-				if err := checkRequest(m); err != nil {
-					return nil, err
-				}
-				ctx = call.NewContent(ctx, m)
-			}
-			return handler(ctx, req)
-		}),
-		grpc.ChainStreamInterceptor(func(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-			ctx, err := g.enter(ss.Context(), info.FullMethod, time.Now())
-			if err != nil {
-				return err
-			}
-			return handler(srv, enteredStream{ss, ctx, !info.IsClientStream})
-		}),
-		grpc.ChainUnaryInterceptor(g.authorizeUnary),
-		grpc.ChainStreamInterceptor(g.authorizeStream),
+		grpc.ChainUnaryInterceptor(g.enterUnary, g.authorizeUnary),
+		grpc.ChainStreamInterceptor(g.enterStream, g.authorizeStream),
 	}
 }
 
-// enter returns the context of a call that may be made, or why it may not.
+func (g Gate) enterUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (resp any, err error) {
+	ctx, refusal := g.enter(ctx, info.FullMethod, time.Now())
+	err = g.Auditor.Unary(ctx, info.FullMethod, req, func() (err error) {
+		if refusal != nil {
+			return refusal
+		}
+		asked := ctx
+		if m, ok := req.(proto.Message); ok {
+			if err := checkRequest(m); err != nil {
+				return err
+			}
+			asked = call.NewContent(ctx, m)
+		}
+		resp, err = handler(asked, req)
+		return err
+	})
+	return resp, err
+}
+
+func (g Gate) enterStream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	ctx, refusal := g.enter(ss.Context(), info.FullMethod, time.Now())
+	return g.Auditor.Stream(enteredStream{ss, ctx, !info.IsClientStream}, info.FullMethod, func(in grpc.ServerStream) error {
+		if refusal != nil {
+			return refusal
+		}
+		return handler(srv, in)
+	})
+}
+
+// enter returns the context of a call, and why it may not be made. The context of one
+// that is refused is good only for the auditor.
 func (g Gate) enter(ctx context.Context, method string, now time.Time) (context.Context, error) {
 	peer, err := g.peer(ctx)
 	if err != nil {
-		return nil, err
+		return call.NewContext(call.Strip(ctx), peer), err
 	}
 	if standing, ok := g.StandingFor[method]; ok {
 		g.Standing = standing
@@ -76,19 +108,21 @@ func (g Gate) enter(ctx context.Context, method string, now time.Time) (context.
 	certified := peer.Kind
 	peer, may, err := g.standing(peer, now)
 	if err != nil {
-		return nil, err
+		peer.Kind = certified
+		return call.NewContext(call.Strip(ctx), peer), err
 	}
 	rule, _ := call.Lookup(method)
 	// A manager hands on only what the leader or a certain node answers. Only
 	// there, and only a manager, is believed about who calls: for all other
 	// calls the certificate says it.
 	if certified == call.Manager && (rule.Leader || rule.Target) && call.IsForwarded(ctx) {
-		return g.enterForwarded(ctx, peer, method, rule, now)
+		entered, err := g.enterForwarded(ctx, peer, method, rule, now)
+		if err != nil {
+			return ctx, err
+		}
+		return entered, nil
 	}
-	if err := permit(rule, method, peer, may); err != nil {
-		return nil, err
-	}
-	return call.NewContext(call.Strip(ctx), peer), nil
+	return call.NewContext(call.Strip(ctx), peer), permit(rule, method, peer, may)
 }
 
 // enterForwarded is enter for a call that a manager hands on.

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 	"gopkg.in/yaml.v3"
 
+	"github.com/muster/muster/cli/daemon/auditlog"
 	"github.com/muster/muster/cli/daemon/metrics"
 	"github.com/muster/muster/cli/daemon/program"
 	"github.com/muster/muster/cli/flags"
@@ -59,6 +60,8 @@ type Config struct {
 	// LogMaxFiles is how many are kept.
 	LogMaxSize  uint64
 	LogMaxFiles uint
+	// AuditMaxSize bounds the audit log on disk, in bytes.
+	AuditMaxSize int64
 	// Labels are NAME=VALUE, matched by engine.labels.NAME constraints.
 	Labels []string
 	// GenericResources are KIND=AMOUNT, or KIND=NAME for each one that has a name.
@@ -91,6 +94,8 @@ func (c *Config) AddFlags(set *pflag.FlagSet) {
 	size := flags.Var(set, "task-log-max-size", "", "size at which a task's log file is rotated", flags.Size, func(n int64) { c.LogMaxSize = uint64(n) })
 	flags.Default(size, "10m")
 	set.UintVar(&c.LogMaxFiles, "task-log-max-files", 3, "number of log files to keep for a task")
+	c.AuditMaxSize = auditlog.DefaultSize
+	flags.Default(flags.Var(set, "audit-max-size", "", "size of the audit log at which its oldest records are removed", flags.Size, flags.Into(&c.AuditMaxSize)), "256m")
 	set.StringArrayVar(&c.Labels, "label", nil, "label of this node for engine.labels.NAME constraints: `name=value` (repeatable)")
 	set.StringVar(&c.PluginDir, "plugin-dir", "/run/docker/plugins", "`directory` with the sockets of secret drivers")
 	set.StringArrayVar(&c.CDIDirs, "cdi-spec-dir", []string{"/etc/cdi", "/var/run/cdi"}, "`directory` with CDI specs of devices such as GPUs (repeatable)")
@@ -254,11 +259,8 @@ func (c *Config) Complete() (err error) {
 	if c.GossipPort == 0 {
 		return fmt.Errorf("--gossip-port 0: use 1 to 65535: %w", errdefs.ErrInvalidArgument)
 	}
-	if c.LogMaxFiles < 1 || c.LogMaxFiles > maxLogFiles {
-		return fmt.Errorf("--task-log-max-files %d: use 1 to %d: %w", c.LogMaxFiles, maxLogFiles, errdefs.ErrInvalidArgument)
-	}
-	if c.LogMaxSize < minLogSize || c.LogMaxSize > maxLogSize {
-		return fmt.Errorf("--task-log-max-size %d: use %d to %d bytes: %w", c.LogMaxSize, minLogSize, maxLogSize, errdefs.ErrInvalidArgument)
+	if err := c.checkLogs(); err != nil {
+		return err
 	}
 	for _, l := range c.Labels {
 		if k, _, ok := strings.Cut(l, "="); !ok || k == "" {
@@ -276,6 +278,20 @@ func (c *Config) Complete() (err error) {
 	}
 	if c.LogFormat != "text" && c.LogFormat != "json" {
 		return fmt.Errorf("--log-format %q: use text or json: %w", c.LogFormat, errdefs.ErrInvalidArgument)
+	}
+	return nil
+}
+
+// checkLogs refuses bounds that the logs of tasks and the audit log cannot keep.
+func (c *Config) checkLogs() error {
+	if c.LogMaxFiles < 1 || c.LogMaxFiles > maxLogFiles {
+		return fmt.Errorf("--task-log-max-files %d: use 1 to %d: %w", c.LogMaxFiles, maxLogFiles, errdefs.ErrInvalidArgument)
+	}
+	if c.LogMaxSize < minLogSize || c.LogMaxSize > maxLogSize {
+		return fmt.Errorf("--task-log-max-size %d: use %d to %d bytes: %w", c.LogMaxSize, minLogSize, maxLogSize, errdefs.ErrInvalidArgument)
+	}
+	if c.AuditMaxSize < auditlog.MinSize || c.AuditMaxSize > auditlog.MaxSize {
+		return fmt.Errorf("--audit-max-size %d: use 16m to 16g: %w", c.AuditMaxSize, errdefs.ErrInvalidArgument)
 	}
 	return nil
 }

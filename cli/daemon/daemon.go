@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/cli/daemon/program"
 	"github.com/muster/muster/ingress/gossip"
 	"github.com/muster/muster/manager/resolver"
+	"github.com/muster/muster/proto/call"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/worker/images"
@@ -62,7 +63,10 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 	}
 	exporter := metrics.New(cfg.Metrics, log.With("part", "metrics"))
 	r.wake = func(ctx context.Context, serviceIDs []string) error { return node.Wake(ctx, n, serviceIDs) }
-	web, err := listenDashboard(cfg, log) //nolint:contextcheck // each request has its own
+	refused := func(ctx context.Context, who call.Principal, server, why string) {
+		node.Refuse(ctx, n, who, server, why)
+	}
+	web, err := listenDashboard(cfg, refused, log) //nolint:contextcheck // each request has its own
 	if err != nil {
 		return err
 	}
@@ -70,6 +74,7 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 	if err != nil {
 		return err
 	}
+	engine.TLS.Refused = refused
 	n = node.New(node.Config{
 		Name: cfg.Name, Version: version, Installed: installed, Labels: cfg.labels(), Generic: cfg.generic(), StateDir: cfg.StateDir,
 		Network:    tcp{},
@@ -79,6 +84,7 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 		Metrics:    exporter,
 		HTTPPorts:  cfg.httpPorts(),
 		KeepStats:  true,
+		AuditSize:  cfg.AuditMaxSize,
 		PluginDir:  cfg.PluginDir,
 		Content:    images.NewPeerServer(r.images),
 		Images:     &resolver.Resolver{HostsDir: cfg.HostsDir, Log: log.With("part", "images")},

@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/dashboard"
 	"github.com/muster/muster/cli/dashboard/session"
+	"github.com/muster/muster/proto/audit"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
@@ -53,7 +54,7 @@ type webDashboard struct {
 
 // listenDashboard opens the dashboard's port, if one is configured. The dashboard is a
 // client of the daemon's socket, like a command.
-func listenDashboard(cfg Config, log *slog.Logger) (d webDashboard, err error) {
+func listenDashboard(cfg Config, refused audit.Refuser, log *slog.Logger) (d webDashboard, err error) {
 	addr, err := cfg.Dashboard.address()
 	if err != nil || !addr.IsValid() {
 		return d, err
@@ -62,7 +63,7 @@ func listenDashboard(cfg Config, log *slog.Logger) (d webDashboard, err error) {
 	env.Host, env.Err = "unix://"+cfg.Socket(), io.Discard
 	server, err := dashboard.New(dashboard.Config{
 		Addr: addr, CertFile: cfg.Dashboard.CertFile, KeyFile: cfg.Dashboard.KeyFile, StateDir: cfg.StateDir, Hostname: cfg.Name,
-		Connect: env.Control, Users: true, Log: log.With("part", "dashboard"),
+		Connect: env.Control, Users: true, Refused: refused, Log: log.With("part", "dashboard"),
 	})
 	if err != nil {
 		return d, err

@@ -34,7 +34,7 @@ func (c *DockerConfig) addFlags(set *pflag.FlagSet) {
 
 // address checks the flags. The address is not valid if TCP is not to be served.
 func (c *DockerConfig) address() (addr netip.AddrPort, err error) {
-	if c.Addr == "" && c.TLS == (dockerapi.TLS{}) {
+	if c.Addr == "" && c.TLS.CertFile+c.TLS.KeyFile+c.TLS.ClientCA == "" {
 		return addr, nil
 	}
 	if c.Addr == "" || c.TLS.CertFile == "" || c.TLS.KeyFile == "" {

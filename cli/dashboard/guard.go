@@ -34,6 +34,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case !s.isOwnHost(r.Host):
 		http.Error(w, "unknown host: use an IP address, localhost, or a name in the dashboard's certificate", http.StatusMisdirectedRequest)
 	case writes(r) && r.Header.Get("Origin") != s.scheme()+"://"+r.Host:
+		s.audit(r, nil, "a change from a page of another origin")
 		http.Error(w, "this request does not come from a page of the dashboard", http.StatusForbidden)
 	default:
 		s.mux.ServeHTTP(w, r)
@@ -63,13 +64,17 @@ func (s *Server) guard(rt route) http.HandlerFunc {
 		signedIn := s.sessions.Use(r.Context(), sessionID(r), func(ctx context.Context, who *session.Session) {
 			if who.User != "" {
 				ctx = call.AsPerson(ctx, who.CredentialID, r.RemoteAddr)
+			} else {
+				ctx = call.AsUser(ctx, linkUser(who), r.RemoteAddr)
 			}
 			// Scripts can set no other header on a WebSocket.
 			verified := who.HasCSRF(cmp.Or(r.Header.Get("X-Csrf-Token"), r.Header.Get("Sec-WebSocket-Protocol")))
 			switch {
 			case writes(r) && !verified:
+				s.audit(r, who, rt.pattern+" without the CSRF token")
 				refuse(w, r, http.StatusForbidden, "The CSRF token is missing or wrong. Sign in again, with JavaScript enabled.")
 			case who.Role < rt.role:
+				s.audit(r, who, fmt.Sprintf("%s needs the role %s", rt.pattern, rt.role))
 				refuse(w, r, http.StatusForbidden, fmt.Sprintf("This needs the role %s; you are signed in as %s.", rt.role, who.Role))
 			default:
 				s.admit(w, r.WithContext(ctx), rt, who, verified)
@@ -79,11 +84,28 @@ func (s *Server) guard(rt route) http.HandlerFunc {
 		switch {
 		case signedIn:
 		case writes(r):
+			s.audit(r, nil, rt.pattern+" without a session")
 			refuse(w, r, http.StatusUnauthorized, notSignedIn)
 		default:
 			writeNotice(w, http.StatusUnauthorized, view.Notice{Text: notSignedIn, AskToken: s.cfg.Users})
 		}
 	}
+}
+
+// linkUser is who the calls of a session that began with a link are recorded as.
+func linkUser(who *session.Session) string { return "dashboard:" + who.Role.String() }
+
+// audit records a refusal. who is nil without a session.
+func (s *Server) audit(r *http.Request, who *session.Session, why string) {
+	p := call.Principal{Kind: call.Anonymous, Addr: r.RemoteAddr}
+	switch {
+	case who == nil:
+	case who.User == "":
+		p.Kind, p.User = call.Local, linkUser(who)
+	default:
+		p.Kind, p.User, p.CredentialID = call.Person, who.User, who.CredentialID
+	}
+	s.cfg.Refused.Refuse(r.Context(), p, "Dashboard", why)
 }
 
 // admit serves a request that has passed every check, unless there are too many.

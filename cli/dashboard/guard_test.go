@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -9,6 +10,7 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,6 +18,7 @@ import (
 
 	"github.com/muster/muster/cli/dashboard/assets"
 	"github.com/muster/muster/cli/dashboard/session"
+	"github.com/muster/muster/proto/call"
 )
 
 const (
@@ -122,5 +125,22 @@ func TestLinkSignsInOnce(t *testing.T) {
 		if got := fmt.Sprint(w.Code, " ", w.Header().Get("Set-Cookie")); !regexp.MustCompile(want).MatchString(got) {
 			t.Errorf("got %s, want %s", got, want)
 		}
+	}
+}
+
+func TestRefusalsAreAudited(t *testing.T) {
+	var got []string
+	s := newServer(t, "127.0.0.1:2378", Config{Refused: func(_ context.Context, who call.Principal, _, why string) {
+		got = append(got, who.User+" "+call.Host(who.Addr)+" "+why)
+	}})
+	send(s, session.Viewer, "POST /services/web/remove")
+	send(s, session.Admin, "POST /services/web/remove", "Cookie: muster-2378=guess")
+	send(s, session.Admin, "POST /login")
+	if want := []string{
+		"dashboard:viewer 192.0.2.1 POST /services/{name}/remove needs the role admin",
+		" 192.0.2.1 POST /services/{name}/remove without a session",
+		" 192.0.2.1 the link or the token is not valid",
+	}; !slices.Equal(got, want) {
+		t.Errorf("got %q", got)
 	}
 }

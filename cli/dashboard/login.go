@@ -31,6 +31,7 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if who == nil {
+		s.audit(r, nil, "the link or the token is not valid")
 		writeNotice(w, http.StatusUnauthorized, view.Notice{Text: refusal, AskToken: s.cfg.Users})
 		return
 	}

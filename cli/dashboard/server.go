@@ -20,6 +20,7 @@ import (
 
 	"github.com/muster/muster/cli/dashboard/session"
 	"github.com/muster/muster/internal/quota"
+	"github.com/muster/muster/proto/audit"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
@@ -49,7 +50,9 @@ type Config struct {
 	// Users lets the cluster's users sign in with their tokens. Connect must then lead to
 	// the daemon's socket, the only place where a call can act as a user.
 	Users bool
-	Log   *slog.Logger
+	// Refused is told of the changes and sign-ins that the dashboard refuses itself; may be nil.
+	Refused audit.Refuser
+	Log     *slog.Logger
 }
 
 // Server is a dashboard.

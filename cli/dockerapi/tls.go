@@ -14,6 +14,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/internal/quota"
+	"github.com/muster/muster/proto/audit"
 	"github.com/muster/muster/proto/call"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
@@ -26,6 +27,8 @@ type TLS struct {
 	// ClientCA has the authorities whose certificates admit a client to everything.
 	// Without it, only the cluster's users are admitted.
 	ClientCA string
+	// Refused is told of the certificates that admit to nothing; may be nil.
+	Refused audit.Refuser
 }
 
 // Check reports whether the files can be used.
@@ -40,7 +43,7 @@ func (t TLS) listener(l net.Listener) net.Listener {
 	return tls.NewListener(l, &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: t.config})
 }
 
-func (t TLS) config(*tls.ClientHelloInfo) (*tls.Config, error) {
+func (t TLS) config(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	certificate, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile)
 	if err != nil {
 		return nil, fmt.Errorf("certificate %s with key %s: %w", t.CertFile, t.KeyFile, err)
@@ -55,7 +58,7 @@ func (t TLS) config(*tls.ClientHelloInfo) (*tls.Config, error) {
 			if _, ok := mtls.UserKey(cs); ok {
 				return nil // guard asks the cluster about it
 			}
-			return t.verifyChain(cs.PeerCertificates)
+			return t.audit(hello.Context(), hello.Conn.RemoteAddr().String(), t.verifyChain(cs.PeerCertificates))
 		},
 		NextProtos: []string{"http/1.1"}, // HTTP/2 cannot be hijacked
 	}, nil
@@ -123,5 +126,13 @@ func (t TLS) admit(ctx context.Context, local nodepb.LocalServiceClient, cs tls.
 	certificate := cs.PeerCertificates[0]
 	// With the prefix, no certificate can pose as root.
 	name := cmp.Or(certificate.Subject.CommonName, certificate.SerialNumber.Text(16))
-	return call.AsUser(ctx, fmt.Sprintf("cert:%.90s", url.QueryEscape(name))), t.verify(cs.PeerCertificates)
+	return call.AsUser(ctx, fmt.Sprintf("cert:%.90s", url.QueryEscape(name)), addr), t.audit(ctx, addr, t.verify(cs.PeerCertificates))
+}
+
+// audit records the refusal of a certificate, if err is one, and returns err.
+func (t TLS) audit(ctx context.Context, addr string, err error) error {
+	if err != nil {
+		t.Refused.Refuse(ctx, call.Principal{Kind: call.Anonymous, Addr: addr}, "DockerAPI", err.Error())
+	}
+	return err
 }

@@ -3,6 +3,7 @@ package call
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"regexp"
 	"strings"
 
@@ -10,8 +11,8 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// userKey is the metadata key of the user that a caller on the local socket acts for.
-const userKey = "muster-user"
+// The metadata keys of the user that a caller on the local socket acts for, and of its address.
+const userKey, userAddrKey = "muster-user", "muster-user-addr"
 
 var userName = regexp.MustCompile(`^[[:print:]]+$`)
 
@@ -19,9 +20,20 @@ var userName = regexp.MustCompile(`^[[:print:]]+$`)
 const maxUser = 100
 
 // AsUser returns a context whose calls over the local socket are recorded as those of a
-// user whom the caller has authenticated. It changes nothing about what they may do.
-func AsUser(ctx context.Context, name string) context.Context {
-	return metadata.AppendToOutgoingContext(ctx, userKey, name)
+// user at addr whom the caller has authenticated. It changes nothing about what they may do.
+func AsUser(ctx context.Context, name, addr string) context.Context {
+	return metadata.AppendToOutgoingContext(ctx, userKey, name, userAddrKey, addr)
+}
+
+// UserAddr returns the IP address and port that the caller gave with [AsUser], or "". Only
+// a Local caller may be believed.
+func UserAddr(ctx context.Context) string {
+	for _, addr := range metadata.ValueFromIncomingContext(ctx, userAddrKey) {
+		if parsed, err := netip.ParseAddrPort(addr); err == nil {
+			return netip.AddrPortFrom(parsed.Addr().WithZone(""), parsed.Port()).String()
+		}
+	}
+	return ""
 }
 
 // User returns the name that the caller gave with [AsUser], or "". Only a Local caller

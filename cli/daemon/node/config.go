@@ -41,6 +41,8 @@ type Config struct {
 	Generic []*clusterpb.GenericResource
 	// StateDir keeps what must survive a reboot.
 	StateDir string
+	// AuditSize bounds the audit log in StateDir, in bytes; auditlog.DefaultSize when 0.
+	AuditSize int64
 	// PluginDir holds the sockets of secret drivers; used by managers.
 	PluginDir string
 	// Memory is where raft keeps its log instead of StateDir; nil except in

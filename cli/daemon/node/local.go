@@ -38,7 +38,8 @@ func (n *Node) ServeLocal(ctx context.Context, l net.Listener, s Answers) error 
 	case <-ctx.Done():
 		return l.Close()
 	}
-	opts := append(rpcerror.ServerOptions(), mtls.Gate{Peer: socket{n}.principal, Users: authz.Guard{Store: n.Store, Forwards: true}}.ServerOptions()...)
+	gate := mtls.Gate{Peer: socket{n}.principal, Users: authz.Guard{Store: n.Store, Forwards: true}, Auditor: n.audit}
+	opts := append(rpcerror.ServerOptions(), gate.ServerOptions()...)
 	server := grpc.NewServer(append(opts,
 		grpc.Creds(listen.ServerCredentials()),
 		grpc.ForceServerCodecV2(forward.Codec()),
@@ -63,6 +64,7 @@ func (n socket) principal(ctx context.Context) (call.Principal, error) {
 	if err != nil {
 		return p, err
 	}
+	p.Addr = call.UserAddr(ctx) // that of a unix socket says nothing
 	if err := n.halted.refuse(ctx); err != nil {
 		return p, err
 	}

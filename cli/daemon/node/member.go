@@ -28,8 +28,8 @@ import (
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/transport"
 	"github.com/muster/muster/worker"
-	"github.com/muster/muster/worker/audit"
 	"github.com/muster/muster/worker/inside"
+	"github.com/muster/muster/worker/notes"
 	"github.com/muster/muster/worker/state"
 	"github.com/muster/muster/worker/stats"
 )
@@ -54,7 +54,8 @@ type member struct {
 	machine *Machine
 	gossip  *gossiper
 	roles   *roleFollower
-	events  *audit.Recorder
+	// The audit records have a queue of their own, so that neither kind holds up the other.
+	events, records *notes.Recorder
 
 	stats *stats.Sampler
 	guard *stateGuard
@@ -111,7 +112,7 @@ func (m *member) assemble(ctx context.Context) (run func(context.Context) error,
 	if m.survivor, err = newSurvivor(m); err != nil {
 		return nil, err
 	}
-	m.events = audit.New(m.ask, m.log.With("part", "events"))
+	m.events, m.records = notes.New(m.ask, m.log.With("part", "events")), notes.New(m.ask, m.log.With("part", "audit"))
 	if m.machine, err = m.node.cfg.Machine(func(index uint64) { m.worker.Applied(index) }, func(index uint64) { m.worker.Named(index) }); err != nil {
 		return nil, err
 	}
@@ -143,6 +144,7 @@ func (m *member) assemble(ctx context.Context) (run func(context.Context) error,
 func (m *member) assembleManager(ctx context.Context) error {
 	cfg := m.node.cfg.raft(m.identity().NodeID)
 	cfg.Stream = transport.New(m.listener.For(listen.ProtocolRaft), m.settings.Advertise.String(), m.connect.Raft)
+	cfg.Audit = m.node.audit.Log.Applying(ctx)
 	var err error
 	if m.store, err = raftstore.Open(ctx, cfg); err != nil {
 		return err
@@ -232,6 +234,7 @@ func (m *member) run(ctx context.Context) error {
 	g.Go(func() error { return m.gossip.run(gctx) })
 	g.Go(func() error { return m.roles.run(gctx) })
 	g.Go(func() error { return m.events.Run(gctx) })
+	g.Go(func() error { return m.records.Run(gctx) })
 	g.Go(func() error { return m.renewer().Run(gctx, m.log.With("part", "certificate")) })
 	if m.manager != nil {
 		g.Go(func() error { return m.manager.Run(managing) })

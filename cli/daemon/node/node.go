@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/cli/daemon/address"
+	"github.com/muster/muster/cli/daemon/auditlog"
 	"github.com/muster/muster/cli/daemon/connect"
 	"github.com/muster/muster/cli/daemon/keystore"
 	"github.com/muster/muster/dispatcher/mtls"
@@ -27,6 +28,7 @@ type Node struct {
 	cfg   Config
 	log   *slog.Logger
 	peers *connect.Peers
+	audit *auditlog.Recorder
 
 	// changing holds a token while the node founds, joins or leaves a cluster.
 	changing chan struct{}
@@ -46,17 +48,20 @@ type Node struct {
 // New returns a node that does nothing until it is run.
 func New(cfg Config) *Node {
 	cfg.keys = keystore.New(cfg.identityDir())
-	return &Node{
+	n := &Node{
 		cfg: cfg, log: cfg.Log, peers: &connect.Peers{Dial: cfg.Network.Dial},
 		changing: make(chan struct{}, 1), resumed: make(chan struct{}), failed: make(chan error, 1),
 		roleChanged: make(chan struct{}, 1), superseded: make(chan struct{}, 1),
 	}
+	n.audit = newRecorder(n)
+	return n
 }
 
 // Run resumes the membership found in the state directory, and keeps whatever
 // membership there is until ctx is done. Containers run on. It fails when the
 // node can no longer be the member that it is.
 func (n *Node) Run(ctx context.Context) error {
+	defer n.audit.Start(ctx)()
 	if err := n.resume(ctx); err != nil {
 		return err
 	}

@@ -136,7 +136,7 @@ func ofStrangers() []grpc.ServerOption {
 // server is the gRPC side of the control port, for peers of which little or much
 // is taken.
 func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
-	gate := mtls.Gate{Peer: m.holder.Peer, Standing: m.standing, Users: m.users(), StandingFor: map[string]mtls.Standing{
+	gate := mtls.Gate{Peer: m.holder.Peer, Standing: m.standing, Users: m.users(), Auditor: m.node.audit, StandingFor: map[string]mtls.Standing{
 		recoverypb.SurvivorService_Probe_FullMethodName:            m.survivorStanding,
 		recoverypb.SurvivorService_ListLoggedEvents_FullMethodName: m.survivorStanding,
 		recoverypb.SurvivorService_Announce_FullMethodName:         m.survivorStanding,

@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/manager/forward"
 	"github.com/muster/muster/manager/health"
 	"github.com/muster/muster/manager/why"
+	auditpb "github.com/muster/muster/proto/audit/v1"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	containerspb "github.com/muster/muster/proto/containers/v1"
@@ -40,6 +41,7 @@ func registerTargets(s grpc.ServiceRegistrar, m *member) {
 	containerspb.RegisterContainerServiceServer(s, containerServer(m))
 	statspb.RegisterStatsServiceServer(s, m.stats)
 	nodepb.RegisterTraceServiceServer(s, examine.Tracer{Trace: m.machine.Trace, Names: m.machine.Names})
+	auditpb.RegisterAuditServiceServer(s, auditServer(m))
 	registerWhy(s, m)
 }
 
@@ -54,11 +56,15 @@ func route(m *member, kind error) grpc.StreamHandler {
 		return relay.Handler(func(any, grpc.ServerStream) error { return refusal() })
 	}
 	relay.Find = func(nodeID string) (*clusterpb.Node, error) {
-		n, ok := m.store.State().Node(nodeID)
-		if !ok {
-			return nil, fmt.Errorf("no node has the id %q: %w", nodeID, errdefs.ErrNotFound)
+		if n, ok := m.store.State().Node(nodeID); ok {
+			return n, nil
 		}
-		return n, nil
+		for _, peer := range m.store.Members() { // after a restart without a quorum, only raft knows them
+			if peer.ID == nodeID {
+				return &clusterpb.Node{Description: &clusterpb.NodeDescription{Hostname: nodeID, ControlAddr: peer.Addr}}, nil
+			}
+		}
+		return nil, fmt.Errorf("no node has the id %q: %w", nodeID, errdefs.ErrNotFound)
 	}
 	return relay.Handler(m.manager.Handler())
 }

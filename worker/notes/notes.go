@@ -1,7 +1,7 @@
-// Package audit reports what users do to the tasks of this node, such as exec and cp,
-// as events. The user never waits for it: a cluster without a leader is when a shell
-// is needed most.
-package audit
+// Package notes reports to the leader the events that only this node sees, such as exec
+// and cp in its tasks. The user never waits for it: a cluster without a leader is when a
+// shell is needed most.
+package notes
 
 import (
 	"context"
@@ -61,9 +61,11 @@ func (r *Recorder) Record(ctx context.Context, taskID, action string, attributes
 	}
 	maps.Copy(n.Attributes, attributes)
 	event.BoundNote(n)
-	// The queue does not outlive the daemon; its log does.
-	r.log.InfoContext(ctx, "a user acted on a task", "task", taskID, "action", n.GetAction(),
-		"user", n.GetOrigin().GetUser(), "from_node", n.GetOrigin().GetNodeId(), "attributes", n.GetAttributes())
+	r.Add(n)
+}
+
+// Add queues a note that is within the bounds of [event.BoundNote]. It never blocks.
+func (r *Recorder) Add(n *eventspb.Note) {
 	select {
 	case r.queue <- n:
 	default:

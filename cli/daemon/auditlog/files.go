@@ -1,0 +1,160 @@
+package auditlog
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	auditpb "github.com/muster/muster/proto/audit/v1"
+)
+
+// maxFile bounds a file, in bytes: tail reads one whole.
+const maxFile = 4 << 20
+
+// files are those of one series, numbered from 1. Only the newest grows, none is renamed or
+// truncated, and none is kept open, so an operator may copy or remove any of them.
+type files struct {
+	dir, name string
+	limit     int64 // of all together, in bytes
+}
+
+func (f files) path(number uint64) string {
+	return filepath.Join(f.dir, fmt.Sprintf("%s-%08d.jsonl", f.name, number))
+}
+
+// each is the size at which a file is full.
+func (f files) each() int64 { return min(f.limit/8, maxFile) }
+
+// list returns the numbers of the files, oldest first.
+func (f files) list() (numbers []uint64, err error) {
+	entries, err := os.ReadDir(f.dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		digits := strings.TrimSuffix(strings.TrimPrefix(e.Name(), f.name+"-"), ".jsonl")
+		if n, err := strconv.ParseUint(digits, 10, 63); err == nil && n > 0 && filepath.Base(f.path(n)) == e.Name() {
+			numbers = append(numbers, n)
+		}
+	}
+	slices.Sort(numbers)
+	return numbers, err
+}
+
+// append writes lines durably, and returns how many of them are whole in the files.
+func (f files) append(lines [][]byte) (written int, err error) {
+	for err == nil && written < len(lines) {
+		var n int
+		n, err = f.fill(lines[written:])
+		written += n
+	}
+	return written, err
+}
+
+// fill writes as many lines as fit into one file, and at least one.
+func (f files) fill(lines [][]byte) (written int, err error) {
+	file, size, err := f.open(len(lines[0]))
+	if err != nil {
+		return 0, err
+	}
+	var data []byte
+	if last := []byte{'\n'}; size > 0 {
+		if _, err := file.ReadAt(last, size-1); err != nil || last[0] != '\n' {
+			data = []byte{'\n'} // ends the line that a crash or a full disk has torn
+		}
+	}
+	start := len(data)
+	for i, line := range lines {
+		if i > 0 && size+int64(len(data)+len(line)) > f.each() {
+			break
+		}
+		data = append(data, line...)
+	}
+	n, err := file.Write(data)
+	return bytes.Count(data[start:max(n, start)], []byte{'\n'}), errors.Join(err, file.Sync(), file.Close())
+}
+
+// open returns the newest file if it has room for so many bytes, and else the next.
+func (f files) open(room int) (file *os.File, size int64, err error) {
+	numbers, err := f.list()
+	if err != nil {
+		return nil, 0, err
+	}
+	number := uint64(1)
+	if len(numbers) > 0 {
+		number = numbers[len(numbers)-1]
+		if size = f.size(number); size > 0 && size+int64(room) > f.each() {
+			number, size = number+1, 0
+		}
+	}
+	if size == 0 {
+		if err := errors.Join(os.MkdirAll(f.dir, 0o700), f.trim(numbers, max(f.each(), int64(room)))); err != nil {
+			return nil, 0, err
+		}
+	}
+	file, err = os.OpenFile(f.path(number), os.O_RDWR|os.O_APPEND|os.O_CREATE, 0o600)
+	if err == nil && size == 0 {
+		syncDir(f.dir)
+	}
+	return file, size, err
+}
+
+// syncDir makes the name of a new file durable, as far as the file system can.
+func syncDir(dir string) {
+	if d, err := os.Open(dir); err == nil {
+		_ = errors.Join(d.Sync(), d.Close())
+	}
+}
+
+// size is 0 for a file that is gone.
+func (f files) size(number uint64) int64 {
+	info, err := os.Stat(f.path(number))
+	if err != nil {
+		return 0
+	}
+	return info.Size()
+}
+
+// trim removes the oldest files until a new one of that size is within the limit.
+func (f files) trim(numbers []uint64, size int64) error {
+	for _, number := range slices.Backward(numbers) {
+		if size += f.size(number); size > f.limit {
+			if err := os.Remove(f.path(number)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// tail finds the nth last record that matches, and returns it and its position. Both are nil
+// if there are fewer.
+func (f files) tail(ctx context.Context, n uint32, match func(*auditpb.Record) bool) (*auditpb.Position, *auditpb.Record, error) {
+	numbers, err := f.list()
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, number := range slices.Backward(numbers) {
+		data, err := os.ReadFile(f.path(number))
+		if err := errors.Join(ctx.Err(), err); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, nil, err
+		}
+		for end := bytes.LastIndexByte(data, '\n'); end >= 0; {
+			before := bytes.LastIndexByte(data[:end], '\n')
+			if r := decode(data[before+1 : end]); r != nil && match(r) {
+				if n--; n == 0 {
+					return &auditpb.Position{File: number, Offset: uint64(before + 1)}, r, nil
+				}
+			}
+			end = before
+		}
+	}
+	return nil, nil, nil
+}

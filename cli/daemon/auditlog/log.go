@@ -1,0 +1,277 @@
+// Package auditlog keeps the audit log of one node: it records the calls that come in,
+// writes records to files without making anybody wait, and reads them back. See DESIGN.md.
+package auditlog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/proto/audit"
+	auditpb "github.com/muster/muster/proto/audit/v1"
+	"github.com/muster/muster/proto/id"
+)
+
+// What a log may take on disk, in bytes.
+const (
+	MinSize     = 16 << 20
+	DefaultSize = 256 << 20
+	MaxSize     = 16 << 30
+)
+
+const (
+	// maxQueued bounds the bytes of one series that wait for the disk.
+	maxQueued = 4 << 20
+	// retryPeriod is the pause after a write that failed.
+	retryPeriod = time.Second
+	// flushTimeout is how long a reader, or a daemon that stops, waits for the disk.
+	flushTimeout = 2 * time.Second
+)
+
+// The series of a log. Each has its own files, queue and share of the size, so that
+// records of one kind never push out those of another.
+const (
+	changes   = "changes"   // committed changes
+	calls     = "calls"     // other calls of users that went through
+	copies    = "copies"    // of other nodes' calls and denials
+	refusals  = "refusals"  // calls of users that were denied or failed
+	workers   = "workers"   // calls of workers
+	strangers = "strangers" // refusals of callers without an identity
+)
+
+var errSlow = errors.New("the disk does not answer")
+
+// series is one of them, with what waits to be written.
+type series struct {
+	files files
+
+	// Guarded by Log.mu.
+	queue   [][]byte // lines
+	queued  int      // their bytes
+	lost    uint64   // records for which the queue had no room, since lostAt
+	lostAt  time.Time
+	failure error           // of the last write
+	applied *auditpb.Record // the newest that was made of a raft log entry
+}
+
+// Log is the audit log of one node. Its methods may be called concurrently.
+type Log struct {
+	node   string
+	log    *slog.Logger
+	series []*series
+	wake   chan struct{}
+	write  func(files, [][]byte) (int, error) // files.append, except in tests
+
+	mu             sync.Mutex
+	taken, written uint64        // count lines
+	changed        chan struct{} // closed when the writer has been through all series
+}
+
+// New returns the log in dir of the node with that host name. It takes about size bytes at
+// most, DefaultSize if 0, and touches no file until it is used.
+func New(dir, node string, size int64, log *slog.Logger) *Log {
+	l := &Log{node: node, log: log, wake: make(chan struct{}, 1), write: files.append, changed: make(chan struct{})}
+	for _, s := range []struct {
+		name       string
+		sixteenths int64
+	}{{changes, 5}, {calls, 4}, {copies, 3}, {refusals, 2}, {workers, 1}, {strangers, 1}} {
+		l.series = append(l.series, &series{files: files{dir: dir, name: s.name, limit: cmp.Or(size, DefaultSize) / 16 * s.sixteenths}})
+	}
+	return l
+}
+
+func (l *Log) named(name string) *series {
+	return l.series[slices.IndexFunc(l.series, func(s *series) bool { return s.files.name == name })]
+}
+
+// Applying returns what takes the records of each raft log entry that a manager applies.
+// That function never blocks, and skips the entries which the log has already.
+func (l *Log) Applying(ctx context.Context) func([]*auditpb.Record) {
+	for _, name := range []string{changes, copies} {
+		s := l.named(name)
+		_, last, err := s.files.tail(ctx, 1, func(r *auditpb.Record) bool { return r.GetIndex() > 0 })
+		if err != nil {
+			l.log.WarnContext(ctx, "the audit log may get records twice", "err", err)
+		}
+		l.mu.Lock()
+		s.applied = cmp.Or(s.applied, last)
+		l.mu.Unlock()
+	}
+	return func(records []*auditpb.Record) {
+		name, last := changes, records[len(records)-1]
+		if last.GetCopiedAt() != nil {
+			name = copies
+		}
+		if (name == changes || last.GetNode() != l.node) && l.advance(l.named(name), last) {
+			for _, r := range records {
+				l.add(name, r)
+			}
+		}
+	}
+}
+
+// advance reports whether r is of an entry that s has not seen. A lower index with a later
+// time is one: the cluster was restored, or is another.
+func (l *Log) advance(s *series, r *auditpb.Record) bool {
+	committed := func(r *auditpb.Record) time.Time { return cmp.Or(r.GetCopiedAt(), r.GetTime()).AsTime() }
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if r.GetIndex() <= s.applied.GetIndex() && !committed(r).After(committed(s.applied)) {
+		return false
+	}
+	s.applied = r
+	return true
+}
+
+// add queues a record that has been through [audit.Bound], or counts it as lost.
+func (l *Log) add(name string, r *auditpb.Record) {
+	s := l.named(name)
+	line, err := encode(r)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	// Once one is lost, all are until the gap is queued: it must stand where they are missing.
+	if err == nil && s.lost == 0 && s.queued+len(line) <= maxQueued {
+		l.enqueue(s, line)
+	} else if s.lost++; s.lost == 1 {
+		s.lostAt = time.Now()
+	}
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
+}
+
+// enqueue needs l.mu.
+func (l *Log) enqueue(s *series, line []byte) {
+	s.queue, s.queued = append(s.queue, line), s.queued+len(line)
+	l.taken++
+}
+
+// gap returns the record of so many that were not written from a time on.
+func (l *Log) gap(from time.Time, lost uint64, why string) *auditpb.Record {
+	return &auditpb.Record{Time: timestamppb.New(from), Id: id.New(), Node: l.node, Result: audit.Gap, Lost: lost, Error: why}
+}
+
+// run writes records until ctx is done, and then what is left, unless the disk hangs.
+func (l *Log) run(ctx context.Context) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for ctx.Err() == nil {
+			wake, retry := l.wake, (<-chan time.Time)(nil)
+			if !l.writeAll(ctx) {
+				wake, retry = nil, time.After(retryPeriod)
+			}
+			select {
+			case <-wake:
+			case <-retry:
+			case <-ctx.Done():
+			}
+		}
+		l.writeAll(ctx)
+	}()
+	<-ctx.Done()
+	select {
+	case <-done:
+	case <-time.After(flushTimeout):
+	}
+	if err := l.backlog(); err != nil {
+		l.log.ErrorContext(ctx, "audit records are lost", "err", err)
+	}
+}
+
+// writeAll writes what waits, and reports whether the disk took all of it.
+func (l *Log) writeAll(ctx context.Context) (ok bool) {
+	ok = true
+	for _, s := range l.series {
+		ok = l.writeQueue(ctx, s) && l.writeGap(ctx, s) && ok
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	close(l.changed)
+	l.changed = make(chan struct{})
+	return ok
+}
+
+// writeQueue keeps the lines that it cannot write for the next attempt.
+func (l *Log) writeQueue(ctx context.Context, s *series) (ok bool) {
+	l.mu.Lock()
+	lines, failed := s.queue, s.failure != nil
+	l.mu.Unlock()
+	if len(lines) == 0 {
+		return true
+	}
+	n, err := l.write(s.files, lines)
+	if err != nil && !failed {
+		l.log.ErrorContext(ctx, "cannot write the audit log", "err", err)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, line := range lines[:n] {
+		s.queued -= len(line)
+	}
+	s.queue, s.failure = slices.Clone(s.queue[n:]), err
+	l.written += uint64(n)
+	return err == nil
+}
+
+// writeGap records what was lost, now that the disk works again.
+func (l *Log) writeGap(ctx context.Context, s *series) (ok bool) {
+	l.mu.Lock()
+	lost := s.lost
+	if lost > 0 {
+		why := fmt.Sprintf("the disk was full or too slow for %s until %s", s.files.name, time.Now().UTC().Format(time.RFC3339))
+		line, _ := encode(l.gap(s.lostAt, lost, why)) // it has no text from outside
+		l.enqueue(s, line)
+		s.lost = 0
+	}
+	l.mu.Unlock()
+	if lost == 0 {
+		return true
+	}
+	l.log.ErrorContext(ctx, "the audit log has a gap", "series", s.files.name, "lost", lost)
+	return l.writeQueue(ctx, s)
+}
+
+// progress returns how many lines were queued and written, and a channel that is closed
+// when more may have been written.
+func (l *Log) progress() (taken, written uint64, changed <-chan struct{}) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.taken, l.written, l.changed
+}
+
+// flush waits until the records taken so far are in the files. The error says why not.
+func (l *Log) flush(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
+	defer cancel()
+	for taken, written, changed := l.progress(); written < taken; _, written, changed = l.progress() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return l.backlog()
+		}
+	}
+	return nil
+}
+
+// backlog tells of the records that are not in the files; nil if there are none.
+func (l *Log) backlog() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	missing, cause := l.taken-l.written, errSlow
+	for _, s := range l.series {
+		missing, cause = missing+s.lost, cmp.Or(s.failure, cause)
+	}
+	if missing == 0 {
+		return nil
+	}
+	return fmt.Errorf("%d of the newest records are not written: %w", missing, cause)
+}

@@ -1,0 +1,177 @@
+package auditlog
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/dispatcher/rpcerror"
+	"github.com/muster/muster/internal/repeat"
+	"github.com/muster/muster/proto/audit"
+	auditpb "github.com/muster/muster/proto/audit/v1"
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/proto/id"
+	memberpb "github.com/muster/muster/proto/member/v1"
+	"github.com/muster/muster/proto/pod"
+)
+
+// Cluster is what a recorder needs of the cluster that its node may be in. No method blocks.
+type Cluster interface {
+	// Task returns a task, or nil if this node does not know it.
+	Task(id string) *clusterpb.Task
+	// Report queues a note for the leader.
+	Report(*eventspb.Note)
+}
+
+// Recorder records the calls that come in at a node's gates.
+type Recorder struct {
+	Log *Log
+
+	cluster Cluster
+	limits  map[string]*limit // by series
+	retries repeat.Filter
+}
+
+var _ mtls.Auditor = (*Recorder)(nil)
+
+// NewRecorder returns a recorder that writes nothing until it is run.
+func NewRecorder(log *Log, cluster Cluster) *Recorder {
+	return &Recorder{Log: log, cluster: cluster, limits: map[string]*limit{
+		refusals:  {each: 120, callers: 1000},
+		workers:   {each: 10, callers: 10_000},
+		strangers: {each: 10, callers: 100},
+	}}
+}
+
+// Start writes the log until stop is called, which waits at most 2 s for the disk.
+func (r *Recorder) Start(ctx context.Context) (stop func()) {
+	counting, stopCounting := context.WithCancel(context.WithoutCancel(ctx))
+	writing, stopWriting := context.WithCancel(context.WithoutCancel(ctx))
+	done := make(chan struct{})
+	go func() {
+		defer stopWriting()
+		r.count(counting)
+	}()
+	go func() {
+		defer close(done)
+		r.Log.run(writing)
+	}()
+	return func() {
+		stopCounting()
+		<-done
+	}
+}
+
+// count records after each period, and at the end, what the limits have kept out.
+func (r *Recorder) count(ctx context.Context) {
+	for ctx.Err() == nil {
+		select {
+		case <-time.After(limitPeriod):
+		case <-ctx.Done():
+		}
+		for name, l := range r.limits {
+			for _, gap := range l.reset(r.Log) {
+				r.Log.add(name, gap)
+			}
+		}
+	}
+}
+
+// Unary implements [mtls.Auditor].
+func (r *Recorder) Unary(ctx context.Context, method string, request any, serve func() error) error {
+	err := serve()
+	if !call.IsForwarded(ctx) {
+		m, _ := request.(proto.Message)
+		r.record(ctx, outcome{method: method, request: func() proto.Message { return m }, err: err})
+	}
+	return err
+}
+
+// Refuse is an [audit.Refuser].
+func (r *Recorder) Refuse(ctx context.Context, who call.Principal, server, why string) {
+	r.record(call.NewContext(ctx, who), outcome{
+		method: server, request: func() proto.Message { return nil }, err: errdefs.ErrPermissionDenied.WithMessage(why),
+	})
+}
+
+// outcome is how far a call has come.
+type outcome struct {
+	method string
+	// request decodes the first message, if there was one. A flood does not get that far.
+	request func() proto.Message
+	err     error
+	// stream is the same in both records of a stream that has started; else empty.
+	stream   string
+	running  bool
+	exitCode *int32
+}
+
+// record adds the record of a call, if it is due one.
+func (r *Recorder) record(ctx context.Context, o outcome) {
+	rule, _ := call.Lookup(o.method)
+	err := rpcerror.FromWire(o.err)
+	result := audit.ResultOf(err)
+	if !rule.Audited && result != audit.Denied {
+		return
+	}
+	if o.running {
+		result = audit.Started
+	}
+	p, who := call.From(ctx), audit.Attribute(ctx, o.method)
+	name, key := seriesOf(p, result, o.stream != ""), caller{user: who.GetUser()}
+	if who.GetUser() == audit.Anonymous {
+		key.source = who.GetSource()
+	}
+	// Clients repeat a write while there is no leader, and a node that leaves polls its drain.
+	if errdefs.IsUnavailable(err) && name == refusals && who.GetRequestId() != "" || err == nil && o.method == memberpb.MemberService_Drain_FullMethodName {
+		if _, due := r.retries.Pass(who.GetUser() + " " + result + " " + who.GetRequestId()); !due {
+			return
+		}
+	}
+	if l := r.limits[name]; l != nil && !l.allow(key) {
+		return
+	}
+	who.RequestId = cmp.Or(who.GetRequestId(), o.stream)
+	rec := &auditpb.Record{Time: timestamppb.Now(), Id: id.New(), Call: who, Node: r.Log.node, Result: result, ExitCode: o.exitCode}
+	request := o.request()
+	if request != nil {
+		rec.Request = audit.Request(request)
+	}
+	if err != nil {
+		rec.Error = audit.Reason(err, request)
+	}
+	if t := r.cluster.Task(pod.TaskID(cmp.Or(rec.GetRequest()["container_id"], rec.GetRequest()["task_id"]))); t != nil {
+		rec.Objects = []*auditpb.Object{{Type: event.Task, Id: t.GetId(), Name: pod.ShortName(t)}}
+	}
+	audit.Bound(rec)
+	r.Log.add(name, rec)
+	// Strangers and nodes must not make the managers write, and neither must a typing error.
+	byHand := p.Kind == call.Local || p.Kind == call.Person || rule.Permission != "" && result != audit.Denied
+	if byHand && (name == calls || name == refusals && result == audit.Denied) {
+		r.cluster.Report(audit.ToNote(rec))
+	}
+}
+
+// seriesOf returns the series that takes the record of a call.
+func seriesOf(p call.Principal, result string, started bool) string {
+	switch known := isKnown(p); {
+	case !known && result != audit.OK:
+		return strangers
+	case !known, p.Kind == call.Worker: // the first has joined with a token
+		return workers
+	case result == audit.OK, started:
+		return calls
+	}
+	return refusals
+}
+
+// isKnown reports whether a caller has proven to be root, a node or a user.
+func isKnown(p call.Principal) bool { return p.Kind&(call.Local|call.AnyNode) != 0 || p.User != "" }

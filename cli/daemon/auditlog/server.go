@@ -1,0 +1,85 @@
+package auditlog
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/proto/audit"
+	auditpb "github.com/muster/muster/proto/audit/v1"
+)
+
+const (
+	// waitTimeout is how long a follower's call is held while nothing happens.
+	waitTimeout = 10 * time.Second
+	// maxReaders bounds the calls that read files at once. On a disk that hangs, each
+	// takes a thread for good.
+	maxReaders = 16
+)
+
+// Server implements AuditService.
+type Server struct {
+	auditpb.UnimplementedAuditServiceServer
+
+	Log *Log
+	// Self is the id of this node.
+	Self string
+	// Managers returns the host names of the managers by their ids; nil on a worker.
+	Managers func() map[string]string
+
+	readers atomic.Int32
+}
+
+// ListAuditNodes names the logs that a reader should ask for.
+func (s *Server) ListAuditNodes(context.Context, *auditpb.ListAuditNodesRequest) (*auditpb.ListAuditNodesResponse, error) {
+	r := &auditpb.ListAuditNodesResponse{Names: make(map[string]string), Alone: s.Managers == nil}
+	if s.Managers != nil {
+		r.Names = s.Managers()
+	}
+	r.Names[s.Self] = s.Log.node
+	return r, nil
+}
+
+// ReadAudit returns a page. The first has what was recorded before the call.
+func (s *Server) ReadAudit(ctx context.Context, r *auditpb.ReadAuditRequest) (*auditpb.ReadAuditResponse, error) {
+	filter, err := audit.ParseFilter(r.GetFilters())
+	if err != nil {
+		return nil, err
+	}
+	var backlog error
+	if len(r.GetCursor()) == 0 || r.GetWait() {
+		backlog = s.Log.flush(ctx)
+	}
+	for cursor, timeout := r.GetCursor(), time.After(waitTimeout); ; {
+		_, _, changed := s.Log.progress()
+		page, err := s.read(ctx, query{r, filter}, cursor)
+		if err != nil {
+			return nil, err
+		}
+		if backlog != nil {
+			page.Warnings = append(page.Warnings, backlog.Error())
+		}
+		if !r.GetWait() || page.GetMore() || len(page.GetRecords())+len(page.GetWarnings()) > 0 {
+			return page, nil
+		}
+		select {
+		case <-changed:
+			cursor = page.GetCursor()
+		case <-timeout:
+			return page, nil
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+func (s *Server) read(ctx context.Context, q query, cursor map[string]*auditpb.Position) (*auditpb.ReadAuditResponse, error) {
+	defer s.readers.Add(-1)
+	if s.readers.Add(1) > maxReaders {
+		return nil, fmt.Errorf("%d calls are reading the audit log already: %w", maxReaders, errdefs.ErrResourceExhausted)
+	}
+	return s.Log.read(ctx, q, cursor)
+}

@@ -1,0 +1,63 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+
+	"github.com/muster/muster/cli/daemon/auditlog"
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	eventspb "github.com/muster/muster/proto/events/v1"
+)
+
+// newRecorder returns what keeps the node's audit log, which outlives its memberships.
+func newRecorder(n *Node) *auditlog.Recorder {
+	log := auditlog.New(filepath.Join(n.cfg.StateDir, "audit"), n.cfg.Name, n.cfg.AuditSize, n.log.With("part", "audit"))
+	return auditlog.NewRecorder(log, audited{n})
+}
+
+// Refuse is [auditlog.Recorder.Refuse] for the log of n.
+func Refuse(ctx context.Context, n *Node, who call.Principal, server, why string) {
+	n.audit.Refuse(ctx, who, server, why)
+}
+
+// audited implements [auditlog.Cluster] by the member that the node is, if it is one.
+type audited struct{ node *Node }
+
+func (a audited) Task(id string) *clusterpb.Task {
+	switch m := a.node.member.Load(); {
+	case m == nil || id == "":
+	case m.store != nil:
+		t, _ := m.store.State().Task(id)
+		return t
+	default:
+		if c := m.worker.Controllers()[id]; c != nil {
+			return c.Snapshot().Task
+		}
+	}
+	return nil
+}
+
+func (a audited) Report(note *eventspb.Note) {
+	if m := a.node.member.Load(); m != nil {
+		m.records.Add(note)
+	}
+}
+
+// auditServer reads the node's audit log. A manager names the others as raft knows them:
+// after a restart without a quorum, its state may be empty.
+func auditServer(m *member) *auditlog.Server {
+	s := &auditlog.Server{Log: m.node.audit.Log, Self: m.identity().NodeID}
+	if m.store != nil {
+		s.Managers = func() map[string]string {
+			names := make(map[string]string)
+			for _, peer := range m.store.Members() {
+				n, _ := m.store.State().Node(peer.ID)
+				names[peer.ID] = cmp.Or(n.GetDescription().GetHostname(), peer.ID)
+			}
+			return names
+		}
+	}
+	return s
+}

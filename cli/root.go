@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/muster/muster/cli/audit"
 	"github.com/muster/muster/cli/auth"
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/contextcmd"
@@ -37,7 +38,7 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 		swarm.New(env), node.New(env), service.New(env), network.New(env), file.NewSecret(env), file.NewConfig(env), volume.New(env), image.New(env),
 		logs.NewCommand(env), taskcmd.NewCommand(env), taskcmd.NewWaitCommand(env), newInspectCommand(env),
 		system.New(env), system.NewEventsCommand(env), system.NewInfoCommand(env), newVersionCommand(env),
-		stack.New(env), stats.New(env),
+		stack.New(env), stats.New(env), audit.NewCommand(env),
 		user.New(env), user.NewRole(env), user.NewToken(env), auth.New(env), contextcmd.New(env),
 		dashboard.NewCommand(env),
 	)

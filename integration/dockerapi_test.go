@@ -235,6 +235,8 @@ func TestEngineAPIOverTLSNamesItsCaller(t *testing.T) {
 			Socket: bufconn.Listen(1), Remote: port, TLS: tlsFiles(t, append(knownPEM, c.State().Cluster().GetRootCa()...)),
 			Dial: func(ctx context.Context) (net.Conn, error) { return cluster.DialSocket(ctx, m1) }, Log: slog.New(slog.DiscardHandler),
 		}
+		refused := make(chan string, 10)
+		server.TLS.Refused = func(_ context.Context, who call.Principal, _, _ string) { refused <- call.Host(who.Addr) }
 		serving, stop := context.WithCancel(ctx)
 		ended := make(chan error)
 		go func() { ended <- server.Run(serving) }()
@@ -314,6 +316,11 @@ func TestEngineAPIOverTLSNamesItsCaller(t *testing.T) {
 		}
 		if out := m1.Muster(ctx, "events", "--until", "0s", "--filter", "event=remove"); !strings.Contains(out.Out, "by=cert:alice@m1") {
 			t.Errorf("events: %+v", out)
+		}
+		source := call.Host(m1.ControlAddr())
+		expectAudit(ctx, c, m1, "-f method=RemoveNode -f source="+source, "denied RemoveNode bob", "ok RemoveNode cert:alice w1")
+		if len(refused) != 3 || <-refused != source { // the stranger, the worker, and alice at last
+			t.Errorf("%d further certificates were refused", len(refused))
 		}
 	})
 }

@@ -11,8 +11,8 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
-// timeLayout is Docker's: RFC 3339 with all nine digits, so that columns line up.
-const timeLayout = "2006-01-02T15:04:05.000000000Z07:00"
+// TimeLayout is Docker's: RFC 3339 with all nine digits, so that columns line up.
+const TimeLayout = "2006-01-02T15:04:05.000000000Z07:00"
 
 // Line writes an event as "docker events" does: TIME TYPE ACTION ID (KEY=VALUE, ...).
 // Labels and the ids of related objects are left out to keep it readable.
@@ -21,7 +21,7 @@ func Line(e *eventspb.Event) string {
 	delete(details, "service.id")
 	delete(details, "node.id")
 	return fmt.Sprintf("%s %s %s %s (%s)",
-		e.GetTime().AsTime().Local().Format(timeLayout), e.GetType(), e.GetAction(), e.GetId(), strings.Join(render.Pairs(details), ", "))
+		e.GetTime().AsTime().Local().Format(TimeLayout), e.GetType(), e.GetAction(), e.GetId(), strings.Join(render.Pairs(details), ", "))
 }
 
 // GapText says which events are missing.

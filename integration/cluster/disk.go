@@ -90,3 +90,6 @@ func HasDataKey(n *Node) bool {
 	_, err := os.Stat(filepath.Join(n.dir, "identity", "data.key"))
 	return err == nil
 }
+
+// AuditDir is where a node keeps its audit log.
+func AuditDir(n *Node) string { return filepath.Join(n.dir, "audit") }

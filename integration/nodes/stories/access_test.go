@@ -56,6 +56,12 @@ func TestUsersOnRealNodes(t *testing.T) {
 	expect(t, worker, alice("service create -d --name web --constraint node.role==worker --stop-grace-period 0s busybox:latest sleep 1d"), `^\w+\n`)
 	c.AwaitRunning("web", 1)
 	expect(t, worker, alice("exec web echo inside"), "^inside\n$")
+	expect(t, worker, alice("audit"), "role admin")
+	audit := func(t *testing.T, pattern string) {
+		t.Helper()
+		expect(t, manager, manager.MusterCommand(t.Context(), "audit", "--filter", "user=alice"), pattern)
+	}
+	audit(t, `(?s)ok CreateService \(user=alice, credential=\w+, source=\d.*create service web.*ok OpenSession .*exitCode=0.*program=echo.*denied ListAuditNodes`)
 
 	t.Run("login", func(t *testing.T) {
 		addr := netip.AddrPortFrom(worker.Addr, 8443).String()
@@ -94,6 +100,7 @@ func TestUsersOnRealNodes(t *testing.T) {
 		expect(t, manager, docker("service ls --format {{.Name}}"), "^web\n$")
 		expect(t, manager, docker("exec "+c.Running(manager, "web")[0].ID+" echo inside"), "^inside\n$")
 		expect(t, manager, docker("service update -d --mount-add type=bind,src=/,dst=/host web"), "bind mount needs the role admin")
+		audit(t, `denied UpdateService .*source=127.0.0.1.*bind mount needs the role admin`)
 	})
 
 	var shell sync.WaitGroup

@@ -1,0 +1,129 @@
+package audit
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+	"github.com/containerd/errdefs"
+
+	auditpb "github.com/muster/muster/proto/audit/v1"
+)
+
+const (
+	// listPeriod is how often a follower asks who the managers are.
+	listPeriod = 10 * time.Second
+	// lateness is how long after --until a record of that time may still arrive.
+	lateness = time.Second
+)
+
+// news is what one call of a follower brought.
+type news struct {
+	records  []*auditpb.Record
+	warnings []string
+	denied   error
+}
+
+// follow shows records as they arrive, after those of past, until the time of --until has
+// come or the user may read no more. A node that is lost is asked on where it stopped.
+func (m *merger) follow(ctx context.Context) error {
+	var end <-chan time.Time
+	if until := m.request.GetUntil(); until != nil {
+		end = time.After(time.Until(until.AsTime()) + lateness)
+	}
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	arrived, stops := make(chan news), make(map[string]context.CancelFunc)
+	start := func(s *source) {
+		ctx, stop := context.WithCancel(ctx)
+		stops[s.id] = stop
+		running.Go(func() { s.follow(ctx, m.client, arrived) })
+	}
+	for _, s := range m.sources {
+		start(s)
+	}
+	for list := time.Tick(listPeriod); ; {
+		select {
+		case n := <-arrived:
+			if err := m.take(n); err != nil {
+				return err
+			}
+		case <-list:
+			m.relist(ctx, stops, start)
+		case <-end:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+func (m *merger) take(n news) error {
+	for _, w := range n.warnings {
+		m.warn(w)
+	}
+	for _, r := range n.records {
+		if m.isNew(r) {
+			if err := m.show(r); err != nil {
+				return err
+			}
+		}
+	}
+	return n.denied
+}
+
+// relist follows the managers that are new, and no longer those that are gone.
+func (m *merger) relist(ctx context.Context, stops map[string]context.CancelFunc, start func(*source)) {
+	nodes, err := m.nodes(ctx)
+	if err != nil {
+		return // the sources tell of it
+	}
+	for nodeID, stop := range stops {
+		if _, listed := nodes.GetNames()[nodeID]; !listed {
+			stop()
+			delete(stops, nodeID)
+		}
+	}
+	for nodeID, name := range nodes.GetNames() {
+		if stops[nodeID] == nil {
+			start(m.newSource(nodeID, name))
+		}
+	}
+}
+
+// follow sends what the node records until ctx is done. It warns once of each trouble.
+func (s *source) follow(ctx context.Context, client auditpb.AuditServiceClient, to chan<- news) {
+	delays := backoff.NewExponentialBackOff()
+	delays.MaxInterval = 5 * time.Second
+	for s.request.Wait = true; ; {
+		told, failed := s.warnings(), s.err != nil
+		if s.fetch(ctx, client); ctx.Err() != nil {
+			return
+		}
+		n := news{records: s.page.GetRecords()}
+		switch {
+		case errdefs.IsPermissionDenied(s.err):
+			n.denied = s.err
+		case s.err == nil || !failed:
+			n.warnings = slices.DeleteFunc(s.warnings(), func(w string) bool { return slices.Contains(told, w) })
+		}
+		pause := time.Duration(0)
+		if s.err == nil {
+			delays.Reset()
+		} else {
+			pause = delays.NextBackOff()
+		}
+		select {
+		case to <- n:
+		case <-ctx.Done():
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+		}
+	}
+}

@@ -1,0 +1,167 @@
+package audit
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/proto/audit"
+	auditpb "github.com/muster/muster/proto/audit/v1"
+	"github.com/muster/muster/proto/call"
+)
+
+const (
+	// answerTimeout bounds one call: a node whose disk hangs still answers pings.
+	answerTimeout = 30 * time.Second
+	// remembered is how many records back a repetition is recognised at least.
+	remembered = 200_000
+)
+
+// merger shows each record of several logs once.
+type merger struct {
+	client  auditpb.AuditServiceClient
+	request *auditpb.ReadAuditRequest
+	show    func(*auditpb.Record) error
+	warn    func(string)
+
+	sources      []*source
+	seen, former map[string]bool // ids
+}
+
+// source is the log of one node.
+type source struct {
+	id, name string
+	request  *auditpb.ReadAuditRequest // asks for the next page
+	page     *auditpb.ReadAuditResponse
+	err      error // of the last call
+}
+
+func (m *merger) newSource(nodeID, name string) *source {
+	return &source{id: nodeID, name: command.Printable(name), request: proto.CloneOf(m.request)}
+}
+
+// fetch replaces the page by the next one.
+func (s *source) fetch(ctx context.Context, client auditpb.AuditServiceClient) {
+	ctx, cancel := context.WithTimeout(call.To(ctx, s.id), answerTimeout)
+	defer cancel()
+	switch s.page, s.err = client.ReadAudit(ctx, s.request); {
+	case s.err == nil:
+		s.request.Cursor = s.page.GetCursor()
+	case errdefs.IsDeadlineExceeded(s.err):
+		s.err = fmt.Errorf("no answer within %s: %w", answerTimeout, errdefs.ErrUnavailable)
+	case call.IsUnknownMethod(s.err):
+		s.err = fmt.Errorf("its version of muster keeps none: %w", errdefs.ErrNotImplemented)
+	}
+}
+
+// warnings returns what a user should know of the last call.
+func (s *source) warnings() (all []string) {
+	if s.err != nil {
+		return []string{fmt.Sprintf("the audit log of %s is left out: %s", s.name, command.Text(s.err))}
+	}
+	for _, w := range s.page.GetWarnings() {
+		all = append(all, fmt.Sprintf("the audit log of %s: %s", s.name, command.Printable(w)))
+	}
+	return all
+}
+
+func (m *merger) nodes(ctx context.Context) (*auditpb.ListAuditNodesResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	return m.client.ListAuditNodes(ctx, new(auditpb.ListAuditNodesRequest))
+}
+
+// past shows the records that there are, by time. It fails if no log can be read.
+func (m *merger) past(ctx context.Context) error {
+	nodes, err := m.nodes(ctx)
+	if err != nil {
+		return err
+	}
+	if nodes.GetAlone() {
+		m.warn("this node is no manager and shows only the calls that it took: run the command on a manager for the whole cluster")
+	}
+	var first sync.WaitGroup // so that the time-outs of several nodes do not add up
+	for _, nodeID := range slices.Sorted(maps.Keys(nodes.GetNames())) {
+		s := m.newSource(nodeID, nodes.GetNames()[nodeID])
+		m.sources = append(m.sources, s)
+		first.Go(func() { s.fetch(ctx, m.client) })
+	}
+	first.Wait()
+	if len(m.sources) > 0 && !slices.ContainsFunc(m.sources, func(s *source) bool { return s.err == nil }) {
+		return fmt.Errorf("read the audit log of %s: %w", m.sources[0].name, m.sources[0].err)
+	}
+	slices.SortStableFunc(m.sources, func(a, b *source) int { return cmp.Compare(a.name, b.name) })
+	for _, s := range m.sources {
+		m.warnOf(s)
+	}
+	if n := int(m.request.GetTail()); n > 0 {
+		return m.showLast(ctx, n)
+	}
+	return m.each(ctx, m.show)
+}
+
+func (m *merger) warnOf(s *source) {
+	for _, w := range s.warnings() {
+		m.warn(w)
+	}
+}
+
+// showLast cuts down what the nodes send: the last n records of each of their series.
+func (m *merger) showLast(ctx context.Context, n int) error {
+	var last []*auditpb.Record
+	err := m.each(ctx, func(r *auditpb.Record) error {
+		last = append(last[max(0, len(last)+1-n):], r)
+		return nil
+	})
+	for i := 0; err == nil && i < len(last); i++ {
+		err = m.show(last[i])
+	}
+	return err
+}
+
+// each calls f with the records of all sources, up to their ends.
+func (m *merger) each(ctx context.Context, f func(*auditpb.Record) error) error {
+	for {
+		var next *auditpb.ReadAuditResponse
+		for _, s := range m.sources {
+			for len(s.page.GetRecords()) == 0 && s.page.GetMore() {
+				if s.fetch(ctx, m.client); ctx.Err() != nil {
+					return ctx.Err()
+				}
+				m.warnOf(s)
+			}
+			if records := s.page.GetRecords(); len(records) > 0 && (next == nil || audit.Compare(records[0], next.GetRecords()[0]) < 0) {
+				next = s.page
+			}
+		}
+		if next == nil {
+			return nil
+		}
+		r := next.GetRecords()[0]
+		if next.Records = next.GetRecords()[1:]; m.isNew(r) {
+			if err := f(r); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// isNew reports whether a record comes for the first time.
+func (m *merger) isNew(r *auditpb.Record) bool {
+	if m.seen[r.GetId()] || m.former[r.GetId()] {
+		return false
+	}
+	if m.seen == nil || len(m.seen) >= remembered {
+		m.seen, m.former = make(map[string]bool), m.seen
+	}
+	m.seen[r.GetId()] = true
+	return true
+}

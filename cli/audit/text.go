@@ -1,0 +1,115 @@
+package audit
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/eventstream"
+	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/proto/audit"
+	auditpb "github.com/muster/muster/proto/audit/v1"
+	"github.com/muster/muster/proto/id"
+)
+
+// record is what --format shows of an [auditpb.Record].
+type record struct {
+	Time                             time.Time
+	ID, Result                       string
+	Method, User, Credential, Source string
+	Node, RequestID, Error           string
+	Request                          map[string]string
+	Objects                          []object
+	ExitCode                         *int32
+	Index, Lost                      uint64
+	Omitted                          uint32
+}
+
+type object struct {
+	Type, ID, Name, Action string
+	Changes                []change
+}
+
+type change struct{ Field, From, To string }
+
+// recordOf cleans every text: whoever can write to a node's disk has written them.
+func recordOf(r *auditpb.Record) record {
+	audit.Bound(r)
+	c := r.GetCall()
+	v := record{
+		Time: r.GetTime().AsTime(), ID: r.GetId(), Result: r.GetResult(),
+		Method: c.GetMethod(), User: c.GetUser(), Credential: c.GetCredential(), Source: c.GetSource(),
+		Node: r.GetNode(), RequestID: c.GetRequestId(), Error: r.GetError(), Request: r.GetRequest(), Objects: []object{},
+		ExitCode: r.ExitCode, Lost: r.GetLost(), Omitted: r.GetOmitted(),
+	}
+	if r.GetCopiedAt() == nil {
+		v.Index = r.GetIndex()
+	}
+	for _, o := range r.GetObjects() {
+		changes := []change{}
+		for _, c := range o.GetChanges() {
+			changes = append(changes, change{c.GetField(), c.GetFrom(), c.GetTo()})
+		}
+		v.Objects = append(v.Objects, object{o.GetType(), o.GetId(), o.GetName(), o.GetAction(), changes})
+	}
+	return v
+}
+
+// formatter returns what makes the text of a record.
+func formatter(format string) (func(*auditpb.Record) (string, error), error) {
+	if format == "" {
+		return func(r *auditpb.Record) (string, error) { return recordOf(r).text(), nil }, nil
+	}
+	line, err := render.Stream(format, record{})
+	return func(r *auditpb.Record) (string, error) { return line(recordOf(r)) }, err
+}
+
+// text is a line TIME RESULT METHOD (WHO) REQUEST, and an indented one for each object and change.
+func (r record) text() string {
+	about := map[string]string{"user": r.User, "credential": id.Short(r.Credential), "source": r.Source, "node": r.Node, "error": r.Error}
+	if r.ExitCode != nil {
+		about["exitCode"] = strconv.Itoa(int(*r.ExitCode))
+	}
+	if r.Lost > 0 {
+		about["lost"] = strconv.FormatUint(r.Lost, 10)
+	}
+	var pairs []string
+	for _, key := range []string{"user", "credential", "source", "node", "exitCode", "lost", "error"} {
+		if about[key] != "" {
+			pairs = append(pairs, key+"="+word(about[key]))
+		}
+	}
+	head := []string{r.Time.Local().Format(eventstream.TimeLayout), word(r.Result), word(cmp.Or(r.Method, "-")), "(" + strings.Join(pairs, ", ") + ")"}
+	lines := []string{strings.Join(append(head, render.Pairs(r.Request)...), " ")}
+	for _, o := range r.Objects {
+		lines = append(lines, fmt.Sprintf("  %s %s %s", cmp.Or(o.Action, "in"), o.Type, cmp.Or(o.Name, o.ID)))
+		for _, c := range o.Changes {
+			lines = append(lines, "    "+c.text())
+		}
+	}
+	if r.Omitted > 0 {
+		lines = append(lines, fmt.Sprintf("  and %d more that did not fit", r.Omitted))
+	}
+	for i := range lines {
+		lines[i] = command.Printable(lines[i])
+	}
+	return strings.Join(lines, "\n")
+}
+
+func (c change) text() string {
+	if c.From == "" {
+		return c.Field + ": " + c.To
+	}
+	return fmt.Sprintf("%s: %s -> %s", c.Field, c.From, cmp.Or(c.To, "(unset)"))
+}
+
+// word quotes a text that could pass for several, so that it cannot pose as other details.
+func word(s string) string {
+	if strings.ContainsAny(s, ` ,()="`) {
+		return strconv.Quote(s)
+	}
+	return s
+}

@@ -1,0 +1,267 @@
+package integration_test
+
+import (
+	"context"
+	"encoding/base64"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/dynamicpb"
+
+	"github.com/muster/muster/cli/dashboard/session"
+	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/proto/call"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/credential"
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/userkey"
+)
+
+const auditFormat = "{{.Result}} {{.Method}} {{.User}}{{range .Objects}} {{.Name}}{{end}}"
+
+// expectAudit reads the audit log on a node. Its lines must be those given.
+func expectAudit(ctx context.Context, c *cluster.Cluster, on *cluster.Node, options string, lines ...string) (warnings string) {
+	c.T().Helper()
+	r := on.Muster(ctx, append([]string{"audit", "--format", auditFormat}, strings.Fields(options)...)...)
+	if r.Status != 0 || r.Out != strings.Join(lines, "\n")+"\n" {
+		c.T().Errorf("audit %s on %s: %+v\nwant %q", options, on.Name, r, lines)
+	}
+	return r.Err
+}
+
+// auditFiles returns all that a node has written.
+func auditFiles(c *cluster.Cluster, n *cluster.Node) (all string) {
+	c.T().Helper()
+	names, _ := filepath.Glob(filepath.Join(cluster.AuditDir(n), "*"))
+	for _, name := range names {
+		data, err := os.ReadFile(name)
+		if err != nil {
+			c.T().Fatal(err)
+		}
+		all += string(data)
+	}
+	return all
+}
+
+func TestAuditOutlivesManagers(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		t, m1, m2, m3 := c.T(), c.Nodes["m1"], c.Nodes["m2"], c.Nodes["m3"]
+		runOnM1(ctx, c, "service create -q --name web nginx", "exec web hostname")
+		for range 2 { // as after a lost answer
+			scale := &controlpb.ScaleServiceRequest{Service: "web", Replicas: 2}
+			if _, err := controlpb.NewServiceServiceClient(c.On(m2)).ScaleService(call.WithRequestID(ctx, "once"), scale); err != nil {
+				t.Fatal(err)
+			}
+		}
+		lines := []string{"ok CreateService root web", "started OpenSession root web.1", "ok OpenSession root web.1", "ok ScaleService root web"}
+		time.Sleep(time.Second)
+		if warnings := expectAudit(ctx, c, m3, "-f object=web", lines...); warnings != "" {
+			t.Error(warnings)
+		}
+
+		before := auditFiles(c, m2)
+		c.Crash(m2)
+		c.Restart(m2)
+		time.Sleep(10 * time.Second)
+		if after := auditFiles(c, m2); strings.Count(after, `"web`) != strings.Count(before, `"web`) {
+			t.Errorf("the replay made of\n%s\nthis:\n%s", before, after)
+		}
+
+		c.Destroy(m1)
+		if warnings := expectAudit(ctx, c, m3, "-f object=web", lines...); !strings.Contains(warnings, "the audit log of m1 is left out") {
+			t.Errorf("warnings: %q", warnings)
+		}
+		// Without a quorum, and without a state either.
+		c.StopGracefully(m2)
+		c.StopGracefully(m3)
+		c.Restart(m3)
+		if warnings := expectAudit(ctx, c, m3, "-f object=web --tail 2", lines[2:]...); strings.Count(warnings, "is left out") != 2 {
+			t.Errorf("warnings: %q", warnings)
+		}
+		m3.Muster(ctx, "network", "create", "late") // repeats for 30 s
+		if r := m3.Muster(ctx, "audit", "-f", "object=late"); strings.Count(r.Out, `error="no leader"`) > 4 || !strings.Contains(r.Out, "failed CreateNetwork") {
+			t.Errorf("%+v", r)
+		}
+		c.Restart(m2)
+	})
+}
+
+func TestAuditFollows(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.Config{Managers: 3}, func(ctx context.Context, c *cluster.Cluster) {
+		t, m1, m2 := c.T(), c.Nodes["m1"], c.Nodes["m2"]
+		runOnM1(ctx, c, "network create old", "network create a")
+		warnings := make(chan string)
+		go func() {
+			warnings <- expectAudit(ctx, c, m1, "-f method=CreateNetwork -n 1 --follow --until "+time.Now().Add(time.Minute).Format(time.RFC3339),
+				"ok CreateNetwork root a", "ok CreateNetwork root b", "failed CreateNetwork root")
+		}()
+		time.Sleep(time.Second)
+		c.StopGracefully(m2)
+		runOnM1(ctx, c, "network create b")
+		time.Sleep(15 * time.Second)
+		c.Restart(m2)
+		time.Sleep(5 * time.Second)
+		m2.Muster(ctx, "network", "create", "b") // which only m2 records
+		if got := <-warnings; strings.Count(got, "the audit log of m2 is left out") != 1 {
+			t.Errorf("warnings: %q", got)
+		}
+	})
+}
+
+func TestAuditNamesEveryWayIn(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		t, m1 := c.T(), c.Nodes["m1"]
+		follower := c.Others(c.Leader())[0]
+		runOnM1(ctx, c, "service create -q --name web nginx", "service create -d --name db --replicas 0 nginx")
+		token := addUser(ctx, c, "alice", "deployer,name=web")
+		alice := dialAs(c, follower, certificateOf(t, token))
+		defer alice.Close()
+		alice.expect(ctx, `ScaleService service:"web" replicas:2`, "EOF")
+		alice.expect(ctx, `RemoveService service:"db"`, "!EOF")
+		alice.expect(ctx, `RestoreVolume name:"db"`, "!EOF") // refused by the leader, so it has not started
+		alice.expect(ctx, `ReadAudit`, "role admin")
+		alice.expect(ctx, `WatchEvents no_follow:true filters:"type=audit"`, "EOF", "!method")
+		expectAudit(ctx, c, m1, "-f user=alice -f credential="+token.ID(),
+			"ok ScaleService alice web", "denied RemoveService alice", "denied RestoreVolume alice", "denied ReadAudit alice")
+
+		stranger := dialAs(c, follower, certificateOf(t, userkey.NewToken()))
+		defer stranger.Close()
+		refusals := 0
+		c.Eventually("30 refusals", func() bool { // its connection is closed again and again, and answers are lost
+			for refusals < 30 && strings.Contains(readToEnd(stranger.open(ctx, "ListServices")), "unknown to this cluster") {
+				refusals++
+			}
+			return refusals == 30
+		})
+		time.Sleep(time.Minute)
+		r := m1.Muster(ctx, "audit", "-f", "source="+call.Host(follower.ControlAddr()), "-f", "user=anonymous", "-f", "result=denied", "-f", "result=gap")
+		if strings.Count(r.Out, "denied ListServices") != 10 || !regexp.MustCompile(`lost=[2-9]\d,`).MatchString(r.Out) {
+			t.Errorf("%+v", r)
+		}
+
+		visit(c, session.Operator).expect("POST /services/db/scale?replicas=1", 200)
+		expectAudit(ctx, c, m1, "-f source=192.0.2.1", "ok ScaleService dashboard:operator db")
+
+		if r := c.Nodes["w1"].Muster(ctx, "exec", "web.1", "hostname"); r.Status != 0 {
+			t.Fatalf("%+v", r)
+		}
+		time.Sleep(time.Second)
+		expectAudit(ctx, c, m1, "-f node=w1 -f method=OpenSession", "started OpenSession root web.1", "ok OpenSession root web.1")
+		events := pastEvents(ctx, t, m1, "{{.Action}} {{.Actor.Attributes.method}}", "--filter", "type=audit", "--filter", "by=alice")
+		if want := "ok ScaleService\ndenied RemoveService\ndenied RestoreVolume\ndenied ReadAudit\n"; events != want {
+			t.Errorf("events: %q, want %q", events, want)
+		}
+	})
+}
+
+func TestAuditInStateFormatOne(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		m1 := c.Nodes["m1"]
+		c.StopGracefully(m1)
+		cluster.CorruptLog(m1, "\xa0\x06\x02", "\xa0\x06\x01") // CreateCluster.format
+		c.Restart(m1)
+		runOnM1(ctx, c, "network create before")
+		if got := format.Of(c.State().Cluster()); got != format.First {
+			c.T().Fatalf("the cluster has format %d", got)
+		}
+		runOnM1(ctx, c, "swarm upgrade --finalize", "network create after")
+		expectAudit(ctx, c, m1, "-f object=before -f object=after", "ok CreateNetwork root", "ok CreateNetwork root after")
+	})
+}
+
+// TestAuditedByDefault: a method that writes is audited unless it is listed here.
+func TestAuditedByDefault(t *testing.T) {
+	routine := []string{"Introduce", "ReportEvents", "ResizeContainer", "ResizeSession", "Session", "WakeServices"}
+	secret := []string{"BackupVolume", "CreateBackup", "CreateStaleBackup", "GetJoinToken", "GetUnlockKey", "ReadArchive", "SaveImages"}
+	methods(func(name string, rule call.Rule) {
+		if name = path.Base(name); (rule.Write || slices.Contains(secret, name)) && rule.Audited == slices.Contains(routine, name) {
+			t.Errorf("%s is audited: %t", name, rule.Audited)
+		}
+	})
+}
+
+const canary = "c4n4ry-s3cret"
+
+var holdsSecrets = regexp.MustCompile(`env|args|command|options|test|url|server|token|secret|password|auth|key|content|data$`)
+
+// plant fills all fields of m, those that may hold secrets with the canary.
+func plant(m protoreflect.Message, depth int) {
+	for i := range m.Descriptor().Fields().Len() {
+		fd, value := m.Descriptor().Fields().Get(i), "web"
+		if credential.IsSecret(fd) || fd.Kind() == protoreflect.BytesKind || holdsSecrets.MatchString(string(fd.Name())) {
+			value = "K=" + canary
+		}
+		switch {
+		case fd.ContainingOneof() != nil && m.WhichOneof(fd.ContainingOneof()) != nil:
+		case fd.IsMap():
+			if fd.MapKey().Kind() == protoreflect.StringKind && fd.MapValue().Kind() == protoreflect.StringKind {
+				m.Mutable(fd).Map().Set(protoreflect.ValueOfString("k").MapKey(), protoreflect.ValueOfString(value))
+			}
+		case fd.Kind() == protoreflect.StringKind, fd.Kind() == protoreflect.BytesKind:
+			set(m, fd, value)
+		case fd.Kind() == protoreflect.MessageKind && depth < 10:
+			plant(reach(m, []protoreflect.FieldDescriptor{fd}), depth+1)
+		}
+	}
+}
+
+// TestAuditHoldsNoSecret calls every audited method with secrets in all places, and then
+// makes changes with secrets that succeed.
+func TestAuditHoldsNoSecret(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		t, m1 := c.T(), c.Nodes["m1"]
+		output := func(input, line string) string {
+			r := m1.MusterWith(ctx, input, strings.Fields(strings.ReplaceAll(line, "$S", canary))...)
+			if r.Status != 0 {
+				t.Fatalf("%s: %+v", line, r)
+			}
+			return strings.TrimSpace(r.Out)
+		}
+		output(canary, "secret create -l auth=$S password -")
+		output("", "service create -q --name app --secret password -e A=$S -l b=$S --health-cmd $S nginx run -p$S")
+		output("", "exec -e A=$S app echo $S")
+		output("", "service update -d --env-add A=2$S --args $S app")
+		output("", "volume create -o type=cifs -o device=//server/share -o o=password=$S share")
+		output("", "swarm update --autolock")
+		token := addUser(ctx, c, "alice")
+		secrets := []string{
+			canary, base64.StdEncoding.EncodeToString([]byte(canary))[:12], token.Secret()[12:],
+			output("", "swarm unlock-key --rotate -q")[12:], output("", "swarm join-token --rotate -q worker")[12:], c.State().Secrets().GetWorkerSecret(),
+		}
+		m1.Muster(ctx, "user", "rm", token.Secret())
+
+		var called []string
+		methods(func(name string, rule call.Rule) {
+			if rule.Audited && rule.Callers&call.Local != 0 {
+				request := dynamicpb.NewMessage(call.Describe(name).Input())
+				plant(request, 0)
+				_ = ask(ctx, c.On(m1), name, request)
+				called = append(called, path.Base(name))
+			}
+		})
+		time.Sleep(time.Second)
+		written := auditFiles(c, m1)
+		for _, name := range called {
+			if !strings.Contains(written, `"method":"`+name+`"`) {
+				t.Errorf("%s has left no record", name)
+			}
+		}
+		for line := range strings.Lines(written + pastEvents(ctx, t, m1, "json", "--filter", "type=audit")) {
+			if slices.ContainsFunc(secrets, func(s string) bool { return strings.Contains(line, s) }) {
+				t.Errorf("a secret is in %s", line)
+			}
+		}
+	})
+}

@@ -5,12 +5,29 @@ import (
 	"testing"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 	"github.com/muster/muster/raftstore/storetest"
 )
+
+func TestRecoveryIsRecorded(t *testing.T) {
+	pending := []*clusterpb.FormerNode{{Id: "n1", Hostname: "m2", Addr: "192.0.2.2:2377", Manager: true}}
+	s := restoreGolden(t, "recovery", commands([][]*raftpb.Change{
+		{cluster(), node("n1"), keeps("n1", "data")},
+		{state.RemoveVolume("data")},
+		{state.RaiseFormat(format.Second, nil), state.CancelVolumeOrders(), state.SetRecovery(&clusterpb.Recovery{Epoch: 3, Pending: pending})},
+	}))
+	c := s.Cluster()
+	if r := c.GetRecovery(); r.GetEpoch() != 3 || len(r.GetPending()) != 1 || format.Of(c) != format.Second {
+		t.Errorf("the cluster is %v", c)
+	}
+	if orders := state.VolumeOrders(s); len(orders) > 0 {
+		t.Errorf("orders for %v", orders)
+	}
+}
 
 // TestCancelVolumeOrders: a removal, the last phase of a move and the sweep of a stack would
 // each have a node delete data.

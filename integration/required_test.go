@@ -84,6 +84,12 @@ var optional = map[string]string{
 	"WatchEventsRequest.filters":            "all events",
 	"WatchEventsRequest.since":              "no earliest time",
 	"WatchEventsRequest.until":              "no end",
+	"RotateRootCARequest.ca_cert":           "a root is generated",
+	"RotateRootCARequest.ca_key":            "the root is generated, or an external CA signs with it",
+	"RotateRootCARequest.spec":              "the settings stay",
+	"IssueNodeCertificateRequest.former":    "a node that joins is a new one",
+	"TransferLeadershipRequest.from":        "whoever leads",
+	"TransferLeadershipRequest.to":          "any other manager",
 	"RunServiceRequest.args":                "the job's own",
 	"SetBackupScheduleRequest.spec":         "the schedule is removed",
 	"SetAutoscaleRequest.policy":            "autoscaling is switched off",
@@ -272,6 +278,9 @@ func TestRequestsThatAreNotWhole(t *testing.T) {
 				own, err := by.Credentials()
 				if err != nil {
 					t.Fatal(err)
+				}
+				if rule.Callers == call.Anonymous {
+					own = nil
 				}
 				dialed, err := by.Connect(to, own)
 				if err != nil {

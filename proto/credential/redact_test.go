@@ -20,9 +20,9 @@ import (
 var telling = regexp.MustCompile(`(auth|secret|passw|token|credential|private|_keys?$)`)
 
 // meant are the fields of such names that are there to be shown: who may ask
-// for a join token is asking for this, a page's token is a place in a list, and a
-// node's key for WireGuard is the public one.
-var meant = regexp.MustCompile(`^control\.v1\.(\w*JoinToken\w*\.\w*token\w*|List\w*\.(next_)?page_token)$|^cluster\.v1\.NodeDescription\.wireguard_key$`)
+// for a join token is asking for this, a page's token is a place in a list, a
+// node's key for WireGuard is the public one, and a backup schedule has a secret's name.
+var meant = regexp.MustCompile(`^control\.v1\.(\w*JoinToken\w*\.\w*token\w*|List\w*\.(next_)?page_token)$|^cluster\.v1\.(NodeDescription\.wireguard_key|BackupSpec\.s3_secret)$`)
 
 // TestEverySecretIsMarked fails for a new field of an object, or of what the
 // control API answers, that sounds like a secret and would be shown.

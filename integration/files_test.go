@@ -33,7 +33,7 @@ func TestSecretsAreForNodesWithTheirTasks(t *testing.T) {
 		w1, w2 := c.Nodes["w1"], c.Nodes["w2"]
 		told := func(n *cluster.Node, revision uint64, want string) {
 			t.Helper()
-			r, err := n.FetchFile(ctx, &dispatchpb.FetchFileRequest{FileId: made.GetFile().GetFile().GetId(), Revision: revision})
+			r, err := cluster.FetchFile(ctx, n, &dispatchpb.FetchFileRequest{FileId: made.GetFile().GetFile().GetId(), Revision: revision})
 			if string(r.GetContent()) != want || want == "" && !errdefs.IsPermissionDenied(err) {
 				t.Errorf("%s is told %q of revision %d, %v, want %q", n.Name, r.GetContent(), revision, err, want)
 			}
@@ -91,7 +91,7 @@ func TestVolumeSecretIsForItsNodeAlone(t *testing.T) {
 		d.muster(0, "", "service create -q --constraint node.hostname==w1 --mount source=share,target=/srv nginx")
 		key, _ := c.State().FileByName(file.Secret, "key")
 		told := func(node, want string) {
-			r, err := c.Nodes[node].FetchFile(ctx, &dispatchpb.FetchFileRequest{FileId: key.GetId()})
+			r, err := cluster.FetchFile(ctx, c.Nodes[node], &dispatchpb.FetchFileRequest{FileId: key.GetId()})
 			if string(r.GetContent()) != want || want == "" && !errdefs.IsPermissionDenied(err) {
 				t.Errorf("%s is told %q, %v, want %q", node, r.GetContent(), err, want)
 			}

@@ -31,7 +31,7 @@ func TestImageUsers(t *testing.T) {
 			return digest
 		}
 		ask := func(n *cluster.Node, digest string, names ...string) (*dispatchpb.FindImageUsersResponse, error) {
-			return n.ImageUsers(ctx, &dispatchpb.FindImageUsersRequest{Names: names, Digest: digest})
+			return cluster.ImageUsers(ctx, n, &dispatchpb.FindImageUsersRequest{Names: names, Digest: digest})
 		}
 		// The history of web3 names the old one as well.
 		for _, n := range append(c.Managers(), w1) {
@@ -51,7 +51,7 @@ func TestImageUsers(t *testing.T) {
 			"name": {Names: []string{""}}, "long name": {Names: []string{strings.Repeat("x", 513)}},
 			"names": {Names: slices.Repeat([]string{"x"}, 1001)}, "digest": {Digest: "sha256:x"},
 		} {
-			if _, err := w1.ImageUsers(ctx, r); !errdefs.IsInvalidArgument(err) {
+			if _, err := cluster.ImageUsers(ctx, w1, r); !errdefs.IsInvalidArgument(err) {
 				t.Errorf("a bad %s: %v", what, err)
 			}
 		}

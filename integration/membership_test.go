@@ -378,7 +378,7 @@ func TestForcedNewCluster(t *testing.T) {
 		if _, err := services(c.On(m1)).ScaleService(ctx, &controlpb.ScaleServiceRequest{Service: "web", Replicas: 2}); !errdefs.IsUnavailable(err) {
 			t.Errorf("write without a majority: %v", err)
 		}
-		if err := m1.ForceNewCluster(ctx); err != nil {
+		if _, err := m1.Local().InitCluster(ctx, &nodepb.InitClusterRequest{ForceNewCluster: true}); err != nil {
 			t.Fatal(err)
 		}
 		scale(ctx, t, c, "web", 3)

@@ -66,13 +66,6 @@ func (n *Node) Join(ctx context.Context, r *nodepb.JoinClusterRequest) error {
 	return err
 }
 
-// ForceNewCluster makes the node, a manager whose quorum is lost for good, the
-// only one.
-func (n *Node) ForceNewCluster(ctx context.Context) error {
-	_, err := n.Local().InitCluster(ctx, &nodepb.InitClusterRequest{ForceNewCluster: true})
-	return err
-}
-
 // Leave makes the node leave its cluster.
 func (n *Node) Leave(ctx context.Context, force bool) error {
 	_, err := n.Local().LeaveCluster(ctx, &nodepb.LeaveClusterRequest{Force: force})
@@ -84,13 +77,13 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 
 // ImageUsers asks, as the node's daemon does, why an image has to stay. The
 // daemon must be up.
-func (n *Node) ImageUsers(ctx context.Context, r *dispatchpb.FindImageUsersRequest) (*dispatchpb.FindImageUsersResponse, error) {
+func ImageUsers(ctx context.Context, n *Node, r *dispatchpb.FindImageUsersRequest) (*dispatchpb.FindImageUsersResponse, error) {
 	return node.ImageUsers(ctx, n.current().node, r)
 }
 
 // FetchFile asks, as the node's daemon does, for what is in a secret or config.
 // The daemon must be up.
-func (n *Node) FetchFile(ctx context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
+func FetchFile(ctx context.Context, n *Node, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
 	return node.FetchFile(ctx, n.current().node, r)
 }
 

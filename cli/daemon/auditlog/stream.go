@@ -41,11 +41,8 @@ func (r *Recorder) Stream(in grpc.ServerStream, method string, serve func(grpc.S
 		s.startsOnSend, s.startsOnRecv = d.IsStreamingServer(), d.IsStreamingClient() && !rule.Leader && !s.isSession()
 	}
 	err := serve(s)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.ended = true // a goroutine of the handler may still receive
-	if err != nil || !s.Recorded() || s.id != "" {
-		r.record(ctx, outcome{method: method, request: s.request, err: err, stream: s.id, exitCode: s.exitCode()})
+	if o := s.end(err); err != nil || !s.Recorded() || o.stream != "" {
+		r.record(ctx, o)
 	}
 	return err
 }
@@ -116,13 +113,36 @@ func (s *stream) start() {
 	defer s.mu.Unlock()
 	if s.id == "" && !s.ended {
 		s.id = id.New()
-		s.recorder.record(s.Context(), outcome{method: s.method, request: s.request, stream: s.id, running: true})
+		s.recorder.record(s.Context(), outcome{method: s.method, request: s.request(), stream: s.id, running: true})
 	}
 }
 
-// request needs s.mu, as exitCode does.
-func (s *stream) request() proto.Message {
-	method := call.Describe(s.method)
+// end returns the outcome of the call. A goroutine of its handler may still try to receive.
+func (s *stream) end(err error) outcome {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.ended = true
+	return outcome{method: s.method, request: s.request(), err: err, stream: s.id, exitCode: s.exitCode()}
+}
+
+// request returns what decodes the request. It needs s.mu, as exitCode does; its result does not.
+func (s *stream) request() func() proto.Message {
+	first, unread := s.first, !s.asked && s.ended && isKnown(call.From(s.Context()))
+	return func() proto.Message {
+		m := newRequest(s.method)
+		if m != nil && unread {
+			return s.receiveLate(m)
+		}
+		if m == nil || proto.Unmarshal(first, m) != nil {
+			return nil
+		}
+		return m
+	}
+}
+
+// newRequest returns an empty request of a method, or nil if there is no such method.
+func newRequest(fullMethod string) proto.Message {
+	method := call.Describe(fullMethod)
 	if method == nil {
 		return nil
 	}
@@ -130,14 +150,7 @@ func (s *stream) request() proto.Message {
 	if err != nil {
 		return nil
 	}
-	m := kind.New().Interface()
-	if !s.asked && isKnown(call.From(s.Context())) {
-		return s.receiveLate(m)
-	}
-	if proto.Unmarshal(s.first, m) != nil {
-		return nil
-	}
-	return m
+	return kind.New().Interface()
 }
 
 // receiveLate gets the request of a call that was refused unread: the record should say

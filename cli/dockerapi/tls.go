@@ -43,6 +43,7 @@ func (t TLS) listener(l net.Listener) net.Listener {
 	return tls.NewListener(l, &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: t.config})
 }
 
+//nolint:contextcheck,nolintlint // a handshake has its own context; the finding is at the callers
 func (t TLS) config(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	certificate, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile)
 	if err != nil {

@@ -26,7 +26,7 @@ import (
 // Cluster is what a recorder needs of the cluster that its node may be in. No method blocks.
 type Cluster interface {
 	// Task returns a task, or nil if this node does not know it.
-	Task(id string) *clusterpb.Task
+	Task(taskID string) *clusterpb.Task
 	// Report queues a note for the leader.
 	Report(*eventspb.Note)
 }

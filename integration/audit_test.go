@@ -169,7 +169,7 @@ func TestAuditInStateFormatOne(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		m1 := c.Nodes["m1"]
 		c.StopGracefully(m1)
-		cluster.CorruptLog(m1, "\xa0\x06\x02", "\xa0\x06\x01") // CreateCluster.format
+		cluster.FoundedWithFormat(m1, format.First)
 		c.Restart(m1)
 		runOnM1(ctx, c, "network create before")
 		if got := format.Of(c.State().Cluster()); got != format.First {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -65,12 +66,12 @@ func (n socket) principal(ctx context.Context) (call.Principal, error) {
 		return p, err
 	}
 	p.Addr = call.UserAddr(ctx) // that of a unix socket says nothing
-	if err := n.halted.refuse(ctx); err != nil {
-		return p, err
-	}
 	// Every call passes here: none is to find the node in no cluster while it restarts.
 	m, err := n.member.Await(ctx)
 	if err != nil {
+		return p, err
+	}
+	if err := n.halted.refuse(ctx); err != nil { // a restart may end so
 		return p, err
 	}
 	if person, named := call.PersonOf(ctx); named {
@@ -91,7 +92,7 @@ func (n socket) toCluster(srv any, stream grpc.ServerStream) error {
 		return err
 	}
 	if m == nil {
-		return call.ErrNoCluster()
+		return cmp.Or(n.halted.err(), call.ErrNoCluster())
 	}
 	handler := route(m, errdefs.ErrFailedPrecondition)
 	if m.manager == nil {
@@ -119,6 +120,7 @@ func (l *Local) GetStatus(ctx context.Context, _ *nodepb.GetStatusRequest) (*nod
 		State:   nodepb.GetStatusResponse_STATE_INACTIVE,
 		Version: l.Node.cfg.Version,
 	}
+	m, err := l.Node.member.Await(ctx)
 	if why := l.Node.halted.err(); why != nil {
 		resp.State, resp.Err = nodepb.GetStatusResponse_STATE_ERROR, why.Error()
 		if call.IsLocked(why) {
@@ -126,7 +128,6 @@ func (l *Local) GetStatus(ctx context.Context, _ *nodepb.GetStatusRequest) (*nod
 		}
 		return resp, nil
 	}
-	m, err := l.Node.member.Await(ctx)
 	if m == nil {
 		return resp, err
 	}

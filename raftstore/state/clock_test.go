@@ -15,7 +15,7 @@ import (
 
 // shown are the times that nothing waits by: they stay as they were written.
 var shown = []string{
-	"cluster.created_at", "cluster.updated_at",
+	"cluster.created_at", "cluster.updated_at", "cluster.recovery.at",
 	"cluster.removed_nodes.expires_at", // of a certificate, whatever anybody's clock says
 	"network.created_at", "network.updated_at",
 	"file.created_at", "file.updated_at", "file.revisions.created_at",

@@ -28,6 +28,10 @@ var owned = []struct {
 		"dispatcher":       "writes down what is seen of nodes",
 		"dispatcher/lease": "knows which nodes have a lease without a session",
 	}},
+	{"cmp.Or(n.GetDescription().GetHostname(), ", "proto/lifecycle", map[string]string{
+		"manager/api/network": "falls back to the short id",
+		"proto/usage":         "falls back to the name that the node's answer has",
+	}},
 	{".GetTaggedAt()", "proto/image", map[string]string{
 		"manager/resolver": "picks the one that was named last",
 	}},

@@ -1,7 +1,6 @@
 package raftstore
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,6 +9,8 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/raft"
+
+	"github.com/muster/muster/raftstore/state"
 )
 
 // answerPoll is how often a leader looks for an answer that takes one round trip.
@@ -133,6 +134,5 @@ func (g *Group) probe(ctx context.Context, what string, check func(answered map[
 
 // name is how people call a member.
 func (g *Group) name(id string) string {
-	n, _ := g.store.State().Node(id)
-	return cmp.Or(n.GetDescription().GetHostname(), id)
+	return state.NodeName(g.store.State(), id)
 }

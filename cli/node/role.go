@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +16,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/docker"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/role"
 )
 
@@ -105,7 +105,7 @@ func (c roleChange) turn(v *controlpb.NodeView) int {
 }
 
 func (c roleChange) change(ctx context.Context, n *clusterpb.Node) error {
-	name, word := cmp.Or(hostname(n), n.GetId()), docker.Role(c.to)
+	name, word := lifecycle.NodeName(n), docker.Role(c.to)
 	if role.Desired(n) == c.to && role.Pending(n) == "" {
 		fmt.Fprintf(c.env.Out, "Node %s is already a %s.\n", name, word)
 		return nil

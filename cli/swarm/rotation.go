@@ -83,7 +83,7 @@ func progressOf(c *clusterpb.Cluster, views []*controlpb.NodeView) rotationProgr
 	p := rotationProgress{rotating: c.GetRootRotation() != nil, nodes: len(views)}
 	for _, v := range views {
 		n := v.GetNode()
-		switch name := cmp.Or(n.GetDescription().GetHostname(), n.GetId()); {
+		switch name := lifecycle.NodeName(n); {
 		case rootca.UpToDate(c, n):
 		case lifecycle.Connected(n) && len(n.GetDescription().GetTrustedRoots()) == 0:
 			// Only managers have to be upgraded before the state format allows a rotation.

@@ -66,10 +66,3 @@ func checkWell(n *clusterpb.Node) error {
 	}
 	return errors.New(text)
 }
-
-func hostname(n *clusterpb.Node) string {
-	if name := n.GetDescription().GetHostname(); name != "" {
-		return name
-	}
-	return n.GetId()
-}

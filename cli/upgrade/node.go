@@ -9,6 +9,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	upgradepb "github.com/muster/muster/proto/upgrade/v1"
@@ -51,7 +52,7 @@ func (u *upgrader) upgradeNode(ctx context.Context, n *clusterpb.Node) error {
 		return errors.Join(err, checkRecovered(before, now))
 	})
 	if err == nil {
-		fmt.Fprintf(u.env.Out, "%s runs version %s.\n", hostname(n), u.version)
+		fmt.Fprintf(u.env.Out, "%s runs version %s.\n", lifecycle.NodeName(n), u.version)
 	}
 	return err
 }
@@ -160,5 +161,5 @@ func (u *upgrader) await(ctx context.Context, n *clusterpb.Node, check func(cont
 }
 
 func (u *upgrader) say(n *clusterpb.Node, text string) {
-	fmt.Fprintln(u.env.Err, command.Printable(hostname(n)+": "+text))
+	fmt.Fprintln(u.env.Err, command.Printable(lifecycle.NodeName(n)+": "+text))
 }

@@ -27,7 +27,7 @@ func inOrder(a, b *controlpb.NodeView) int {
 		n := v.GetNode()
 		return slices.Index([]bool{drainedByUpgrade(n), n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER, !v.GetLeader(), true}, true)
 	}
-	return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(hostname(a.GetNode()), hostname(b.GetNode())))
+	return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(lifecycle.NodeName(a.GetNode()), lifecycle.NodeName(b.GetNode())))
 }
 
 // step is what is to be done with one node.
@@ -110,9 +110,9 @@ func (u *upgrader) showPlan(ctx context.Context, views []*controlpb.NodeView) er
 		action := s.String()
 		if errs[i] != nil {
 			action = "blocked: " + command.Text(errs[i])
-			blocked = cmp.Or(blocked, fmt.Errorf("node %s is %s; fix that, or name the nodes to upgrade", hostname(s.node), action))
+			blocked = cmp.Or(blocked, fmt.Errorf("node %s is %s; fix that, or name the nodes to upgrade", lifecycle.NodeName(s.node), action))
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", hostname(s.node), command.Printable(s.node.GetDescription().GetVersion()), u.version, command.Printable(action))
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", lifecycle.NodeName(s.node), command.Printable(s.node.GetDescription().GetVersion()), u.version, command.Printable(action))
 	}
 	return cmp.Or(table.Flush(), blocked)
 }

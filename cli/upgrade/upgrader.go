@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/lifecycle"
 	upgradepb "github.com/muster/muster/proto/upgrade/v1"
 )
 
@@ -117,7 +118,7 @@ func (u *upgrader) upgradeAll(ctx context.Context) error {
 				status, why = command.ExitInterrupted, "interrupted"
 			}
 			return &command.StatusError{Status: status, Err: fmt.Errorf(
-				"the upgrade stopped at %s, which may still be drained: %s; run the command again to continue", hostname(n), why)}
+				"the upgrade stopped at %s, which may still be drained: %s; run the command again to continue", lifecycle.NodeName(n), why)}
 		}
 	}
 }

@@ -3,7 +3,6 @@
 package divergence
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -17,6 +16,7 @@ import (
 	replicapb "github.com/muster/muster/proto/replica/v1"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/digest"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // askTimeout bounds asking one manager.
@@ -121,8 +121,7 @@ func (w *Watcher) ask(ctx context.Context, m raftstore.Member) digest.Set {
 func (w *Watcher) names(ids []string) string {
 	var names []string
 	for _, id := range ids {
-		n, _ := w.Store.State().Node(id)
-		names = append(names, cmp.Or(n.GetDescription().GetHostname(), id))
+		names = append(names, state.NodeName(w.Store.State(), id))
 	}
 	slices.Sort(names)
 	return strings.Join(names, ", ")

@@ -72,6 +72,5 @@ func (a *assessment) about(nodeID string) string {
 }
 
 func (a *assessment) name(nodeID string) string {
-	n, _ := a.state.Node(nodeID)
-	return cmp.Or(n.GetDescription().GetHostname(), nodeID)
+	return state.NodeName(a.state, nodeID)
 }

@@ -1,7 +1,6 @@
 package logbroker
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/logmerge"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -148,7 +148,7 @@ func called(st *state.State, nodeID string) string {
 	if !ok {
 		return "a node that was removed"
 	}
-	return "node " + cmp.Or(n.GetDescription().GetHostname(), nodeID)
+	return "node " + lifecycle.NodeName(n)
 }
 
 func count(ids []string) string {

@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -83,7 +82,7 @@ func (c *cluster) holders(name string) string {
 	return "node " + strings.Join(names, ", ") + " still has it"
 }
 
-func hostname(h *host) string { return cmp.Or(h.node.GetDescription().GetHostname(), h.node.GetId()) }
+func hostname(h *host) string { return lifecycle.NodeName(h.node) }
 
 // atHome returns the node where a task's volumes are, nil when it can be any, or why it
 // waits for that.

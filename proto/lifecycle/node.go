@@ -1,6 +1,14 @@
 package lifecycle
 
-import clusterpb "github.com/muster/muster/proto/cluster/v1"
+import (
+	"cmp"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// NodeName is what people call a node: its host name, or its id until it has first
+// connected and told one.
+func NodeName(n *clusterpb.Node) string { return cmp.Or(n.GetDescription().GetHostname(), n.GetId()) }
 
 // Connected reports whether the node has a session with the managers, be it well
 // or not.

@@ -42,7 +42,7 @@ func Gather(
 	_ = g.Wait() // the errors are in errs
 	for i, n := range nodes {
 		if errs[i] != nil {
-			name := cmp.Or(n.GetDescription().GetHostname(), n.GetId())
+			name := lifecycle.NodeName(n)
 			warnings = append(warnings, fmt.Errorf("the tasks of node %s are left out: %w", name, errs[i]))
 		}
 	}

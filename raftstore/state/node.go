@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
 )
@@ -53,6 +54,12 @@ func (s *State) Node(id string) (*clusterpb.Node, bool) { return s.nodes.get(id)
 
 // Nodes yields every node, ordered by id.
 func (s *State) Nodes() iter.Seq[*clusterpb.Node] { return s.nodes.all() }
+
+// NodeName is [lifecycle.NodeName] of the node with that id, or the id if there is none.
+func NodeName(s *State, id string) string {
+	n, _ := s.Node(id)
+	return cmp.Or(lifecycle.NodeName(n), id)
+}
 
 // PutNode creates the node at version 0, or replaces spec, role and raft_addr
 // of the version named.

@@ -315,7 +315,7 @@ func (tx *tx) orphanTasks(n *clusterpb.Node) {
 		status.State = lifecycle.Orphaned
 		status.At, status.AppliedAt = timestamppb.New(tx.now), timestamppb.New(tx.now)
 		status.Message = ""
-		status.Err = "node " + cmp.Or(n.GetDescription().GetHostname(), n.GetId()) + " was removed"
+		status.Err = "node " + lifecycle.NodeName(n) + " was removed"
 		t := shallow(old)
 		t.Status = status
 		tx.setTask(t)

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"path/filepath"
 
@@ -9,6 +8,7 @@ import (
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // newRecorder returns what keeps the node's audit log, which outlives its memberships.
@@ -53,8 +53,7 @@ func auditServer(m *member) *auditlog.Server {
 		s.Managers = func() map[string]string {
 			names := make(map[string]string)
 			for _, peer := range m.store.Members() {
-				n, _ := m.store.State().Node(peer.ID)
-				names[peer.ID] = cmp.Or(n.GetDescription().GetHostname(), peer.ID)
+				names[peer.ID] = state.NodeName(m.store.State(), peer.ID)
 			}
 			return names
 		}

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	replicapb "github.com/muster/muster/proto/replica/v1"
 	"github.com/muster/muster/proto/unlockkey"
@@ -70,7 +70,7 @@ func (s *Server) unconfirmed(ctx context.Context, st *state.State) (names []stri
 			if s.awaitLock(ctx, n, st.Secrets().GetVersion()) != nil {
 				mu.Lock()
 				defer mu.Unlock()
-				names = append(names, cmp.Or(n.GetDescription().GetHostname(), n.GetId()))
+				names = append(names, lifecycle.NodeName(n))
 			}
 		})
 	}

@@ -90,7 +90,7 @@ func (n *needs) hasTasks(networkID string) bool {
 
 // complete adds to an item of a node, or of none, what only the state knows.
 func (n *needs) complete(item *systempb.Item, node *clusterpb.Node) {
-	item.NodeId, item.NodeName = node.GetId(), hostname(node)
+	item.NodeId, item.NodeName = node.GetId(), lifecycle.NodeName(node)
 	container, _, ownVolume := strings.Cut(item.GetId(), "/")
 	switch kind := item.GetKind(); {
 	case kind == systempb.Kind_KIND_CONTAINER || kind == systempb.Kind_KIND_LOG || ownVolume:

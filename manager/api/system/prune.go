@@ -46,7 +46,7 @@ func (s *Server) checkUnused(st *state.State, r *systempb.PruneItemRequest) erro
 	for n := range st.Nodes() {
 		for _, i := range n.GetImages() {
 			if i.GetDigest() == r.GetId() && image.HasTag(i.GetName()) {
-				return fmt.Errorf("it is tagged %s on node %s: %w", image.Familiar(i.GetName()), hostname(n), errdefs.ErrFailedPrecondition)
+				return fmt.Errorf("it is tagged %s on node %s: %w", image.Familiar(i.GetName()), lifecycle.NodeName(n), errdefs.ErrFailedPrecondition)
 			}
 		}
 	}

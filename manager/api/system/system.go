@@ -3,7 +3,6 @@
 package system
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -36,7 +35,7 @@ var _ systempb.SystemServiceServer = (*Server)(nil)
 // ask makes calls to the DiskService of a node. Its error names the node.
 func (s *Server) ask(ctx context.Context, n *clusterpb.Node, calls func(context.Context, systempb.DiskServiceClient) error) error {
 	if !lifecycle.Connected(n) {
-		return fmt.Errorf("node %s is not connected", hostname(n))
+		return fmt.Errorf("node %s is not connected", lifecycle.NodeName(n))
 	}
 	conn, err := s.Node(n.GetId(), n.GetDescription().GetControlAddr())
 	if err == nil {
@@ -46,9 +45,7 @@ func (s *Server) ask(ctx context.Context, n *clusterpb.Node, calls func(context.
 		err = calls(ctx, systempb.NewDiskServiceClient(conn))
 	}
 	if err != nil {
-		return fmt.Errorf("node %s: %w", hostname(n), err)
+		return fmt.Errorf("node %s: %w", lifecycle.NodeName(n), err)
 	}
 	return nil
 }
-
-func hostname(n *clusterpb.Node) string { return cmp.Or(n.GetDescription().GetHostname(), n.GetId()) }

@@ -65,9 +65,9 @@ func nodeOf(st *state.State, v *controlpb.VolumeView, ref string) (*clusterpb.No
 	case err != nil:
 		return nil, err
 	case len(holders) > 0 && !slices.Contains(state.VolumeHolders(st, name), n):
-		return nil, refuse("volume %s is on node %s, not on %s", name, holderNames(v), hostname(st, n.GetId()))
+		return nil, refuse("volume %s is on node %s, not on %s", name, holderNames(v), state.NodeName(st, n.GetId()))
 	case lifecycle.Down(n):
-		return nil, refuse("volume %s: node %s is down", name, hostname(st, n.GetId()))
+		return nil, refuse("volume %s: node %s is down", name, state.NodeName(st, n.GetId()))
 	}
 	return n, nil
 }

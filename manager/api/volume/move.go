@@ -80,7 +80,7 @@ func newMove(st *state.State, names []string, to string) (*move, error) {
 		m.source, _ = st.Node(v.GetHolders()[0].GetNodeId())
 	}
 	if !lifecycle.TakesTasks(target) {
-		return nil, refuse("node %s takes no tasks: move to one that is ready and active", hostname(st, target.GetId()))
+		return nil, refuse("node %s takes no tasks: move to one that is ready and active", state.NodeName(st, target.GetId()))
 	}
 	return m, nil
 }
@@ -120,7 +120,7 @@ func (s *Server) checkServices(m *move) error {
 			continue
 		}
 		if why := s.Objections(m.state, svc, m.target, time.Now()); len(why) > 0 {
-			return refuse("service %s could not run on node %s: %s", svc.GetSpec().GetName(), hostname(m.state, m.target.GetId()), strings.Join(why, "; "))
+			return refuse("service %s could not run on node %s: %s", svc.GetSpec().GetName(), state.NodeName(m.state, m.target.GetId()), strings.Join(why, "; "))
 		}
 	}
 	return nil

@@ -79,7 +79,7 @@ func restoreTarget(st *state.State, r *controlpb.RestoreVolumeRequest) (*cluster
 		return nil, nil, err
 	}
 	if len(v.GetHolders()) > 0 && !r.GetReplace() {
-		return nil, nil, refuse("volume %s exists on node %s: --force replaces all that is in it", name, hostname(st, n.GetId()))
+		return nil, nil, refuse("volume %s exists on node %s: --force replaces all that is in it", name, state.NodeName(st, n.GetId()))
 	}
 	return v.GetVolume(), n, cmp.Or(checkIdle(st, name, n, ""), checkTopology(v.GetVolume(), n))
 }

@@ -1,7 +1,6 @@
 package volume
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -24,7 +23,7 @@ func view(st *state.State, name string) *controlpb.VolumeView {
 	v := &controlpb.VolumeView{}
 	for _, n := range state.VolumeHolders(st, name) {
 		v.Holders = append(v.Holders, &controlpb.VolumeHolder{
-			NodeId: n.GetId(), Hostname: hostname(st, n.GetId()), Down: lifecycle.Down(n), Volume: volume.On(n, name),
+			NodeId: n.GetId(), Hostname: state.NodeName(st, n.GetId()), Down: lifecycle.Down(n), Volume: volume.On(n, name),
 		})
 	}
 	recorded, ok := st.Volume(name)
@@ -43,7 +42,7 @@ func view(st *state.State, name string) *controlpb.VolumeView {
 	if m := recorded.GetMove(); m != nil {
 		source, _ := st.Node(m.GetSource())
 		target, _ := st.Node(m.GetTarget())
-		v.MoveSource, v.MoveTarget, v.Transfer = hostname(st, m.GetSource()), hostname(st, m.GetTarget()), volume.Transfer(recorded, target)
+		v.MoveSource, v.MoveTarget, v.Transfer = state.NodeName(st, m.GetSource()), state.NodeName(st, m.GetTarget()), volume.Transfer(recorded, target)
 		v.MoveStalled = m.GetPhase() == volume.Switching && (lifecycle.Down(target) || v.GetTransfer().GetErr() != "") ||
 			m.GetPhase() == volume.Cleaning && lifecycle.Down(source)
 	}
@@ -104,11 +103,6 @@ func usersOf(st *state.State) func(*controlpb.VolumeView) *controlpb.VolumeView 
 		}
 		return v
 	}
-}
-
-func hostname(st *state.State, nodeID string) string {
-	n, _ := st.Node(nodeID)
-	return cmp.Or(n.GetDescription().GetHostname(), nodeID)
 }
 
 func holderNames(v *controlpb.VolumeView) string {

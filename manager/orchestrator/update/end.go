@@ -8,6 +8,7 @@ import (
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/rollout"
 )
 
@@ -44,7 +45,7 @@ func (p *planner) firstFailure() string {
 		case !e.GetFailed() || e.GetErr() == "": // of those that failed, some have no reason, see maxReasons
 		case e.GetNodeId() != "":
 			n, _ := p.nodes.Node(e.GetNodeId())
-			return fmt.Sprintf("task %s on %s: %s", id.Short(e.GetTaskId()), cmp.Or(n.GetDescription().GetHostname(), e.GetNodeId()), e.GetErr())
+			return fmt.Sprintf("task %s on %s: %s", id.Short(e.GetTaskId()), cmp.Or(lifecycle.NodeName(n), e.GetNodeId()), e.GetErr())
 		case e.GetTaskId() != "":
 			return fmt.Sprintf("task %s of slot %d: %s", id.Short(e.GetTaskId()), e.GetSlot(), e.GetErr())
 		default:

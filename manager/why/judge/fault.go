@@ -83,7 +83,7 @@ func summarize(st *state.State, node string, found []*whypb.Finding) (faults []f
 	for cause, alike := range byCause {
 		f := fault{finding: finding{cause: cause, node: node}, said: alike[0].GetText()}
 		for _, one := range alike {
-			f.peers = append(f.peers, nodeName(st, one.GetPeerId()))
+			f.peers = append(f.peers, state.NodeName(st, one.GetPeerId()))
 		}
 		slices.Sort(f.peers)
 		f.peers = slices.Compact(f.peers)

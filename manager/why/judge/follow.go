@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/port"
 	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // follow adds the way of a task to the chain, as far as it got, and involves the
@@ -114,7 +115,7 @@ func (c *Case) followRestarts(f fate) {
 		if lifecycle.Ended(later.GetStatus().GetState()) && how == slot.Cause(later) {
 			how = "the same"
 		}
-		c.chain.addf("restarts", false, "on %s, ended %s ago%s: %s", nodeName(c.state, t.GetNodeId()), span(c.now.Sub(slot.EndedAt(t))), after(t), how)
+		c.chain.addf("restarts", false, "on %s, ended %s ago%s: %s", state.NodeName(c.state, t.GetNodeId()), span(c.now.Sub(slot.EndedAt(t))), after(t), how)
 		later = t
 	}
 	switch wait := f.task.GetStartAfter().AsTime().Sub(c.now); {

@@ -18,7 +18,7 @@ import (
 // Node opens a case about a node.
 func Node(st *state.State, n *clusterpb.Node, now time.Time) *Case {
 	c := &Case{state: st, now: now, parties: []party{{n, subject}}}
-	name := nodeName(st, n.GetId())
+	name := state.NodeName(st, n.GetId())
 	var wanted, running int
 	for t := range st.TasksOn(n.GetId()) {
 		if lifecycle.Wanted(t) {
@@ -55,7 +55,7 @@ func (c *Case) judgeNodes(e Evidence, steps *chain) (deeper, others []finding) {
 	var all []fault
 	var sound []string
 	for _, p := range c.parties {
-		name, report := nodeName(c.state, p.node.GetId()), e.Reports[p.node.GetId()]
+		name, report := state.NodeName(c.state, p.node.GetId()), e.Reports[p.node.GetId()]
 		found := c.findingsOf(p, e)
 		if p.role == subject && report.Answer != nil {
 			steps.addCertificate(report.Answer)

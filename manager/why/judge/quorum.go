@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // quorum returns a finding if the managers have no leader, and tells of each what is
@@ -15,9 +16,9 @@ func (c *Case) quorum(e Evidence, steps *chain) []finding {
 		return nil
 	}
 	var missing []string
-	byName := func(a, b string) int { return cmp.Compare(nodeName(c.state, a), nodeName(c.state, b)) }
+	byName := func(a, b string) int { return cmp.Compare(state.NodeName(c.state, a), state.NodeName(c.state, b)) }
 	for _, id := range slices.SortedFunc(slices.Values(e.Voters), byName) {
-		name, report := nodeName(c.state, id), e.Reports[id]
+		name, report := state.NodeName(c.state, id), e.Reports[id]
 		switch faults := summarize(c.state, name, ownFindings(report.Answer)); {
 		case report.Answer == nil:
 			missing = append(missing, name)
@@ -28,7 +29,7 @@ func (c *Case) quorum(e Evidence, steps *chain) []finding {
 			steps.addf("quorum", false, "%s answers", name)
 		}
 	}
-	self := nodeName(c.state, e.Self)
+	self := state.NodeName(c.state, e.Self)
 	if len(c.chain) > 0 {
 		steps.addf("quorum", false, "the state below is the last that %s knows, and may be out of date", self)
 	}

@@ -51,7 +51,7 @@ type fate struct {
 
 func fateOf(st *state.State, t *clusterpb.Task, now time.Time) fate {
 	status, name := t.GetStatus(), taskName(st, t)
-	f := fate{task: t, witness: t, finding: finding{node: nodeName(st, t.GetNodeId())}}
+	f := fate{task: t, witness: t, finding: finding{node: state.NodeName(st, t.GetNodeId())}}
 	switch earlier := attemptsBefore(st, t); {
 	case lifecycle.EndedByItself(status.GetState()) && !lifecycle.Asked(t):
 		f.finding = ending(st, t)
@@ -129,7 +129,7 @@ func looping(t *clusterpb.Task, inARow int) bool { return inARow > 1 && lifetime
 // ending judges a task that ended by itself.
 func ending(st *state.State, t *clusterpb.Task) finding {
 	inARow := 1 + max(int(t.GetAttempt()), len(attemptsBefore(st, t)))
-	f := finding{cause: causeOfEnd(t, inARow), text: taskName(st, t), node: nodeName(st, t.GetNodeId())}
+	f := finding{cause: causeOfEnd(t, inARow), text: taskName(st, t), node: state.NodeName(st, t.GetNodeId())}
 	switch f.cause {
 	case whypb.Cause_CAUSE_OUT_OF_MEMORY:
 		f.text += companion(t) + " was killed by the kernel after " + span(lifetime(t)) + memoryLimit(t)

@@ -1,7 +1,6 @@
 package judge
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -20,18 +19,13 @@ func oneLine(s string) string {
 	return strings.TrimRight(strings.NewReplacer("\n", " ", "\t", " ").Replace(text.Clean(s, maxLine)), " ")
 }
 
-func nodeName(st *state.State, id string) string {
-	n, _ := st.Node(id)
-	return cmp.Or(n.GetDescription().GetHostname(), id)
-}
-
 // taskName is "web.1 on node2". The node alone names a task of a global service.
 func taskName(st *state.State, t *clusterpb.Task) string {
 	switch {
 	case t.GetSlotNodeId() != "":
-		return t.GetServiceName() + " on " + nodeName(st, t.GetSlotNodeId())
+		return t.GetServiceName() + " on " + state.NodeName(st, t.GetSlotNodeId())
 	case t.GetNodeId() != "":
-		return pod.ShortName(t) + " on " + nodeName(st, t.GetNodeId())
+		return pod.ShortName(t) + " on " + state.NodeName(st, t.GetNodeId())
 	}
 	return pod.ShortName(t)
 }

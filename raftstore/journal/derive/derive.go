@@ -13,6 +13,7 @@ import (
 
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -161,5 +162,5 @@ func (d *diff) by(s subject) string {
 
 // nodeName is a node's hostname, or its id while that is not known.
 func (d *diff) nodeName(nodeID string) string {
-	return cmp.Or(latest(d, nodeID, (*state.State).Node).GetDescription().GetHostname(), nodeID)
+	return cmp.Or(lifecycle.NodeName(latest(d, nodeID, (*state.State).Node)), nodeID)
 }

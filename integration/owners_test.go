@@ -32,6 +32,7 @@ var owned = []struct {
 		"manager/api/network": "falls back to the short id",
 		"proto/usage":         "falls back to the name that the node's answer has",
 	}},
+	{`%s and %d more"`, "internal/text", map[string]string{"raftstore/state": "imports only what is known to be pure"}},
 	{".GetTaggedAt()", "proto/image", map[string]string{
 		"manager/resolver": "picks the one that was named last",
 	}},

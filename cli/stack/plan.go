@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/stack"
@@ -115,12 +116,7 @@ func fieldNames(list []*controlpb.FieldChange) string {
 }
 
 // abridge lists the first items and counts the rest.
-func abridge(items []string) string {
-	if len(items) <= maxListed {
-		return strings.Join(items, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(items[:maxListed], ", "), len(items)-maxListed)
-}
+func abridge(items []string) string { return text.List(items, maxListed) }
 
 // line writes one line without control characters.
 func line(w io.Writer, format string, args ...any) {

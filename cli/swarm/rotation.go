@@ -5,21 +5,25 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/rootca"
 )
 
-// rotationPoll is how often the progress of a rotation is read.
-const rotationPoll = 500 * time.Millisecond
+const (
+	// rotationPoll is how often the progress of a rotation is read.
+	rotationPoll = 500 * time.Millisecond
+	// maxNamed is how many nodes one list of a line of progress names.
+	maxNamed = 5
+)
 
 // rotation starts and follows a rotation of the root certificate.
 type rotation struct {
@@ -94,6 +98,8 @@ func progressOf(c *clusterpb.Cluster, views []*controlpb.NodeView) rotationProgr
 			p.down = append(p.down, name)
 		}
 	}
+	slices.Sort(p.behind)
+	slices.Sort(p.down)
 	return p
 }
 
@@ -113,19 +119,10 @@ func (p rotationProgress) String() string {
 	}
 	line := fmt.Sprintf("%s: %d/%d nodes", step, p.nodes-len(p.behind)-len(p.down), p.nodes)
 	if len(p.behind) > 0 {
-		line += "; waiting for " + firstNames(p.behind)
+		line += "; waiting for " + text.List(p.behind, maxNamed)
 	}
 	if len(p.down) > 0 {
-		line += fmt.Sprintf("; nodes that are down: %s (%s)", firstNames(p.down), advice)
+		line += fmt.Sprintf("; nodes that are down: %s (%s)", text.List(p.down, maxNamed), advice)
 	}
 	return line
-}
-
-func firstNames(names []string) string {
-	const most = 5
-	names = slices.Sorted(slices.Values(names))
-	if len(names) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-	}
-	return strings.Join(names, ", ")
 }

@@ -3,12 +3,11 @@ package health
 import (
 	"crypto/x509"
 	"encoding/pem"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
@@ -74,23 +73,15 @@ func (a *assessment) checkNodes() {
 		spare = spare || role.Spare(n)
 	}
 	if len(versions) > 1 {
-		a.warnf(quorumpb.Problem_CHECK_VERSION, "", "the nodes run different versions: %s", some(slices.Collect(maps.Keys(versions))))
+		a.warnf(quorumpb.Problem_CHECK_VERSION, "", "the nodes run different versions: %s", text.List(slices.Sorted(maps.Keys(versions)), maxNamed))
 	} else if c := a.state.Cluster(); c != nil && format.Of(c) < format.Newest {
 		a.warnf(quorumpb.Problem_CHECK_VERSION, "", `the last upgrade is not finalized: run "muster swarm upgrade --finalize"`)
 	}
 	if len(unwell) > 0 {
-		a.warnf(quorumpb.Problem_CHECK_WORKER, "", `workers are not ready: %s; see "muster node why"`, some(unwell))
+		slices.Sort(unwell)
+		a.warnf(quorumpb.Problem_CHECK_WORKER, "", `workers are not ready: %s; see "muster node why"`, text.List(unwell, maxNamed))
 	}
 	if a.state.Cluster().GetSpec().GetAutoPromote() && !spare {
 		a.warnf(quorumpb.Problem_CHECK_QUORUM, "", "auto-promote is on, but no ready worker has the label %s=%s", role.SpareLabel, role.SpareValue)
 	}
-}
-
-// some sorts names and lists the first few.
-func some(names []string) string {
-	slices.Sort(names)
-	if more := len(names) - maxNamed; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), more)
-	}
-	return strings.Join(names, ", ")
 }

@@ -1,12 +1,13 @@
 package service
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/api/lookup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
@@ -39,11 +40,5 @@ func networksOf(st *state.State) string {
 		}
 	}
 	slices.Sort(names)
-	switch more := len(names) - most; {
-	case len(names) == 0:
-		return "none yet"
-	case more > 0:
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), more)
-	}
-	return strings.Join(names, ", ")
+	return cmp.Or(text.List(names, most), "none yet")
 }

@@ -43,12 +43,7 @@ func span(d time.Duration) string {
 }
 
 // list joins the first few names.
-func list(names []string) string {
-	if more := len(names) - maxListed; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxListed], ", "), more)
-	}
-	return strings.Join(names, ", ")
-}
+func list(names []string) string { return text.List(names, maxListed) }
 
 // detail is ": s", or nothing if s is empty.
 func detail(s string) string {

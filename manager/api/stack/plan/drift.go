@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/text"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/fields"
 )
@@ -39,7 +39,7 @@ func (p *planner) checkDrift() error {
 		return nil
 	}
 	return fmt.Errorf("stack %s was changed by hand: %s: use --on-drift overwrite to undo that, or --on-drift keep: %w",
-		p.request.GetStack(), firstOf(drifted), errdefs.ErrFailedPrecondition)
+		p.request.GetStack(), text.List(drifted, maxListed), errdefs.ErrFailedPrecondition)
 }
 
 func fieldNames(changes []*controlpb.FieldChange) string {
@@ -47,14 +47,8 @@ func fieldNames(changes []*controlpb.FieldChange) string {
 	for _, c := range changes {
 		names = append(names, c.GetField())
 	}
-	return firstOf(names)
+	return text.List(names, maxListed)
 }
 
-// firstOf lists the first few items, and says how many more there are.
-func firstOf(items []string) string {
-	const most = 3
-	if len(items) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(items[:most], ", "), len(items)-most)
-	}
-	return strings.Join(items, ", ")
-}
+// maxListed is how many objects or fields a refusal names.
+const maxListed = 3

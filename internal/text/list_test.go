@@ -1,0 +1,14 @@
+package text
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestList(t *testing.T) {
+	for items, want := range map[string]string{"": "", "a": "a", "a b": "a, b", "a b c": "a, b and 1 more"} {
+		if got := List(strings.Fields(items), 2); got != want {
+			t.Errorf("List(%q, 2) = %q, want %q", items, got, want)
+		}
+	}
+}

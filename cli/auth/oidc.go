@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"time"
 
@@ -66,12 +64,7 @@ func readCA(path string) ([]byte, error) {
 	if path == "" {
 		return nil, nil
 	}
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, oidc.MaxCA+1))
+	return command.ReadFile(path, oidc.MaxCA) // oidc.Validate refuses a longer one
 }
 
 func set(o, given *clusterpb.OIDC, fs *pflag.FlagSet) (*clusterpb.OIDC, error) {

@@ -3,8 +3,6 @@ package contextcmd
 import (
 	"context"
 	"fmt"
-	"io"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -59,16 +57,7 @@ func (e *edits) apply(c *contexts.Context) error {
 
 // readFile returns the text of a small file, or of standard input for "-".
 func readFile(env *command.Env, path string) (string, error) {
-	in := env.In
-	if path != "-" {
-		f, err := os.Open(path)
-		if err != nil {
-			return "", err
-		}
-		defer f.Close()
-		in = f
-	}
-	data, err := io.ReadAll(io.LimitReader(in, contexts.MaxSize+1))
+	data, err := command.ReadInput(env, path, contexts.MaxSize)
 	content := strings.TrimSpace(string(data))
 	if err == nil && (content == "" || len(data) > contexts.MaxSize) {
 		err = fmt.Errorf("the file must be neither empty nor larger than %d KiB", contexts.MaxSize>>10)

@@ -5,9 +5,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
@@ -91,12 +90,7 @@ func externalCA(readFile func(path string) ([]byte, error)) flags.Kind[[]*cluste
 func pemFile() flags.Kind[[]byte] { return flags.Kind[[]byte]{Name: "pem-file", Parse: readPEM} }
 
 func readPEM(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, maxPEMFile+1))
+	data, err := command.ReadFile(path, maxPEMFile)
 	if err != nil {
 		return nil, err
 	}

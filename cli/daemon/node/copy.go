@@ -81,7 +81,7 @@ func haltCopy(ctx context.Context, m *member) bool {
 	_, err = n.restart(ctx, m, func(ctx context.Context) (none *member, _ error) {
 		refusal := refuseCopy(ctx, n, m.settings, m.holder.Current())
 		if refusal == nil {
-			return n.startMember(ctx, m.settings, m.holder.Current(), nil)
+			return m.startAgain(ctx)
 		}
 		n.log.ErrorContext(ctx, "this node halts", "err", refusal)
 		n.halted.set(refusal)

@@ -39,6 +39,11 @@ func (s *membership) Await(ctx context.Context) (*member, error) {
 	}
 }
 
+// startAgain starts a member with the settings and the latest credentials of m, which has stopped.
+func (m *member) startAgain(ctx context.Context) (*member, error) {
+	return m.node.startMember(ctx, m.settings, m.holder.Current(), nil)
+}
+
 // restart stops m and puts in its place the member that next starts, after it has
 // changed the state directory as it needs. Tasks and their connections go on as over a
 // restart of the daemon. If next fails, the node starts again with m's settings and
@@ -58,7 +63,7 @@ func (n *Node) restart(ctx context.Context, m *member, next func(context.Context
 			return again, nil
 		}
 	}
-	back, startErr := n.startMember(ctx, m.settings, m.holder.Current(), nil)
+	back, startErr := m.startAgain(ctx)
 	if startErr != nil {
 		select {
 		case n.failed <- startErr:

@@ -141,9 +141,7 @@ func (n *Node) changeRole(ctx context.Context) {
 		return
 	}
 	n.log.InfoContext(ctx, "this node changes its role", "role", mtls.RoleName(m.identity().Role))
-	_, err = n.restart(ctx, m, func(ctx context.Context) (*member, error) {
-		return n.startMember(ctx, m.settings, m.holder.Current(), nil)
-	})
+	_, err = n.restart(ctx, m, m.startAgain)
 	if err != nil {
 		n.log.ErrorContext(ctx, "error while restarting in the new role", "err", err)
 	}

@@ -201,9 +201,7 @@ func stepAside(ctx context.Context, n *Node) {
 		err = m.stop()
 	case notice.Outdated:
 		n.log.WarnContext(ctx, "the cluster was recovered without this manager: it discards its log and rejoins", "at", notice.At)
-		_, err = n.restart(ctx, m, func(ctx context.Context) (*member, error) {
-			return n.startMember(ctx, m.settings, m.holder.Current(), nil)
-		})
+		_, err = n.restart(ctx, m, m.startAgain)
 	}
 	if err != nil {
 		n.log.ErrorContext(ctx, "error while stepping aside", "err", err)

@@ -65,5 +65,5 @@ func (a *acks) quorum(members []Member, leader string, want ack) bool {
 			n++
 		}
 	}
-	return n > voters(members)/2
+	return n >= Quorum(voters(members))
 }

@@ -88,7 +88,6 @@ func printUnlockKey(env *command.Env, r *controlpb.GetUnlockKeyResponse, quiet b
 			"Store the key in a password manager: without it you cannot restart the managers.\n", r.GetKey())
 	}
 	if names := r.GetUnconfirmed(); len(names) > 0 {
-		fmt.Fprintf(env.Err, "Warning: not confirmed by %s. A manager needs the key that it last ran with: keep any earlier key until all are back.\n",
-			strings.Join(names, ", "))
+		env.Warn("not confirmed by " + strings.Join(names, ", ") + ". A manager needs the key that it last ran with: keep any earlier key until all are back.")
 	}
 }

@@ -134,7 +134,8 @@ func (l *Listener) Run(ctx context.Context) error {
 			}
 			continue
 		}
-		release, err := l.admission.admit(quota.Source(conn), l.IsNode != nil && l.IsNode(quota.Source(conn)))
+		source := quota.Source(conn)
+		release, err := l.admission.admit(source, l.IsNode != nil && l.IsNode(source))
 		if err != nil {
 			// Better to turn one away than to let stalled ones stop all.
 			l.tellRefusal(ctx, slog.LevelWarn, conn, err)

@@ -25,7 +25,7 @@ const (
 )
 
 // Renewer keeps a node's certificate from expiring, and exchanges it when the
-// node's role changed.
+// node's role, the cluster's roots or the managers' names have changed.
 type Renewer struct {
 	Holder *Holder
 	// Request has a certificate issued; it dials any manager with the
@@ -36,9 +36,8 @@ type Renewer struct {
 	// RoleChanged is called after credentials of another role came into
 	// use. May be nil. It must not wait for the Renewer.
 	RoleChanged func(clusterpb.NodeRole)
-	// Soon makes it renew at once: a manager said that the role
-	// changed. May be nil. Give it a buffer of one and send
-	// without waiting.
+	// Soon makes it renew at once: the role has changed, or the key is to be replaced.
+	// May be nil. Give it a buffer of one and send without waiting.
 	Soon <-chan struct{}
 	// Wanted makes it renew when the roots or the names have changed. May be nil.
 	Wanted *Wanted

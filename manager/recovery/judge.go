@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
+	"github.com/muster/muster/raftstore"
 )
 
 // Refusal returns the refusal of a preview as an error of kind FailedPrecondition, or nil.
@@ -71,7 +72,7 @@ func (p *planner) judgeRecover(managers []Finding) {
 			answering++
 		}
 	}
-	quorum := voters/2 + 1
+	quorum := raftstore.Quorum(voters)
 	if len(managers) > 0 && compareLogs(managers[0].Answer, p.Own) > 0 {
 		p.Longest = managers[0].Node
 	}

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/muster/muster/internal/atomicfile"
 	auditpb "github.com/muster/muster/proto/audit/v1"
 )
 
@@ -101,16 +102,9 @@ func (f files) open(room int) (file *os.File, size int64, err error) {
 	}
 	file, err = os.OpenFile(f.path(number), os.O_RDWR|os.O_APPEND|os.O_CREATE, 0o600)
 	if err == nil && size == 0 {
-		syncDir(f.dir)
+		_ = atomicfile.SyncDir(f.dir) // makes the new name durable, as far as the file system can
 	}
 	return file, size, err
-}
-
-// syncDir makes the name of a new file durable, as far as the file system can.
-func syncDir(dir string) {
-	if d, err := os.Open(dir); err == nil {
-		_ = errors.Join(d.Sync(), d.Close())
-	}
 }
 
 // size is 0 for a file that is gone.

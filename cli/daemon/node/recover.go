@@ -11,6 +11,8 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/cli/daemon/address"
+	"github.com/muster/muster/cli/daemon/connect"
+	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/ca"
@@ -229,7 +231,7 @@ func (r recoverer) restore(ctx context.Context, st *state.State, opts *recoveryp
 	if err != nil {
 		return nil, fmt.Errorf("make this node's certificate with the root in the backup: %w", err)
 	}
-	dial := connectAs(n, credentials).Node
+	dial := connect.Connector{Dial: n.cfg.Network.Dial, Credentials: func() *mtls.Credentials { return credentials }}.Node
 	if !c.Isolated {
 		c.Found = recovery.Survey(ctx, st, c.Self, dial)
 	}

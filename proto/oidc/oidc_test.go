@@ -49,6 +49,18 @@ func TestValidate(t *testing.T) {
 	}
 }
 
+// TestDigestIsPinned: managers whose digests differ would disagree on who is logged in.
+func TestDigestIsPinned(t *testing.T) {
+	for fields, want := range map[string]string{
+		"":                          "058f5ec224873b39decf93555b20af6c",
+		`groups_claim:"r\u00f4les"`: "741ba010981101df750cd0754ad41d5f",
+	} {
+		if got := digest(settings(t, fields)); got != want {
+			t.Errorf("%s: %s, want %s", fields, got, want)
+		}
+	}
+}
+
 // FuzzClaims: whatever a provider says, it makes no user but one of its own that can be stored.
 func FuzzClaims(f *testing.F) {
 	f.Add(`{"iat":1000,"sub":"1","name":"root","groups":["dev",1,"\u001b"]}`)

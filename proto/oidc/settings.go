@@ -62,9 +62,10 @@ func UsernameClaim(o *clusterpb.OIDC) string { return cmp.Or(o.GetUsernameClaim(
 // GroupsClaim returns the claim that lists a user's groups.
 func GroupsClaim(o *clusterpb.OIDC) string { return cmp.Or(o.GetGroupsClaim(), "groups") }
 
-// digest stands for the settings that say whose tokens count and what they mean.
+// digest stands for the settings that say whose tokens count and what they mean. The state
+// machine compares it, so it quotes in ASCII: %q goes by the Unicode version of the toolchain.
 func digest(o *clusterpb.OIDC) string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", o.GetIssuer(), o.GetClientId(), UsernameClaim(o), GroupsClaim(o)))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%+q %+q %+q %+q", o.GetIssuer(), o.GetClientId(), UsernameClaim(o), GroupsClaim(o)))
 	return fmt.Sprintf("%x", sum[:16])
 }
 

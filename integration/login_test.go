@@ -2,6 +2,8 @@ package integration_test
 
 import (
 	"context"
+	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -64,12 +66,23 @@ func TestLoginThroughAProvider(t *testing.T) {
 			provider.Answer(nil, refusal)
 			alice("auth login", 1, want)
 		}
+		provider.Break(func(w http.ResponseWriter, _ *http.Request) { // one answer for both requests
+			fmt.Fprintf(w, `{"issuer":%q, "device_authorization_endpoint":%[1]q, "interval":-1}`, provider.Issuer)
+		})
+		alice("auth login", 1, "asked every -1 seconds")
+		provider.Break(nil)
 		provider.Answer(logintest.Claims{"groups": "sales"}, "")
 		alice("auth login", 1, "in no group that has a role")
 		provider.Answer(nil, "")
 		alice("auth login", 0, "/activate and confirm the code WDJB-MJHT.*Logged in as "+name)
 		alice("auth whoami", 0, name+".*viewer deployer,stack=shop")
 		alice("auth oidc grant dev admin", 1, "needs the role admin")
+		admin("audit -f method=Login", 0, `denied Login \(user=anonymous.*in no group.*id_token=\(hidden\)\n\S+ ok Login \(user=`+name+`, credential=\w+, source=\d`)
+		for _, n := range c.Managers() {
+			if written := auditFiles(c, n); regexp.MustCompile(`eyJ[\w-]{10}`).MatchString(written) {
+				t.Errorf("an ID token is in %s", written)
+			}
+		}
 		admin("user inspect --pretty "+name, 0, "1 at "+provider.Issuer+".*Groups: +dev")
 		admin("role grant "+name+" admin", 1, "roles of its groups")
 		admin("token create "+name, 1, "only by")

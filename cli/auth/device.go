@@ -47,6 +47,9 @@ func deviceFlow(ctx context.Context, env *command.Env, p *oidcpb.GetProviderResp
 	if limit := time.Now().Add(maxWait); code.Expiry.IsZero() || code.Expiry.After(limit) {
 		code.Expiry = limit
 	}
+	if code.Interval < 0 || code.Interval > int64(maxWait/time.Second) { // oauth2 would panic
+		return "", providerError(ctx, p, fmt.Errorf("it wants to be asked every %d seconds", code.Interval))
+	}
 	fmt.Fprintf(env.Err, "Open %s and confirm the code %s.\nWaiting up to %s for that.\n",
 		command.Printable(cmp.Or(code.VerificationURIComplete, code.VerificationURI)), command.Printable(code.UserCode), time.Until(code.Expiry).Round(time.Second))
 	token, err := config.DeviceAccessToken(ctx, code)

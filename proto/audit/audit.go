@@ -55,8 +55,13 @@ func Compare(a, b *auditpb.Record) int {
 	return cmp.Or(a.GetTime().AsTime().Compare(b.GetTime().AsTime()), cmp.Compare(a.GetIndex(), b.GetIndex()))
 }
 
-// Anonymous is the user of a caller who proved no identity.
-const Anonymous = "anonymous"
+// Callers that are no users of the cluster.
+const (
+	// Anonymous has proven no identity.
+	Anonymous = "anonymous"
+	// Root has opened a socket of a node, and acts for nobody else.
+	Root = "root"
+)
 
 // Attribute says who makes the call that ctx serves. method may be gRPC's full name.
 func Attribute(ctx context.Context, method string) *callpb.Attribution {
@@ -64,7 +69,7 @@ func Attribute(ctx context.Context, method string) *callpb.Attribution {
 	a := &callpb.Attribution{Method: path.Base(method), User: cmp.Or(p.User, Anonymous), Credential: p.CredentialID, Source: call.Host(p.Addr)}
 	switch p.Kind {
 	case call.Local:
-		a.User, a.Source = cmp.Or(p.User, "root"), cmp.Or(a.GetSource(), "socket")
+		a.User, a.Source = cmp.Or(p.User, Root), cmp.Or(a.GetSource(), "socket")
 	case call.Manager, call.Worker:
 		a.User = "node/" + p.NodeID
 	default:

@@ -62,6 +62,8 @@ func TestBoundHidesMisplacedCredentials(t *testing.T) {
 		"MSTRUSR-1-abc":           "(hidden)",
 		`token "MSTR-1-a-b" is`:   `token "(hidden)" is`,
 		"https://me:pw@host/path": "https://(hidden)path",
+		"https://me:pw@host":      "https://(hidden)@host",
+		"s3://key:a/b@bucket/x":   "s3://(hidden)x",
 		"reg/app:1@sha256:ab":     "reg/app:1@sha256:ab",
 		"a\nb\x1b[2J\u202e":       "a b\ufffd[2J\ufffd",
 	} {
@@ -125,5 +127,33 @@ func TestFilter(t *testing.T) {
 		if _, err := ParseFilter(strings.Fields(terms)); !errdefs.IsInvalidArgument(err) {
 			t.Errorf("%q: %v", terms, err)
 		}
+	}
+}
+
+// Whoever can open the backups has the cluster's keys.
+func TestBackupScheduleShowsWhereAndForWhom(t *testing.T) {
+	spec := parse(t, new(clusterpb.BackupSpec), `destination:"s3://far" s3_endpoint:"https://away" recipients:"age1who" s3_secret:"k"`)
+	got := make(map[string]string)
+	for _, c := range Changes(new(clusterpb.BackupSpec), spec) {
+		got[c.GetField()] = c.GetTo()
+	}
+	want := map[string]string{"destination": "s3://far", "s3_endpoint": "https://away", "recipients": "[age1who]", "s3_secret": "(hidden)"}
+	if !maps.Equal(got, want) {
+		t.Errorf("stored: %q", got)
+	}
+	for field, value := range Request(spec) {
+		if !strings.Contains(value, "(hidden)") {
+			t.Errorf("asked for: %s=%s", field, value)
+		}
+	}
+}
+
+func TestHugeRequestIsNotGoneThrough(t *testing.T) {
+	spec := parse(t, new(clusterpb.ServiceSpec), `name:"web" task{containers{}}`)
+	for i := range 50_000 {
+		spec.Task.Containers[0].Env = append(spec.Task.Containers[0].Env, fmt.Sprint("V", i))
+	}
+	if got := Request(spec); len(got) > 10 || got["name"] != "web" || got["request_bytes"] == "" {
+		t.Errorf("%d fields, with the name %q", len(got), got["name"])
 	}
 }

@@ -27,11 +27,14 @@ const (
 // and keys, and the login in a URL or an image reference.
 var misplaced = regexp.MustCompile(`(MSTR|MSTRUSR|SWMTKN|SWMKEY)-1-[^\s"]+|AGE-SECRET-KEY-[^\s"]+|[^\s/"]+@[^\s/@]+/`)
 
+// login matches that of a URL, which may have no path, or a slash in its password.
+var login = regexp.MustCompile(`://[^\s"]+@`)
+
 func line(s string) string { return bounded(s, maxText) }
 
 func bounded(s string, limit int) string {
 	if strings.ContainsAny(s, "-@") {
-		s = misplaced.ReplaceAllLiteralString(s, fields.Hidden)
+		s = misplaced.ReplaceAllLiteralString(login.ReplaceAllLiteralString(s, "://"+fields.Hidden+"@"), fields.Hidden)
 	}
 	return strings.ReplaceAll(strings.ReplaceAll(text.Clean(s, limit), "\n", " "), "\t", " ")
 }

@@ -3,6 +3,7 @@ package audit
 import (
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -27,6 +28,16 @@ var shownFields = strings.Fields( //nolint:gochecknoglobals // a constant
 	taints target task task_id time_zone tls_sans to tolerations user username_claim version CreateDashboardLinkRequest.role
 	Grant.labels NodeSpec.labels`)
 
+// storedFields are shown only once they are stored. Validation keeps keys out of them, but a
+// request that is refused may well have one there.
+var storedFields = []protoreflect.FullName{ //nolint:gochecknoglobals // a constant
+	"cluster.v1.BackupSpec.destination", "cluster.v1.BackupSpec.recipients", "cluster.v1.BackupSpec.s3_endpoint",
+}
+
+// maxListed is the size of a request, in bytes, beyond which its lists and maps are left out.
+// Going through a million elements would take seconds, for a call that anybody can have refused.
+const maxListed = 256 << 10
+
 // program matches the name of one, but not a whole command line or a variable in its place.
 var program = regexp.MustCompile(`^[\w./+-]+$`)
 
@@ -37,16 +48,20 @@ func Shown(f protoreflect.FieldDescriptor) bool {
 		(slices.Contains(shownFields, name) || slices.Contains(shownFields, string(f.Parent().Name())+"."+name))
 }
 
-// Changes returns the fields in which two messages of one type differ. Of a text that is
-// not [Shown] it tells only that it is set.
+// Changes returns the fields in which two stored messages of one type differ. Of most texts
+// that are not [Shown] it tells only that they are set.
 func Changes(from, to proto.Message) (changes []*auditpb.Change) {
-	for _, c := range fields.Masked(from, to, Shown) {
+	shown := func(f protoreflect.FieldDescriptor) bool {
+		return Shown(f) || slices.Contains(storedFields, f.FullName())
+	}
+	for _, c := range fields.Masked(from, to, shown) {
 		changes = append(changes, &auditpb.Change{Field: c.GetField(), From: c.GetFrom(), To: c.GetTo()})
 	}
 	return changes
 }
 
-// Request returns the fields that are set in a request, by their paths, masked like [Changes].
+// Request returns the fields that are set in a request, by their paths. It hides the texts
+// that are not [Shown]. Of a very large request it has the size, and no lists and maps.
 func Request(m proto.Message) map[string]string {
 	var args []string
 	if open, ok := m.(*insidepb.OpenSessionRequest); ok {
@@ -54,13 +69,31 @@ func Request(m proto.Message) map[string]string {
 		args = slices.Concat(open.GetStart().GetExec().GetCommand().GetArgs(), open.GetStart().GetDebug().GetCommand().GetArgs())
 	}
 	set := make(map[string]string)
-	for _, c := range Changes(m.ProtoReflect().Type().Zero().Interface(), m) {
+	if size := proto.Size(m); size > maxListed {
+		m, set["request_bytes"] = withoutLists(m.ProtoReflect()).Interface(), strconv.Itoa(size)
+	}
+	for _, c := range fields.Masked(m.ProtoReflect().Type().Zero().Interface(), m, Shown) {
 		set[c.GetField()] = c.GetTo()
 	}
 	if len(args) > 0 && program.MatchString(args[0]) {
 		set["program"] = args[0]
 	}
 	return set
+}
+
+// withoutLists returns a copy of m without lists and maps, at any depth.
+func withoutLists(m protoreflect.Message) protoreflect.Message {
+	short := m.New()
+	for f, v := range m.Range {
+		switch {
+		case f.IsList(), f.IsMap():
+		case f.Message() != nil:
+			short.Set(f, protoreflect.ValueOfMessage(withoutLists(v.Message())))
+		default:
+			short.Set(f, v)
+		}
+	}
+	return short
 }
 
 // Reason returns what a record may say of the error of a call. Errors quote what they

@@ -44,6 +44,7 @@ const (
 	refusals  = "refusals"  // calls of users that were denied or failed
 	workers   = "workers"   // calls of workers
 	strangers = "strangers" // refusals of callers without an identity
+	excess    = "excess"    // what is beyond its caller's allowance in another series
 )
 
 var errSlow = errors.New("the disk does not answer")
@@ -59,6 +60,7 @@ type series struct {
 	lostAt  time.Time
 	failure error           // of the last write
 	applied *auditpb.Record // the newest that was made of a raft log entry
+	allowed allowance
 }
 
 // Log is the audit log of one node. Its methods may be called concurrently.
@@ -81,8 +83,12 @@ func New(dir, node string, size int64, log *slog.Logger) *Log {
 	for _, s := range []struct {
 		name       string
 		sixteenths int64
-	}{{changes, 5}, {calls, 4}, {copies, 3}, {refusals, 2}, {workers, 1}, {strangers, 1}} {
+	}{{changes, 4}, {calls, 3}, {copies, 2}, {refusals, 2}, {excess, 3}, {workers, 1}, {strangers, 1}} {
 		l.series = append(l.series, &series{files: files{dir: dir, name: s.name, limit: cmp.Or(size, DefaultSize) / 16 * s.sixteenths}})
+	}
+	for _, name := range []string{changes, calls, copies, refusals} {
+		s := l.named(name)
+		s.allowed.each = s.files.limit / allowanceParts
 	}
 	return l
 }
@@ -101,7 +107,10 @@ func (l *Log) Applying(ctx context.Context) func([]*auditpb.Record) {
 			l.log.WarnContext(ctx, "the audit log may get records twice", "err", err)
 		}
 		l.mu.Lock()
-		s.applied = cmp.Or(s.applied, last)
+		// One from a clock that was ahead would make all entries of the next cluster look old.
+		if s.applied = cmp.Or(s.applied, last); committed(s.applied).After(time.Now()) {
+			s.applied = nil
+		}
 		l.mu.Unlock()
 	}
 	return func(records []*auditpb.Record) {
@@ -120,7 +129,6 @@ func (l *Log) Applying(ctx context.Context) func([]*auditpb.Record) {
 // advance reports whether r is of an entry that s has not seen. A lower index with a later
 // time is one: the cluster was restored, or is another.
 func (l *Log) advance(s *series, r *auditpb.Record) bool {
-	committed := func(r *auditpb.Record) time.Time { return cmp.Or(r.GetCopiedAt(), r.GetTime()).AsTime() }
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if r.GetIndex() <= s.applied.GetIndex() && !committed(r).After(committed(s.applied)) {
@@ -130,12 +138,18 @@ func (l *Log) advance(s *series, r *auditpb.Record) bool {
 	return true
 }
 
+// committed returns the time of the entry that r was made of.
+func committed(r *auditpb.Record) time.Time { return cmp.Or(r.GetCopiedAt(), r.GetTime()).AsTime() }
+
 // add queues a record that has been through [audit.Bound], or counts it as lost.
 func (l *Log) add(name string, r *auditpb.Record) {
 	s := l.named(name)
 	line, err := encode(r)
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if !s.allowed.take(r, len(line)) {
+		s = l.named(excess)
+	}
 	// Once one is lost, all are until the gap is queued: it must stand where they are missing.
 	if err == nil && s.lost == 0 && s.queued+len(line) <= maxQueued {
 		l.enqueue(s, line)

@@ -131,8 +131,9 @@ func (r *Recorder) record(ctx context.Context, o outcome) {
 		key.source = who.GetSource()
 	}
 	// Clients repeat a write while there is no leader, and a node that leaves polls its drain.
-	if errdefs.IsUnavailable(err) && name == refusals && who.GetRequestId() != "" || err == nil && o.method == memberpb.MemberService_Drain_FullMethodName {
-		if _, due := r.retries.Pass(who.GetUser() + " " + result + " " + who.GetRequestId()); !due {
+	repeated := errdefs.IsUnavailable(err) && o.stream == "" && (name == refusals || name == calls) && who.GetRequestId() != ""
+	if repeated || err == nil && o.method == memberpb.MemberService_Drain_FullMethodName {
+		if _, due := r.retries.Pass(who.GetUser() + " " + o.method + " " + result + " " + who.GetRequestId()); !due {
 			return
 		}
 	}
@@ -169,6 +170,8 @@ func seriesOf(p call.Principal, result string, started bool) string {
 		return workers
 	case result == audit.OK, started:
 		return calls
+	case result == audit.Unknown && p.Kind != call.Manager:
+		return calls // or whoever hangs up at once could act beyond the limit of refusals
 	}
 	return refusals
 }

@@ -41,7 +41,8 @@ func (r *Recorder) Stream(in grpc.ServerStream, method string, serve func(grpc.S
 		s.startsOnSend, s.startsOnRecv = d.IsStreamingServer(), d.IsStreamingClient() && !rule.Leader && !s.isSession()
 	}
 	err := serve(s)
-	if o := s.end(err); err != nil || !s.Recorded() || o.stream != "" {
+	inLog := rule.Leader && s.Recorded() // any other call may have been answered by a worker
+	if o := s.end(err); err != nil || !inLog || o.stream != "" {
 		r.record(ctx, o)
 	}
 	return err

@@ -44,11 +44,27 @@ func Records(before, after *state.State, cmd *raftpb.Command, out state.Outcome)
 			records = append(records, r)
 		}
 	}
+	if len(records) == 0 {
+		return nil
+	}
+	node := d.distinctName(cmd.GetOrigin().GetNodeId())
 	for _, r := range records {
-		r.Index, r.Node = after.Index, d.nodeName(cmd.GetOrigin().GetNodeId())
+		r.Index, r.Node = after.Index, node
 		audit.Bound(r)
 	}
 	return records
+}
+
+// distinctName is a node's host name, or its id if another node has that name too. A node
+// chooses its own name, and must not report calls as if a manager had taken them.
+func (d *diff) distinctName(nodeID string) string {
+	name := d.nodeName(nodeID)
+	for other := range d.after.Nodes() {
+		if other.GetId() != nodeID && other.GetDescription().GetHostname() == name {
+			return nodeID
+		}
+	}
+	return name
 }
 
 // WithRecords appends an event for each record of a command to its other events.

@@ -126,7 +126,7 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, rt route, who *se
 		return
 	}
 	rt.serve(w, r, &view.Request{
-		Conn: conn, URL: r.URL, Name: r.PathValue("name"), Role: who.Name(), Verified: verified,
+		Conn: conn, URL: r.URL, Name: r.PathValue("name"), Role: who.Name(), Admin: who.Role == session.Admin, Verified: verified,
 		Allows: func(method, path string) bool { return s.allows(who.Role, method, path) },
 	})
 }

@@ -47,7 +47,9 @@ func readEvents(ctx context.Context, r *Request, request *eventspb.WatchEventsRe
 	err = eventstream.Follow(ctx, eventspb.NewEventServiceClient(r.Conn), request, func(response *eventspb.WatchEventsResponse) error {
 		found.Gap = cmp.Or(response.GetGap(), found.Gap)
 		for _, e := range response.GetEvents() {
-			found.Rows = append(found.Rows, eventRow{e, objectOf(e), render.Pairs(e.GetAttributes())})
+			if r.Admin || e.GetType() != event.Audit && e.GetType() != event.User {
+				found.Rows = append(found.Rows, eventRow{e, objectOf(e), render.Pairs(e.GetAttributes())})
+			}
 		}
 		return nil
 	}, nil)

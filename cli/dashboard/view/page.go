@@ -39,6 +39,9 @@ type Request struct {
 	// Role names who is signed in, by user or role, and Allows reports what that may request.
 	Role   string
 	Allows func(method, path string) bool
+	// Admin says that the session has that role. One that began with a link calls with root's
+	// rights, so the cluster keeps nothing from it.
+	Admin bool
 	// Verified says that the request came with the CSRF token, and not with the cookie
 	// alone, which may leak. Only then are plans made and values of variables shown.
 	Verified bool

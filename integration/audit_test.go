@@ -157,6 +157,8 @@ func TestAuditNamesEveryWayIn(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		expectAudit(ctx, c, m1, "-f node=w1 -f method=OpenSession", "started OpenSession root web.1", "ok OpenSession root web.1")
+		visit(c, session.Admin).expect("GET /events?q=type%3Daudit", 200, "OpenSession")
+		visit(c, session.Operator).expect("GET /events?q=type%3Daudit+type%3Duser", 200, "!OpenSession", "!alice")
 		events := pastEvents(ctx, t, m1, "{{.Action}} {{.Actor.Attributes.method}}", "--filter", "type=audit", "--filter", "by=alice")
 		if want := "ok ScaleService\ndenied RemoveService\ndenied RestoreVolume\ndenied ReadAudit\n"; events != want {
 			t.Errorf("events: %q, want %q", events, want)
@@ -177,6 +179,39 @@ func TestAuditInStateFormatOne(t *testing.T) {
 		}
 		runOnM1(ctx, c, "swarm upgrade --finalize", "network create after")
 		expectAudit(ctx, c, m1, "-f object=before -f object=after", "ok CreateNetwork root", "ok CreateNetwork root after")
+	})
+}
+
+// TestAuditOfARecovery: a write that only the survivor's log holds takes effect with the recovery.
+func TestAuditOfARecovery(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.Config{Managers: 3, Idle: 1, Faults: true}, func(ctx context.Context, c *cluster.Cluster) {
+		o, survivor, i1 := operator{c}, c.Leader(), c.Nodes["i1"]
+		lost := c.Others(survivor)
+		o.run(survivor, "network create early", 0, "")
+		for _, n := range lost {
+			n.Faults.Set(func(c *cluster.Condition) { c.DiskStalls = true })
+		}
+		brief, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		survivor.Muster(brief, "network", "create", "late")
+		for _, n := range lost {
+			c.Destroy(n)
+		}
+		time.Sleep(5 * time.Second)
+		o.run(survivor, "swarm recover", 0, "")
+		o.run(survivor, "network inspect late", 0, "")
+		expectAudit(ctx, c, survivor, "-f result=ok -f method=CreateNetwork -f method=Recover",
+			"ok CreateNetwork root early", "ok CreateNetwork root late", "ok Recover root")
+
+		archive := o.archive()
+		c.Destroy(survivor)
+		o.restore("i1", archive, "", "Restored the cluster")
+		o.run(i1, "network create restored", 0, "")
+		expectAudit(ctx, c, i1, "-f user=root", "started Restore root", "ok Restore root", "ok CreateNetwork root restored")
+		if written := auditFiles(c, i1); strings.Contains(written, `"data"`) {
+			c.T().Errorf("the archive is in %s", written)
+		}
 	})
 }
 

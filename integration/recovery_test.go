@@ -187,8 +187,11 @@ func TestRecoverWithAShorterLog(t *testing.T) {
 		o.enter("m1", key, "swarm unlock", 0, "")
 
 		o.run(m2, "swarm recover --dry-run", 0, "Any later write is lost")
-		o.enter("m1", "", "swarm recover --dry-run", 1,
+		preview := o.enter("m1", "", "swarm recover --dry-run", 1,
 			`(?s)w2 .*is removed: \w+ knows.*There were later writes.* service create .*name=late.*removed: 1 of late\..*manager m2 has a longer log`)
+		if strings.Contains(preview, " audit ") {
+			c.T().Errorf("audit records take the room of lost events:\n%s", preview)
+		}
 		o.run(m1, "swarm recover", 1, `run "muster swarm recover" there`)
 		o.run(m1, "swarm recover --force", 0, "")
 		o.awaitVoters("m1", "m2")

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	auditpb "github.com/muster/muster/proto/audit/v1"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -40,7 +41,9 @@ func Recover(ctx context.Context, c Config, r Recovery) error {
 }
 
 func recoverOn(ctx context.Context, d *disk, c Config, r Recovery) error {
-	fsm, last, err := d.replay()
+	// Entries that were not known to be committed take effect here, and are never applied again.
+	var records [][]*auditpb.Record
+	fsm, last, err := d.replay(func(ofEntry []*auditpb.Record) { records = append(records, ofEntry) })
 	if err != nil {
 		return d.damaged(err)
 	}
@@ -66,6 +69,11 @@ func recoverOn(ctx context.Context, d *disk, c Config, r Recovery) error {
 	}
 	if err := d.saveLone(fsm, index, c.ID, r.Addr); err != nil {
 		return fmt.Errorf("save the recovered state: %w", err)
+	}
+	if c.Audit != nil {
+		for _, ofEntry := range records {
+			c.Audit(ofEntry)
+		}
 	}
 	return d.dropRecoveredLog()
 }
@@ -127,7 +135,7 @@ func (d *disk) dropRecoveredLog() error {
 // manager answers, since [Store.State] has entries only once a quorum confirms
 // them. Do not decide by it what the cluster does.
 func Recorded(s *Store) (*state.State, error) {
-	fsm, _, err := s.disk.replay()
+	fsm, _, err := s.disk.replay(nil)
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +145,7 @@ func Recorded(s *Store) (*state.State, error) {
 // RecordedEvents returns the events that led to [Recorded] after a log index, oldest first,
 // as far as the journal keeps them.
 func RecordedEvents(s *Store, after uint64) (events []*eventspb.Event, err error) {
-	fsm, _, err := s.disk.replay()
+	fsm, _, err := s.disk.replay(nil)
 	if err != nil {
 		return nil, err
 	}
@@ -161,9 +169,11 @@ func LastEntry(s *Store) (index, term uint64) {
 	return s.raft.LastIndex(), term
 }
 
-// replay applies all that the disk holds, and returns the index of the last entry.
-func (d *disk) replay() (fsm *FSM, index uint64, err error) {
+// replay applies all that the disk holds, and returns the index of the last entry. audit,
+// which may be nil, is as in [Config].
+func (d *disk) replay(audit func([]*auditpb.Record)) (fsm *FSM, index uint64, err error) {
 	fsm = NewFSM()
+	fsm.audit = audit
 	from, err := restoreNewest(fsm, d.snapshots)
 	if err != nil {
 		return nil, 0, err

@@ -144,7 +144,9 @@ func (r recoverer) rewrite(ctx context.Context, c recovery.Case, old, next addre
 func (r recoverer) write(ctx context.Context, c recovery.Case, from *state.State) error {
 	c.Now = time.Now()
 	r.node.log.WarnContext(ctx, "this node recovers the cluster as its only manager", "from_backup", from != nil)
-	return raftstore.Recover(ctx, r.node.cfg.raft(c.Self), raftstore.Recovery{Addr: c.Addr, From: from, Decide: c.Changes})
+	cfg := r.node.cfg.raft(c.Self)
+	cfg.Audit = r.node.audit.Log.Applying(ctx)
+	return raftstore.Recover(ctx, cfg, raftstore.Recovery{Addr: c.Addr, From: from, Decide: c.Changes})
 }
 
 func caseOf(self string, s address.Settings) recovery.Case {

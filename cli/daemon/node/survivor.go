@@ -127,7 +127,7 @@ func (s *survivor) ListLoggedEvents(_ context.Context, req *recoverypb.ListLogge
 		return nil, fmt.Errorf("this node is a worker, which has no log: %w", errdefs.ErrFailedPrecondition)
 	}
 	events, err := raftstore.RecordedEvents(s.member.store, req.GetAfter())
-	events = slices.DeleteFunc(events, func(e *eventspb.Event) bool { return e.GetType() == event.Task })
+	events = slices.DeleteFunc(events, func(e *eventspb.Event) bool { return e.GetType() == event.Task || e.GetType() == event.Audit })
 	return &recoverypb.ListLoggedEventsResponse{Events: events[max(0, len(events)-recovery.MaxEvents):]}, err
 }
 

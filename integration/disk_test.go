@@ -1,0 +1,38 @@
+package integration_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/cluster"
+)
+
+// TestFollowerWhoseDiskHangs: it reports itself, whichever manager is asked, and no write waits for it.
+func TestFollowerWhoseDiskHangs(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.Config{Managers: 3, Faults: true}, func(ctx context.Context, c *cluster.Cluster) {
+		t, o, leader := c.T(), operator{c}, c.Leader()
+		follower := c.Others(leader)[0]
+		o.retry("swarm health")
+		follower.Faults.Set(func(c *cluster.Condition) { c.DiskStalls = true })
+		for _, n := range c.Managers() {
+			began := time.Now()
+			if o.run(n, "network create through-"+n.Name, 0, ""); time.Since(began) > time.Second {
+				t.Errorf("a write through %s took %s", n.Name, time.Since(began))
+			}
+			time.Sleep(2 * time.Second)
+			o.enter(n.Name, "", "swarm health", 1, follower.Name+".*it cannot write its log: the disk of this manager has not written")
+		}
+		time.Sleep(time.Minute)
+		o.run(follower, "network create late", 0, "")
+		o.enter(leader.Name, "", "swarm health --format {{.FailureTolerance}}", 1, `^0\n`)
+		if c.Leader() != leader {
+			t.Errorf("%s has lost the lead", leader.Name)
+		}
+
+		follower.Faults.Clear()
+		o.retry("swarm health")
+		c.Eventually("the follower to catch up", func() bool { return c.StateOn(follower).Index == c.State().Index })
+	})
+}

@@ -77,19 +77,29 @@ func (e *Env) AtTerminal() bool {
 }
 
 // Agreed names what a command is about, asks, and reports whether the answer is yes.
-func (e *Env) Agreed(what string, names []string, question string) bool {
+func (e *Env) Agreed(ctx context.Context, what string, names []string, question string) bool {
 	fmt.Fprintln(e.Err, what)
 	for _, name := range names {
 		fmt.Fprintf(e.Err, "  %s\n", Printable(name))
 	}
-	return e.Confirmed(question)
+	return e.Confirmed(ctx, question)
 }
 
-// Confirmed asks, and reports whether the answer is yes.
-func (e *Env) Confirmed(question string) bool {
+// Confirmed asks, and reports whether the answer is yes. An interrupt, which ends ctx, is a no.
+func (e *Env) Confirmed(ctx context.Context, question string) bool {
 	fmt.Fprintf(e.Err, "%s [y/N] ", question)
-	answer, _ := bufio.NewReader(e.In).ReadString('\n') // whatever was read before an error
-	return slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer)))
+	typed := make(chan string, 1)
+	go func() { // a read of a terminal cannot be called off
+		answer, _ := bufio.NewReader(e.In).ReadString('\n') // whatever was read before an error
+		typed <- answer
+	}()
+	select {
+	case <-ctx.Done():
+		fmt.Fprintln(e.Err)
+		return false
+	case answer := <-typed:
+		return slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer)))
+	}
 }
 
 // usualWidth is taken for a terminal that tells no size, such as a serial console.

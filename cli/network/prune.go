@@ -59,7 +59,7 @@ func runPrune(ctx context.Context, env *command.Env, fits func(map[string]string
 	for _, v := range all {
 		names = append(names, name(v))
 	}
-	if !force && !env.Agreed("No service uses these networks:", names, "Remove them?") {
+	if !force && !env.Agreed(ctx, "No service uses these networks:", names, "Remove them?") {
 		return errors.New("no network was removed")
 	}
 	fmt.Fprintln(env.Out, "Deleted Networks:")

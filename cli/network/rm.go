@@ -30,7 +30,7 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 			if n, err := networks.GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: name}); err == nil && n.GetNetwork().GetId() == network.Ingress {
 				fmt.Fprintf(env.Err, "Published ports lead into network %s. Without it none can be published, until there is another:\n"+
 					"  muster network create --ingress %[1]s\n", command.Printable(name))
-				if !env.Confirmed("Remove it?") {
+				if !env.Confirmed(ctx, "Remove it?") {
 					return nil, fmt.Errorf("network %s was not removed", name)
 				}
 			}

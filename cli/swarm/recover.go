@@ -35,7 +35,7 @@ func (o *recoveryOptions) previews(env *command.Env) bool {
 }
 
 // run shows the preview, asks where somebody can answer, and recovers. It reports whether it did.
-func (o *recoveryOptions) run(env *command.Env, question string, call func(dryRun bool) (*recoverypb.Preview, error)) (done bool, err error) {
+func (o *recoveryOptions) run(ctx context.Context, env *command.Env, question string, call func(dryRun bool) (*recoverypb.Preview, error)) (done bool, err error) {
 	preview, err := call(o.previews(env))
 	if err != nil {
 		return false, err
@@ -49,7 +49,7 @@ func (o *recoveryOptions) run(env *command.Env, question string, call func(dryRu
 	case o.dryRun:
 		fmt.Fprintln(env.Out, "Nothing was changed.")
 		return false, nil
-	case !env.Confirmed(question):
+	case !env.Confirmed(ctx, question):
 		return false, errors.New("not confirmed: nothing was changed")
 	}
 	_, err = call(false)
@@ -79,7 +79,7 @@ It asks every node how far it has come and shows what would be lost; at a termin
 		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runRecover(cmd.Context(), env, opts) },
 	}
-	opts.addFlags(cmd.Flags(), "as before", "as before", "there is a quorum, or another manager has a longer log")
+	opts.addFlags(cmd.Flags(), "as before", "as before", "there is a quorum, another manager has a longer log, or a node refuses this one")
 	return cmd
 }
 
@@ -89,7 +89,7 @@ func runRecover(ctx context.Context, env *command.Env, opts recoveryOptions) err
 		return err
 	}
 	var r *recoverypb.RecoverResponse
-	done, err := opts.run(env, "Go on with this manager alone?", func(dryRun bool) (_ *recoverypb.Preview, err error) {
+	done, err := opts.run(ctx, env, "Go on with this manager alone?", func(dryRun bool) (_ *recoverypb.Preview, err error) {
 		r, err = client.Recover(ctx, &recoverypb.RecoverRequest{
 			AdvertiseAddr: opts.advertise, ListenAddr: opts.listen, DataPathAddr: opts.dataPath, DryRun: dryRun, Force: opts.force,
 		})

@@ -1,7 +1,9 @@
 package swarm
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -53,7 +55,7 @@ func TestRecoveryAsksAtATerminal(t *testing.T) {
 	} {
 		var out, questions strings.Builder
 		var dryRuns []bool
-		done, err := c.opts.run(&command.Env{In: terminal(t, c.typed), Out: &out, Err: &questions}, "Go on?", func(dryRun bool) (*recoverypb.Preview, error) {
+		done, err := c.opts.run(t.Context(), &command.Env{In: terminal(t, c.typed), Out: &out, Err: &questions}, "Go on?", func(dryRun bool) (*recoverypb.Preview, error) {
 			dryRuns = append(dryRuns, dryRun)
 			return &recoverypb.Preview{ClusterId: "c1", Refusal: c.refusal}, nil
 		})
@@ -63,5 +65,15 @@ func TestRecoveryAsksAtATerminal(t *testing.T) {
 		if strings.Count(out.String(), "Cluster c1") != 1 {
 			t.Errorf("%s: want one preview:\n%s", name, &out)
 		}
+	}
+}
+
+func TestInterruptEndsTheQuestion(t *testing.T) {
+	silent, keys := io.Pipe()
+	defer keys.Close()
+	ctx, interrupt := context.WithCancel(t.Context())
+	interrupt()
+	if env := (&command.Env{In: silent, Err: io.Discard}); env.Confirmed(ctx, "Go on?") {
+		t.Error("an interrupt counts as yes")
 	}
 }

@@ -37,7 +37,7 @@ It checks all of the backup, asks every node how far it has come and shows what 
 		RunE:              func(cmd *cobra.Command, args []string) error { return runRestore(cmd.Context(), env, opts, args[0]) },
 	}
 	fs := cmd.Flags()
-	opts.addFlags(fs, "this machine's only address", "0.0.0.0:2377", "a manager of the cluster still answers")
+	opts.addFlags(fs, "this machine's only address", "0.0.0.0:2377", "a manager of the cluster still answers, or a node does not trust the backup's CA")
 	opts.decryption.AddFlags(fs)
 	flags.On(fs, &opts.isolated, "isolated", "", "make a copy to look at, which runs no task and never contacts the cluster's nodes")
 	flags.Var(fs, "availability", "", "active, pause or drain (default that of the node which had this address, or active)", flags.Availability, flags.Into(&opts.availability))
@@ -61,7 +61,7 @@ func runRestore(ctx context.Context, env *command.Env, opts *restoreOptions, nam
 		return err
 	}
 	var r *recoverypb.RestoreResponse
-	done, err := opts.run(env, "Restore this backup?", func(dryRun bool) (_ *recoverypb.Preview, err error) {
+	done, err := opts.run(ctx, env, "Restore this backup?", func(dryRun bool) (_ *recoverypb.Preview, err error) {
 		r, err = restore(ctx, client, archive, &recoverypb.RestoreOptions{
 			AdvertiseAddr: opts.advertise, ListenAddr: opts.listen, DataPathAddr: opts.dataPath,
 			DryRun: dryRun, Force: opts.force, Isolated: opts.isolated, Availability: opts.availability,
@@ -75,7 +75,7 @@ func runRestore(ctx context.Context, env *command.Env, opts *restoreOptions, nam
 		fmt.Fprintf(env.Out, "Restored an isolated copy with node %s as its manager. \"muster swarm leave --force\" discards it.\n", r.GetNodeId())
 	} else {
 		fmt.Fprintf(env.Out, "Restored the cluster with node %s as its only manager.\n%s", r.GetNodeId(), afterRecovery)
-		fmt.Fprintln(env.Out, "Join tokens and credentials are those of the backup: rotate or revoke again what was since.")
+		fmt.Fprintln(env.Out, "Join tokens and credentials are those of the backup: repeat any rotation or revocation made since.")
 	}
 	if r.GetAutolock() { // the key is the backup's, which may not be the last one
 		return confirmAutolock(ctx, env)

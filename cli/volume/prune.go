@@ -61,7 +61,7 @@ func runPrune(ctx context.Context, env *command.Env, f render.Filters, force boo
 	for _, v := range unused {
 		names = append(names, name(v))
 	}
-	if !force && !env.Agreed("No service mounts these volumes:", names, "Remove them with what is in them?") {
+	if !force && !env.Agreed(ctx, "No service mounts these volumes:", names, "Remove them with what is in them?") {
 		return errors.New("no volume was removed")
 	}
 	fmt.Fprintln(env.Out, "Deleted Volumes:")

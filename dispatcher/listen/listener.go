@@ -159,6 +159,9 @@ func (l *Listener) serve(ctx context.Context, conn *closing) {
 	if ctx.Err() == nil {
 		l.tellRefusal(ctx, slog.LevelInfo, conn, err)
 	}
+	if conn.refused {
+		conn.linger()
+	}
 	_ = conn.Close()
 }
 
@@ -179,6 +182,7 @@ func (l *Listener) handOver(ctx context.Context, conn *closing) error {
 		if cause := context.Cause(ctx); cause != nil {
 			return cause
 		}
+		conn.refused = len(secure.ConnectionState().PeerCertificates) > 0
 		return fmt.Errorf("handshake: %w", err)
 	}
 	p, protocol, err := l.partOf(ctx, secure.ConnectionState(), conn)

@@ -147,6 +147,25 @@ func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", addr)
 }
 
+// TestRefusedPeerLearnsWhy: gRPC writes several times before it reads.
+func TestRefusedPeerLearnsWhy(t *testing.T) {
+	ca := mtlstest.New(t, "c1")
+	worker := mtlstest.Holding(ca.Issue("w1", mtlstest.Worker))
+	conn, err := tls.Dial("tcp", serve(t, ca).addr, mtls.ClientTLS(worker.Current, mtls.AnyManager(), listen.ProtocolRaft))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if _, err := conn.Read(make([]byte, 1)); err == nil || !strings.Contains(err.Error(), "bad certificate") {
+		t.Fatalf("read: %v, want a refusal", err)
+	}
+	for range 100 {
+		if _, err := conn.NetConn().Write([]byte("x")); err != nil {
+			t.Fatalf("a client that had not read yet would see only this: %v", err)
+		}
+	}
+}
+
 func TestRaftIsForManagers(t *testing.T) {
 	ca := mtlstest.New(t, "c1")
 	p := serve(t, ca)

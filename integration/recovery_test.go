@@ -167,6 +167,20 @@ func TestFormerManagersAreNotHeard(t *testing.T) {
 	})
 }
 
+// TestRemovedManagerIsNotRecovered: to one that was removed while it was off, the others
+// seem lost. Its recovery would make a second cluster.
+func TestRemovedManagerIsNotRecovered(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3}, func(_ context.Context, c *cluster.Cluster) {
+		o, m3 := operator{c}, c.Nodes["m3"]
+		c.PowerOff(m3)
+		o.run(c.Nodes["m1"], "node rm --force m3", 0, "")
+		time.Sleep(time.Minute) // the leader gives up sending it the log
+		c.Restart(m3)
+		o.run(m3, "swarm health", 1, "it may have been removed")
+		o.run(m3, "swarm recover", 1, "refuses this manager")
+	})
+}
+
 func TestRecoverWithAShorterLog(t *testing.T) {
 	cfg := cluster.Config{Managers: 5, Workers: 2, Spec: &clusterpb.ClusterSpec{Autolock: true}}
 	cluster.Run(t, cfg, func(_ context.Context, c *cluster.Cluster) {

@@ -54,7 +54,7 @@ func verdict(p *recoverypb.Preview) string {
 	case len(p.GetLost()) > 0 || slices.ContainsFunc(p.GetNodes(), (*recoverypb.NodeReport).GetAhead):
 		return "There were later writes, which are lost."
 	}
-	return "Any later write is lost; no node has told of one."
+	return "Any later write is lost. No node that answers has seen one."
 }
 
 func writeNodes(w io.Writer, nodes []*recoverypb.NodeReport) error {

@@ -90,7 +90,11 @@ func TestAssess(t *testing.T) {
 		{`b: silent; bring it back, or run "muster node demote b"`, false, 0, func(s *scene) { s.lose("b", gone) }},
 		{"b: silent; its daemon is stopped or has halted", false, 0, func(s *scene) { s.lose("b", closed) }},
 		{"b: silent; if its daemon runs, it is probably locked", false, 0, func(s *scene) { s.lose("b", closed); s.cluster.Spec.Autolock, s.cluster.UnlockKey = true, "key" }},
-		{"no quorum: a finds 1 of 3", false, 0, func(s *scene) { s.lose("b", gone); s.lose("c", gone) }},
+		{"no quorum: a finds 1 of 3 managers working, and 2 must; if the others are lost", false, 0, func(s *scene) { s.lose("b", gone); s.lose("c", gone) }},
+		{"no quorum: a finds 1 of 3 managers working, and 2 must; it may have been removed", false, 0, func(s *scene) {
+			s.lose("b", gone)
+			s.lose("c", whypb.Cause_CAUSE_CERTIFICATE_REFUSED)
+		}},
 		{"3 of 3 managers work, but none leads", false, 0, func(s *scene) { s.of("a").LeaderIndex = 0 }},
 		{"b: it does not follow the leader", false, 0, func(s *scene) { s.of("b").Replica.LeaderId = "" }},
 		{"b: it is 1001 entries behind", false, 0, func(s *scene) { s.of("b").Replica.AppliedIndex = 3999 }},

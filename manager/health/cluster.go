@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	"github.com/muster/muster/proto/role"
+	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 const (
@@ -26,8 +27,8 @@ func (a *assessment) checkQuorum(h *quorumpb.GetHealthResponse, working uint32) 
 	const check = quorumpb.Problem_CHECK_QUORUM
 	switch {
 	case working < h.GetQuorum():
-		a.failf(check, "", `no quorum: %s finds %d of %d managers working, and %d must; if the others are lost for good, run "muster swarm recover"`,
-			a.name(a.evidence.Self), working, h.GetVoters(), h.GetQuorum())
+		a.failf(check, "", "no quorum: %s finds %d of %d managers working, and %d must; %s",
+			a.name(a.evidence.Self), working, h.GetVoters(), h.GetQuorum(), a.quorumRemedy())
 	case a.leader == "":
 		a.failf(check, "", "%d of %d managers work, but none leads: check that they reach each other", working, h.GetVoters())
 	default:
@@ -36,6 +37,17 @@ func (a *assessment) checkQuorum(h *quorumpb.GetHealthResponse, working uint32) 
 	if h.GetVoters()%2 == 0 {
 		a.warnf(check, "", "%d managers tolerate no more failures than %d: promote or demote one", h.GetVoters(), h.GetVoters()-1)
 	}
+}
+
+// quorumRemedy says what to do without a quorum. A manager that was removed while it was off
+// finds none either, and a recovery there would make a second cluster.
+func (a *assessment) quorumRemedy() string {
+	for _, report := range a.evidence.Reports {
+		if report.Failure.GetCause() == whypb.Cause_CAUSE_CERTIFICATE_REFUSED {
+			return `it may have been removed: if "muster node ls" on another manager lacks it, run "muster swarm leave --force" on it and join again`
+		}
+	}
+	return `if the others are lost for good, run "muster swarm recover"`
 }
 
 func (a *assessment) checkRoot() {

@@ -91,6 +91,8 @@ func (a *assessment) remedy(m *quorumpb.Manager, cause whypb.Cause) string {
 		return `if its daemon runs, it is probably locked: run "muster swarm unlock" there`
 	case cause == whypb.Cause_CAUSE_DAEMON_STOPPED:
 		return `its daemon is stopped or has halted: "muster info" there says which`
+	case a.leader == "" && cause == whypb.Cause_CAUSE_CERTIFICATE_REFUSED:
+		return `run "muster swarm health" there`
 	case a.leader == "":
 		return "bring it back"
 	}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
 	"github.com/muster/muster/raftstore"
 )
@@ -48,6 +50,9 @@ func (p *planner) judge() {
 
 func (p *planner) judgeRestore(managers []Finding) {
 	if len(managers) == 0 {
+		if n := p.refuser(); n != nil {
+			p.Preview.Refusal = fmt.Sprintf("%s does not trust the CA of this backup, which was probably rotated since: restore a later backup", nameOf(n))
+		}
 		return
 	}
 	best := managers[0]
@@ -58,6 +63,17 @@ func (p *planner) judgeRestore(managers []Finding) {
 	if i := slices.IndexFunc(managers, hasLeader); i >= 0 {
 		p.Preview.Refusal = fmt.Sprintf("the cluster still works, with manager %s: add --isolated to look at a copy", nameOf(managers[i].Node))
 	}
+}
+
+// refuser returns a node that is up and does not accept the recovering manager, or nil. It
+// will not follow that manager, and may be part of a cluster that works.
+func (p *planner) refuser() *clusterpb.FormerNode {
+	for _, f := range p.Found {
+		if errdefs.IsPermissionDenied(f.Err) && !call.IsUnknownMethod(f.Err) && p.removals[f.Node.GetId()] == "" {
+			return f.Node
+		}
+	}
+	return nil
 }
 
 func hasLeader(f Finding) bool { return f.Answer.GetHasLeader() }
@@ -88,5 +104,7 @@ func (p *planner) judgeRecover(managers []Finding) {
 		p.Preview.Refusal = `the cluster has a quorum: remove lost managers with "muster node rm --force"`
 	case p.Longest != nil:
 		p.Preview.Refusal = fmt.Sprintf(`manager %s has a longer log than this one: run "muster swarm recover" there`, nameOf(p.Longest))
+	case p.refuser() != nil:
+		p.Preview.Refusal = fmt.Sprintf(`%s refuses this manager, which was probably removed or demoted: see "muster node ls" on another one`, nameOf(p.refuser()))
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
+	"syscall"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -159,6 +161,17 @@ func replaces(st *state.State, c Case, f Finding) bool {
 
 func nameOf(n *clusterpb.FormerNode) string { return cmp.Or(n.GetHostname(), n.GetId()) }
 
+// explain says why a node gave no answer. A manager that is locked keeps its port closed,
+// and unlocking it may make the recovery needless.
+func (p *planner) explain(f Finding) string {
+	why := text.Clean(f.Err.Error(), maxErr)
+	closed := strings.HasSuffix(why, syscall.ECONNREFUSED.Error()) // gRPC hands over only the text
+	if closed && f.Node.GetManager() && p.state.Cluster().GetSpec().GetAutolock() {
+		why += `; if it is locked, run "muster swarm unlock" there first`
+	}
+	return why
+}
+
 // planNodes leaves Self the only manager, and returns the nodes that have to be told.
 func (p *planner) planNodes() (pending []*clusterpb.FormerNode) {
 	p.add(p.self())
@@ -169,7 +182,7 @@ func (p *planner) planNodes() (pending []*clusterpb.FormerNode) {
 		n, known := p.state.Node(node.GetId())
 		report := &recoverypb.NodeReport{Node: node, Removal: p.removals[node.GetId()], Ahead: f.Answer.GetIndex() > p.Kept}
 		if f.Err != nil {
-			report.Err = text.Clean(f.Err.Error(), maxErr)
+			report.Err = p.explain(f)
 		}
 		switch {
 		case report.GetRemoval() != "":

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -66,6 +67,8 @@ func apply(st *state.State, p *recovery.Plan, c recovery.Case) (*state.State, er
 
 func TestJudgement(t *testing.T) {
 	same, removesM2 := &answer{Term: 2, Index: 100}, &answer{RemovedNodes: []string{idOf("m2")}}
+	refuses := found("m2", nil)
+	refuses.Err = errdefs.ErrPermissionDenied
 	for name, c := range map[string]struct {
 		recovery.Case
 		refusal  string
@@ -82,6 +85,8 @@ func TestJudgement(t *testing.T) {
 		"a later term":                  {recovering(5, found("m2", &answer{Term: 3, Index: 99})), "m2 has a longer log", false},
 		"more entries of an older term": {recovering(5, found("m2", &answer{Term: 1, Index: 200})), "", false},
 		"a later recovery":              {recovering(3, found("w1", &answer{Epoch: 5000, Index: 5000})), "w1 follows a later recovery", false},
+		"a manager that was removed":    {recovering(3, refuses), "m2 refuses this manager", false},
+		"a backup with an old root":     {restore(refuses), "m2 does not trust the CA", false},
 		"restore without managers":      {restore(found("m1", nil), found("w1", &answer{Index: 500})), "", false},
 		"restore beside a survivor":     {restore(found("m2", same)), `still has manager m2, without a quorum`, false},
 		"beside a promoted one":         {restore(found("w1", &answer{Term: 2, HasLeader: true})), "still works", false},
@@ -94,6 +99,19 @@ func TestJudgement(t *testing.T) {
 		}
 		if got := p.Preview.GetRefusal(); !strings.Contains(got, c.refusal) || (got == "") != (c.refusal == "") || p.Preview.GetComplete() != c.complete {
 			t.Errorf("%s: refusal %q and complete %v, want %q and %v", name, got, p.Preview.GetComplete(), c.refusal, c.complete)
+		}
+	}
+}
+
+func TestClosedPortMayBeALock(t *testing.T) {
+	closed, open := found("m2", nil), cluster(t)
+	closed.Err = syscall.ECONNREFUSED
+	locked := storetest.Apply(t, open, state.RaiseFormat(format.Second, []string{idOf("m1"), idOf("m2"), idOf("m3"), idOf("m4"), idOf("m5")}))
+	locked = storetest.Apply(t, locked, state.PutLockedClusterSpec(locked.Cluster().GetVersion(), &clusterpb.ClusterSpec{Autolock: true}, "key"))
+	for st, want := range map[*state.State]bool{open: false, locked: true} {
+		p, err := recovery.Decide(st, recovering(3, closed))
+		if err != nil || strings.Contains(p.Preview.String(), "muster swarm unlock") != want {
+			t.Errorf("autolock %v: %+v, %v", want, p, err)
 		}
 	}
 }

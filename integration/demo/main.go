@@ -42,8 +42,29 @@ func (t *stage) play(args []string) (err error) {
 		return t.up()
 	case len(args) == 1 && args[0] == "down":
 		return t.down()
+	case len(args) == 2 && switches[args[0]] != nil:
+		return t.operate(args[1], switches[args[0]])
 	}
-	return errors.New("use: demo up|down")
+	return errors.New("use: demo up|down, or demo start|stop|kill NODE")
+}
+
+// switches are what can be done to a node of a demo that is up.
+var switches = map[string]func(*nodes.Node){"start": (*nodes.Node).Start, "stop": (*nodes.Node).Stop, "kill": (*nodes.Node).Kill}
+
+func (t *stage) operate(name string, do func(*nodes.Node)) error {
+	rack, err := nodes.Attach(t, config())
+	if errors.Is(err, fs.ErrNotExist) {
+		return errors.New(`there is no demo here: "make demo" starts one`)
+	}
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(rack.Nodes, func(n *nodes.Node) bool { return n.Name == name })
+	if i < 0 {
+		return fmt.Errorf("no node %q: use node1 to node%d", name, len(rack.Nodes))
+	}
+	do(rack.Nodes[i])
+	return nil
 }
 
 func (t *stage) down() error {
@@ -171,6 +192,8 @@ The cluster stays. Look around, as root:
   muster service ls
   muster swarm join-token worker   # what another node would join with
   nsenter --net=%s curl http://%s:8111/whoami
+  go run ./integration/demo start node3   # power it on again; "stop" ends a daemon, "kill" cuts the power
+  # For the other nodes, put n2 or n3 in place of n1.
 Stop it with:
   make demo-down
 `, first.Path(), first.Socket(), rack.Clients[0].Path(), first.Addr)

@@ -28,7 +28,7 @@ func New(env *command.Env) *cobra.Command {
 		Long: "Save the cluster's state, with its CA, keys and secrets, in FILE, or write it to standard output if FILE is -. " +
 			"The cluster keeps running, and the backup holds every acknowledged write. Images and the content of volumes are not in it. " +
 			"It is encrypted in age's format, to public keys or with a passphrase, which is asked for if no option names one.",
-		Args:              command.ExactArgs(1),
+		Args:              command.FileOrCommand("create", "help", "list", "ls", "restore", "rm", "show", "status", "verify"),
 		ValidArgsFunction: completeFiles,
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.run(cmd.Context(), env, args[0]) },
 	}

@@ -19,10 +19,11 @@ import (
 func newShowCommand(env *command.Env) *cobra.Command {
 	var format string
 	cmd := &cobra.Command{
-		Use:   "show [OPTIONS]",
-		Short: "Show the schedule and how its last backups ended",
-		Args:  command.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return runShow(cmd.Context(), env, format) },
+		Use:        "show [OPTIONS]",
+		SuggestFor: []string{"inspect", "list", "ls", "status"},
+		Short:      "Show the schedule and how its last backups ended",
+		Args:       command.NoArgs,
+		RunE:       func(cmd *cobra.Command, _ []string) error { return runShow(cmd.Context(), env, format) },
 	}
 	cmd.Flags().StringVarP(&format, "format", "f", "", "output format: json or a Go template")
 	return cmd
@@ -37,7 +38,7 @@ func runShow(ctx context.Context, env *command.Env, format string) error {
 	case err != nil:
 		return err
 	case b == nil:
-		return fmt.Errorf(`there is no backup schedule: "muster swarm backup schedule set" makes one: %w`, errdefs.ErrNotFound)
+		return errdefs.ErrNotFound.WithMessage(`there is no backup schedule: "muster swarm backup schedule set" makes one`)
 	case format != "":
 		return render.Inspect(env.Out, format, []any{reportOf(b, env.Now())})
 	}

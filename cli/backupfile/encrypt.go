@@ -29,6 +29,9 @@ func (r *Recipients) Given() bool { return len(r.keys)+len(r.files) > 0 }
 
 // Keys returns the keys that the flags name, unchecked.
 func (r *Recipients) Keys(env *command.Env) ([]string, error) {
+	if i := slices.IndexFunc(r.keys, func(key string) bool { return strings.HasSuffix(key, ".pub") }); i >= 0 {
+		return nil, command.Misusef("--recipient takes a key, not a file: use --recipients-file (-R) for %q", r.keys[i])
+	}
 	keys := slices.Clone(r.keys)
 	for _, name := range r.files {
 		content, err := readKeyFile(env, "recipients-file", name)

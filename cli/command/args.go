@@ -2,18 +2,56 @@ package command
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
+
+// typos is in how many letters a word may differ from the command that is suggested for it.
+const typos = 2
 
 // NoArgs refuses arguments.
 func NoArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
-		return Misusef("%q takes no argument, got %q; usage: %s", cmd.CommandPath(), args[0], cmd.UseLine())
+		return Misusef("%q takes no argument, got %q%s; usage: %s", cmd.CommandPath(), args[0], asOption(cmd, args[0]), cmd.UseLine())
 	}
 	return nil
+}
+
+// asOption is a hint for an argument that was meant as an option, or as the value of a switch.
+func asOption(cmd *cobra.Command, arg string) (hint string) {
+	if f := cmd.Flags().Lookup(arg); f != nil && !f.Hidden {
+		return fmt.Sprintf(" (did you mean --%s?)", arg)
+	}
+	if arg == "true" || arg == "false" {
+		cmd.Flags().Visit(func(f *pflag.Flag) {
+			if f.NoOptDefVal == "true" {
+				hint = fmt.Sprintf(" (did you mean --%s=%s?)", f.Name, arg)
+			}
+		})
+	}
+	return hint
+}
+
+// FileOrCommand wants the one argument of a command that also holds others. A word that is
+// like one of those, or is among the verbs that people guess, is not taken for a file.
+func FileOrCommand(guessed ...string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 || strings.ContainsAny(args[0], "./") {
+			return ExactArgs(1)(cmd, args)
+		}
+		cmd.SuggestionsMinimumDistance = typos
+		switch {
+		case len(args) > 1:
+			return unknown(cmd, args[0])
+		case slices.Contains(guessed, args[0]) || len(suggestions(cmd, args[0])) > 0:
+			return Misusef("%w, or write ./%s for a file of that name", unknown(cmd, args[0]), args[0])
+		}
+		return nil
+	}
 }
 
 // ExactArgs wants n arguments.
@@ -68,7 +106,7 @@ func Group(use, short string, commands ...*cobra.Command) *cobra.Command {
 		},
 		Args: cobra.ArbitraryArgs,
 	}
-	cmd.SuggestionsMinimumDistance = 2
+	cmd.SuggestionsMinimumDistance = typos
 	cmd.AddCommand(commands...)
 	return cmd
 }
@@ -98,7 +136,8 @@ func suggestions(cmd *cobra.Command, name string) []string {
 	if same := elsewhere(cmd, name); len(same) > 0 {
 		return same
 	}
-	return near
+	// Any two words of two letters are that close, but "ls" does not mean "rm".
+	return slices.DeleteFunc(near, func(c string) bool { return len(c) <= typos && !strings.ContainsAny(c, strings.ToLower(name)) })
 }
 
 // elsewhere finds name one level below: Docker has short forms such as "ps".

@@ -76,6 +76,9 @@ func writeNew(env *command.Env, path string, write func(io.Writer) error) error 
 		return write(env.Out)
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, os.ErrExist) {
+		return fmt.Errorf("%s exists: name another file, or remove it", path)
+	}
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,8 +20,9 @@ import (
 func newHealthCommand(env *command.Env) *cobra.Command {
 	var format string
 	cmd := &cobra.Command{
-		Use:   "health [OPTIONS]",
-		Short: "Check the managers and their quorum",
+		Use:        "health [OPTIONS]",
+		SuggestFor: []string{"status"},
+		Short:      "Check the managers and their quorum",
 		Long: "Ask every manager about its log, disk, certificate, clock and version, and say what is wrong. It works without a leader. " +
 			"The exit status is 1 if the cluster is unhealthy; warnings do not count.",
 		Args: command.NoArgs,
@@ -117,7 +119,11 @@ func (r healthReport) write(w io.Writer) error {
 	if err := table.Write(w, "", noun.Each(managerHealth.row)(r.Managers)); err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "\nThe quorum is %d of %d managers; %d more may fail.\n", r.Quorum, r.Voters, r.FailureTolerance)
+	fmt.Fprintf(w, "\nThe quorum is %d of %d managers", r.Quorum, r.Voters)
+	if !slices.ContainsFunc(r.Problems, func(p healthProblem) bool { return p.Check == "quorum" && p.Severity == "error" }) {
+		fmt.Fprintf(w, "; %d more may fail", r.FailureTolerance)
+	}
+	fmt.Fprintln(w, ".")
 	for _, p := range r.Problems {
 		fmt.Fprintf(w, "%s: %s\n", p.Severity, command.Printable(p.Message))
 	}

@@ -11,6 +11,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
+	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	upgradepb "github.com/muster/muster/proto/upgrade/v1"
 )
 
@@ -83,7 +84,8 @@ func (u *upgrader) checkCluster(ctx context.Context) (newFormat bool, err error)
 	if h.GetFailureTolerance() == 0 && p.GetRunning().GetVersion() != u.version {
 		u.env.Warn("with fewer than three managers, the cluster takes no commands while one restarts; tasks keep running")
 	}
-	if c.GetCluster().GetSpec().GetAutolock() {
+	restarts := slices.ContainsFunc(h.GetManagers(), func(m *quorumpb.Manager) bool { return m.GetVersion() != u.version })
+	if restarts && c.GetCluster().GetSpec().GetAutolock() {
 		u.env.Warn(`autolock is on: run "muster swarm unlock" on each manager when it has restarted; the upgrade waits for that`)
 	}
 	return reads > has, nil

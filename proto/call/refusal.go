@@ -40,7 +40,7 @@ func IsOnWorker(err error) bool {
 // ErrNoLeader is how a manager refuses a call that it could hand to no leader. Unlike
 // other errors of kind Unavailable, it promises that nothing was done.
 func ErrNoLeader() error {
-	return fmt.Errorf("%s; muster's ls, ps and inspect work without one if given --stale: %w", noLeader, errdefs.ErrUnavailable)
+	return fmt.Errorf(`%s; see "muster swarm health", or give --stale to muster's ls, ps and inspect: %w`, noLeader, errdefs.ErrUnavailable)
 }
 
 // IsNoLeader reports whether a manager answered with [ErrNoLeader].

@@ -35,7 +35,7 @@ func check(st *state.State, spec *clusterpb.BackupSpec) error {
 	case spec != nil:
 		return cmp.Or(backup.ValidateSpec(spec), format.Require(st.Cluster(), format.Second, "a backup schedule"), checkSecret(st, spec))
 	case st.Cluster().GetBackups() == nil:
-		return fmt.Errorf("there is no backup schedule: %w", errdefs.ErrNotFound)
+		return errdefs.ErrNotFound.WithMessage("there is no backup schedule")
 	}
 	return nil
 }

@@ -63,8 +63,8 @@ func (s *Server) UpdateUser(ctx context.Context, r *accesspb.UpdateUserRequest) 
 		}
 		for _, g := range r.GetRemoveGrants() {
 			if !access.HasGrant(u.GetGrants(), g) {
-				return nil, fmt.Errorf("user %s does not have the role %s, but %s: %w",
-					u.GetName(), text.Quote(access.FormatGrant(g)), cmp.Or(access.FormatGrants(u), "none"), errdefs.ErrNotFound)
+				return nil, errdefs.ErrNotFound.WithMessage(fmt.Sprintf("user %s does not have the role %s, but %s",
+					u.GetName(), text.Quote(access.FormatGrant(g)), cmp.Or(access.FormatGrants(u), "none")))
 			}
 		}
 		u = proto.CloneOf(u)

@@ -28,6 +28,8 @@ var misuses = map[string]string{
 	"service create --name a_b_ nginx":                     `"a_b_"`,
 	"service create -p 80:80 -p 80:81 nginx":               `80`,
 	"service create Nginx:":                                `image "Nginx:": must be an image`,
+	"swarm recover --dryrun":                               `unknown flag: --dryrun (did you mean --dry-run?)`,
+	"swarm update --auto-lock":                             `(did you mean --autolock?)`,
 	"service create --no-such-flag nginx":                  `unknown flag: --no-such-flag`,
 	"service create --update-canary all nginx":             `--update-canary "all": must be a whole number`,
 	"service update --publish-rm x web":                    `--publish-rm "x"`,

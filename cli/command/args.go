@@ -1,6 +1,7 @@
 package command
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -158,5 +159,23 @@ func BadFlag(cmd *cobra.Command, err error) error {
 	if words := cmd.Flags().Args(); IsGroup(cmd) && len(words) > 0 {
 		return unknown(cmd, words[0])
 	}
+	if meant := respelled(cmd, err); meant != "" {
+		err = fmt.Errorf("%w (did you mean --%s?)", err, meant)
+	}
 	return FlagError(cmd.CommandPath(), err)
+}
+
+// respelled returns the flag that an unknown one is but for hyphens, underscores and case, or "".
+func respelled(cmd *cobra.Command, err error) (name string) {
+	unknown, ok := errors.AsType[*pflag.NotExistError](err)
+	if !ok {
+		return ""
+	}
+	letters := strings.NewReplacer("-", "", "_", "").Replace
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden && strings.EqualFold(letters(f.Name), letters(unknown.GetSpecifiedName())) {
+			name = f.Name
+		}
+	})
+	return name
 }

@@ -767,7 +767,7 @@ func (x *ListLoggedEventsRequest) GetAfter() uint64 {
 
 type ListLoggedEventsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// events are at most 20, oldest first, without those of tasks.
+	// events are at most 20, oldest first, without those of tasks and the audit log.
 	Events        []*v11.Event `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/cli/dashboard/session"
 	"github.com/muster/muster/cli/dashboard/view"
+	"github.com/muster/muster/proto/audit"
 	"github.com/muster/muster/proto/call"
 )
 
@@ -105,7 +106,7 @@ func (s *Server) audit(r *http.Request, who *session.Session, why string) {
 	default:
 		p.Kind, p.User, p.CredentialID = call.Person, who.User, who.CredentialID
 	}
-	s.cfg.Refused.Refuse(r.Context(), p, "Dashboard", why)
+	s.cfg.Refused.Refuse(r.Context(), p, audit.Dashboard, why)
 }
 
 // admit serves a request that has passed every check, unless there are too many.

@@ -133,7 +133,7 @@ func (t TLS) admit(ctx context.Context, local nodepb.LocalServiceClient, cs tls.
 // audit records the refusal of a certificate, if err is one, and returns err.
 func (t TLS) audit(ctx context.Context, addr string, err error) error {
 	if err != nil {
-		t.Refused.Refuse(ctx, call.Principal{Kind: call.Anonymous, Addr: addr}, "DockerAPI", err.Error())
+		t.Refused.Refuse(ctx, call.Principal{Kind: call.Anonymous, Addr: addr}, audit.DockerAPI, err.Error())
 	}
 	return err
 }

@@ -123,7 +123,7 @@ func TestFilter(t *testing.T) {
 			t.Errorf("%q: %v; want %v", terms, err, want)
 		}
 	}
-	for _, terms := range []string{"user", "user=", "colour=red", "result=fine", strings.Repeat("user=a ", 101)} {
+	for _, terms := range []string{"user", "user=", "colour=red", "result=fine", "method=demote", strings.Repeat("user=a ", 101)} {
 		if _, err := ParseFilter(strings.Fields(terms)); !errdefs.IsInvalidArgument(err) {
 			t.Errorf("%q: %v", terms, err)
 		}

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/muster/muster/internal/text"
 	auditpb "github.com/muster/muster/proto/audit/v1"
@@ -38,10 +40,28 @@ func ParseFilter(terms []string) (Filter, error) {
 				text.Quote(term), strings.Join(FilterKeys(), ", "), errdefs.ErrInvalidArgument)
 		case key == "result" && !slices.Contains(Results(), value):
 			return Filter{}, fmt.Errorf("filter %s: result must be one of %s: %w", text.Quote(term), strings.Join(Results(), ", "), errdefs.ErrInvalidArgument)
+		case key == "method" && !isMethod(value):
+			return Filter{}, fmt.Errorf("filter %s: must name a method of the API as records do, such as UpdateNode: %w", text.Quote(term), errdefs.ErrInvalidArgument)
 		}
 		f.values[key] = append(f.values[key], value)
 	}
 	return f, nil
+}
+
+// isMethod reports whether a record can name such a method, in any case. A filter for another
+// would suggest that nobody has done it.
+func isMethod(name string) bool {
+	found := strings.EqualFold(name, DockerAPI) || strings.EqualFold(name, Dashboard)
+	protoregistry.GlobalFiles.RangeFiles(func(f protoreflect.FileDescriptor) bool {
+		for i := range f.Services().Len() {
+			methods := f.Services().Get(i).Methods()
+			for j := range methods.Len() {
+				found = found || strings.EqualFold(name, string(methods.Get(j).Name()))
+			}
+		}
+		return !found
+	})
+	return found
 }
 
 // Match reports whether f selects r.

@@ -165,12 +165,11 @@ func (p *prometheus) put(t *testing.T, name, content string) (path string) {
 func (p *prometheus) start(t *testing.T, c *fleet.Fleet) {
 	t.Helper()
 	p.in = &c.Clients[0].Namespace
-	here := strings.NewReplacer("15s", "1s", "192.0.2.10", c.Nodes[0].Addr.String(), "192.0.2.11", c.Nodes[1].Addr.String(),
-		"/var/lib/muster", c.Nodes[1].StateDir())
+	here := strings.NewReplacer("15s", "1s", "192.0.2.10", c.Nodes[0].Addr.String(), "192.0.2.11", c.Nodes[1].Addr.String())
 	config := p.put(t, "prometheus.yml", here.Replace(document(t, "monitoring/prometheus.yml")))
 	p.put(t, "alerts.yml", document(t, "monitoring/alerts.yml"))
-	takeRoot := here.Replace(regexp.MustCompile(`(?m)^awk .*`).FindString(document(t, "metrics.md")))
-	if out, err := nodes.Output(t.Context(), "sh", "-c", "cd "+p.dir+" && "+takeRoot+" && promtool check config "+config); err != nil {
+	p.put(t, "muster-ca.pem", c.Nodes[0].MustMuster("swarm", "ca"))
+	if out, err := nodes.Output(t.Context(), "promtool", "check", "config", config); err != nil {
 		t.Fatal(err, out)
 	}
 	server := p.in.Command(t.Context(), "prometheus", "--config.file", config, "--storage.tsdb.path", filepath.Join(p.dir, "data"),

@@ -34,6 +34,13 @@ func writePreview(w io.Writer, p *recoverypb.Preview) error {
 	}
 	writeList(w, "Tasks that are newer than this state are removed", tasks)
 	writeList(w, "Moves and removals of these volumes are cancelled", p.GetVolumes())
+	var doubted []string
+	for _, r := range p.GetNodes() {
+		if r.GetDoubt() != "" {
+			doubted = append(doubted, nameOf(r))
+		}
+	}
+	writeList(w, `Too few nodes say that these were removed, so they stay as workers until "muster node rm --force" or "muster node promote"`, doubted)
 	if p.GetRaisesFormat() {
 		fmt.Fprintln(w, `The state format is raised, as by "muster swarm upgrade --finalize".`)
 	}
@@ -67,7 +74,7 @@ func writeNodes(w io.Writer, nodes []*recoverypb.NodeReport) error {
 		if n.GetManager() {
 			was = "manager"
 		}
-		rows = append(rows, render.Row{"Node": cmp.Or(n.GetHostname(), n.GetId()), "Address": n.GetAddr(), "Role": was, "Status": nodeStatus(r)})
+		rows = append(rows, render.Row{"Node": nameOf(r), "Address": n.GetAddr(), "Role": was, "Status": nodeStatus(r)})
 	}
 	table := render.Table{{Field: "Node", Header: "NODE"}, {Field: "Address", Header: "ADDRESS"}, {Field: "Role", Header: "ROLE"}, {Field: "Status", Header: "STATUS"}}
 	if err := table.Write(w, "", rows); err != nil {
@@ -75,6 +82,19 @@ func writeNodes(w io.Writer, nodes []*recoverypb.NodeReport) error {
 	}
 	fmt.Fprintln(w)
 	return nil
+}
+
+func nameOf(r *recoverypb.NodeReport) string {
+	return cmp.Or(r.GetNode().GetHostname(), r.GetNode().GetId())
+}
+
+// outcome is what a recovery does to the cluster, without what varies from one survey to the next.
+func outcome(p *recoverypb.Preview) []string {
+	lines := []string{verdict(p), p.GetRefusal()}
+	for _, r := range p.GetNodes() {
+		lines = append(lines, fmt.Sprint(r.GetNode().GetId(), r.GetAdded(), r.GetRemoval() != "", r.GetDoubt() != ""))
+	}
+	return slices.Sorted(slices.Values(lines))
 }
 
 func nodeStatus(r *recoverypb.NodeReport) string {
@@ -86,6 +106,9 @@ func nodeStatus(r *recoverypb.NodeReport) string {
 		status = "unreachable: " + r.GetErr()
 	case r.GetAhead():
 		status = "answers, has seen later writes"
+	}
+	if r.GetDoubt() != "" {
+		status += "; " + r.GetDoubt() + " says that it was removed"
 	}
 	if r.GetAdded() {
 		return "joined later, is added as a worker; " + status

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -52,8 +53,13 @@ func (o *recoveryOptions) run(ctx context.Context, env *command.Env, question st
 	case !env.Confirmed(ctx, question):
 		return false, errors.New("not confirmed: nothing was changed")
 	}
-	_, err = call(false)
-	return err == nil, err
+	// The nodes are asked again, since any time may have passed.
+	final, err := call(false)
+	if err != nil || slices.Equal(outcome(final), outcome(preview)) {
+		return err == nil, err
+	}
+	fmt.Fprintln(env.Out, "The nodes have answered otherwise than for the preview. This is what was done:")
+	return true, writePreview(env.Out, final)
 }
 
 func recoveryClient(env *command.Env) (recoverypb.RecoveryServiceClient, error) {

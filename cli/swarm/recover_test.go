@@ -77,3 +77,18 @@ func TestInterruptEndsTheQuestion(t *testing.T) {
 		t.Error("an interrupt counts as yes")
 	}
 }
+
+func TestRecoveryTellsWhatDiffersFromThePreview(t *testing.T) {
+	var out strings.Builder
+	env := &command.Env{In: terminal(t, "y"), Out: &out, Err: &out}
+	done, err := new(recoveryOptions).run(t.Context(), env, "Go on?", func(dryRun bool) (*recoverypb.Preview, error) {
+		report := new(recoverypb.NodeReport)
+		if !dryRun {
+			report.Removal = "m2 knows that it was removed"
+		}
+		return &recoverypb.Preview{Nodes: []*recoverypb.NodeReport{report}}, nil
+	})
+	if !done || err != nil || !strings.Contains(out.String(), "is removed: m2 knows") {
+		t.Errorf("done %v, %v:\n%s", done, err, &out)
+	}
+}

@@ -16,7 +16,6 @@ import (
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/format"
-	"github.com/muster/muster/proto/id"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
 	"github.com/muster/muster/proto/role"
@@ -65,7 +64,8 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 	if st.Index > maxIndex {
 		return nil, fmt.Errorf("the state has log index %d, which no cluster reaches: %w", st.Index, errdefs.ErrFailedPrecondition)
 	}
-	p := &planner{Case: c, state: st, removals: removalsOf(st, c)}
+	p := &planner{Case: c, state: st}
+	p.removals, p.doubts = removalsOf(st, c)
 	p.Kept = max(st.Index, c.Own.GetIndex())
 	p.Epoch = epochAfter(p.Kept, c.Found, c.Now)
 	p.Preview = &recoverypb.Preview{
@@ -99,8 +99,8 @@ type planner struct {
 	Plan
 
 	state *state.State
-	// removals say why nodes do not stay, by id.
-	removals map[string]string
+	// removals say why nodes do not stay, by id, and doubts who says in vain that one was removed.
+	removals, doubts map[string]string
 }
 
 func (p *planner) add(changes ...*raftpb.Change) { p.Plan.Changes = append(p.Plan.Changes, changes...) }
@@ -128,21 +128,18 @@ func epochAfter(kept uint64, found []Finding, now time.Time) uint64 {
 	return max(micros(now), highest+unseen)
 }
 
-// removalsOf returns why nodes do not stay, by id. Some may be unknown to the state.
-func removalsOf(st *state.State, c Case) map[string]string {
-	removals, revoked := make(map[string]string), revokedIn(st)
-	named := 0
-	for _, f := range c.Found {
-		for _, nodeID := range f.Answer.GetRemovedNodes() {
-			if id.Valid(nodeID) && nodeID != c.Self && !revoked[nodeID] && removals[nodeID] == "" && named < maxNamed {
-				removals[nodeID] = nameOf(f.Node) + " knows that it was removed"
-				named++
-			}
-		}
+// removalsOf returns why nodes do not stay, by id; some may be unknown to the state. doubts
+// are as in [recoverypb.NodeReport].
+func removalsOf(st *state.State, c Case) (removals, doubts map[string]string) {
+	removals, doubts = reportedRemovals(st, c)
+	for nodeID, witness := range removals {
+		removals[nodeID] = witness + " knows that it was removed"
 	}
 	for _, f := range c.Found {
-		if replaces(st, c, f) {
+		// The address of a node that the state lacks is only another node's word.
+		if _, known := st.Node(f.Node.GetId()); known && replaces(st, c, f) {
 			removals[f.Node.GetId()] = "this machine has its address"
+			delete(doubts, f.Node.GetId())
 		}
 	}
 	if c.Isolated {
@@ -150,7 +147,7 @@ func removalsOf(st *state.State, c Case) map[string]string {
 			removals[n.GetId()] = "the copy is isolated"
 		}
 	}
-	return removals
+	return removals, doubts
 }
 
 // replaces reports whether the recovering machine has taken the place of a node.
@@ -180,7 +177,7 @@ func (p *planner) planNodes() (pending []*clusterpb.FormerNode) {
 		node := proto.CloneOf(f.Node)
 		node.Manager = node.GetManager() || hasLog(f.Answer)
 		n, known := p.state.Node(node.GetId())
-		report := &recoverypb.NodeReport{Node: node, Removal: p.removals[node.GetId()], Ahead: f.Answer.GetIndex() > p.Kept}
+		report := &recoverypb.NodeReport{Node: node, Removal: p.removals[node.GetId()], Doubt: p.doubts[node.GetId()], Ahead: f.Answer.GetIndex() > p.Kept}
 		if f.Err != nil {
 			report.Err = p.explain(f)
 		}
@@ -189,8 +186,10 @@ func (p *planner) planNodes() (pending []*clusterpb.FormerNode) {
 		case !known:
 			report.Added = true
 			p.add(newWorker(node.GetId()))
+		case report.GetDoubt() != "" && (n.GetRole() == role.Manager || role.Desired(n) == role.Manager):
+			p.add(demote(n, role.Worker)...) // a promotion would hand it every secret
 		case n.GetRole() == role.Manager:
-			p.add(demote(n)...)
+			p.add(demote(n, role.Desired(n))...)
 		}
 		// A manager is told even if it is removed, so that it stops.
 		if !p.Isolated && node.GetAddr() != "" && !replaces(p.state, p.Case, f) && (report.GetRemoval() == "" || node.GetManager()) {
@@ -228,7 +227,8 @@ func trueFirst(a, b bool) int {
 func (p *planner) findings() []Finding {
 	findings, found, revoked := []Finding(nil), make(map[string]bool), revokedIn(p.state)
 	for _, f := range p.Found {
-		if found[f.Node.GetId()] = true; !revoked[f.Node.GetId()] {
+		_, known := p.state.Node(f.Node.GetId())
+		if found[f.Node.GetId()] = true; !revoked[f.Node.GetId()] && (known || !replaces(p.state, p.Case, f)) {
 			findings = append(findings, f)
 		}
 	}
@@ -266,11 +266,11 @@ func newWorker(nodeID string) *raftpb.Change {
 	return state.PutNode(&raftpb.PutNode{Id: nodeID, Spec: new(clusterpb.NodeSpec), Role: role.Worker})
 }
 
-// demote makes a manager a worker that keeps its desired role. manager/membership promotes
+// demote makes a manager a worker with that desired role. manager/membership promotes
 // it again, but not before it has said that it runs no manager any more.
-func demote(n *clusterpb.Node) []*raftpb.Change {
+func demote(n *clusterpb.Node, desired clusterpb.NodeRole) []*raftpb.Change {
 	spec, description := specOf(n), cmp.Or(proto.CloneOf(n.GetDescription()), new(clusterpb.NodeDescription))
-	spec.Role, description.RunsManager = role.Desired(n), true
+	spec.Role, description.RunsManager = desired, true
 	return []*raftpb.Change{
 		state.PutNode(&raftpb.PutNode{Id: n.GetId(), Version: n.GetVersion(), Spec: spec, Role: role.Worker}),
 		state.ObserveNode(&raftpb.ObserveNode{Id: n.GetId(), Description: description}),

@@ -90,8 +90,9 @@ func TestJudgement(t *testing.T) {
 		"restore without managers":      {restore(found("m1", nil), found("w1", &answer{Index: 500})), "", false},
 		"restore beside a survivor":     {restore(found("m2", same)), `still has manager m2, without a quorum`, false},
 		"beside a promoted one":         {restore(found("w1", &answer{Term: 2, HasLeader: true})), "still works", false},
-		"beside a removed one":          {restore(found("m2", same), found("w1", removesM2)), "", false},
-		"a leader cannot be lied away":  {restore(found("m2", &answer{Term: 2, HasLeader: true}), found("w1", removesM2)), "still works", false},
+		"beside a removed one":          {restore(found("m2", same), found("w1", removesM2), found("w2", removesM2)), "", false},
+		"a leader cannot be lied away":  {restore(found("m2", &answer{Term: 2, HasLeader: true}), found("w1", removesM2), found("w2", removesM2)), "still works", false},
+		"nor a log, by one worker":      {restore(found("m2", same), found("w1", removesM2)), "still has manager m2", false},
 	} {
 		p, err := recovery.Decide(cluster(t), c.Case)
 		if err != nil {
@@ -131,7 +132,8 @@ func TestEpoch(t *testing.T) {
 
 func TestRecoveredState(t *testing.T) {
 	st := cluster(t)
-	c := recovering(5, found("m2", nil), found("w1", &answer{RemovedNodes: []string{idOf("m1"), idOf("m2"), idOf("gone"), "../junk"}}), found("late", &answer{}))
+	removed := []string{idOf("m1"), idOf("m2"), idOf("gone"), "../junk"}
+	c := recovering(5, found("m2", nil), found("w1", &answer{RemovedNodes: append(removed, idOf("m3"))}), found("late", &answer{RemovedNodes: removed}))
 	p, err := recovery.Decide(st, c)
 	if err != nil {
 		t.Fatal(err)
@@ -153,7 +155,7 @@ func TestRecoveredState(t *testing.T) {
 	for _, n := range st.Cluster().GetRecovery().GetPending() {
 		got = append(got, "?"+n.GetHostname())
 	}
-	if got, want := strings.Join(got, " "), "m1:MM m3:WM m4:WM m5:WM w1:WW late:WW -m2 -gone ?w1 ?late ?m2 ?m3 ?m4 ?m5"; got != want {
+	if got, want := strings.Join(got, " "), "m1:MM m3:WW m4:WM m5:WM w1:WW late:WW -m2 -gone ?w1 ?late ?m2 ?m3 ?m4 ?m5"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	if format.Of(st.Cluster()) != format.Second || !p.Preview.GetRaisesFormat() {
@@ -161,6 +163,48 @@ func TestRecoveredState(t *testing.T) {
 	}
 	if _, err := recovery.Decide(state.NewState(), c); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("a manager without state: %v", err)
+	}
+}
+
+func TestWhoseWordRemoves(t *testing.T) {
+	says := func(name string, removed ...string) recovery.Finding {
+		a := &answer{Term: 9, Index: 500}
+		for _, n := range removed {
+			a.RemovedNodes = append(a.RemovedNodes, idOf(n))
+		}
+		return found(name, a)
+	}
+	here := found("late", nil)
+	here.Node.Addr = restore().Addr
+	for name, c := range map[string]struct {
+		recovery.Case
+		want string
+	}{
+		"one worker":                  {restore(says("w1", "m1", "m2", "junk")), ""},
+		"one that repeats itself":     {restore(says("w1", "m1", "m1", "m1")), ""},
+		"a manager by hearsay":        {restore(says("m9", "m1")), ""},
+		"two workers":                 {restore(says("w1", "m1"), says("w2", "m1", "m2")), "m1"},
+		"two of three, but for it":    {restore(says("w1", "m1"), says("w2", "m1"), says("w3"), says("m1")), "m1"},
+		"two of four":                 {restore(says("w1", "m1"), says("w2", "m1"), says("w3"), says("w4")), ""},
+		"a manager":                   {restore(says("m2", "w1"), says("w2"), says("w3")), "w1"},
+		"one that was removed itself": {restore(says("m2", "w1"), says("w1", "m2"), says("w2", "m2")), "m2"},
+		"an address by hearsay":       {restore(here), ""},
+	} {
+		st := cluster(t)
+		p, err := recovery.Decide(st, c.Case)
+		if err == nil {
+			st, err = apply(st, p, c.Case)
+		}
+		if err != nil {
+			t.Fatal(name, err)
+		}
+		var got []string
+		for _, r := range st.Cluster().GetRemovedNodes() {
+			got = append(got, strings.TrimLeft(r.GetId(), "0"))
+		}
+		if strings.Join(got, " ") != c.want {
+			t.Errorf("%s: revoked %v, want %q", name, got, c.want)
+		}
 	}
 }
 

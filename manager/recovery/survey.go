@@ -4,9 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -16,7 +13,6 @@ import (
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	eventspb "github.com/muster/muster/proto/events/v1"
-	"github.com/muster/muster/proto/id"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
 	"github.com/muster/muster/proto/role"
 	"github.com/muster/muster/raftstore/state"
@@ -29,9 +25,6 @@ const (
 	eventsTimeout = 15 * time.Second
 	// atOnce is how many nodes are called at a time.
 	atOnce = 256
-	// maxNamed bounds how many nodes of each kind, newer and removed, are taken on the word
-	// of others. Nodes remember as many removals.
-	maxNamed = 1000
 	// MaxEvents is how many lost events a preview shows.
 	MaxEvents = 20
 )
@@ -87,24 +80,6 @@ func addrOf(n *clusterpb.Node) string {
 		return addr
 	}
 	return n.GetRaftAddr()
-}
-
-// newerNodes returns the nodes that answers name and the state has never heard of, by id.
-func newerNodes(st *state.State, found []Finding) (nodes []*clusterpb.FormerNode) {
-	named, revoked := make(map[string]*clusterpb.FormerNode), revokedIn(st)
-	for _, f := range found {
-		for _, n := range f.Answer.GetNewerNodes() {
-			_, known := st.Node(n.GetId())
-			_, err := netip.ParseAddrPort(n.GetAddr())
-			if !known && !revoked[n.GetId()] && id.Valid(n.GetId()) && err == nil && len(named) < maxNamed {
-				named[n.GetId()] = &clusterpb.FormerNode{Id: n.GetId(), Hostname: text.Clean(n.GetHostname(), maxName), Addr: n.GetAddr(), Manager: n.GetManager()}
-			}
-		}
-	}
-	for _, nodeID := range slices.Sorted(maps.Keys(named)) {
-		nodes = append(nodes, named[nodeID])
-	}
-	return nodes
 }
 
 // maxName bounds the name of a node or a service that a node tells, in bytes.

@@ -506,7 +506,10 @@ type NodeReport struct {
 	// added: the state lacks it, but other nodes know it. It is added as a worker.
 	Added bool `protobuf:"varint,4,opt,name=added,proto3" json:"added,omitempty"`
 	// removal says why it is removed; empty if it stays.
-	Removal       string `protobuf:"bytes,5,opt,name=removal,proto3" json:"removal,omitempty"`
+	Removal string `protobuf:"bytes,5,opt,name=removal,proto3" json:"removal,omitempty"`
+	// doubt names who says that it was removed, where too few do to go by that. It stays, but
+	// as a worker.
+	Doubt         string `protobuf:"bytes,6,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -572,6 +575,13 @@ func (x *NodeReport) GetAdded() bool {
 func (x *NodeReport) GetRemoval() string {
 	if x != nil {
 		return x.Removal
+	}
+	return ""
+}
+
+func (x *NodeReport) GetDoubt() string {
+	if x != nil {
+		return x.Doubt
 	}
 	return ""
 }
@@ -962,14 +972,15 @@ const file_recovery_v1_recovery_proto_rawDesc = "" +
 	"\arefusal\x18\t \x01(\tR\arefusal\x1a?\n" +
 	"\x11UnknownTasksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\x90\x01\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\xa6\x01\n" +
 	"\n" +
 	"NodeReport\x12*\n" +
 	"\x04node\x18\x01 \x01(\v2\x16.cluster.v1.FormerNodeR\x04node\x12\x10\n" +
 	"\x03err\x18\x02 \x01(\tR\x03err\x12\x14\n" +
 	"\x05ahead\x18\x03 \x01(\bR\x05ahead\x12\x14\n" +
 	"\x05added\x18\x04 \x01(\bR\x05added\x12\x18\n" +
-	"\aremoval\x18\x05 \x01(\tR\aremoval\"6\n" +
+	"\aremoval\x18\x05 \x01(\tR\aremoval\x12\x14\n" +
+	"\x05doubt\x18\x06 \x01(\tR\x05doubt\"6\n" +
 	"\fProbeRequest\x12&\n" +
 	"\x0flast_node_index\x18\x01 \x01(\rR\rlastNodeIndex\"\xc3\x02\n" +
 	"\rProbeResponse\x12\x14\n" +

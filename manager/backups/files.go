@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/internal/atomicfile"
 	"github.com/muster/muster/proto/backup"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -54,26 +55,39 @@ func (p parsed) compare(other parsed) int {
 }
 
 // current finds a backup that was taken under the present schedule, since its last due time.
+// One from before a recovery does not count: it may be of writes that were given up.
 func current(files []file, st *state.State, now time.Time) (file, bool) {
 	b := st.Cluster().GetBackups()
+	first := max(b.GetVersion(), st.Cluster().GetRecovery().GetEpoch())
 	for _, f := range files {
 		p, ours := parse(st.Cluster().GetId(), f.name)
-		if ours && b.GetVersion() <= p.index && p.index <= st.Index && p.at.Sub(now) < skew && backup.DueAfter(b.GetSpec(), p.at).After(now) {
+		if ours && first <= p.index && p.index <= st.Index && p.at.Sub(now) < skew && backup.DueAfter(b.GetSpec(), p.at).After(now) {
 			return f, true
 		}
 	}
 	return file{}, false
 }
 
+// keepOf returns how many backups stay; 0 for all. The first one after a recovery deletes
+// none: if the wrong backup was restored, the right one must still be there.
+func keepOf(c *clusterpb.Cluster) uint32 {
+	b, epoch := c.GetBackups(), c.GetRecovery().GetEpoch()
+	if last, _ := parse(c.GetId(), b.GetLastSuccess().GetName()); max(b.GetVersion(), last.index) < epoch {
+		return 0
+	}
+	return b.GetSpec().GetKeep()
+}
+
 // expired returns what to delete once the backup latest is stored, so that keep remain with
-// it; 0 keeps all. Drafts that a crash has left go too. Only older files are considered.
+// it; 0 keeps all. Drafts that a crash has left go too. Only older files are considered, by
+// time and by index: managers from before a recovery may still take backups, of an older state.
 func expired(files []file, clusterID, latest string, keep uint32) (names []string) {
 	newest, _ := parse(clusterID, latest)
 	var older []parsed
 	for _, f := range files {
 		name, isDraft := atomicfile.CutDraft(f.name)
 		switch p, ours := parse(clusterID, name); {
-		case !ours || p.compare(newest) >= 0:
+		case !ours || p.compare(newest) >= 0 || p.index > newest.index:
 		case isDraft:
 			names = append(names, f.name)
 		case keep > 0:

@@ -8,17 +8,26 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/state"
+	"github.com/muster/muster/raftstore/storetest"
 )
 
 func TestExpired(t *testing.T) {
 	name := func(day int, index uint64) string {
 		return nameOf("c1", time.Date(2026, 1, day, 0, 0, 0, 0, time.UTC), index)
 	}
-	latest, draft := name(5, 50), name(2, 20)+".new-123"
+	latest, draft := name(5, 500), name(2, 20)+".new-123"
 	var files []file
 	for _, n := range []string{
 		name(3, 100), name(1, 10), name(3, 99), name(3, 100), latest, draft,
 		name(9, 90), name(9, 91) + ".new-1", // of a clock that was ahead
+		name(4, 1<<50), // of the recovered cluster, which this leader knows nothing of
 		name(1, 11) + ".keep", "copy-" + name(1, 12), strings.Replace(name(1, 13), "c1", "c2", 1), strings.TrimSuffix(name(1, 14), ".age"),
 		"muster-c1-before-upgrade.age", "muster-c1-20260101T000000Z-015.age",
 	} {
@@ -66,4 +75,26 @@ func TestHangingDirectoryCostsOneThread(t *testing.T) {
 			t.Errorf("after the thaw: %v, %d calls", err, calls.Load())
 		}
 	})
+}
+
+func TestFirstBackupAfterARecovery(t *testing.T) {
+	const epoch = 1 << 50
+	now := storetest.Start().Add(time.Hour)
+	st := storetest.State(t, state.CreateCluster(&raftpb.CreateCluster{Id: "c1", Format: format.Newest}),
+		state.PutBackupSpec(&clusterpb.BackupSpec{Schedule: "@daily", Destination: "/backups", Keep: 1}))
+	givenUp := file{name: nameOf("c1", now, st.Index+100)}
+	st, out := st.Apply(epoch, &raftpb.Command{ProposedAt: timestamppb.New(now), Changes: []*raftpb.Change{
+		state.SetRecovery(&clusterpb.Recovery{Epoch: epoch, At: timestamppb.New(now)}),
+	}})
+	if out.Err != nil {
+		t.Fatal(out.Err)
+	}
+	if _, found := current([]file{givenUp}, st, now); found || keepOf(st.Cluster()) != 0 {
+		t.Errorf("a backup of writes that were given up counts: %v; %d files stay, want all", found, keepOf(st.Cluster()))
+	}
+	first := file{name: nameOf("c1", now, epoch)}
+	st = storetest.Apply(t, st, state.RecordBackup(st.Cluster().GetBackups().GetVersion(), &clusterpb.BackupAttempt{At: timestamppb.New(now), Name: first.name}))
+	if _, found := current([]file{first}, st, now); !found || keepOf(st.Cluster()) != 1 {
+		t.Errorf("the first backup counts: %v; after it %d files stay, want 1", found, keepOf(st.Cluster()))
+	}
 }

@@ -38,7 +38,7 @@ func (s *Scheduler) take(ctx context.Context, st *state.State) (file, error) {
 	if listErr != nil && b.GetSpec().GetKeep() > 0 {
 		return stored, fmt.Errorf("the backup is stored, but the older ones cannot be listed: %w", listErr)
 	}
-	for _, name := range expired(listed, clusterID, stored.name, b.GetSpec().GetKeep()) {
+	for _, name := range expired(listed, clusterID, stored.name, keepOf(st.Cluster())) {
 		if err := to.remove(ctx, name); err != nil {
 			return stored, fmt.Errorf("the backup is stored, but the older %s cannot be deleted: %w", name, err)
 		}

@@ -315,6 +315,26 @@ func TestRestoreOfACopyOrOfGarbage(t *testing.T) {
 	})
 }
 
+// TestCopyHasTheLastState: a machine has halted as a copy of the only manager, which is then lost.
+func TestCopyHasTheLastState(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 1}, func(_ context.Context, c *cluster.Cluster) {
+		o, m1, i1 := operator{c}, c.Nodes["m1"], c.Nodes["i1"]
+		undisturbed := o.serve(1, "w1")
+		i1.CopyFrom(m1)
+		c.Restart(m1)
+		c.Restart(i1)
+		c.Destroy(m1)
+		o.enter("i1", "", "swarm recover", 1, "has a copy of its state directory.*swarm backup --stale")
+		key := filepath.Join(c.T().TempDir(), "key")
+		o.run(i1, "swarm backup keygen "+key, 0, "")
+		file := o.enter("i1", "", "swarm backup --stale -R "+key+".pub -", 0, "no quorum has confirmed")
+		o.run(i1, "swarm leave --force", 0, "")
+		o.restore("i1", file, "-i "+key, "Restored the cluster")
+		o.awaitSessions(2*time.Second, "w1")
+		undisturbed()
+	})
+}
+
 // TestRestoreRemovesNoVolume: the backup says to remove a volume that was made anew since.
 func TestRestoreRemovesNoVolume(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 1}, func(_ context.Context, c *cluster.Cluster) {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"strconv"
 
 	"github.com/containerd/errdefs"
@@ -137,6 +139,23 @@ func (d *disk) dropRecoveredLog() error {
 func Recorded(s *Store) (*state.State, error) {
 	fsm, _, err := s.disk.replay(nil)
 	if err != nil {
+		return nil, err
+	}
+	return fsm.State(), nil
+}
+
+// RecordedIn is [Recorded] for a member whose store is closed. The state is empty if there
+// never was one.
+func RecordedIn(ctx context.Context, c Config) (*state.State, error) {
+	if _, err := os.Stat(c.Dir); c.Dir != "" && errors.Is(err, fs.ErrNotExist) {
+		return state.NewState(), nil
+	}
+	d, err := openDisk(ctx, c, raftLogger(c.log()))
+	if err != nil {
+		return nil, err
+	}
+	fsm, _, err := d.replay()
+	if err := errors.Join(err, d.close()); err != nil {
 		return nil, err
 	}
 	return fsm.State(), nil

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,12 +14,14 @@ import (
 
 	"github.com/muster/muster/cli/daemon/keystore"
 	"github.com/muster/muster/manager/divergence"
+	backuppb "github.com/muster/muster/proto/backup/v1"
 	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
 	"github.com/muster/muster/proto/format"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	recoverypb "github.com/muster/muster/proto/recovery/v1"
 	replicapb "github.com/muster/muster/proto/replica/v1"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -165,8 +168,13 @@ func (h *halted) err() error {
 func (h *halted) refuse(ctx context.Context) error {
 	switch method, _ := grpc.Method(ctx); method {
 	case nodepb.LocalService_GetStatus_FullMethodName, nodepb.LocalService_DescribeMachine_FullMethodName,
-		nodepb.LocalService_Unlock_FullMethodName, nodepb.LocalService_LeaveCluster_FullMethodName:
+		nodepb.LocalService_Unlock_FullMethodName, nodepb.LocalService_LeaveCluster_FullMethodName,
+		backuppb.StaleBackupService_CreateStaleBackup_FullMethodName:
 		return nil
+	case recoverypb.RecoveryService_Recover_FullMethodName:
+		if err := h.err(); err != nil && !call.IsLocked(err) { // its advice would destroy what may be the last state
+			return fmt.Errorf(`%w; if it has the last state of the cluster, first save that with "muster swarm backup --stale", for "muster swarm restore"`, err)
+		}
 	}
 	return h.err()
 }

@@ -48,7 +48,7 @@ func (n *Node) ServeLocal(ctx context.Context, l net.Listener, s Answers) error 
 		grpc.MaxRecvMsgSize(call.MaxMessage),
 	)...)
 	backuppb.RegisterStaleBackupServiceServer(server, &backup.StaleServer{
-		Store: n.Store, Taker: backup.Taker{Hostname: n.cfg.Name, Version: n.cfg.Version, Log: n.log.With("part", "backups")},
+		Recorded: recoverer{node: n}.recorded, Taker: backup.Taker{Hostname: n.cfg.Name, Version: n.cfg.Version, Log: n.log.With("part", "backups")},
 	})
 	nodepb.RegisterLocalServiceServer(server, s)
 	controlpb.RegisterImageServiceServer(server, s)

@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/ca"
 	"github.com/muster/muster/manager/recovery"
+	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/network"
@@ -185,6 +186,37 @@ func awaitRecovered(ctx context.Context, m *member) error {
 		fmt.Errorf("the cluster is recovered, but has no leader after %s: %w", leadTimeout, errdefs.ErrUnavailable))
 	defer cancel()
 	return m.store.AwaitLeadership(ctx)
+}
+
+// recorded is the state that this node's disk holds, for a stale backup. A manager that has
+// halted has no other way to hand it on.
+func (r recoverer) recorded(ctx context.Context) (*state.State, error) {
+	n := r.node
+	if store := n.Store(); store != nil {
+		return raftstore.Recorded(store)
+	}
+	end, err := n.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	reason := n.halted.err()
+	if reason == nil {
+		return nil, fmt.Errorf("this node is not a manager, so its disk does not hold the cluster's state: %w", errdefs.ErrFailedPrecondition)
+	}
+	if call.IsLocked(reason) {
+		return nil, reason
+	}
+	if n.cfg.keys.Keys.Current() == nil { // in clear, or locked as well
+		if _, err := n.cfg.keys.Load(""); err != nil {
+			return nil, reason
+		}
+	}
+	st, err := raftstore.RecordedIn(ctx, n.cfg.raft(""))
+	if err == nil && st.Cluster() == nil { // a worker
+		return nil, reason
+	}
+	return st, err
 }
 
 // Restore makes this node the only manager of the cluster in an archive.

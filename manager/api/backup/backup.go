@@ -2,19 +2,17 @@
 package backup
 
 import (
-	"fmt"
+	"context"
 	"io"
 	"log/slog"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/manager/api/once"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	"github.com/muster/muster/proto/call"
-	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/backup"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -51,20 +49,16 @@ func (s *Server) CreateBackup(_ *backuppb.CreateBackupRequest, out backuppb.Back
 type StaleServer struct {
 	backuppb.UnimplementedStaleBackupServiceServer
 
-	// Store returns nil while the node is no manager.
-	Store func() *raftstore.Store
-	Taker Taker
+	// Recorded returns the state that this node's disk holds.
+	Recorded func(context.Context) (*state.State, error)
+	Taker    Taker
 }
 
 // CreateStaleBackup goes by the disk: a manager that has started without a quorum has
 // applied nothing of its log, and a follower may not know yet that its last entries were
 // acknowledged.
 func (s *StaleServer) CreateStaleBackup(_ *backuppb.CreateStaleBackupRequest, out backuppb.StaleBackupService_CreateStaleBackupServer) error {
-	store := s.Store()
-	if store == nil {
-		return fmt.Errorf("this node is not a manager, so its disk does not hold the cluster's state: %w", errdefs.ErrFailedPrecondition)
-	}
-	st, err := raftstore.Recorded(store)
+	st, err := s.Recorded(out.Context())
 	if err != nil {
 		return err
 	}

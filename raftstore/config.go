@@ -26,6 +26,8 @@ type Config struct {
 	// Memory is used when Dir is empty, and made when it is nil. What it holds
 	// outlives the store: for tests of restarts.
 	Memory *Memory
+	// Recovered, when set, is what [Recover] has just returned. It spares reading the snapshot.
+	Recovered *Recovered
 
 	// Stream carries raft between members; its address is the one that others
 	// are told. See package transport.

@@ -32,52 +32,77 @@ type Recovery struct {
 	Decide func(*state.State) (index uint64, changes []*raftpb.Change, err error)
 }
 
+// Recovered is what the snapshot of a recovery holds; see [Config.Recovered].
+type Recovered struct{ snapshot snapshot }
+
 // Recover replaces a member's log by one snapshot in which it is the only member. Its store
 // must be closed. After an error or a crash the disk holds what it did, or the result.
-func Recover(ctx context.Context, c Config, r Recovery) error {
+func Recover(ctx context.Context, c Config, r Recovery) (*Recovered, error) {
 	d, err := openDisk(ctx, c, raftLogger(c.log()))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return errors.Join(recoverOn(ctx, d, c, r), d.close())
+	fsm, err := recoverOn(ctx, d, c, r)
+	if err := errors.Join(err, d.close()); err != nil {
+		return nil, err
+	}
+	return &Recovered{snapshot{fsm.State(), fsm.events.View()}}, nil
 }
 
-func recoverOn(ctx context.Context, d *disk, c Config, r Recovery) error {
+// load puts the snapshot into fsm and reports true, if it is the newest on the disk. r may be nil.
+func (r *Recovered) load(fsm *FSM, d *disk) bool {
+	if r == nil {
+		return false
+	}
+	if metas, err := d.snapshots.List(); err != nil || len(metas) == 0 || metas[0].Index != r.snapshot.state.Index {
+		return false
+	}
+	fsm.state.Store(r.snapshot.state)
+	fsm.events.Restore(r.snapshot.events.Saved())
+	return true
+}
+
+// Campaign makes a member that has heard of no leader stand for election now, instead of
+// after one to two heartbeat timeouts. It is for the only member, which has nobody to wait for.
+func Campaign(s *Store) error { return s.elect.expire() }
+
+// recoverOn returns the state machine that it has saved.
+func recoverOn(ctx context.Context, d *disk, c Config, r Recovery) (*FSM, error) {
 	// Entries that were not known to be committed take effect here, and are never applied again.
 	var records [][]*auditpb.Record
 	fsm, last, err := d.replay(func(ofEntry []*auditpb.Record) { records = append(records, ofEntry) })
 	if err != nil {
-		return d.damaged(err)
+		return nil, d.damaged(err)
 	}
 	if r.From != nil {
 		fsm.state.Store(r.From)
 	}
 	if last == 0 && r.From == nil {
-		return fmt.Errorf("this manager has no state to go on from: %w", errdefs.ErrFailedPrecondition)
+		return nil, fmt.Errorf("this manager has no state to go on from: %w", errdefs.ErrFailedPrecondition)
 	}
 	index, changes, err := r.Decide(fsm.State())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if used := max(last, fsm.State().Index); index <= used {
-		return fmt.Errorf("cannot go on at log index %d, which is not above %d: %w", index, used, errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("cannot go on at log index %d, which is not above %d: %w", index, used, errdefs.ErrInvalidArgument)
 	}
 	data, err := proto.Marshal(&raftpb.Command{ProposedAt: timestamppb.New(c.clock()()), Changes: changes, Origin: event.OriginOf(ctx)})
 	if err != nil {
-		return fmt.Errorf("encode command: %w", err)
+		return nil, fmt.Errorf("encode command: %w", err)
 	}
 	if out, _ := fsm.Apply(&raft.Log{Type: raft.LogCommand, Index: index, Data: data}).(state.Outcome); out.Err != nil {
-		return out.Err
+		return nil, out.Err
 	}
 	if err := d.saveLone(fsm, index, c.ID, r.Addr); err != nil {
-		return fmt.Errorf("save the recovered state: %w", err)
+		return nil, fmt.Errorf("save the recovered state: %w", err)
 	}
 	if c.Audit != nil {
 		for _, ofEntry := range records {
 			c.Audit(ofEntry)
 		}
 	}
-	return d.dropRecoveredLog()
+	return fsm, d.dropRecoveredLog()
 }
 
 // saveLone writes the snapshot of a recovery, which takes effect when it is complete.
@@ -154,7 +179,7 @@ func RecordedIn(ctx context.Context, c Config) (*state.State, error) {
 	if err != nil {
 		return nil, err
 	}
-	fsm, _, err := d.replay()
+	fsm, _, err := d.replay(nil)
 	if err := errors.Join(err, d.close()); err != nil {
 		return nil, err
 	}

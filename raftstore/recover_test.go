@@ -71,16 +71,16 @@ func TestRecover(t *testing.T) {
 		m.stop()
 
 		for why, r := range map[string]raftstore.Recovery{"an index in use": recoveryAt(m, last, "x"), "a refused change": recoveryAt(m, epoch, "")} {
-			if err := raftstore.Recover(t.Context(), m.config, r); !errdefs.IsInvalidArgument(err) {
+			if _, err := raftstore.Recover(t.Context(), m.config, r); !errdefs.IsInvalidArgument(err) {
 				t.Errorf("%s: %v", why, err)
 			}
 		}
-		if err := raftstore.Recover(t.Context(), raftstore.Config{ID: "m9", Dir: t.TempDir()}, recoveryAt(m, epoch, "x")); !errdefs.IsFailedPrecondition(err) {
+		if _, err := raftstore.Recover(t.Context(), raftstore.Config{ID: "m9", Dir: t.TempDir()}, recoveryAt(m, epoch, "x")); !errdefs.IsFailedPrecondition(err) {
 			t.Errorf("a recovery from nothing: %v", err)
 		}
 		crashing := m.config
 		crashing.WrapLog = func(l raft.LogStore) raft.LogStore { return undeletable{l} }
-		if err := raftstore.Recover(t.Context(), crashing, recoveryAt(m, epoch, "b")); err == nil {
+		if _, err := raftstore.Recover(t.Context(), crashing, recoveryAt(m, epoch, "b")); err == nil {
 			t.Fatal("the old log was not to be deleted")
 		}
 		goesOn(t, m, ms[0], "a", "b")
@@ -95,9 +95,20 @@ func TestRecoverFromAState(t *testing.T) {
 		m.config.Dir = t.TempDir()
 		r := recoveryAt(m, epoch, "b")
 		r.From = storetest.State(t, node("a"))
-		if err := raftstore.Recover(t.Context(), m.config, r); err != nil {
+		var err error
+		if m.config.Recovered, err = raftstore.Recover(t.Context(), m.config, r); err != nil {
 			t.Fatal(err)
 		}
+		m.start()
+		given, _ := r.From.Node("a")
+		if held, _ := m.State().Node("a"); held != given {
+			t.Error("the snapshot was read again")
+		}
+		began := time.Now()
+		if err := errors.Join(raftstore.Campaign(m.Store), m.AwaitLeadership(t.Context())); err != nil || time.Since(began) > 0 {
+			t.Errorf("leads after %s: %v", time.Since(began), err)
+		}
+		m.stop()
 		goesOn(t, m, b.members[1], "a", "b")
 	})
 }

@@ -91,6 +91,7 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 		return nil, errors.Join(d.damaged(err), s.link.Close(), d.close())
 	}
 	d.log, s.link.stall = watchedLog{&suffixLog{LogStore: measured, pending: s.link.pending}, s.stall}, s.stall
+	rc.NoSnapshotRestoreOnStart = c.Recovered.load(s.fsm, d)
 	if s.raft, err = startRaft(rc, s.fsm, d, s.link); err != nil {
 		return nil, errors.Join(err, s.link.Close(), d.close())
 	}

@@ -236,7 +236,7 @@ func FuzzRestore(f *testing.F) {
 		c := restore(found("w1", &answer{Index: index, RemovedNodes: []string{removed}}))
 		c.Isolated = isolated
 		disk := raftstore.NewMemory()
-		err = raftstore.Recover(t.Context(), raftstore.Config{ID: c.Self, Memory: disk}, raftstore.Recovery{Addr: c.Addr, From: from, Decide: c.Changes})
+		_, err = raftstore.Recover(t.Context(), raftstore.Config{ID: c.Self, Memory: disk}, raftstore.Recovery{Addr: c.Addr, From: from, Decide: c.Changes})
 		metas, _ := disk.Snapshots.List()
 		if (err == nil) != (len(metas) == 1) {
 			t.Fatalf("%d snapshots after %v", len(metas), err)

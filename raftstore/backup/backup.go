@@ -54,12 +54,22 @@ func count[T any](objects iter.Seq[T]) (n int) {
 // An error of from is returned as it is. A backup that needs a newer version of muster is
 // of kind FailedPrecondition, and any other fault of it of kind InvalidArgument.
 func Read(from io.Reader) (*state.State, archive.Manifest, error) {
+	return read(from, state.ReadSnapshot)
+}
+
+// ReadHead is [Read] for the objects of [state.ReadSnapshotHead]. It verifies the checksum
+// of all, in a tenth of the time.
+func ReadHead(from io.Reader) (*state.State, archive.Manifest, error) {
+	return read(from, state.ReadSnapshotHead)
+}
+
+func read(from io.Reader, decode func(io.Reader) (*state.State, error)) (*state.State, archive.Manifest, error) {
 	var s *state.State
 	m, err := archive.Read(from, func(m archive.Manifest, snapshot io.Reader) (err error) {
 		if err := format.CheckReadable(m.StateFormat); err != nil {
 			return err
 		}
-		if s, err = state.ReadSnapshot(snapshot); err != nil {
+		if s, err = decode(snapshot); err != nil {
 			return unusable(err.Error())
 		}
 		return check(s, m)

@@ -131,3 +131,20 @@ func FuzzRead(f *testing.F) {
 		}
 	})
 }
+
+func TestReadHead(t *testing.T) {
+	data := archiveOf(t, storetest.Apply(t, small(t),
+		state.PutNode(&raftpb.PutNode{Id: "n1"}), state.PutService(&raftpb.PutService{Id: "s1", Spec: &clusterpb.ServiceSpec{Name: "web"}})))
+	head, _, err := backup.ReadHead(bytes.NewReader(data))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, node := head.Node("n1")
+	_, network := head.Network("n1")
+	if _, service := head.Service("s1"); !node || !network || service {
+		t.Errorf("has the node: %v, the network: %v, the service: %v", node, network, service)
+	}
+	if _, _, err := backup.ReadHead(bytes.NewReader(data[:len(data)-1])); !errdefs.IsInvalidArgument(err) {
+		t.Errorf("an archive that is cut short: %v", err)
+	}
+}

@@ -39,7 +39,7 @@ type kind[T comparable] struct {
 	item   func(T) *raftpb.SnapshotItem
 	object func(*raftpb.SnapshotItem) T
 	// restore, when set, completes an object that was read from a snapshot. The
-	// kinds before this one are restored already.
+	// kinds before this one are restored already, but not indexed.
 	restore func(*tx, T)
 
 	// setBack, when set, returns the object with the times that something waits by
@@ -79,6 +79,8 @@ type anyTable interface {
 	items() iter.Seq[*raftpb.SnapshotItem]
 	// take puts an object of a snapshot back; not ok when it is of another kind.
 	take(*tx, *raftpb.SnapshotItem) (ok bool, err error)
+	// buildIndexes indexes what was put back.
+	buildIndexes()
 	setBack(tx *tx, by time.Duration)
 	// refs yields what watchers are told of each object.
 	refs() iter.Seq[Ref]
@@ -113,7 +115,7 @@ func (t *table[T]) take(tx *tx, item *raftpb.SnapshotItem) (ok bool, err error) 
 	if t.kind.restore != nil {
 		t.kind.restore(tx, v)
 	}
-	t.put(v)
+	t.load(key, v)
 	return true, nil
 }
 

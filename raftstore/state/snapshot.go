@@ -72,6 +72,18 @@ func ReadSnapshot(from io.Reader) (*State, error) {
 
 // ReadSnapshotWithEvents is the inverse of WriteSnapshotWithEvents.
 func ReadSnapshotWithEvents(from io.Reader) (*State, *eventspb.Journal, error) {
+	return readSnapshot(from, func(*raftpb.SnapshotItem) bool { return false })
+}
+
+// ReadSnapshotHead reads a snapshot up to its first service or task. So the state has the
+// cluster with its secrets, the networks and the nodes, and lacks most of what takes time to read.
+func ReadSnapshotHead(from io.Reader) (*State, error) {
+	s, _, err := readSnapshot(from, func(item *raftpb.SnapshotItem) bool { return item.GetService() != nil || item.GetTask() != nil })
+	return s, err
+}
+
+// readSnapshot reads to the end, or to the first item at which it is to stop.
+func readSnapshot(from io.Reader, stop func(*raftpb.SnapshotItem) bool) (*State, *eventspb.Journal, error) {
 	r := snapshotReader{from: bufio.NewReader(from)}
 	var header raftpb.SnapshotHeader
 	if err := r.read(&header); err != nil {
@@ -90,7 +102,10 @@ func ReadSnapshotWithEvents(from io.Reader) (*State, *eventspb.Journal, error) {
 			return nil, nil, fmt.Errorf("read snapshot item %d: %w", n+1, err)
 		}
 		if end := item.GetEnd(); end != nil {
-			return tx.commit(), header.GetEvents(), r.finish(end.GetItems(), n)
+			return tx.restored(), header.GetEvents(), r.finish(end.GetItems(), n)
+		}
+		if stop(item) {
+			return tx.restored(), header.GetEvents(), nil
 		}
 		if err := tx.restore(item); err != nil {
 			return nil, nil, fmt.Errorf("snapshot item %d: %w", n+1, err)

@@ -89,6 +89,14 @@ func (tx *tx) restore(item *raftpb.SnapshotItem) error {
 	return errors.New("an object of a kind that this version of muster does not know")
 }
 
+// restored is commit for a state whose objects were put back.
+func (tx *tx) restored() *State {
+	for _, t := range tx.tables() {
+		t.buildIndexes()
+	}
+	return tx.commit()
+}
+
 // shallow copies a message but not the messages within it, which the copy
 // shares. That is safe because nothing in a State is ever changed, and it
 // keeps one copy of a task's spec in memory however often its status moves.

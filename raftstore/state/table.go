@@ -180,6 +180,36 @@ func (t *table[T]) put(v T) {
 	}
 }
 
+// load inserts an object with a new key, and leaves it out of the indexes until buildIndexes.
+func (t *table[T]) load(key string, v T) {
+	t.write()
+	t.txn.rows.Insert([]byte(key), v)
+	t.txn.size++
+}
+
+// buildIndexes fills the empty indexes. It inserts in the order of their keys: a transaction
+// remembers only the last few thousand nodes that it made, and copies any other to change it.
+func (t *table[T]) buildIndexes() {
+	type entry struct {
+		key    []byte
+		object T
+	}
+	entries := make([][]entry, len(t.kind.indexes))
+	for v := range t.all() {
+		for i, index := range t.kind.indexes {
+			for _, value := range index(v) {
+				entries[i] = append(entries[i], entry{indexKey(value, t.kind.keyOf(v)), v})
+			}
+		}
+	}
+	for i, index := range entries {
+		slices.SortFunc(index, func(a, b entry) int { return bytes.Compare(a.key, b.key) })
+		for _, e := range index {
+			t.txn.indexes[i].Insert(e.key, e.object)
+		}
+	}
+}
+
 // delete removes the object with that key, if there is one.
 func (t *table[T]) delete(key string) {
 	t.write()

@@ -145,6 +145,7 @@ func (m *member) assembleManager(ctx context.Context) error {
 	cfg := m.node.cfg.raft(m.identity().NodeID)
 	cfg.Stream = transport.New(m.listener.For(listen.ProtocolRaft), m.settings.Advertise.String(), m.connect.Raft)
 	cfg.Audit = m.node.audit.Log.Applying(ctx)
+	cfg.Recovered, m.node.recovered = m.node.recovered, nil
 	var err error
 	if m.store, err = raftstore.Open(ctx, cfg); err != nil {
 		return err

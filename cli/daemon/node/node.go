@@ -34,6 +34,8 @@ type Node struct {
 	changing chan struct{}
 	member   membership // nil while in no cluster
 	halted   halted
+	// recovered is for the member that a recovery starts. It belongs to who holds the token.
+	recovered *raftstore.Recovered
 	// resumed is closed once the node is the member that it was. No command is
 	// answered before: it would be told that the node is in no cluster.
 	resumed chan struct{}
@@ -223,7 +225,9 @@ func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls
 		return err
 	}
 	n.member.Store(m)
-	m.awaitRouting(ctx)
+	if from.restore == nil { // else there is no leader yet
+		m.awaitRouting(ctx)
+	}
 	return nil
 }
 

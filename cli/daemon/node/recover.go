@@ -1,18 +1,18 @@
 package node
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/cli/daemon/address"
-	"github.com/muster/muster/cli/daemon/connect"
-	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/ca"
@@ -20,6 +20,7 @@ import (
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
@@ -88,8 +89,11 @@ func (r recoverer) recover(ctx context.Context, req *recoverypb.RecoverRequest) 
 	if err != nil {
 		return nil, err
 	}
+	if err := awaitRecovered(ctx, again); err != nil {
+		return nil, err
+	}
 	again.awaitRouting(ctx)
-	return &recoverypb.RecoverResponse{Preview: plan.Preview, NodeId: c.Self}, awaitRecovered(ctx, again)
+	return &recoverypb.RecoverResponse{Preview: plan.Preview, NodeId: c.Self}, nil
 }
 
 // recoveredSettings are the member's, with the addresses that are asked for or that its
@@ -142,12 +146,13 @@ func (r recoverer) rewrite(ctx context.Context, c recovery.Case, old, next addre
 
 // write makes the raft directory that of the only manager. It plans again, since the log
 // may have grown until the store was closed.
-func (r recoverer) write(ctx context.Context, c recovery.Case, from *state.State) error {
+func (r recoverer) write(ctx context.Context, c recovery.Case, from *state.State) (err error) {
 	c.Now = time.Now()
 	r.node.log.WarnContext(ctx, "this node recovers the cluster as its only manager", "from_backup", from != nil)
 	cfg := r.node.cfg.raft(c.Self)
 	cfg.Audit = r.node.audit.Log.Applying(ctx)
-	return raftstore.Recover(ctx, cfg, raftstore.Recovery{Addr: c.Addr, From: from, Decide: c.Changes})
+	r.node.recovered, err = raftstore.Recover(ctx, cfg, raftstore.Recovery{Addr: c.Addr, From: from, Decide: c.Changes})
+	return err
 }
 
 func caseOf(self string, s address.Settings) recovery.Case {
@@ -180,12 +185,39 @@ func (r recoverer) preview(ctx context.Context, st *state.State, c recovery.Case
 	return *plan, nil
 }
 
-// awaitRecovered waits until the only manager takes writes.
+// awaitRecovered makes the only manager the leader, and waits until it takes writes.
 func awaitRecovered(ctx context.Context, m *member) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, leadTimeout,
 		fmt.Errorf("the cluster is recovered, but has no leader after %s: %w", leadTimeout, errdefs.ErrUnavailable))
 	defer cancel()
+	if err := raftstore.Campaign(m.store); err != nil {
+		return err
+	}
 	return m.store.AwaitLeadership(ctx)
+}
+
+// routesGrace is how long a restore waits for the routes of its node, once that is connected.
+// Those of a large cluster take seconds, and the cluster does not need them.
+const routesGrace = 500 * time.Millisecond
+
+// awaitRestored is [member.awaitRouting] for a node that the state has not seen connected before.
+func awaitRestored(ctx context.Context, m *member) {
+	ctx, cancel := context.WithTimeout(ctx, routingTimeout)
+	defer cancel()
+	self := m.identity().NodeID
+	changed := m.store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindNode && r.ID == self })
+	defer changed.Close()
+	for n, _ := m.store.State().Node(self); !lifecycle.Connected(n); n, _ = m.store.State().Node(self) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed.C:
+			changed.Take()
+		}
+	}
+	ctx, cancel = context.WithTimeout(ctx, routesGrace)
+	defer cancel()
+	m.awaitRouting(ctx)
 }
 
 // recorded is the state that this node's disk holds, for a stale backup. A manager that has
@@ -237,37 +269,45 @@ func (r recoverer) Restore(stream recoverypb.RecoveryService_RestoreServer) erro
 		return err
 	}
 	// Before begin: a client that sends slowly must not keep the daemon from stopping.
-	st, _, err := backup.Read(chunk.Receive(stream.Recv))
+	var archive bytes.Buffer
+	head, _, err := backup.ReadHead(io.TeeReader(chunk.Receive(stream.Recv), &archive))
 	if err != nil {
 		return err
 	}
-	resp, err := r.restore(ctx, st, opts)
+	resp, err := r.restore(ctx, head, &archive, opts)
 	if err != nil {
 		return err
 	}
 	return stream.SendAndClose(resp)
 }
 
-func (r recoverer) restore(ctx context.Context, st *state.State, opts *recoverypb.RestoreOptions) (*recoverypb.RestoreResponse, error) {
+// restore goes on from an archive whose checksum is right. head is its [backup.ReadHead].
+func (r recoverer) restore(ctx context.Context, head *state.State, archive io.Reader, opts *recoverypb.RestoreOptions) (*recoverypb.RestoreResponse, error) {
 	n := r.node
 	end, err := n.begin(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer end()
-	s, err := r.restoredSettings(st, opts)
+	s, err := r.restoredSettings(head, opts)
 	if err != nil {
 		return nil, err
 	}
 	c := caseOf(id.New(), s)
 	c.Availability, c.Isolated = opts.GetAvailability(), opts.GetIsolated()
-	credentials, err := ca.AuthorityOf(st.Cluster(), st.Secrets()).Via(ca.Client{Dial: n.cfg.Network.Dial}).Issue(ctx, c.Self, role.Manager)
+	credentials, err := ca.AuthorityOf(head.Cluster(), head.Secrets()).Via(ca.Client{Dial: n.cfg.Network.Dial}).Issue(ctx, c.Self, role.Manager)
 	if err != nil {
 		return nil, fmt.Errorf("make this node's certificate with the root in the backup: %w", err)
 	}
-	dial := connect.Connector{Dial: n.cfg.Network.Dial, Credentials: func() *mtls.Credentials { return credentials }}.Node
+	// Nodes that are gone take as long to say nothing as a large state takes to read.
+	var surveying sync.WaitGroup
+	dial := connectAs(n, credentials).Node
 	if !c.Isolated {
-		c.Found = recovery.Survey(ctx, st, c.Self, dial)
+		surveying.Go(func() { c.Found = recovery.Survey(ctx, head, c.Self, dial) })
+	}
+	st, _, err := backup.Read(archive)
+	if surveying.Wait(); err != nil {
+		return nil, err
 	}
 	plan, err := r.preview(ctx, st, c, dial, opts)
 	resp := &recoverypb.RestoreResponse{Preview: plan.Preview, Autolock: st.Cluster().GetSpec().GetAutolock()}
@@ -282,8 +322,12 @@ func (r recoverer) restore(ctx context.Context, st *state.State, opts *recoveryp
 	if err != nil {
 		return nil, err
 	}
+	if err := awaitRecovered(ctx, n.member.Load()); err != nil {
+		return nil, err
+	}
+	awaitRestored(ctx, n.member.Load())
 	resp.NodeId = c.Self
-	return resp, awaitRecovered(ctx, n.member.Load())
+	return resp, nil
 }
 
 // restoredSettings are those of a machine that can be a manager of that state.

@@ -11,7 +11,6 @@ import (
 	"github.com/muster/muster/cli/backupfile"
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/flags"
-	"github.com/muster/muster/proto/backup"
 )
 
 type options struct {
@@ -56,15 +55,13 @@ func (o *options) run(ctx context.Context, env *command.Env, name string) error 
 	if err != nil {
 		return err
 	}
-	archive, m, err := from.fetch(ctx, env.Err)
+	file, m, err := from.encrypted(ctx, recipients, env.Err)
 	if err != nil {
 		return err
 	}
 	err = out.write(func(w io.Writer) error {
-		return backup.Encrypt(w, recipients, func(w io.Writer) error {
-			_, err := w.Write(archive)
-			return err
-		})
+		_, err := w.Write(file)
+		return err
 	})
 	if err != nil {
 		return err

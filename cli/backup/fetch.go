@@ -7,7 +7,9 @@ import (
 	"io"
 	"time"
 
+	"filippo.io/age"
 	"github.com/containerd/errdefs"
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
@@ -33,6 +35,31 @@ func connect(env *command.Env, stale bool) (source, error) {
 	}
 	conn, err := env.Control()
 	return source{conn, stale}, err
+}
+
+// encrypted is fetch for the file. It fetches while the header is made, which takes scrypt
+// about a second for a passphrase.
+func (s source) encrypted(ctx context.Context, recipients []age.Recipient, notices io.Writer) (_ []byte, m backup.Manifest, _ error) {
+	var (
+		archive  []byte
+		fetching errgroup.Group
+		file     bytes.Buffer
+	)
+	ctx, cancel := context.WithCancel(ctx)
+	fetching.Go(func() (err error) {
+		archive, m, err = s.fetch(ctx, notices)
+		return err
+	})
+	err := backup.Encrypt(&file, recipients, func(w io.Writer) error {
+		if err := fetching.Wait(); err != nil {
+			return err
+		}
+		_, err := w.Write(archive)
+		return err
+	})
+	cancel()
+	_ = fetching.Wait() // it has ended, unless the header failed
+	return file.Bytes(), m, err
 }
 
 // fetch returns an archive that has been checked. It is held in memory, compressed, so that

@@ -100,8 +100,10 @@ func TestRecoverFromAState(t *testing.T) {
 			t.Fatal(err)
 		}
 		m.start()
-		given, _ := r.From.Node("a")
-		if held, _ := m.State().Node("a"); held != given {
+		given, _ := m.State().Node("a")
+		m.stop()
+		m.start()
+		if held, _ := m.State().Node("a"); held == nil || held != given {
 			t.Error("the snapshot was read again")
 		}
 		began := time.Now()

@@ -42,11 +42,11 @@ func Recover(ctx context.Context, c Config, r Recovery) (*Recovered, error) {
 	if err != nil {
 		return nil, err
 	}
-	fsm, err := recoverOn(ctx, d, c, r)
+	result, err := recoverOn(ctx, d, c, r)
 	if err := errors.Join(err, d.close()); err != nil {
 		return nil, err
 	}
-	return &Recovered{snapshot{fsm.State(), fsm.events.View()}}, nil
+	return result, nil
 }
 
 // load puts the snapshot into fsm and reports true, if it is the newest on the disk. r may be nil.
@@ -66,8 +66,7 @@ func (r *Recovered) load(fsm *FSM, d *disk) bool {
 // after one to two heartbeat timeouts. It is for the only member, which has nobody to wait for.
 func Campaign(s *Store) error { return s.elect.expire() }
 
-// recoverOn returns the state machine that it has saved.
-func recoverOn(ctx context.Context, d *disk, c Config, r Recovery) (*FSM, error) {
+func recoverOn(ctx context.Context, d *disk, c Config, r Recovery) (*Recovered, error) {
 	// Entries that were not known to be committed take effect here, and are never applied again.
 	var records [][]*auditpb.Record
 	fsm, last, err := d.replay(func(ofEntry []*auditpb.Record) { records = append(records, ofEntry) })
@@ -94,7 +93,8 @@ func recoverOn(ctx context.Context, d *disk, c Config, r Recovery) (*FSM, error)
 	if out, _ := fsm.Apply(&raft.Log{Type: raft.LogCommand, Index: index, Data: data}).(state.Outcome); out.Err != nil {
 		return nil, out.Err
 	}
-	if err := d.saveLone(fsm, index, c.ID, r.Addr); err != nil {
+	result := &Recovered{snapshot{fsm.State(), fsm.events.View()}}
+	if err := d.saveLone(result.snapshot, index, c.ID, r.Addr); err != nil {
 		return nil, fmt.Errorf("save the recovered state: %w", err)
 	}
 	if c.Audit != nil {
@@ -102,11 +102,11 @@ func recoverOn(ctx context.Context, d *disk, c Config, r Recovery) (*FSM, error)
 			c.Audit(ofEntry)
 		}
 	}
-	return fsm, d.dropRecoveredLog()
+	return result, d.dropRecoveredLog()
 }
 
 // saveLone writes the snapshot of a recovery, which takes effect when it is complete.
-func (d *disk) saveLone(fsm *FSM, index uint64, id, addr string) error {
+func (d *disk) saveLone(s snapshot, index uint64, id, addr string) error {
 	// Snapshots are ordered by term first. Raft's next term is at least this one.
 	term, err := d.lastTerm()
 	if err != nil {
@@ -120,7 +120,7 @@ func (d *disk) saveLone(fsm *FSM, index uint64, id, addr string) error {
 	if err != nil {
 		return err
 	}
-	return snapshot{fsm.State(), fsm.events.View()}.Persist(sink)
+	return s.Persist(sink)
 }
 
 // lastTerm is that of the newest snapshot or entry, and 1 if there is none.

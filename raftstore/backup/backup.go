@@ -58,7 +58,7 @@ func Read(from io.Reader) (*state.State, archive.Manifest, error) {
 }
 
 // ReadHead is [Read] for the objects of [state.ReadSnapshotHead]. It verifies the checksum
-// of all, in a tenth of the time.
+// of all, in a fraction of the time.
 func ReadHead(from io.Reader) (*state.State, archive.Manifest, error) {
 	return read(from, state.ReadSnapshotHead)
 }

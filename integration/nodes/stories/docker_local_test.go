@@ -60,6 +60,7 @@ var containerRows = []dockerRow{
 // imageRows need a login, and a service that runs app:1.
 var imageRows = []dockerRow{
 	{command: "tag", script: `
+		docker pull $REGISTRY/app:1 # docker gave the service a digest, which brings no tag to a node
 		docker tag $REGISTRY/app:1 $REGISTRY/copy:a
 		prints a muster image ls --format '{{.Tag}}' $REGISTRY/copy`},
 	{command: "push", want: `a: digest: sha256:\w{64} size: \d+`, script: `

@@ -22,8 +22,8 @@ const minUse = 3 * time.Second
 // made on first use. They arrive as calls of the worker, so the managers decide what is
 // allowed.
 type Uplink struct {
-	// Reach connects to a manager, or fails as Unavailable. Calls on the connection return
-	// errdefs' kinds.
+	// Reach connects to a manager, or fails as Unavailable within seconds. Calls on the
+	// connection return errdefs' kinds.
 	Reach func(ctx context.Context) (*grpc.ClientConn, error)
 
 	dials singleflight.Group
@@ -43,11 +43,10 @@ func (u *Uplink) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 		if rule, _ := call.Lookup(method); !rule.Leader || rule.Write || rule.Callers&(call.Worker|call.Reader) == 0 {
 			return rest(srv, in)
 		}
-		shared, err, _ := u.dials.Do("", func() (any, error) { return u.connect(ctx) })
+		conn, err := u.await(ctx)
 		if err != nil {
 			return err
 		}
-		conn, _ := shared.(*grpc.ClientConn)
 		switch err := proxy(ctx, in, conn, method, "its manager stops"); {
 		case errdefs.IsPermissionDenied(err):
 			return rest(srv, in)
@@ -59,6 +58,19 @@ func (u *Uplink) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 		default:
 			return err
 		}
+	}
+}
+
+// await returns the connection. Calls share an attempt to make it, which therefore does not
+// end with the call that began it.
+func (u *Uplink) await(ctx context.Context) (*grpc.ClientConn, error) {
+	attempt := u.dials.DoChan("", func() (any, error) { return u.connect(context.WithoutCancel(ctx)) })
+	select {
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	case made := <-attempt:
+		conn, _ := made.Val.(*grpc.ClientConn)
+		return conn, made.Err
 	}
 }
 

@@ -155,22 +155,22 @@ var _ service.Images = (*Registry)(nil)
 func newRegistry() *Registry { return &Registry{moved: make(map[string]string)} }
 
 // MoveTag makes an image stand for other content from now on.
-func (r *Registry) MoveTag(image, pinned string) {
+func (r *Registry) MoveTag(name, pinned string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.moved[image] = pinned
+	r.moved[name] = pinned
 }
 
 // Resolve implements service.Images.
-func (r *Registry) Resolve(_ context.Context, _ *state.State, image, _ string) (*clusterpb.ResolvedImage, error) {
+func (r *Registry) Resolve(_ context.Context, _ *state.State, name, _ string) (*clusterpb.ResolvedImage, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	pinned, ok := r.moved[image]
+	pinned, ok := r.moved[name]
 	if !ok {
-		pinned = image
+		pinned = name
 	}
-	resolved := &clusterpb.ResolvedImage{Image: image, Pinned: pinned}
-	if strings.HasPrefix(image, "mongo") {
+	resolved := &clusterpb.ResolvedImage{Image: name, Pinned: pinned}
+	if strings.HasPrefix(name, "mongo") {
 		resolved.Volumes = []string{"/data/db"}
 	}
 	return resolved, nil

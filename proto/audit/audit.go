@@ -100,7 +100,10 @@ func Committed(ctx context.Context, c *clusterpb.Cluster) {
 }
 
 // The HTTP servers of the daemon. Each stands for the method in the record of a refusal.
-const DockerAPI, Dashboard = "DockerAPI", "Dashboard"
+const (
+	DockerAPI = "DockerAPI"
+	Dashboard = "Dashboard"
+)
 
 // Refuser records that an HTTP server of the daemon, which server names, has denied a request
 // without making a call. why must not hold what the caller sent. It never blocks.

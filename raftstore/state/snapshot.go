@@ -102,10 +102,10 @@ func readSnapshot(from io.Reader, stop func(*raftpb.SnapshotItem) bool) (*State,
 			return nil, nil, fmt.Errorf("read snapshot item %d: %w", n+1, err)
 		}
 		if end := item.GetEnd(); end != nil {
-			return tx.restored(), header.GetEvents(), r.finish(end.GetItems(), n)
+			return restored(tx), header.GetEvents(), r.finish(end.GetItems(), n)
 		}
 		if stop(item) {
-			return tx.restored(), header.GetEvents(), nil
+			return restored(tx), header.GetEvents(), nil
 		}
 		if err := tx.restore(item); err != nil {
 			return nil, nil, fmt.Errorf("snapshot item %d: %w", n+1, err)

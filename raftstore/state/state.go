@@ -90,7 +90,7 @@ func (tx *tx) restore(item *raftpb.SnapshotItem) error {
 }
 
 // restored is commit for a state whose objects were put back.
-func (tx *tx) restored() *State {
+func restored(tx *tx) *State {
 	for _, t := range tx.tables() {
 		t.buildIndexes()
 	}

@@ -14,6 +14,7 @@ func (c *Call) Header() http.Header { return c.w.Header() }
 
 // Status answers without a body. It returns nil, so that a handler can end with it.
 func (c *Call) Status(status int) error {
+	discardBody(c)
 	c.w.WriteHeader(status)
 	c.finish = abortOnError
 	return nil
@@ -44,6 +45,7 @@ func List[T, D any](c *Call, items []T, convert func(T) D) error {
 
 // document begins an answer that the client must read in bounded time.
 func (c *Call) document(status int, contentType string) io.Writer {
+	discardBody(c)
 	_ = http.NewResponseController(c.w).SetWriteDeadline(time.Now().Add(transferTimeout)) // a closed connection fails the write too
 	c.begin(status, contentType)
 	return c.w

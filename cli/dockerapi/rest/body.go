@@ -33,6 +33,17 @@ func (c *Call) Decode(v any) error {
 	return Unmarshal(data, v)
 }
 
+// discardBody reads what is left of the body, for a moment. net/http does not if the
+// connection is to be closed, and a client that is still writing would then see a broken
+// pipe instead of the answer.
+func discardBody(c *Call) {
+	control := http.NewResponseController(c.w)
+	if c.Request.Close && control.SetReadDeadline(time.Now().Add(lingerTimeout)) == nil {
+		_, _ = io.CopyN(io.Discard, c.Request.Body, maxBody) // however it ends
+		_ = control.SetReadDeadline(time.Time{})
+	}
+}
+
 // Body returns the JSON body as it was sent, for a handler that decodes it itself.
 func (c *Call) Body() ([]byte, error) {
 	control := http.NewResponseController(c.w)

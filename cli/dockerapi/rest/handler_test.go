@@ -41,6 +41,31 @@ func TestErrorOf(t *testing.T) {
 	}
 }
 
+// TestAnswerReachesAClientThatIsStillWriting: most clients read only once they have sent all.
+func TestAnswerReachesAClientThatIsStillWriting(t *testing.T) {
+	server := httptest.NewServer(handlerOf(func(_ context.Context, c *Call) error { return c.Status(http.StatusNoContent) }))
+	defer server.Close()
+	for path, want := range map[string]int{"/x": http.StatusNoContent, "/none": http.StatusNotFound} {
+		conn, err := net.DialTCP("tcp", nil, server.Listener.Addr().(*net.TCPAddr))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		const request = "POST %s HTTP/1.1\r\nHost: h\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s"
+		err = conn.SetWriteBuffer(64 << 10)
+		if _, sendErr := fmt.Fprintf(conn, request, path, maxBody, make([]byte, maxBody)); err != nil || sendErr != nil {
+			t.Fatalf("%s: %v", path, errors.Join(err, sendErr))
+		}
+		answer, err := http.ReadResponse(bufio.NewReader(conn), nil)
+		if err != nil {
+			t.Fatalf("%s: %v", path, err)
+		}
+		if answer.Body.Close(); answer.StatusCode != want {
+			t.Errorf("%s: %s, want %d", path, answer.Status, want)
+		}
+	}
+}
+
 func TestHowFailuresReachTheClient(t *testing.T) {
 	broken := errors.New("broken")
 	decode := func(_ context.Context, c *Call) error { return c.Decode(new(struct{})) }

@@ -13,7 +13,7 @@ import (
 	"github.com/moby/moby/api/pkg/stdcopy"
 )
 
-// lingerTimeout bounds the wait for a client to close its side of a hijacked connection.
+// lingerTimeout bounds the wait for a client to finish sending what nobody needs any more.
 const lingerTimeout = 2 * time.Second
 
 // Stdio is a hijacked connection as the streams of a process.

@@ -44,6 +44,12 @@ func TestCertificates(t *testing.T) {
 	if r := join(); r.Stderr != "" {
 		t.Fatal(r)
 	}
+	elsewhere := first.serve(t, manager, "8890")
+
+	t.Run("another address", func(t *testing.T) {
+		failsWith(t, manager.Muster("swarm", "update", "--external-ca", "protocol=cfssl,url=https://127.0.0.1:1/sign"), "127.0.0.1:1")
+		manager.MustMuster("swarm", "update", "--external-ca", elsewhere)
+	})
 
 	t.Run("rotations", func(t *testing.T) {
 		own, second := newCFSSL(t, "own", `{"algo":"rsa","size":2048}`), newCFSSL(t, "second", `{"algo":"ecdsa","size":384}`)

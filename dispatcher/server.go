@@ -47,7 +47,6 @@ func New(cfg Config) *Server { return &Server{cfg: cfg} }
 func (s *Server) Lead(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	t := newTerm(ctx, s.cfg)
-	defer t.close()
 
 	g.Go(func() error { return t.planLoop(ctx) })
 	g.Go(func() error { return t.leaseLoop(ctx) })
@@ -60,6 +59,7 @@ func (s *Server) Lead(ctx context.Context) error {
 	s.mu.Lock()
 	s.term = nil
 	s.mu.Unlock()
+	t.close() // before the wait: a session may have found the term a moment ago
 	t.sessions.Wait()
 	return err
 }

@@ -19,8 +19,7 @@ type end struct {
 	local, remote peer
 
 	in, out chan *packet
-	rest    []byte // of what was received; used by the reader only
-	drained bool   // the last packet has come; used by the reader only
+	rest    packet // of what was received; used by the reader only
 	reading deadline
 	writing deadline
 
@@ -30,6 +29,11 @@ type end struct {
 	close      func()
 	gone, over chan struct{}
 	left       bool // closed while cut off; guarded by network.mu
+
+	// broken is closed when a writer is told of a reset. As with TCP, no reader waits after
+	// that: gRPC retries without a pause until its reader fails too, which would stop the fake clock.
+	broken chan struct{}
+	reset  func() error
 }
 
 var _ net.Conn = (*end)(nil)
@@ -69,52 +73,59 @@ func (n *network) pair(from *host, to *listener) (client, server *end, err error
 }
 
 func newEnd(owner *host, local, remote peer, in, out chan *packet) *end {
-	closed := make(chan struct{})
+	closed, broken := make(chan struct{}), make(chan struct{})
 	return &end{
 		network: owner.network, owner: owner, local: local, remote: remote, in: in, out: out,
 		closed: closed, close: sync.OnceFunc(func() { close(closed) }), gone: make(chan struct{}),
+		broken: broken, reset: sync.OnceValue(func() error {
+			close(broken)
+			return errReset
+		}),
 	}
 }
 
-// Read implements net.Conn.
+// Read implements net.Conn. What was sent before the other end was closed
+// still arrives.
 func (e *end) Read(b []byte) (int, error) {
-	if len(e.rest) == 0 {
-		if err := e.receive(); err != nil {
+	if len(e.rest.data) == 0 && !e.rest.last {
+		p, err := e.next()
+		if err != nil {
 			return 0, err
 		}
+		e.rest = *p
 	}
-	late := e.reading.expired()
-	if err := e.network.pass(e.remote.name, e.local.name, e.closed, late); err != nil {
-		select {
-		case <-late:
-			return 0, os.ErrDeadlineExceeded
-		default:
-			return 0, err
-		}
+	if e.rest.last {
+		return 0, io.EOF
 	}
-	n := copy(b, e.rest)
-	e.rest = e.rest[n:]
+	if err := e.awaitArrival(); err != nil {
+		return 0, err
+	}
+	n := copy(b, e.rest.data)
+	e.rest.data = e.rest.data[n:]
 	return n, nil
 }
 
-// receive waits for bytes. What was sent before the other end was closed
-// still arrives.
-func (e *end) receive() error {
-	if e.drained {
-		return io.EOF
+// awaitArrival waits until the rest is due and no cut holds it up.
+func (e *end) awaitArrival() error {
+	for {
+		var due <-chan time.Time
+		apart, moved := e.network.apart(e.remote.name, e.local.name)
+		if wait := time.Until(e.rest.at); wait > 0 {
+			due = time.After(wait)
+		} else if !apart {
+			return nil
+		}
+		select {
+		case <-due:
+		case <-moved:
+		case <-e.broken:
+			return nil // a reset comes after all that was sent before it
+		case <-e.closed:
+			return net.ErrClosed
+		case <-e.reading.expired():
+			return os.ErrDeadlineExceeded
+		}
 	}
-	p, err := e.next()
-	if err != nil {
-		return err
-	}
-	if e.drained = p.last; e.drained {
-		return io.EOF
-	}
-	if wait := time.Until(p.at); wait > 0 {
-		time.Sleep(wait)
-	}
-	e.rest = p.data
-	return nil
 }
 
 func (e *end) next() (p *packet, err error) {
@@ -147,7 +158,7 @@ func (e *end) Write(b []byte) (int, error) {
 	case <-e.closed:
 		return 0, net.ErrClosed
 	case <-e.over:
-		return 0, errReset
+		return 0, e.reset()
 	default:
 	}
 	select {
@@ -156,7 +167,7 @@ func (e *end) Write(b []byte) (int, error) {
 	case <-e.closed:
 		return 0, net.ErrClosed
 	case <-e.over:
-		return 0, errReset
+		return 0, e.reset()
 	case <-e.writing.expired():
 		return 0, os.ErrDeadlineExceeded
 	}

@@ -72,6 +72,14 @@ func (n *network) rewire(change func()) {
 	}
 }
 
+// apart reports whether nothing gets from one machine to another, and returns what is
+// closed when that may have changed.
+func (n *network) apart(from, to string) (bool, <-chan struct{}) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.apartLocked(from, to), n.moved
+}
+
 func (n *network) apartLocked(from, to string) bool {
 	return from != to && (n.cut[from] || n.cut[to] || slices.Contains(n.uplinks[from].unreached, to))
 }
@@ -101,9 +109,7 @@ func (n *network) reset(name string) {
 // pass waits until bytes flow from a to b, or one of the others happens.
 func (n *network) pass(a, b string, quit, dead <-chan struct{}) error {
 	for {
-		n.mu.Lock()
-		apart, moved := n.apartLocked(a, b), n.moved
-		n.mu.Unlock()
+		apart, moved := n.apart(a, b)
 		if !apart {
 			return nil
 		}

@@ -1,0 +1,47 @@
+package cluster
+
+import (
+	"io"
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// TestNoReaderWaitsOnceAWriteHasFailed holds for TCP, and gRPC relies on it.
+func TestNoReaderWaitsOnceAWriteHasFailed(t *testing.T) {
+	for name, c := range map[string]struct {
+		harm func(n *network, client, server *end)
+		want string
+	}{
+		"bytes are under way": {func(_ *network, _, server *end) { _ = server.Close() }, "bye"},
+		"bytes are behind a cut": {func(n *network, _, server *end) {
+			_ = server.Close()
+			n.isolate("b", true)
+		}, "bye"},
+		"its own end is closed": {func(_ *network, client, _ *end) { _ = client.Close() }, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := newNetwork()
+				a, b := n.host("a", netip.MustParseAddr("192.0.2.1")), n.host("b", netip.MustParseAddr("192.0.2.2"))
+				client, server, err := n.pair(a, &listener{host: b})
+				if err != nil {
+					t.Fatal(err)
+				}
+				if _, err := io.WriteString(server, "bye"); err != nil {
+					t.Fatal(err)
+				}
+				c.harm(n, client, server)
+				if _, err := io.WriteString(client, "hello"); err == nil {
+					t.Fatal("the write did not fail")
+				}
+				began := time.Now()
+				_ = client.SetReadDeadline(began.Add(time.Second))
+				if got, _ := io.ReadAll(client); string(got) != c.want || time.Since(began) > 0 {
+					t.Errorf("read %q after %s, want %q at once", got, time.Since(began), c.want)
+				}
+			})
+		})
+	}
+}

@@ -2,8 +2,10 @@ package raftstore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -112,8 +114,8 @@ func (s *Store) watchLeadership(ctx context.Context) {
 // who decides on an older state would do again what was done.
 func (s *Store) begin(ctx context.Context) func() {
 	raftTerm := s.raft.CurrentTerm() // read first, so that the barrier is of no earlier term
-	if err := s.raft.Barrier(0).Error(); err != nil {
-		// Leadership is lost again already, and raft is about to say so.
+	if err := s.catchUp(ctx); err != nil {
+		// The store stops, or leadership is lost again already and raft is about to say so.
 		s.log.DebugContext(ctx, "leadership lost at once", "err", err)
 		return func() {}
 	}
@@ -129,4 +131,31 @@ func (s *Store) begin(ctx context.Context) func() {
 		cancel()
 		s.log.InfoContext(ctx, "this manager leads no more", "node", s.id)
 	}
+}
+
+// catchUp waits until a barrier has passed, leadership is lost, or ctx is done. That has no
+// bound: a follower that cannot write still answers heartbeats, and so keeps its leader in office.
+func (s *Store) catchUp(ctx context.Context) error {
+	slow := time.AfterFunc(callTimeout, func() {
+		s.log.WarnContext(ctx, `this manager is elected and waits for most managers to write its log: see "muster swarm health"`, "for", callTimeout)
+	})
+	defer slow.Stop()
+	for s.calls.enter() {
+		passed := make(chan error, 1)
+		go func() {
+			defer s.calls.leave()
+			passed <- s.raft.Barrier(0).Error()
+		}()
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case err := <-passed:
+			if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
+				return err
+			}
+		}
+		// A hand-over, even one of an earlier term, ends within rpcTimeout, and raft does not say when.
+		time.Sleep(returnPoll)
+	}
+	return raft.ErrRaftShutdown
 }

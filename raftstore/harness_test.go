@@ -3,6 +3,7 @@ package raftstore_test
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,6 +21,8 @@ type member struct {
 	config raftstore.Config
 	link   *raft.InmemTransport
 	stop   func()
+	// failure is what the error says that Run is to end with; "" for none.
+	failure string
 }
 
 // bubble is what run gives to a test.
@@ -73,8 +76,8 @@ func (m *member) start() {
 	m.stop = func() {
 		m.stop = func() {}
 		cancel()
-		if err := <-ended; err != nil {
-			m.t.Errorf("%s: %v", m.config.ID, err)
+		if err := <-ended; (err != nil) != (m.failure != "") || !strings.Contains(fmt.Sprint(err), m.failure) {
+			m.t.Errorf("%s ended with %v, want %q", m.config.ID, err, m.failure)
 		}
 	}
 }

@@ -80,44 +80,48 @@ func (s *Store) Leader() (id, addr string) {
 	return string(i), string(a)
 }
 
-// watchLeadership runs terms until ctx is done.
-func (s *Store) watchLeadership(ctx context.Context) {
+// watchLeadership runs terms until ctx is done, or raft is of no more use.
+func (s *Store) watchLeadership(ctx context.Context) (err error) {
 	defer close(s.lead.terms)
 	end := func() {}
-	for {
+	resign := func() {
+		s.lead.set(0)
+		end()
+		end = func() {}
+	}
+	for err == nil {
 		select {
 		case <-ctx.Done():
-			s.lead.set(0)
-			end()
-			return
+			resign()
+			return nil
 		case leading := <-s.lead.notify:
 			// Lost and gained again is lost: who acts as leader starts anew.
-			s.lead.set(0)
-			end()
-			if end = func() {}; leading {
-				end = s.begin(ctx)
+			if resign(); leading {
+				end, err = s.begin(ctx)
 			}
 		case <-s.stall.changed:
-			s.lead.set(0)
-			end()
-			end = func() {}
+			resign()
 			if hangs, _ := s.stall.now(); hangs {
 				s.log.ErrorContext(ctx, "a write to the disk hangs: this manager leaves the lead to others", "for", maxWrite)
 			} else if s.raft.State() == raft.Leader { // nobody else has taken it
-				end = s.begin(ctx)
+				end, err = s.begin(ctx)
 			}
 		}
 	}
+	return err
 }
 
 // begin starts a term, and returns what ends it, once this member has applied all that came before it:
 // who decides on an older state would do again what was done.
-func (s *Store) begin(ctx context.Context) func() {
+func (s *Store) begin(ctx context.Context) (end func(), err error) {
 	raftTerm := s.raft.CurrentTerm() // read first, so that the barrier is of no earlier term
-	if err := s.catchUp(ctx); err != nil {
+	switch err := s.catchUp(ctx); {
+	case errors.Is(err, raft.ErrLeadershipTransferInProgress):
+		return nil, fmt.Errorf("raft takes no entry because a hand-over of the lead has not ended in %s: start the daemon again", maxHandOver)
+	case err != nil:
 		// The store stops, or leadership is lost again already and raft is about to say so.
 		s.log.DebugContext(ctx, "leadership lost at once", "err", err)
-		return func() {}
+		return func() {}, nil
 	}
 	s.log.InfoContext(ctx, "this manager leads", "node", s.id)
 	term, cancel := context.WithCancel(ctx)
@@ -130,17 +134,24 @@ func (s *Store) begin(ctx context.Context) func() {
 	return func() {
 		cancel()
 		s.log.InfoContext(ctx, "this manager leads no more", "node", s.id)
-	}
+	}, nil
 }
+
+// maxHandOver is longer than any hand-over of the lead that ends. One may not: raft waits
+// without a bound to wake a sender of entries, which may have ended with its term.
+const maxHandOver = 3 * rpcTimeout
 
 // catchUp waits until a barrier has passed, leadership is lost, or ctx is done. That has no
 // bound: a follower that cannot write still answers heartbeats, and so keeps its leader in office.
+//
+// Raft refuses barriers during a hand-over, even one of an earlier term, and does not say when
+// that is over. catchUp returns this refusal only after maxHandOver.
 func (s *Store) catchUp(ctx context.Context) error {
 	slow := time.AfterFunc(callTimeout, func() {
-		s.log.WarnContext(ctx, `this manager is elected and waits for most managers to write its log: see "muster swarm health"`, "for", callTimeout)
+		s.log.WarnContext(ctx, `this manager is elected and waits for its first entry to be committed: see "muster swarm health"`, "for", callTimeout)
 	})
 	defer slow.Stop()
-	for s.calls.enter() {
+	for began := time.Now(); s.calls.enter(); time.Sleep(returnPoll) {
 		passed := make(chan error, 1)
 		go func() {
 			defer s.calls.leave()
@@ -150,12 +161,10 @@ func (s *Store) catchUp(ctx context.Context) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case err := <-passed:
-			if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
+			if !errors.Is(err, raft.ErrLeadershipTransferInProgress) || time.Since(began) > maxHandOver {
 				return err
 			}
 		}
-		// A hand-over, even one of an earlier term, ends within rpcTimeout, and raft does not say when.
-		time.Sleep(returnPoll)
 	}
 	return raft.ErrRaftShutdown
 }

@@ -1,10 +1,13 @@
 package raftstore_test
 
 import (
+	"errors"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/hashicorp/raft"
 
 	"github.com/muster/muster/raftstore"
@@ -53,26 +56,124 @@ func (l lateHandOver) TimeoutNow(id raft.ServerID, to raft.ServerAddress, req *r
 	return l.Transport.TimeoutNow(id, to, req, resp)
 }
 
+// getLeadBack has m1 hand the lead to m2, whose answer takes that long, and m2 hand it back.
+func getLeadBack(b *bubble, answer time.Duration) {
+	b.Helper()
+	ms := b.members
+	ms[0].stop()
+	ms[0].config.WrapTransport = func(tr raftstore.Transport) raftstore.Transport { return lateHandOver{tr, answer} }
+	ms[0].start()
+	heal(ms)
+	handOver := func(from *member) {
+		b.Helper()
+		if err := from.TransferLeadership(b.Context()); err != nil {
+			b.Fatal(err)
+		}
+	}
+	if leader(b, ms) != ms[0] {
+		handOver(ms[1])
+	}
+	handOver(leader(b, ms[:1]))
+	handOver(leader(b, ms[1:]))
+}
+
 // TestLeadComesBackBeforeItsHandOverIsAnswered: raft refuses all entries until then, also in a
 // later term, and does not say when it takes them again.
 func TestLeadComesBackBeforeItsHandOverIsAnswered(t *testing.T) {
 	run(t, 2, func(b *bubble) {
-		t, ms := b.T, b.members
-		ms[0].stop()
-		ms[0].config.WrapTransport = func(tr raftstore.Transport) raftstore.Transport { return lateHandOver{tr, 5 * time.Second} }
-		ms[0].start()
-		heal(ms)
-		handOver := func(from *member) {
-			t.Helper()
-			if err := from.TransferLeadership(t.Context()); err != nil {
-				t.Fatal(err)
+		getLeadBack(b, 5*time.Second)
+		propose(b, leader(b, b.members[:1]), node("a"))
+	})
+}
+
+// TestHandOverThatNeverEnds: only a new raft takes entries again.
+func TestHandOverThatNeverEnds(t *testing.T) {
+	run(t, 2, func(b *bubble) {
+		m1 := b.members[0]
+		getLeadBack(b, 2*time.Minute)
+		m1.failure = "hand-over"
+		time.Sleep(3 * time.Minute)
+		m1.stop()
+		m1.failure, m1.config.WrapTransport = "", nil
+		m1.start()
+		heal(b.members)
+		propose(b, leader(b, b.members), node("a"))
+	})
+}
+
+// TestNoHandOverToWhoCannotWrite: it has all that is committed, for nothing is any more.
+func TestNoHandOverToWhoCannotWrite(t *testing.T) {
+	run(t, 2, func(b *bubble) {
+		m1, m2 := b.members[0], b.members[1]
+		var full atomic.Bool
+		m2.stop()
+		m2.config.WrapLog = func(l raft.LogStore) raft.LogStore { return fullLog{l, &full} }
+		m2.start()
+		heal(b.members)
+		if leader(b, b.members) == m2 {
+			if err := m2.TransferLeadership(b.Context()); err != nil {
+				b.Fatal(err)
 			}
 		}
-		if leader(t, ms) != ms[0] {
-			handOver(ms[1])
+		propose(b, leader(b, b.members[:1]), node("before"))
+		full.Store(true)
+		if err := m1.Propose(b.Context(), node("a")); !errdefs.IsUnavailable(err) {
+			b.Fatalf("a write without a quorum: %v", err)
 		}
-		handOver(leader(t, ms[:1]))
-		handOver(leader(t, ms[1:]))
-		propose(t, leader(t, ms[:1]), node("a"))
+		if err := m1.TransferLeadership(b.Context()); !errdefs.IsFailedPrecondition(err) {
+			b.Errorf("the hand-over was tried: %v", err)
+		}
+	})
+}
+
+// unread is a transport whose entries, once stuck is set, wait as a large snapshot does that
+// nobody reads: for many minutes, or until the connection is closed.
+type unread struct {
+	raftstore.Transport
+	stuck  atomic.Bool
+	closed chan struct{}
+	close  func()
+}
+
+func (u *unread) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if u.stuck.Load() && len(args.Entries) > 0 {
+		select {
+		case <-u.closed:
+		case <-time.After(10 * time.Minute):
+		}
+		return errors.New("nobody reads")
+	}
+	return u.Transport.AppendEntries(id, to, args, resp)
+}
+
+func (u *unread) Close() error {
+	u.close()
+	return u.Transport.Close()
+}
+
+func TestStopDoesNotWaitForWhoDoesNotRead(t *testing.T) {
+	run(t, 2, func(b *bubble) {
+		links := make(map[*member]*unread)
+		for _, m := range b.members {
+			closed := make(chan struct{})
+			links[m] = &unread{closed: closed, close: sync.OnceFunc(func() { close(closed) })}
+			m.stop()
+			m.config.WrapTransport = func(tr raftstore.Transport) raftstore.Transport {
+				links[m].Transport = tr
+				return links[m]
+			}
+			m.start()
+		}
+		heal(b.members)
+		l := leader(b, b.members)
+		links[l].stuck.Store(true)
+		if err := l.Propose(b.Context(), node("a")); !errdefs.IsUnavailable(err) {
+			b.Fatalf("a write without a quorum: %v", err)
+		}
+		began := time.Now()
+		l.stop()
+		if took := time.Since(began); took > 10*time.Second {
+			b.Errorf("the stop took %s", took)
+		}
 	})
 }

@@ -106,11 +106,12 @@ func (g *Group) TransferLeadership(ctx context.Context, candidates ...string) er
 }
 
 // probe sends heartbeats and waits until check accepts the members that have answered
-// with all that was committed; after a second it returns check's error. Reachable will not
-// do for this: it includes a member that died a moment ago, and one whose disk hangs.
+// with the log as it is now; after a second it returns check's error. Reachable will not
+// do for this: it includes a member that died a moment ago, and one whose disk hangs. Nor
+// will what is committed, which stands still with the disk of a member that the quorum needs.
 func (g *Group) probe(ctx context.Context, what string, check func(answered map[string]bool) error) error {
 	s := g.store
-	began, committed := time.Now(), s.raft.CommitIndex()
+	began, last := time.Now(), s.raft.LastIndex()
 	if err := s.call(ctx, what, func(context.Context) error { return s.raft.VerifyLeader().Error() }); err != nil {
 		return err
 	}
@@ -118,7 +119,7 @@ func (g *Group) probe(ctx context.Context, what string, check func(answered map[
 		answered := make(map[string]bool)
 		for _, m := range g.Members() {
 			c := s.link.contact(m.ID)
-			answered[m.ID] = m.ID == s.id || !c.at.Before(began) && c.lastLog >= committed
+			answered[m.ID] = m.ID == s.id || !c.at.Before(began) && c.lastLog >= last
 		}
 		if err := check(answered); err == nil || time.Since(began) >= reachableFor {
 			return err

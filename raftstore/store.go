@@ -21,6 +21,7 @@ import (
 const (
 	transferTimeout = 2 * time.Second
 	drainTimeout    = 5 * time.Second
+	sendTimeout     = time.Second
 )
 
 // Store is one member of the replicated store.
@@ -135,13 +136,15 @@ func (s *Store) SubscribeTo(match func(state.Ref) bool) *Subscription {
 }
 
 // Run tells of leadership until ctx is done, then hands it over, and closes
-// the store.
+// the store. It ends earlier, with an error, if only a new store can go on.
 func (s *Store) Run(ctx context.Context) error {
+	ctx, stop := context.WithCancel(ctx)
 	var loops sync.WaitGroup
 	loops.Go(func() { s.elect.run(ctx) })
 	loops.Go(func() { s.compact.run(ctx) })
-	s.watchLeadership(ctx)
-	err := s.close(context.WithoutCancel(ctx))
+	err := s.watchLeadership(ctx)
+	stop()
+	err = errors.Join(err, s.close(context.WithoutCancel(ctx)))
 	loops.Wait() // raft answers the compactor when it stops
 	return errors.Join(err, s.disk.close())
 }
@@ -157,6 +160,10 @@ func (s *Store) close(ctx context.Context) error {
 	if !s.calls.close(drainTimeout) {
 		s.log.Warn("stop with proposals unanswered", "in", drainTimeout)
 	}
+	// Raft waits for what it is sending before it closes the connections: for a snapshot that
+	// nobody reads, 40 s for each MiB.
+	hangUp := time.AfterFunc(sendTimeout, func() { _ = s.link.Close() })
+	defer hangUp.Stop()
 	err := s.raft.Shutdown().Error()
 	if !s.link.handOvers.close(rpcTimeout) {
 		s.log.Warn("stop with a hand-over of leadership unanswered", "in", rpcTimeout)

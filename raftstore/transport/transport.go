@@ -45,7 +45,7 @@ func (l *Layer) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return l.track(c)
+	return l.track(&accepted{Conn: c})
 }
 
 // Addr returns the advertised address.

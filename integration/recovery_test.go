@@ -181,6 +181,23 @@ func TestRemovedManagerIsNotRecovered(t *testing.T) {
 	})
 }
 
+func TestRemovedNodeSaysSo(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2}, func(_ context.Context, c *cluster.Cluster) {
+		o := operator{c}
+		c.PowerOff(c.Nodes["m3"])
+		c.PowerOff(c.Nodes["w2"])
+		o.run(c.Nodes["m1"], "node rm --force m3 w1 w2", 0, "")
+		time.Sleep(time.Minute)
+		c.Restart(c.Nodes["m3"])
+		c.Restart(c.Nodes["w2"])
+		time.Sleep(5 * time.Second)
+		for _, name := range []string{"m3", "w1", "w2"} {
+			o.enter(name, "", "info", 0, `(?s)Swarm: error.*removed`)
+		}
+		o.enter("m2", "", "info", 0, "Swarm: active")
+	})
+}
+
 func TestRecoverWithAShorterLog(t *testing.T) {
 	cfg := cluster.Config{Managers: 5, Workers: 2, Spec: &clusterpb.ClusterSpec{Autolock: true}}
 	cluster.Run(t, cfg, func(_ context.Context, c *cluster.Cluster) {

@@ -39,10 +39,16 @@ func newInstance() string { return id.New() }
 // Connected implements agent.Handler.
 func (h *handler) Connected(ctx context.Context, conn grpc.ClientConnInterface) {
 	h.mu.Lock()
-	h.acked, h.applied = 0, 0
+	h.acked, h.applied, h.refusal = 0, 0, nil
 	h.mu.Unlock()
 	h.reports.Resend()
 	h.logs.connected(ctx, conn)
+}
+
+func (h *handler) refused(why error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.refusal = why
 }
 
 // Due implements agent.Handler.

@@ -42,6 +42,7 @@ type Worker struct {
 	// applied is the highest index the kernel holds, acked what was said of it
 	// in this session.
 	applied, acked uint64
+	refusal        error // see Refusal
 }
 
 // New returns a worker that goes on from what cfg.State remembers.
@@ -125,7 +126,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	g.Go(func() error {
 		return agent.Run(ctx, agent.Config{
 			Managers: w.managers, Local: w.cfg.Local, Dial: w.cfg.Dial, Handler: (*handler)(w), Log: w.cfg.Log,
-			Superseded: w.cfg.Announced,
+			Superseded: w.cfg.Announced, Refused: (*handler)(w).refused,
 		})
 	})
 	return g.Wait()
@@ -171,6 +172,13 @@ func (w *Worker) Networks() []*dispatchpb.Network { return w.told().settings.Get
 
 // Peers returns the other nodes as the node last heard of them.
 func (w *Worker) Peers() []*dispatchpb.Peer { return w.told().peerList() }
+
+// Refusal is why a manager has denied this node a session since it last had one, or nil.
+func (w *Worker) Refusal() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.refusal
+}
 
 // Unrecorded is how many statuses of tasks wait for managers to record them.
 func (w *Worker) Unrecorded() int { return w.reports.Len() }

@@ -48,7 +48,10 @@ type Config struct {
 	// Superseded receives when the managers have been replaced by others: the session
 	// ends, and Managers are tried at once. It may be nil.
 	Superseded <-chan struct{}
-	Log        *slog.Logger
+	// Refused is called with the reason whenever a manager denies this node a session, as
+	// they do one that was removed. It may be nil.
+	Refused func(error)
+	Log     *slog.Logger
 
 	// leaving: a session is opened for the good-bye alone.
 	leaving bool

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+
+	"github.com/containerd/errdefs"
 )
 
 // maxRedirects bounds how many managers in a row may point elsewhere.
@@ -68,6 +70,9 @@ func (f *finder) follow(ctx context.Context, a Attempt[*line], settled func()) (
 
 // ended notes, and logs, why the manager has no session with this node.
 func (f *finder) ended(ctx context.Context, addr string, err error) {
+	if errdefs.IsPermissionDenied(err) && f.cfg.Refused != nil {
+		f.cfg.Refused(err)
+	}
 	level := slog.LevelDebug
 	if !errors.As(err, &redirected{}) {
 		f.silent = addr

@@ -136,7 +136,7 @@ func (l *Local) GetStatus(ctx context.Context, _ *nodepb.GetStatusRequest) (*nod
 	resp.NodeId, resp.ClusterId, resp.Role = id.NodeID, id.ClusterID, m.role()
 	resp.NodeAddr = m.settings.Advertise.Addr().String()
 	resp.Managers, resp.DataPathEncrypted = m.managers(), m.gossip.encrypted()
-	if err := m.trouble(); err != nil {
+	if err := cmp.Or(m.trouble(), m.worker.Refusal()); err != nil {
 		resp.State, resp.Err = nodepb.GetStatusResponse_STATE_ERROR, err.Error()
 	}
 	return resp, nil

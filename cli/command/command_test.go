@@ -52,6 +52,7 @@ func TestReport(t *testing.T) {
 		"no, but of another": {fmt.Errorf("no use: service web: %w", errdefs.ErrNotFound), "muster: no use: service web: not found\n"},
 		"conflict":           {fmt.Errorf("web has changed; look at it again: %w", errdefs.ErrConflict), "muster: web has changed; look at it again\n"},
 		"nothing left":       {fmt.Errorf("no host port is free: %w", errdefs.ErrResourceExhausted), "muster: no host port is free\n"},
+		"interrupted within": {fmt.Errorf("list nodes: %w", context.Canceled), "muster: list nodes: interrupted\n"},
 		"interrupted":        {&StatusError{ExitInterrupted, context.Canceled}, ""},
 	}
 	for name, tt := range tests {

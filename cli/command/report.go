@@ -48,6 +48,9 @@ func Text(err error) string {
 	} {
 		s = strings.TrimSuffix(strings.TrimPrefix(s, kind.Error()+": "), ": "+kind.Error())
 	}
+	if doing, ok := strings.CutSuffix(s, ": "+context.Canceled.Error()); ok {
+		return doing + ": interrupted"
+	}
 	if missing.MatchString(s) {
 		s = strings.TrimSuffix(s, ": "+errdefs.ErrNotFound.Error())
 	}

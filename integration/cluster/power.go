@@ -2,8 +2,10 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 	"os"
+	"runtime/debug"
 	"time"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -131,12 +133,22 @@ func (n *Node) ShutDown(limit time.Duration) error {
 	return err
 }
 
-// StopGracefully stops the daemon of a node, as systemd does.
+// stopLimit is the TimeoutStopSec of the daemon's unit.
+const stopLimit = 90 * time.Second
+
+// StopGracefully stops the daemon of a node, as systemd does. One that systemd would have to
+// kill ends the tests with the stacks of all goroutines: its timers would keep the fake clock
+// going for ever.
 func (c *Cluster) StopGracefully(n *Node) {
 	c.t.Helper()
 	if l := n.take(); l != nil {
 		l.stop()
-		<-n.ended
+		select {
+		case <-n.ended:
+		case <-time.After(stopLimit):
+			debug.SetTraceback("all")
+			panic(fmt.Sprintf("%s: the daemon of %s has not stopped after %s", c.t.Name(), n.Name, stopLimit))
+		}
 	}
 }
 

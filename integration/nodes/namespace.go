@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -64,40 +66,62 @@ func (n *Namespace) inode() (string, error) {
 // Do calls f on a thread that is in the namespace: a socket made there stays
 // there. f must not leave its goroutine to make one.
 func (n *Namespace) Do(f func() error) error {
+	leave, err := n.enter()
+	if err != nil {
+		return err
+	}
+	err = f()
+	if back := leave(); back != nil {
+		return errors.Join(err, back)
+	}
+	return err
+}
+
+// enter locks the goroutine to its thread and moves that into the namespace, until leave is
+// first called.
+func (n *Namespace) enter() (leave func() error, err error) {
+	there, err := os.Open(n.Path())
+	if err != nil {
+		return nil, err
+	}
+	defer there.Close()
 	runtime.LockOSThread()
 	home, err := os.Open("/proc/thread-self/ns/net")
 	if err != nil {
 		runtime.UnlockOSThread()
-		return err
+		return nil, err
 	}
-	defer home.Close()
-	there, err := os.Open(n.Path())
-	if err != nil {
+	leave = sync.OnceValue(func() error {
+		defer home.Close()
+		if err := unix.Setns(int(home.Fd()), unix.CLONE_NEWNET); err != nil {
+			// The thread is lost: it stays locked, and ends with its goroutine.
+			return fmt.Errorf("leave namespace %s: %w", n.Name, err)
+		}
 		runtime.UnlockOSThread()
-		return err
-	}
-	defer there.Close()
+		return nil
+	})
 	if err := unix.Setns(int(there.Fd()), unix.CLONE_NEWNET); err != nil {
-		runtime.UnlockOSThread()
-		return fmt.Errorf("enter namespace %s: %w", n.Name, err)
+		return nil, errors.Join(fmt.Errorf("enter namespace %s: %w", n.Name, err), leave())
 	}
-	err = f()
-	if back := unix.Setns(int(home.Fd()), unix.CLONE_NEWNET); back != nil {
-		// The thread is lost: it stays locked, and ends with its goroutine.
-		return errors.Join(err, fmt.Errorf("leave namespace %s: %w", n.Name, back))
-	}
-	runtime.UnlockOSThread()
-	return err
+	return leave, nil
 }
 
 // Dial connects from within the namespace. The host of addr is an IP address.
-func (n *Namespace) Dial(ctx context.Context, network, addr string) (conn net.Conn, err error) {
-	err = n.Do(func() error {
-		var d net.Dialer
-		conn, err = d.DialContext(ctx, network, addr)
-		return err
-	})
-	return conn, err
+func (n *Namespace) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	return n.DialFrom(ctx, nil, network, addr)
+}
+
+// DialFrom is Dial from a local address.
+func (n *Namespace) DialFrom(ctx context.Context, local net.Addr, network, addr string) (net.Conn, error) {
+	leave, err := n.enter()
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = leave() }() // if no socket was made, which is the error to tell
+	// The thread is given back once the socket is made. A goroutine that waits on a thread of
+	// its own is slow to wake on a busy machine.
+	d := net.Dialer{LocalAddr: local, Control: func(string, string, syscall.RawConn) error { return leave() }}
+	return d.DialContext(ctx, network, addr)
 }
 
 // Listen listens within the namespace on a tcp address.

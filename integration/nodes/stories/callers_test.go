@@ -48,12 +48,9 @@ func (c caller) find(name string) (addr string, err error) {
 }
 
 // connect connects to port 80 of an address.
-func (c caller) connect(ctx context.Context, addr string) (conn net.Conn, err error) {
-	err = nodes.NamespaceOfTask(c.node, c.task).Do(func() (err error) {
-		d := &net.Dialer{LocalAddr: &net.TCPAddr{Port: 5000 + int(ports.Add(1))%56000}}
-		conn, err = d.DialContext(ctx, "tcp", net.JoinHostPort(addr, "80"))
-		return err
-	})
+func (c caller) connect(ctx context.Context, addr string) (net.Conn, error) {
+	local := &net.TCPAddr{Port: 5000 + int(ports.Add(1))%56000}
+	conn, err := nodes.NamespaceOfTask(c.node, c.task).DialFrom(ctx, local, "tcp", net.JoinHostPort(addr, "80"))
 	if err != nil {
 		return nil, fmt.Errorf("call %s: %w", addr, err)
 	}

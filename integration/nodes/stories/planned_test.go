@@ -39,7 +39,8 @@ type step struct {
 // wait for answers decides how long that takes.
 func clients() (single, kept load.Config) {
 	if least() > 0 {
-		return load.Config{Clients: 24}, load.Config{Clients: 64}
+		// In this proportion both have made their requests at about the same time.
+		return load.Config{Clients: 128}, load.Config{Clients: 80}
 	}
 	return load.Config{Clients: 8}, load.Config{Clients: 4}
 }

@@ -13,6 +13,17 @@ import (
 	"github.com/muster/muster/raftstore"
 )
 
+// handTo makes m the leader, unless it is.
+func (b *bubble) handTo(m *member) {
+	b.Helper()
+	if l := leader(b, b.members); l != m {
+		if err := l.TransferLeadership(b.Context(), m.ID()); err != nil {
+			b.Fatal(err)
+		}
+	}
+	leader(b, []*member{m})
+}
+
 // TestLeaderThatCannotCommitStops: a follower whose disk is full still votes and answers
 // heartbeats, so its leader stays one, and waits for its first commit without end.
 func TestLeaderThatCannotCommitStops(t *testing.T) {
@@ -64,17 +75,11 @@ func getLeadBack(b *bubble, answer time.Duration) {
 	ms[0].config.WrapTransport = func(tr raftstore.Transport) raftstore.Transport { return lateHandOver{tr, answer} }
 	ms[0].start()
 	heal(ms)
-	handOver := func(from *member) {
-		b.Helper()
-		if err := from.TransferLeadership(b.Context()); err != nil {
-			b.Fatal(err)
-		}
+	b.handTo(ms[0])
+	b.handTo(ms[1])
+	if err := ms[1].TransferLeadership(b.Context()); err != nil {
+		b.Fatal(err)
 	}
-	if leader(b, ms) != ms[0] {
-		handOver(ms[1])
-	}
-	handOver(leader(b, ms[:1]))
-	handOver(leader(b, ms[1:]))
 }
 
 // TestLeadComesBackBeforeItsHandOverIsAnswered: raft refuses all entries until then, also in a
@@ -110,12 +115,8 @@ func TestNoHandOverToWhoCannotWrite(t *testing.T) {
 		m2.config.WrapLog = func(l raft.LogStore) raft.LogStore { return fullLog{l, &full} }
 		m2.start()
 		heal(b.members)
-		if leader(b, b.members) == m2 {
-			if err := m2.TransferLeadership(b.Context()); err != nil {
-				b.Fatal(err)
-			}
-		}
-		propose(b, leader(b, b.members[:1]), node("before"))
+		b.handTo(m1)
+		propose(b, m1, node("before"))
 		full.Store(true)
 		if err := m1.Propose(b.Context(), node("a")); !errdefs.IsUnavailable(err) {
 			b.Fatalf("a write without a quorum: %v", err)
@@ -175,5 +176,49 @@ func TestStopDoesNotWaitForWhoDoesNotRead(t *testing.T) {
 		if took := time.Since(began); took > 10*time.Second {
 			b.Errorf("the stop took %s", took)
 		}
+	})
+}
+
+// lateLog refuses the entry that gives a third member its vote while late is set.
+type lateLog struct {
+	raft.LogStore
+	late *atomic.Bool
+}
+
+func (l lateLog) StoreLogs(logs []*raft.Log) error {
+	for _, e := range logs {
+		if e.Type != raft.LogConfiguration || !l.late.Load() {
+			continue
+		}
+		if s := raft.DecodeConfiguration(e.Data).Servers; len(s) == 3 && s[2].Suffrage == raft.Voter {
+			return errors.New("not yet")
+		}
+	}
+	return l.LogStore.StoreLogs(logs)
+}
+
+// TestLeaderIsLostJustAfterItGaveAVote: of the two that remain, only the new voter has the
+// whole log, and the other does not know that it is a voter.
+func TestLeaderIsLostJustAfterItGaveAVote(t *testing.T) {
+	run(t, 2, func(b *bubble) {
+		m1, m2 := b.members[0], b.members[1]
+		var late atomic.Bool
+		late.Store(true)
+		m2.stop()
+		m2.config.WrapLog = func(l raft.LogStore) raft.LogStore { return lateLog{l, &late} }
+		m2.start()
+		m3 := &member{t: b, config: raftstore.Config{ID: "m3", Dir: b.TempDir()}}
+		m3.start()
+		defer m3.stop()
+		heal([]*member{m1, m2, m3})
+		b.handTo(m1)
+		if err := m1.AddVoter(b.Context(), "m3", "m3"); err != nil {
+			b.Fatal(err)
+		}
+		rest := []*member{m2, m3}
+		isolate(m1, rest)
+		time.Sleep(time.Second) // what was under way is refused
+		late.Store(false)
+		propose(b, leader(b, rest), node("a"))
 	})
 }

@@ -75,12 +75,14 @@ func newLink(c Config, rc *raft.Config) *link {
 	if c.WrapTransport != nil {
 		l.Transport = c.WrapTransport(l.Transport)
 	}
-	l.inbox, l.acks.latest = transport.NewInbox(l.Transport.Consumer(), l.trim), make(map[string]ack)
+	l.inbox, l.acks.latest = transport.NewInbox(l.Transport.Consumer(), l.correct), make(map[string]ack)
 	return l
 }
 
-func (l *link) trim(rpc raft.RPC) (raft.RPC, bool) {
+// correct changes the requests that raft would answer wrongly, or answers them.
+func (l *link) correct(rpc raft.RPC) (raft.RPC, bool) {
 	if r := l.raft.Load(); r != nil {
+		rpc = transport.Vouch(rpc, r.GetConfiguration().Configuration().Servers)
 		return transport.Trim(rpc, r.CurrentTerm(), r.AppliedIndex())
 	}
 	return rpc, true

@@ -42,6 +42,8 @@ func TestLogIsBoundedInBytes(t *testing.T) {
 		want := storetest.Snapshot(t, l.State())
 		for _, m := range ms {
 			eventually(t, "copy of the state", func() bool { return bytes.Equal(storetest.Snapshot(t, m.State()), want) })
+		}
+		for _, m := range ms {
 			info, err := os.Stat(filepath.Join(m.config.Dir, "raft.db"))
 			if err != nil {
 				t.Fatal(err)

@@ -151,7 +151,7 @@ func (s *Store) catchUp(ctx context.Context) error {
 		s.log.WarnContext(ctx, `this manager is elected and waits for its first entry to be committed: see "muster swarm health"`, "for", callTimeout)
 	})
 	defer slow.Stop()
-	for began := time.Now(); s.calls.enter(); time.Sleep(returnPoll) {
+	for began := time.Now(); s.calls.enter(); {
 		passed := make(chan error, 1)
 		go func() {
 			defer s.calls.leave()
@@ -164,6 +164,11 @@ func (s *Store) catchUp(ctx context.Context) error {
 			if !errors.Is(err, raft.ErrLeadershipTransferInProgress) || time.Since(began) > maxHandOver {
 				return err
 			}
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(returnPoll):
 		}
 	}
 	return raft.ErrRaftShutdown

@@ -82,7 +82,7 @@ func newLink(c Config, rc *raft.Config) *link {
 // correct changes the requests that raft would answer wrongly, or answers them.
 func (l *link) correct(rpc raft.RPC) (raft.RPC, bool) {
 	if r := l.raft.Load(); r != nil {
-		rpc = transport.Vouch(rpc, r.GetConfiguration().Configuration().Servers)
+		rpc = transport.Vouch(rpc, r.GetConfiguration().Configuration().Servers, r.LastIndex())
 		return transport.Trim(rpc, r.CurrentTerm(), r.AppliedIndex())
 	}
 	return rpc, true

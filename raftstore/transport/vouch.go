@@ -7,26 +7,34 @@ import (
 )
 
 // Vouch returns a request for a vote so that raft judges it by term and log alone, if the
-// candidate is among members, those of the receiver, but has no vote there yet.
+// receiver may have missed that the candidate was given a vote. members and last, the index of
+// the last entry, are the receiver's.
 //
-// Raft refuses such a candidate, who stands only because its longer log gives it a vote. If the
-// leader was lost before that entry reached the receiver, nobody else may be able to win, ever.
-// Section 4.1 of Ongaro's dissertation therefore has votes granted whatever the configuration.
-// Raft uses the id for this refusal only; it records a vote by the candidate's address.
-func Vouch(rpc raft.RPC, members []raft.Server) raft.RPC {
+// Raft refuses a candidate that it does not know as a voter. If the leader was lost before that
+// news arrived, and the candidate has the longest log, nobody can win, ever. Section 4.1 of
+// Ongaro's dissertation therefore has votes granted whatever the configuration.
+func Vouch(rpc raft.RPC, members []raft.Server, last uint64) raft.RPC {
 	voter := slices.IndexFunc(members, func(s raft.Server) bool { return s.Suffrage == raft.Voter })
-	staged := func(id []byte) bool {
-		return voter >= 0 && slices.ContainsFunc(members, func(s raft.Server) bool { return s.ID == raft.ServerID(id) && s.Suffrage == raft.Nonvoter })
+	if voter < 0 {
+		return rpc
+	}
+	// Raft uses the id for this refusal only, and records a vote by the candidate's address.
+	// An empty id would pass in a vote, but not in a pre-vote.
+	vouch := func(h *raft.RPCHeader, lastLog uint64) {
+		i := slices.IndexFunc(members, func(s raft.Server) bool { return s.ID == raft.ServerID(h.ID) })
+		if i < 0 && lastLog > last || i >= 0 && members[i].Suffrage != raft.Voter {
+			h.ID = []byte(members[voter].ID)
+		}
 	}
 	switch r := rpc.Command.(type) {
 	case *raft.RequestPreVoteRequest:
-		if vouched := *r; staged(r.ID) {
-			vouched.ID, rpc.Command = []byte(members[voter].ID), &vouched
-		}
+		own := *r
+		vouch(&own.RPCHeader, r.LastLogIndex)
+		rpc.Command = &own
 	case *raft.RequestVoteRequest:
-		if vouched := *r; staged(r.ID) {
-			vouched.ID, rpc.Command = []byte(members[voter].ID), &vouched
-		}
+		own := *r
+		vouch(&own.RPCHeader, r.LastLogIndex)
+		rpc.Command = &own
 	}
 	return rpc
 }

@@ -14,8 +14,10 @@ const (
 	First uint32 = 1
 	// Second adds role changes, CA rotation, encryption at rest, backups and users.
 	Second uint32 = 2
+	// Third adds the fields that protect the data in volumes; testdata/3.txt lists them.
+	Third uint32 = 3
 	// Newest is the newest format that this program reads. New clusters start with it.
-	Newest = Second
+	Newest = Third
 )
 
 // Of returns the state format of a cluster; First for nil.

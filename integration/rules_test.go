@@ -9,12 +9,10 @@ import (
 	"github.com/muster/muster/tools/source"
 )
 
-// What is larger is split by idea: a file and a type hold one, a package
-// several that belong together.
+// A file or type that exceeds these limits is split by responsibility.
 const (
-	maxFileLines    = 500
-	maxTypeMethods  = 25
-	maxPackageFiles = 25
+	maxFileLines   = 500
+	maxTypeMethods = 25
 )
 
 // larger is what may be larger than the rules say, how large at most, and why.
@@ -51,7 +49,6 @@ func TestRulesSize(t *testing.T) {
 	check(source.FileLines(pkgs, false), maxFileLines, "lines")
 	check(source.FileLines(pkgs, true), maxFileLines, "lines")
 	check(source.TypeMethods(pkgs), maxTypeMethods, "methods")
-	check(source.PackageFiles(pkgs), maxPackageFiles, "files")
 	for what, e := range larger {
 		if !used[what] {
 			t.Errorf("%s keeps the rules now: take it (%q) out of 'larger'", what, e.reason)

@@ -171,7 +171,7 @@ const layers = `
 	cli < cli/clitest;
 	cli/daemon, worker/executor/executortest < integration/cluster;
 	NOTHING < integration/dockercli, integration/load, integration/slowserver;
-	NOTHING < integration/checkout < integration/needs, integration/nodes, integration/pack;
+	NOTHING < integration/checkout < integration/needs, integration/nodes, integration/pack, integration/releases;
 	integration/nodes, integration/pack < integration/nodes/fleet, integration/pack/packimage, integration/demo;
 	integration/load < integration/nodes/fleet;
 	integration/nodes < integration/browser;

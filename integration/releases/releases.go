@@ -1,0 +1,69 @@
+// Package releases gives tests the released commits that the file RELEASES lists, and their binaries.
+package releases
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/muster/muster/integration/checkout"
+)
+
+// Release is one line of RELEASES.
+type Release struct {
+	// Commit is the full commit id.
+	Commit string
+	// Format is the newest state format that the release writes; 0 before formats were numbered.
+	Format uint32
+}
+
+// Name returns the first eight digits of the commit id.
+func (r Release) Name() string { return r.Commit[:8] }
+
+// All returns the releases, oldest first.
+func All(t testing.TB) []Release {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(checkout.Dir(), "RELEASES"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var all []Release
+	for line := range strings.Lines(string(text)) {
+		if line = strings.TrimSpace(line); line == "" || strings.HasPrefix(line, "#") {
+			continue
+		}
+		var r Release
+		if _, err := fmt.Sscanf(line, "%s %d", &r.Commit, &r.Format); err != nil || len(r.Commit) != 40 {
+			t.Fatalf("RELEASES: %q is not a full commit id and a state format", line)
+		}
+		all = append(all, r)
+	}
+	if len(all) == 0 {
+		t.Fatal("RELEASES lists no release")
+	}
+	return all
+}
+
+// Newest returns the last release.
+func Newest(t testing.TB) Release {
+	t.Helper()
+	all := All(t)
+	return all[len(all)-1]
+}
+
+// Binary returns the path of the muster binary of the release whose commit id starts with commit.
+// The first call builds it from git history. Without that history the test fails: a skip would hide a broken upgrade.
+func Binary(t testing.TB, commit string) string {
+	t.Helper()
+	var stderr strings.Builder
+	cmd := exec.CommandContext(t.Context(), filepath.Join(checkout.Dir(), "tools/release/released"), "binary", commit)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("build release %s: %v\n%s", commit, err, &stderr)
+	}
+	return strings.TrimSpace(string(out))
+}

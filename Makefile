@@ -28,7 +28,7 @@ PACKERS := $(TOOLS)/manual $(TOOLS)/sbom
 REAL := ^$(MODULE)/integration/\(pack\|nodes\|demo\)\b
 
 # Compiler, linker, linters and race detector spend much of their time collecting garbage. Real nodes keep the default.
-$(BIN)/muster $(RUNTIME) proto-check lint race bulk fault-schedules: export GOGC ?= 400
+$(BIN)/muster $(RUNTIME) proto-check compat lint race bulk fault-schedules: export GOGC ?= 400
 
 .PHONY: help
 help: ## List the targets.
@@ -103,8 +103,12 @@ proto: $(TOOLS)/buf $(TOOLS)/gofumpt ## Generate the Go code of proto/.
 	find proto -name '*.pb.go' -exec $(TOOLS)/gofumpt -w {} +
 
 .PHONY: proto-check
-proto-check: $(TOOLS)/buf $(TOOLS)/gofumpt ## Check that proto/ is formatted, sound, compatible and freshly generated.
+proto-check: $(TOOLS)/buf $(TOOLS)/gofumpt ## Check that proto/ is formatted, sound and freshly generated.
 	tools/proto-check $(TOOLS)/buf $(TOOLS)/gofumpt
+
+.PHONY: compat
+compat: $(TOOLS)/buf $(TOOLS)/compat ## Check that everything the releases offered is still there. Needs the git history.
+	tools/compat/check $(TOOLS)/buf $(TOOLS)/compat
 
 .PHONY: fmt
 fmt: $(TOOLS)/golangci-lint ## Format the Go code.
@@ -124,7 +128,7 @@ figures: ## Print how large files, functions, types and packages are, and how mu
 
 # Quick first, slowest last.
 .PHONY: test
-test: setup-tests proto-check lint race bulk root-test ## Check everything: source, unit tests, then real nodes.
+test: setup-tests proto-check compat lint race bulk root-test ## Check everything: source, unit tests, then real nodes.
 
 # What the machine would have to be prepared for skips itself under -short; what is skipped and why: go test -short -v.
 .PHONY: unit
@@ -233,8 +237,12 @@ $(ARCHES:%=programs-%): programs-%:
 	$(if $(filter $*,$(NATIVE)),,tools/setup --cross $* && tools/release/setup-cross $* .cache/$* && \
 		GOARCH=$* CC=$(CC_$*) CPATH=$(CURDIR)/.cache/$* CGO_LDFLAGS=-L$(CURDIR)/.cache/$*) $(MAKE) build BIN=bin/$*
 
-.PHONY: $(PACKERS)
-$(PACKERS): $(TOOLS)/%:
+.PHONY: golden
+golden: setup build ## Have the newest release in RELEASES write its golden state directories, backup and contexts: needs root.
+	MUSTER_WRITE_GOLDEN=1 go test -vet=off -count=1 -v -run '^TestWriteGolden$$' ./integration/nodes/stories
+
+.PHONY: $(PACKERS) $(TOOLS)/compat
+$(PACKERS) $(TOOLS)/compat: $(TOOLS)/%:
 	go build -ldflags '-s -w' -o $@ ./tools/$*
 
 $(TOOLS)/nfpm: tools/packaging/go.mod tools/packaging/go.sum

@@ -179,7 +179,8 @@ const layers = `
 
 	NOTHING < tools/source < tools/figures;
 	NOTHING < tools/sbom;
-	cli/daemon < tools/manual;
+	cli/daemon < tools/manual, tools/compat/probe;
+	NOTHING < tools/compat;
 `
 
 // apart is what nobody but the directory's own package may import, although it

@@ -6,4 +6,5 @@ lint:
     - RPC_REQUEST_RESPONSE_UNIQUE
     - RPC_RESPONSE_STANDARD_NAME
 breaking:
-  use: [WIRE_JSON]
+  # WIRE_JSON would allow the removal of a method, a service or a message.
+  use: [FILE]

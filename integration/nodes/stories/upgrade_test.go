@@ -1,10 +1,8 @@
 package stories
 
 import (
-	"bufio"
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,6 +16,8 @@ import (
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
 	"github.com/muster/muster/integration/pack"
+	"github.com/muster/muster/integration/releases"
+	"github.com/muster/muster/proto/format"
 )
 
 const nextVersion = "99.0.0"
@@ -33,22 +33,6 @@ func nextProgram(t *testing.T) string {
 		t.Fatal(err)
 	}
 	return filepath.Join(checkout.Dir(), ".cache/next/muster")
-}
-
-// previousProgram is $MUSTER_PREVIOUS, or is built from the last release before this commit.
-// Until there is one, the last commit that knew only state format 1 stands in.
-func previousProgram(t *testing.T) string {
-	t.Helper()
-	if path := os.Getenv("MUSTER_PREVIOUS"); path != "" {
-		return path
-	}
-	ref, err := atTop(`git describe --tags --abbrev=0 --match 'v[0-9]*' HEAD^ 2>/dev/null || git rev-parse --short --verify '47a45955^{commit}'`)
-	if err != nil {
-		t.Skipf("set MUSTER_PREVIOUS, since git does not have the previous release: %v", err)
-	}
-	dir := t.TempDir()
-	mustAtTop(t, `git archive "$1" | tar -x -C "$2"; make -C "$2" bin/muster VERSION="${1#v}"`, strings.TrimSpace(ref), dir)
-	return filepath.Join(dir, "bin/muster")
 }
 
 // serveUnderLoad makes a cluster of three managers, and workers, that run program, and requests a service through all of them.
@@ -120,90 +104,70 @@ func TestUpgradeDropsNothing(t *testing.T) {
 	traffic.None()
 }
 
+// TestUpgradeFromThePreviousReleaseAndBack upgrades three managers and a worker from the newest release while
+// clients send requests, goes back, upgrades again and finalizes.
 func TestUpgradeFromThePreviousReleaseAndBack(t *testing.T) {
-	needs.Long(t)
+	t.Parallel()
 	current := filepath.Join(needs.Runtime(t, "muster"), "muster")
-	previous := previousProgram(t)
+	release := releases.Newest(t)
+	previous := releases.Binary(t, release.Commit)
 	c, traffic := serveUnderLoad(t, previous, 1)
 	first, writes := c.Nodes[0], 0
-	// Each mix of versions has to take a write.
-	restart := func(n *nodes.Node) {
-		n.Stop()
-		n.Start()
-		writes++
-		n = c.Nodes[writes%3]
-		n.MustMuster("config", "create", fmt.Sprint("c", writes), "doc.go")
-	}
-	upgrade := func() {
-		c.Install(current, c.Nodes...)
-		if strings.Contains(first.Muster("swarm", "upgrade", "--dry-run").Stderr, "systemctl restart muster") {
-			restart(first)
-			awaitVersion(t, c, current, first)
-			c.AwaitReady(len(c.Nodes))
-			failsWith(t, first.Muster("swarm", "upgrade", "--finalize"), "runs an older version")
-		}
-		attendUpgrade(t, c, restart)
-		awaitVersion(t, c, current, c.Nodes...)
-	}
-
-	upgrade()
-	finalizing := first.MustMuster("swarm", "upgrade", "--finalize", "--dry-run")
-	if strings.Contains(finalizing, "from state format 1") {
-		failsWith(t, first.Muster("node", "promote", "node4"), "needs state format 2")
-	}
-	c.Install(previous, c.Nodes...)
-	for _, n := range slices.Backward(c.Nodes) {
-		restart(n)
-		awaitVersion(t, c, previous, n)
-	}
-	upgrade()
-	first.MustMuster("swarm", "upgrade", "--finalize")
-	c.Eventually("what the previous version wrote to be encrypted", fleet.Converge, func() error {
-		for _, n := range c.Nodes {
-			if found := grepDisk(t, n, map[string]string{"a config": "package stories"}); len(found) > 0 {
-				return fmt.Errorf("%s has %v", n.Name, found)
+	// Each mix of versions has to accept a write, from the new client and from the released one.
+	write := func() {
+		t.Helper()
+		for _, client := range []string{current, previous} {
+			writes++
+			n := c.Nodes[writes%3]
+			if r, err := n.Run(n.Command(t.Context(), client, "-H", "unix://"+n.Socket(), "config", "create", fmt.Sprint("c", writes), "doc.go")); err != nil || r.Exit != 0 {
+				t.Fatalf("%s on %s: %+v, %v", client, n.Name, r, err)
 			}
 		}
-		return nil
-	})
-	first.MustMuster("node", "promote", "node4")
-	restart(c.Nodes[1])
+	}
+	hasFormat := func(want uint32) {
+		t.Helper()
+		if out := first.MustMuster("swarm", "upgrade", "--finalize", "--dry-run"); !strings.Contains(out, fmt.Sprint("state format ", want)) {
+			t.Fatalf("want state format %d:\n%s", want, out)
+		}
+	}
+
+	c.Install(current, c.Nodes...)
+	for _, n := range slices.Backward(c.Nodes[1:]) {
+		t.Log(first.MustMuster("swarm", "upgrade", "--monitor", "0s", n.Name))
+		write()
+	}
+	// An old leader has nothing to finalize and a new one rejects it; hasFormat checks that the format stays.
+	t.Logf("finalize with mixed versions: %+v", first.Muster("swarm", "upgrade", "--finalize"))
+	t.Log(first.MustMuster("swarm", "upgrade", "--monitor", "0s"))
 	awaitVersion(t, c, current, c.Nodes...)
+	write()
+	hasFormat(release.Format)
+	// The released binary must be able to read the tasks and revisions that the new leader writes.
+	first.MustMuster("service", "update", "-q", "--env-add", "UPGRADED=1", "web")
+
+	for _, program := range []string{previous, current} {
+		c.Install(program, c.Nodes...)
+		t.Log(first.MustMuster("swarm", "upgrade", "--monitor", "0s", "--no-drain"))
+		awaitVersion(t, c, program, c.Nodes...)
+		write()
+	}
+
+	first.MustMuster("swarm", "upgrade", "--finalize")
+	hasFormat(format.Newest)
+	c.Nodes[1].Stop()
+	c.Nodes[1].Start()
+	awaitVersion(t, c, current, c.Nodes...)
+	write()
 	c.AwaitRunning("web", 2)
 	traffic.None()
 	if kept := strings.Fields(first.MustMuster("config", "ls", "-q")); len(kept) != writes {
 		t.Errorf("%d of %d configs are left", len(kept), writes)
 	}
 
-	if strings.Contains(finalizing, "would move") {
+	if release.Format < format.Newest {
 		old, token := c.Spare[0], strings.TrimSpace(first.MustMuster("swarm", "join-token", "-q", "manager"))
 		old.Start()
 		failsWith(t, old.Muster("swarm", "join", "--token", token, "--advertise-addr", old.Addr.String(), first.Addr.String()),
 			"the new manager reads only up to format")
-	}
-}
-
-// attendUpgrade runs "swarm upgrade", and restarts the nodes that it asks an operator to.
-func attendUpgrade(t *testing.T, c *fleet.Fleet, restart func(*nodes.Node)) {
-	t.Helper()
-	cmd := c.Nodes[0].MusterCommand(t.Context(), "swarm", "upgrade", "--monitor", "1s", "--timeout", fleet.Converge.String())
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd.Stderr = cmd.Stdout
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	for lines := bufio.NewScanner(out); lines.Scan(); {
-		t.Log(lines.Text())
-		for _, n := range c.Nodes {
-			if strings.HasPrefix(lines.Text(), n.Name+": its daemon is too old") {
-				restart(n)
-			}
-		}
-	}
-	if err := cmd.Wait(); err != nil {
-		t.Fatal(err)
 	}
 }

@@ -21,7 +21,21 @@ import (
 // copy of the binary in which the Go runtime adds the offset to what the kernel tells it.
 // All of muster's own code is as it was built.
 func SkewClock(n *Node, by time.Duration) error {
-	program, err := os.ReadFile(filepath.Join(n.rack.config.Bin, "muster"))
+	skewed := filepath.Join(n.Dir, "muster")
+	if err := WriteSkewed(skewed+".new", filepath.Join(n.rack.config.Bin, "muster"), by); err != nil {
+		return err
+	}
+	n.Stop()
+	if err := os.Rename(skewed+".new", skewed); err != nil {
+		return err
+	}
+	n.program = skewed
+	return n.start()
+}
+
+// WriteSkewed writes to path the copy of a Go binary that [SkewClock] describes. The limit is 68 years in either direction.
+func WriteSkewed(path, original string, by time.Duration) error {
+	program, err := os.ReadFile(original)
 	if err != nil {
 		return err
 	}
@@ -37,13 +51,7 @@ func SkewClock(n *Node, by time.Duration) error {
 	}
 	add := binary.LittleEndian.AppendUint32([]byte{0x48, 0x05}, uint32(by/time.Second)) // ADDQ $by, AX
 	copy(now[bytes.Index(now, ret):], append(add, ret...))
-
-	n.Stop()
-	n.program = filepath.Join(n.Dir, "muster")
-	if err := writeProgram(n.program, program); err != nil {
-		return err
-	}
-	return n.start()
+	return writeProgram(path, program)
 }
 
 // writeProgram keeps parallel tests from forking meanwhile: a child that has the file

@@ -30,6 +30,11 @@ func Program(ctx context.Context, cacheDir, ref, goPackage string) (string, erro
 	if err := build(ctx, binary, goPackage); err != nil {
 		return "", fmt.Errorf("pack %s: %w", ref, err)
 	}
+	return Executable(cacheDir, ref, binary)
+}
+
+// Executable is [Program] for a static binary that is already built. It must be the only file in its directory.
+func Executable(cacheDir, ref, binary string) (string, error) {
 	sum, err := digest(binary)
 	if err != nil {
 		return "", err

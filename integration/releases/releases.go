@@ -1,4 +1,5 @@
-// Package releases gives tests the released commits that the file RELEASES lists, and their binaries.
+// Package releases gives tests the released commits that the file RELEASES lists, their binaries, and the
+// golden files that those binaries wrote.
 package releases
 
 import (
@@ -6,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -22,6 +24,11 @@ type Release struct {
 
 // Name returns the first eight digits of the commit id.
 func (r Release) Name() string { return r.Commit[:8] }
+
+// Golden returns the path of a file that the release's binary wrote, in testdata/NAME of this package.
+func (r Release) Golden(file string) string {
+	return filepath.Join(checkout.Dir(), "integration/releases/testdata", r.Name(), file)
+}
 
 // All returns the releases, oldest first.
 func All(t testing.TB) []Release {
@@ -45,6 +52,12 @@ func All(t testing.TB) []Release {
 		t.Fatal("RELEASES lists no release")
 	}
 	return all
+}
+
+// Numbered returns the releases that have a state format. The older one is migrated, and has tests of its own.
+func Numbered(t testing.TB) []Release {
+	t.Helper()
+	return slices.DeleteFunc(All(t), func(r Release) bool { return r.Format == 0 })
 }
 
 // Newest returns the last release.

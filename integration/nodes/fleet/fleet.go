@@ -31,11 +31,14 @@ func Start(t nodes.T, n, managers int, flags ...string) *Fleet {
 	return Make(nodes.Build(t, nodes.Config{Nodes: n, Clients: 2, Flags: flags}), t, managers)
 }
 
+// Of returns the fleet of a rack whose nodes are already members of one cluster.
+func Of(rack *nodes.Rack, t nodes.T) *Fleet { return &Fleet{Rack: rack, t: t} }
+
 // Make starts the nodes of a rack and makes them a cluster, the first of which
 // are managers.
 func Make(rack *nodes.Rack, t nodes.T, managers int) *Fleet {
 	t.Helper()
-	f := &Fleet{Rack: rack, t: t}
+	f := Of(rack, t)
 	rack.Start()
 	first := f.Nodes[0]
 	first.MustMuster("swarm", "init", "--advertise-addr", first.Addr.String())

@@ -1,0 +1,219 @@
+package stories
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/needs"
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/releases"
+)
+
+// goldenContents is contents.json: the cluster as the release's own client showed it.
+type goldenContents struct {
+	// Stopped is when the nodes were powered off.
+	Stopped   time.Time
+	UnlockKey string
+	// Running is the number of running tasks by service, and Responses the response body by published port.
+	Running   map[string]int
+	Responses map[string]string
+	// State is in the state directories and in the backup, Nodes only in the state directories.
+	State, Nodes []goldenQuery
+}
+
+type goldenQuery struct {
+	Args   []string
+	Output []any
+}
+
+// goldenRack builds a manager, a worker and a spare node that run the muster in bin. Its addresses and
+// directories are fixed, because state directories contain both.
+func goldenRack(t *testing.T, bin string) *nodes.Rack {
+	t.Helper()
+	return nodes.Build(t, nodes.Config{
+		Nodes: 2, Spare: 1, Number: 254, Dir: "/tmp/mn254-golden", Bin: bin, Flags: []string{"--bin-dir", needs.Runtime(t, "muster")},
+	})
+}
+
+// TestGolden opens the state directories, the contexts and the backup that each release wrote.
+func TestGolden(t *testing.T) {
+	t.Parallel()
+	for _, release := range releases.Numbered(t) {
+		t.Run(release.Name(), func(t *testing.T) {
+			var contents goldenContents
+			data, err := os.ReadFile(release.Golden("contents.json"))
+			if err := errors.Join(err, json.Unmarshal(data, &contents)); err != nil {
+				t.Fatal(err)
+			}
+			c := fleet.Of(goldenRack(t, binAt(t, contents.Stopped.Add(time.Minute))), t)
+			manager, worker, spare := c.Nodes[0], c.Nodes[1], c.Spare[0]
+			for _, n := range c.Nodes {
+				mustAtTop(t, `tar --extract --xattrs --xattrs-include='*' --numeric-owner --file "$1" -C "$2"`, release.Golden(n.Name+".tar.gz"), n.StateDir())
+			}
+			c.Start()
+			unlock := manager.MusterCommand(t.Context(), "swarm", "unlock")
+			unlock.Stdin = strings.NewReader(contents.UnlockKey)
+			if r, err := manager.Run(unlock); err != nil || r.Exit != 0 {
+				t.Fatalf("unlock: %+v, %v", r, err)
+			}
+			awaitServing(c, contents)
+			replay(t, "state directory", manager, slices.Concat(contents.State, contents.Nodes))
+			checkContexts(t, release, worker)
+
+			manager.MustMuster("swarm", "upgrade", "--finalize")
+			manager.MustMuster("service", "update", "-q", "--force", "web")
+			awaitServing(c, contents)
+
+			worker.Kill()
+			manager.Kill()
+			spare.Start()
+			spare.MustMuster("swarm", "restore", "--yes", "--advertise-addr", spare.Addr.String(),
+				"--identity-file", release.Golden("backup.key"), release.Golden("backup.age"))
+			replay(t, "backup", spare, contents.State)
+		})
+	}
+}
+
+// binAt returns a directory with a copy of muster whose clock starts at the given time. The golden files
+// then never age: no certificate or token expires, no event is dropped and no schedule becomes due.
+func binAt(t *testing.T, now time.Time) string {
+	t.Helper()
+	dir := t.TempDir()
+	err := nodes.WriteSkewed(filepath.Join(dir, "muster"), filepath.Join(needs.Runtime(t, "muster"), "muster"), time.Until(now))
+	if errors.Is(err, errors.ErrUnsupported) {
+		t.Skipf("the golden state directories hold an amd64 image: %v", err)
+	} else if err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// awaitServing waits until every node serves the contents of the secret, the configs and the volume, and all tasks run.
+func awaitServing(c *fleet.Fleet, contents goldenContents) {
+	for port, want := range contents.Responses {
+		for _, n := range c.Nodes {
+			url := "http://" + n.Addr.String() + ":" + port
+			c.Eventually(url+" to respond with "+want, fleet.Converge, func() error {
+				got, err := c.Clients[0].Get(url)
+				if err == nil && got != want {
+					err = fmt.Errorf("the response is %q", got)
+				}
+				return err
+			})
+		}
+	}
+	for service, tasks := range contents.Running {
+		c.AwaitRunning(service, tasks)
+	}
+}
+
+// checkContexts authenticates with the exported context and with the stored ones.
+func checkContexts(t *testing.T, release releases.Release, from *nodes.Node) {
+	t.Helper()
+	dir := t.TempDir()
+	// git does not keep the mode, and muster rejects a credential that others can read.
+	mustAtTop(t, `install -m 600 "$1"/* "$2"`, release.Golden("contexts"), dir)
+	for _, step := range []struct{ args, want string }{
+		{"context show", "certificate"},
+		{"auth whoami", "alice"},
+		{"--context token auth whoami", "alice"},
+		{"context import imported " + release.Golden("context.json"), "imported"},
+		{"--context imported service ls", "shop_app"},
+	} {
+		cmd := from.MusterCommand(t.Context(), strings.Fields(step.args)...)
+		cmd.Env = append(cmd.Env, "MUSTER_HOST=", "MUSTER_CONTEXT_DIR="+dir)
+		if r, err := from.Run(cmd); err != nil || r.Exit != 0 || !strings.Contains(r.Stdout, step.want) {
+			t.Errorf("muster %s: %+v, %v; want %q", step.args, r, err, step.want)
+		}
+	}
+}
+
+// replay runs the recorded commands. Their output may have gained fields and lines, but must not have lost any.
+func replay(t *testing.T, source string, n *nodes.Node, queries []goldenQuery) {
+	t.Helper()
+	for _, q := range queries {
+		if err := contains(parseOutput(n.MustMuster(q.Args...)), q.Output, volatileFields[strings.Join(q.Args[:2], " ")]); err != nil {
+			t.Errorf("%s: muster %s: %v", source, strings.Join(q.Args, " "), err)
+		}
+	}
+}
+
+// parseOutput returns the JSON values that a command printed, or else its lines.
+func parseOutput(out string) (values []any) {
+	for decoder := json.NewDecoder(strings.NewReader(out)); decoder.More(); {
+		var v any
+		if decoder.Decode(&v) != nil {
+			values = nil
+			for line := range strings.Lines(out) {
+				values = append(values, strings.TrimSuffix(line, "\n"))
+			}
+			break
+		}
+		values = append(values, v)
+	}
+	return values
+}
+
+// volatileFields are the fields, by command, that depend on the host, the clock or the running tasks.
+var volatileFields = map[string][]string{
+	"node inspect":    {"Description", "Status", "ManagerStatus", "UpdatedAt", "Version"},
+	"service inspect": {"Pods", "JobStatus", "UpdatedAt", "Version"},
+	"service history": {"Created"},
+	"stack history":   {"Created"},
+}
+
+// contains returns an error unless got has every field of want that is not ignored, and every element of
+// its lists in the same order.
+func contains(got, want any, ignored []string) error {
+	switch want := want.(type) {
+	case map[string]any:
+		object, _ := got.(map[string]any)
+		for _, key := range slices.Sorted(maps.Keys(want)) {
+			if err := contains(object[key], want[key], ignored); err != nil && !slices.Contains(ignored, key) {
+				return fmt.Errorf("%s: %w", key, err)
+			}
+		}
+	case []any:
+		rest, _ := got.([]any)
+		for i, element := range want {
+			at := slices.IndexFunc(rest, func(v any) bool { return contains(v, element, ignored) == nil })
+			if at < 0 && len(rest) > 0 {
+				return fmt.Errorf("element %d: %w", i, contains(rest[0], element, ignored))
+			} else if at < 0 {
+				return fmt.Errorf("element %d is missing: %v", i, element)
+			}
+			rest = rest[at+1:]
+		}
+	default:
+		if got != want {
+			return fmt.Errorf("got %v, want %v", got, want)
+		}
+	}
+	return nil
+}
+
+func TestContains(t *testing.T) {
+	const recorded = `{"Name": "web", "Args": ["a", "b"], "UpdatedAt": 1}`
+	for out, want := range map[string]bool{
+		`{"Name": "web", "Args": ["a", "new", "b"], "UpdatedAt": 2, "New": 1}`: true,
+		`{"Name": "db", "Args": ["a", "b"]}`:                                   false,
+		`{"Name": "web", "Args": ["b", "a"]}`:                                  false,
+		`{"Name": {}, "Args": ["a", "b"]}`:                                     false,
+		`{"Args": ["a", "b"]}`:                                                 false,
+		"text":                                                                 false,
+		"":                                                                     false,
+	} {
+		if err := contains(parseOutput(out), parseOutput(recorded), []string{"UpdatedAt"}); (err == nil) != want {
+			t.Errorf("%s contains %s: %v, want %v", out, recorded, err, want)
+		}
+	}
+}

@@ -42,6 +42,8 @@ var optional = map[string]string{
 	"ApplyRequest.based_on":                 "whatever is there",
 	"RestartStackRequest.services":          "all but jobs",
 	"BackupVolumeRequest.node":              "the one that has the volume",
+	"ChooseVolumeCopyRequest.node":          "no copy: the request has empty set",
+	"ApplyRequest.external_volumes":         "only those that services mount as external",
 	"CreateFileRequest.content":             "the secret has a driver",
 	"FetchFileRequest.task_id":              "the cluster keeps the content",
 	"CreateVolumeRequest.policy":            "no restrictions",

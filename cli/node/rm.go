@@ -13,9 +13,11 @@ import (
 
 func newRemoveCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:               "rm [OPTIONS] NODE [NODE...]",
-		Aliases:           []string{"remove"},
-		Short:             "Remove nodes from the cluster",
+		Use:     "rm [OPTIONS] NODE [NODE...]",
+		Aliases: []string{"remove"},
+		Short:   "Remove nodes from the cluster",
+		Long: "Remove nodes from the cluster. Their volumes stay on their disks, and the command lists them. " +
+			`A service that needs one of them waits until that machine joins again, or until "muster volume choose" selects another copy or an empty volume.`,
 		Args:              command.MinArgs(1),
 		ValidArgsFunction: command.Complete(env, 0, command.NodeNames),
 	}
@@ -24,7 +26,10 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 	return noun.Remove[controlpb.NodeServiceClient]{
 		Connect: command.Client(env, controlpb.NewNodeServiceClient),
 		Remove: func(ctx context.Context, nodes controlpb.NodeServiceClient, name string) ([]string, error) {
-			_, err := nodes.RemoveNode(ctx, &controlpb.RemoveNodeRequest{Node: name, Force: force})
+			r, err := nodes.RemoveNode(ctx, &controlpb.RemoveNodeRequest{Node: name, Force: force})
+			for _, warning := range r.GetWarnings() {
+				env.Warn(command.Printable(warning))
+			}
 			return []string{name}, err
 		},
 	}.Command(env, cmd)

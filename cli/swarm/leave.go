@@ -21,7 +21,9 @@ func newLeaveCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "leave [OPTIONS]",
 		Short: "Remove this node from its cluster",
-		Args:  command.NoArgs,
+		Long: "Remove this node from its cluster. Its volumes stay on its disk, and the command lists them first. " +
+			`A service that needs one of them waits until this machine joins again, or until "muster volume choose" selects another copy or an empty volume.`,
+		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runLeave(cmd.Context(), env, force)
 		},
@@ -34,6 +36,11 @@ func runLeave(ctx context.Context, env *command.Env, force bool) error {
 	local, err := env.Local()
 	if err != nil {
 		return err
+	}
+	// A daemon that cannot list its volumes, or predates the call, must still be able to leave.
+	preview, _ := local.PreviewLeave(ctx, &nodepb.PreviewLeaveRequest{})
+	for _, warning := range preview.GetWarnings() {
+		env.Warn(command.Printable(warning))
 	}
 	left := make(chan error, 1)
 	go func() {

@@ -34,6 +34,12 @@ func writePreview(w io.Writer, p *recoverypb.Preview) error {
 	}
 	writeList(w, "Tasks that are newer than this state are removed", tasks)
 	writeList(w, "Moves and removals of these volumes are cancelled", p.GetVolumes())
+	if warnings := p.GetVolumeWarnings(); len(warnings) > 0 {
+		fmt.Fprintln(w, "Nodes that do not answer or are removed have data:")
+		for _, warning := range warnings {
+			fmt.Fprintln(w, "  "+command.Printable(warning))
+		}
+	}
 	var doubted []string
 	for _, r := range p.GetNodes() {
 		if r.GetDoubt() != "" {

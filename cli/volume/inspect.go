@@ -73,7 +73,17 @@ func pretty(w io.Writer, v *controlpb.VolumeView, now time.Time) {
 		if h.GetDown() {
 			state = ", which is down"
 		}
-		line("On node", fmt.Sprintf("%s%s, used %s", h.GetHostname(), state, render.Ago(h.GetVolume().GetUsedAt(), now)))
+		use := "used " + render.Ago(h.GetVolume().GetUsedAt(), now)
+		if volume.Unwritten(h.GetVolume()) {
+			use = "only mounted read-only"
+		}
+		if volume.Superseded(v.GetVolume(), h.GetNodeId()) {
+			use += ", superseded"
+		}
+		line("On node", fmt.Sprintf("%s%s, %s", h.GetHostname(), state, use))
+	}
+	for _, c := range volume.Missing(v.GetVolume()) {
+		line("Missing copy", fmt.Sprintf("last seen on %s, used %s", c.GetHostname(), render.Ago(c.GetUsedAt(), now)))
 	}
 	line("Move", moveStatus(v))
 	line("Services", strings.Join(v.GetServices(), " "))

@@ -75,11 +75,17 @@ func row(v *controlpb.VolumeView) render.Row {
 	shown := docker.VolumeOf(v)
 	var nodes []string
 	for _, h := range v.GetHolders() {
-		if h.GetDown() {
+		switch {
+		case volume.Superseded(v.GetVolume(), h.GetNodeId()):
+			nodes = append(nodes, h.GetHostname()+" (superseded)")
+		case h.GetDown():
 			nodes = append(nodes, h.GetHostname()+" (down)")
-		} else {
+		default:
 			nodes = append(nodes, h.GetHostname())
 		}
+	}
+	for _, c := range volume.Missing(v.GetVolume()) {
+		nodes = append(nodes, c.GetHostname()+" (missing)")
 	}
 	if volume.Transferring(v.GetVolume().GetMove()) {
 		nodes = append(nodes, "moving to "+v.GetMoveTarget())
@@ -111,6 +117,8 @@ func status(v *controlpb.VolumeView) string {
 		return "moving from " + moveStatus(v)
 	case v.GetTasks() > 0:
 		return "in use"
+	case len(volume.Missing(v.GetVolume())) > 0:
+		return "missing"
 	case len(v.GetHolders()) > 0:
 		return "created"
 	}

@@ -28,7 +28,11 @@ func mountVolumes(ctx context.Context, s *volumes.Store, t *clusterpb.Task, host
 	}
 	for i, m := range pod.Mounts(t.GetSpec()) {
 		if v := m.GetVolume().GetVolume(); v.GetName() != "" {
-			if _, err := s.Volume(ctx, t.GetId(), i, &clusterpb.VolumeMount{Volume: v}); err != nil {
+			acquire := s.Volume
+			if m.GetReadOnly() {
+				acquire = s.ReadOnlyVolume
+			}
+			if _, err := acquire(ctx, t.GetId(), i, &clusterpb.VolumeMount{Volume: v}); err != nil {
 				return err
 			}
 		}

@@ -72,7 +72,9 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 		ClusterId: st.Cluster().GetId(), LastWrite: timestamppb.New(st.Time), Volumes: state.VolumeOrders(st),
 		RaisesFormat: format.Of(st.Cluster()) < format.Second, UnknownTasks: unknownTasks(st, c.Found),
 	}
+	p.add(state.PauseVolumesOn(st, p.nodesWhere(func(nodeID string) bool { return p.removals[nodeID] != "" && !c.Isolated })...)...)
 	pending := p.planNodes()
+	p.warnOfVolumes()
 	p.judge()
 	p.add(
 		state.RaiseFormat(format.Second, []string{c.Self}),
@@ -207,6 +209,23 @@ func (p *planner) planNodes() (pending []*clusterpb.FormerNode) {
 		return cmp.Or(trueFirst(a.GetNode().GetManager(), b.GetNode().GetManager()), cmp.Compare(nameOf(a.GetNode()), nameOf(b.GetNode())))
 	})
 	return pending
+}
+
+// nodesWhere returns the nodes of the state whose IDs match.
+func (p *planner) nodesWhere(matches func(nodeID string) bool) []*clusterpb.Node {
+	return slices.DeleteFunc(slices.Collect(p.state.Nodes()), func(n *clusterpb.Node) bool { return !matches(n.GetId()) })
+}
+
+// warnOfVolumes adds to the preview the volumes on nodes that do not answer or are removed.
+func (p *planner) warnOfVolumes() {
+	if p.Isolated {
+		return
+	}
+	absent := make(map[string]bool)
+	for _, r := range p.Preview.GetNodes() {
+		absent[r.GetNode().GetId()] = r.GetErr() != "" || r.GetRemoval() != ""
+	}
+	p.Preview.VolumeWarnings = state.RemovalWarnings(p.state, p.nodesWhere(func(nodeID string) bool { return absent[nodeID] })...)
 }
 
 // maxErr bounds why a node gave no answer, in bytes.

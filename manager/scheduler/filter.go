@@ -20,6 +20,7 @@ const (
 	badPlatform  reason = "unsupported platform on %s"
 	noDevice     reason = "missing devices on %s"
 	badTopology  reason = "topology of a volume not satisfied on %s"
+	staleCopy    reason = "superseded copy of a volume on %s"
 	portInUse    reason = "host-mode port already in use on %s"
 	tooMany      reason = "max replicas per node reached on %s"
 	badCondition reason = "constraints that cannot be read on %s"
@@ -30,7 +31,7 @@ type filter func(g *group, h *host) reason
 
 // filters returns all of them, in Swarm's order.
 func filters() []filter {
-	return []filter{ready, cpu, memory, generic, constraints, taints, platform, hasDevices, topology, hostPorts, maxPerNode}
+	return []filter{ready, cpu, memory, generic, constraints, taints, platform, hasDevices, topology, currentData, hostPorts, maxPerNode}
 }
 
 // refuses runs all filters; the first that refuses counts.
@@ -46,7 +47,7 @@ func (g *group) mismatches(h *host) reason {
 
 // suitable: the node is of the kind that the task needs, whatever state it is in.
 func suitable(g *group, h *host) reason {
-	return g.first(h, constraints, taints, platform, hasDevices, topology)
+	return g.first(h, constraints, taints, platform, hasDevices, topology, currentData)
 }
 
 func (g *group) first(h *host, filters ...filter) reason {

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
@@ -28,6 +29,7 @@ type group struct {
 	affinities  []affinity
 	maxPerNode  int                 // 0 is no limit
 	volumes     []*clusterpb.Volume // those with a topology
+	superseded  []string            // IDs of the nodes with a superseded copy of a volume
 
 	copies   map[*host]int // wanted tasks of the service, shared by its groups; of survey
 	failures map[*host]int // recent failures of this spec
@@ -65,9 +67,10 @@ func (a affinity) metBy(h *host) bool {
 }
 
 type groupKey struct {
-	service string
-	version uint64
-	volumes string
+	service    string
+	version    uint64
+	volumes    string
+	superseded string
 }
 
 // waiting returns the tasks without a node in groups, ordered by priority and then
@@ -77,12 +80,13 @@ func waiting(s *state.State) []*group {
 	var groups []*group
 	for t := range s.UnassignedTasks() {
 		volumes, names := withTopology(s, t)
-		k := groupKey{t.GetServiceId(), t.GetSpecVersion(), names}
+		superseded := supersededOn(s, t)
+		k := groupKey{t.GetServiceId(), t.GetSpecVersion(), names, strings.Join(superseded, " ")}
 		g := byKey[k]
 		if g == nil {
 			g = newGroup(t)
 			g.priority = priorityOf(s, t)
-			byKey[k], g.volumes = g, volumes
+			byKey[k], g.volumes, g.superseded = g, volumes, superseded
 			groups = append(groups, g)
 		}
 		g.tasks = append(g.tasks, t)
@@ -157,6 +161,9 @@ func (g *group) choose(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 		return h, waits
 	}
 	if t.GetSlotNodeId() == "" {
+		if h = g.besideReaders(t, c); h != nil {
+			return h, ""
+		}
 		if g.tree == nil {
 			g.judge(c)
 		}

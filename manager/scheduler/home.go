@@ -22,18 +22,22 @@ func (c *cluster) home(t *clusterpb.Task) (at *host, why string) {
 	if len(names) == 0 {
 		return nil, ""
 	}
-	svc, _ := c.service(t.GetServiceId())
-	own, first := spec.OwnVolumes(t, svc.GetSpec().GetReplicated().GetReplicas()), ""
+	first := ""
 	for _, name := range names {
 		v, _ := c.volume(name)
 		if why := c.denial(t, node, v); why != "" {
 			return nil, why
 		}
-		if (global || !slices.Contains(own, name)) && !volume.SingleNode(v) && !volume.Moving(v.GetMove()) {
+		if !c.follows(t, name) && !volume.Moving(v.GetMove()) {
+			if why := c.onlyCopyMissing(t, node, v); why != "" {
+				return nil, why
+			}
 			continue
 		}
-		h := c.locate(t, name, v)
+		h, why := c.locate(t, node, name, v)
 		switch {
+		case why != "":
+			return nil, why
 		case h == nil || h == at:
 		case global && h.node != node:
 			return nil, fmt.Sprintf("its volume %s is on node %s", name, hostname(h))
@@ -46,29 +50,31 @@ func (c *cluster) home(t *clusterpb.Task) (at *host, why string) {
 	return at, ""
 }
 
-// locate returns the node that a volume ties a task to, or nil: the one on whose disk
-// the task's service used it last, or else anybody did; the one that is about to make it;
-// or for a file server's volume of scope single the one where it is in use.
-func (c *cluster) locate(t *clusterpb.Task, name string, v *clusterpb.Volume) *host {
-	holders := state.VolumeHolders(c.uses.state, name)
-	if len(holders) > 1 {
-		// A namesake on another node may be newer, but does not have the service's data.
-		if n, _ := c.uses.state.Node(c.uses.lastBy(t.GetServiceId(), name).GetNodeId()); slices.Contains(holders, n) {
-			holders = slices.Insert(holders, 0, n)
+// locate returns the node that a volume ties a task to, or why the task must wait. on is the
+// node of a global task, else nil. A volume without data ties the task to the node where a
+// writer is about to create it, or, with scope single, where it is in use.
+func (c *cluster) locate(t *clusterpb.Task, on *clusterpb.Node, name string, v *clusterpb.Volume) (at *host, why string) {
+	if copies := state.VolumeCopies(c.uses.state, name); len(copies) > 0 {
+		switch current := c.currentCopy(t, name, copies); {
+		case current == nil:
+			return nil, c.ambiguous(name, copies)
+		case current.GetMissing():
+			return nil, c.missing(name, current)
+		default:
+			return c.byID[current.GetNodeId()], ""
 		}
 	}
-	for _, n := range holders {
-		if !volume.IsExternal(volume.On(n, name).GetSpec()) {
-			return c.byID[n.GetId()]
-		}
+	unwritten, external := c.unwrittenCopies(name, v)
+	// Root may have filled a volume that is only ever mounted read-only.
+	if len(unwritten) == 1 && (volume.Moving(v.GetMove()) || !writes(t, on, name)) {
+		return unwritten[0], ""
 	}
-	unmade := len(holders) == 0 && !volume.IsExternal(v.GetSpec())
 	for _, u := range c.uses.of(name) {
-		if volume.SingleNode(v) || unmade && lifecycle.Wanted(u.task) {
-			return u.host
+		if volume.SingleNode(v) || !external && u.isWriter(name) && !volume.Superseded(v, u.host.node.GetId()) {
+			return u.host, ""
 		}
 	}
-	return nil
+	return nil, ""
 }
 
 func (c *cluster) holders(name string) string {

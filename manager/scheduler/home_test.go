@@ -24,18 +24,29 @@ func mounting(names ...string) *clusterpb.TaskSpec {
 	return &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{c}}
 }
 
-// TestTasksComeHome: a task goes where its volume was used last, or waits.
+// TestTasksComeHome: a task goes to the copy of its volume that was written to, or waits.
 func TestTasksComeHome(t *testing.T) {
 	tests := map[string]struct {
 		nodes    string
-		kept     string // NODE:VOLUME… in the order of their use
+		kept     string // NODE:VOLUME… in the order of their use; NODE:VOLUME:ro was only read
 		replicas uint32
 		spec     *clusterpb.TaskSpec
 		want     string // nodes of the slots, or why the first waits
 	}{
-		"a new volume":              {"a b", "", 1, mounting("data"), "a"},
-		"on another node":           {"a b", "b:data", 1, mounting("data"), "b"},
-		"where it was used last":    {"a b c", "c:data b:data", 1, mounting("data"), "b"},
+		"a new volume":                     {"a b", "", 1, mounting("data"), "a"},
+		"on another node":                  {"a b", "b:data", 1, mounting("data"), "b"},
+		"read later elsewhere":             {"a b c", "c:data b:data:ro", 1, mounting("data"), "c"},
+		"only read so far":                 {"a b", "b:data:ro", 1, mounting("data"), "b"},
+		"only read on a node that is down": {"a b,down", "b:data:ro", 1, mounting("data"), "a"},
+		"written on two nodes": {
+			"a b c", "c:data b:data", 1, mounting("data"),
+			"nodes b, c each have a copy of its volume data that was written to: constrain the service to one of them",
+		},
+		"constrained to one of two": {"a b c", "c:data b:data", 1, func() *clusterpb.TaskSpec {
+			s := mounting("data")
+			s.Placement = &clusterpb.Placement{Constraints: []string{"node.hostname==c"}}
+			return s
+		}(), "c"},
 		"shared by replicas":        {"a b", "b:data", 2, mounting("data"), "a b"},
 		"one for each slot":         {"a b c", "c:data-1 b:data-2", 3, mounting("data-{{.Task.Slot}}"), "c b a"},
 		"of each node":              {"a b", "b:data-b", 1, mounting("data-{{.Node.Hostname}}"), "a"},
@@ -58,10 +69,14 @@ func TestTasksComeHome(t *testing.T) {
 			kept := make(map[string]*raftpb.NodeVolumes)
 			for i, f := range strings.Fields(tt.kept) {
 				on, volume, _ := strings.Cut(f, ":")
+				volume, readOnly := strings.CutSuffix(volume, ":ro")
 				if kept[on] == nil {
 					kept[on] = &raftpb.NodeVolumes{}
 				}
 				v := &clusterpb.NodeVolume{Spec: &clusterpb.VolumeSpec{Name: volume}, UsedAt: timestamppb.New(w.Now.Add(time.Duration(i) * time.Second))}
+				if readOnly {
+					v.UsedAt = &timestamppb.Timestamp{}
+				}
 				if volume == "nfs" {
 					v.Spec.Options = map[string]string{"type": "nfs"}
 				}

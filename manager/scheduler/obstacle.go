@@ -32,6 +32,7 @@ func ObstacleOf(s *state.State, t *clusterpb.Task, now time.Time) Obstacle {
 	}
 	g := newGroup(t)
 	g.volumes, _ = withTopology(s, t)
+	g.superseded = supersededOn(s, t)
 	c := survey(s, []*group{g}, now)
 	home, waits := g.atHome(t, c)
 	if home == nil && waits != "" {

@@ -29,6 +29,7 @@ func Explain(s *state.State, svc *clusterpb.Service, now time.Time) []*controlpb
 	g := newGroup(next)
 	g.priority = svc.GetSpec().GetPriority()
 	g.volumes, _ = withTopology(s, next)
+	g.superseded = supersededOn(s, next)
 	c := survey(s, []*group{g}, now)
 	p := newPreemption(s, c)
 	verdicts := make(map[*host]*controlpb.NodeVerdict, len(c.hosts))
@@ -131,6 +132,8 @@ func (g *group) words(why reason, h *host) string {
 		return fmt.Sprintf("the image does not exist for %s/%s", p.GetOs(), p.GetArchitecture())
 	case badTopology:
 		return "is not in the topology that a volume requires"
+	case staleCopy:
+		return "has a superseded copy of a volume"
 	case noDevice:
 		return "has no device " + strings.Join(device.Missing(g.spec, h.node), ", ")
 	case portInUse:

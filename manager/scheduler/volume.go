@@ -76,8 +76,8 @@ func (u *volumeUses) add(t *clusterpb.Task, h *host) {
 	}
 }
 
-// lastBy returns the newest task of a service that was placed with a volume, or nil. Those
-// of slots that are being removed do not count.
+// lastBy returns the newest task of a service that was placed with a writable mount of a volume, or nil.
+// Those of slots that are being removed do not count.
 func (u *volumeUses) lastBy(serviceID, name string) *clusterpb.Task {
 	if last, ok := u.last[serviceID]; ok {
 		return last[name]
@@ -87,7 +87,7 @@ func (u *volumeUses) lastBy(serviceID, name string) *clusterpb.Task {
 		if t.GetNodeId() == "" || t.GetDesired() >= lifecycle.Remove {
 			continue
 		}
-		for _, mounted := range spec.VolumesOf(t, nil) {
+		for _, mounted := range spec.WritableVolumes(t, nil) {
 			last[mounted] = cmp.Or(last[mounted], t)
 		}
 	}
@@ -111,21 +111,31 @@ func (c *cluster) denial(t *clusterpb.Task, on *clusterpb.Node, v *clusterpb.Vol
 		return fmt.Sprintf("volume %s is being removed: %s", name, c.holders(name))
 	}
 	if why := volume.Unavailable(v); why != "" {
+		if volume.Availability(v) == volume.Pause && c.mayBeLost(v) {
+			why += ", and no node has its data: if its node was removed, join that machine again before you activate the volume, or it starts empty"
+		}
 		return fmt.Sprintf("its volume %s %s", name, why)
 	}
-	writes := slices.Contains(spec.WritableVolumes(t, on), name)
-	if writes && sharing == clusterpb.VolumePolicy_SHARING_READONLY {
+	writable := writes(t, on, name)
+	if writable && sharing == clusterpb.VolumePolicy_SHARING_READONLY {
 		return fmt.Sprintf("its volume %s has sharing readonly: add readonly to the mount", name)
 	}
-	if !volume.Excludes(v, writes, true) {
+	if !volume.Excludes(v, writable, true) {
 		return ""
 	}
 	for _, u := range c.uses.of(name) {
-		if !u.handsOver(name, t) && volume.Excludes(v, writes, slices.Contains(spec.WritableVolumes(u.task, u.host.node), name)) {
+		if !u.handsOver(name, t) && volume.Excludes(v, writable, writes(u.task, u.host.node, name)) {
 			return fmt.Sprintf("its volume %s has sharing %s, and task %s on node %s is using it", name, volume.Word(sharing), pod.ShortName(u.task), hostname(u.host))
 		}
 	}
 	return ""
+}
+
+// mayBeLost reports whether a paused volume may have left with its node, in a state format that
+// cannot record this. See state.PauseVolumesOn.
+func (c *cluster) mayBeLost(v *clusterpb.Volume) bool {
+	s := c.uses.state
+	return !state.RecordsCopies(s) && !volume.IsExternal(v.GetSpec()) && len(state.VolumeCopies(s, v.GetId())) == 0
 }
 
 // Objections returns why a node could not take one more task of a service even if it had

@@ -1,6 +1,6 @@
 // Package volumes takes moves of volumes from phase to phase, and stops the tasks whose
-// volume is moved or drained. Their successors are made as for any task that was stopped,
-// and wait in the scheduler until the volume is available. See DESIGN.md.
+// volume is moved, drained or superseded. Their successors are made as for any task that was
+// stopped, and wait in the scheduler until the volume is available. See DESIGN.md.
 package volumes
 
 import (
@@ -51,6 +51,9 @@ func plan(s *state.State, _ string, now time.Time) (changes []*raftpb.Change, ag
 		if why := volume.Evicts(v); why != "" {
 			changes = append(changes, stop(tasks()[v.GetId()], fmt.Sprintf("its volume %s %s", v.GetId(), why))...)
 		}
+		if len(v.GetCopies()) > 0 && volume.Evicts(v) == "" {
+			changes = append(changes, stop(onSupersededCopy(s, v), "another copy of its volume "+v.GetId()+" was chosen")...)
+		}
 		if m := v.GetMove(); volume.Moving(m) {
 			moves[m.GetId()] = append(moves[m.GetId()], v)
 		}
@@ -66,6 +69,21 @@ func plan(s *state.State, _ string, now time.Time) (changes []*raftpb.Change, ag
 		}
 	}
 	return changes, again
+}
+
+// onSupersededCopy returns the tasks that follow a volume and are on a node with a superseded copy.
+func onSupersededCopy(s *state.State, v *clusterpb.Volume) (tasks []*clusterpb.Task) {
+	for _, c := range v.GetCopies() {
+		if c.GetMissing() {
+			continue
+		}
+		for t := range s.TasksOn(c.GetNodeId()) {
+			if svc, _ := s.Service(t.GetServiceId()); slices.Contains(spec.VolumesOf(t, nil), v.GetId()) && spec.FollowsVolume(svc, t, v.GetId(), v) {
+				tasks = append(tasks, t)
+			}
+		}
+	}
+	return tasks
 }
 
 func stop(tasks []*clusterpb.Task, reason string) (changes []*raftpb.Change) {

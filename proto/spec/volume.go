@@ -171,3 +171,11 @@ func AnonymousVolumes(svc *clusterpb.Service) (paths []string) {
 	slices.Sort(paths)
 	return slices.Compact(paths)
 }
+
+// FollowsVolume reports whether a task of svc must run on the node that has the named
+// volume. Otherwise each node that runs the service has a copy of its own. v is the volume's
+// record, and may be nil.
+func FollowsVolume(svc *clusterpb.Service, t *clusterpb.Task, name string, v *clusterpb.Volume) bool {
+	global := t.GetSlotNodeId() != "" || IsGlobal(svc.GetSpec())
+	return volume.SingleNode(v) || !global && slices.Contains(OwnVolumes(t, svc.GetSpec().GetReplicated().GetReplicas()), name)
+}

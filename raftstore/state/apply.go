@@ -111,6 +111,8 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // as long as ther
 		return startVolumeMove(tx, k.StartVolumeMove)
 	case *raftpb.Change_AdvanceVolumeMove:
 		return advanceVolumeMove(tx, k.AdvanceVolumeMove)
+	case *raftpb.Change_ChooseVolumeCopy:
+		return chooseVolumeCopy(tx, k.ChooseVolumeCopy)
 	case *raftpb.Change_RemoveVolume:
 		return removeVolume(tx, k.RemoveVolume)
 	case *raftpb.Change_CancelVolumeOrders:

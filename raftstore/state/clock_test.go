@@ -24,6 +24,7 @@ var shown = []string{
 	"user.identity.issued_at", "cluster.spent_id_tokens", // by the identity provider's clock
 	"node.created_at", "node.updated_at",
 	"volume.created_at", "volume.updated_at", "node.volumes.created_at", "node.volumes.used_at", // the latter by the node's clock
+	"volume.copies.created_at", "volume.copies.used_at", // by the node's clock, and compared with its reports
 	"volume.move.started_at", // both passes must go by the same time
 	"service.created_at", "service.updated_at", "service.history.created_at",
 	"service.job.checked_at", "service.job.next_at", // times of the calendar, which must not fire twice

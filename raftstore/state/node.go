@@ -177,10 +177,14 @@ func (tx *tx) observeNode(o *raftpb.ObserveNode) error {
 		return nil
 	}
 	n.UpdatedAt = timestamppb.New(tx.now)
-	set(tx, &tx.nodes, n)
-	if o.GetVolumes() != nil {
-		forgetVolumes(tx)
+	if o.GetVolumes() == nil {
+		set(tx, &tx.nodes, n)
+		return nil
 	}
+	recordLostCopies(tx, old, n)
+	set(tx, &tx.nodes, n)
+	recordFoundCopies(tx, old, n)
+	forgetVolumes(tx)
 	return nil
 }
 
@@ -203,13 +207,14 @@ func (tx *tx) nodeStatus(old, next *clusterpb.NodeStatus) *clusterpb.NodeStatus 
 	return next
 }
 
-// deleteNode removes a node, revokes its certificate, and orphans its tasks that
-// have not ended.
+// deleteNode removes a node, revokes its certificate, orphans its tasks that have not
+// ended, and records its volumes as missing.
 func (tx *tx) deleteNode(d *raftpb.DeleteNode) error {
 	n, ok := tx.nodes.get(d.GetId())
 	if !ok {
 		return refuse(notFound, "node %s is gone", d.GetId())
 	}
+	recordLostCopies(tx, n, nil)
 	remove(tx, &tx.nodes, n)
 	tx.revoke(n.GetId(), d.GetExpiresAt())
 	outdateGossipKeys(tx)

@@ -164,7 +164,7 @@ func TestWrongSnapshotIsRefused(t *testing.T) {
 		snapshot []byte
 		want     string
 	}{
-		"newer format":   {items(t, &raftpb.SnapshotHeader{Format: 99}, end(0)), "the cluster has state format 99, but this program reads only up to format 2: install a newer version of muster"},
+		"newer format":   {items(t, &raftpb.SnapshotHeader{Format: 99}, end(0)), "the cluster has state format 99, but this program reads only up to format 3: install a newer version of muster"},
 		"no snapshot":    {[]byte("\x02\xff\xff"), "read snapshot header: "},
 		"miscounted":     {items(t, header, n1, end(2)), "snapshot holds 1 items and says it has 2"},
 		"twice":          {items(t, header, n1, n1, end(2)), "snapshot item 2: node n1 is there twice"},

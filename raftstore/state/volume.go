@@ -209,7 +209,7 @@ func startVolumeMove(tx *tx, s *raftpb.StartVolumeMove) error {
 		if err != nil {
 			return err
 		}
-		if holders := volumeHolders(&tx.objects, name); volume.Moving(v.GetMove()) || len(holders) != 1 || holders[0].GetId() != m.GetSource() {
+		if source := soleVolumeHolder(&tx.objects, name); volume.Moving(v.GetMove()) || source == nil || source.GetId() != m.GetSource() {
 			return refuse(conflict, "volume %s was changed meanwhile", name)
 		}
 		for _, t := range tasks[name] {
@@ -274,7 +274,7 @@ func removeVolume(tx *tx, r *raftpb.RemoveVolume) error {
 		return refuse(precondition, "volume %s is being moved", name)
 	}
 	v := shallow(old)
-	v.Removed, v.Move, v.SecretIds = true, nil, nil
+	v.Removed, v.Move, v.SecretIds, v.Copies = true, nil, nil, nil
 	putVolume(tx, v)
 	forgetVolumes(tx)
 	return nil

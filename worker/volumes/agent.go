@@ -59,6 +59,10 @@ func (a *Agent) Order(list []*clusterpb.Volume) error {
 	list = slices.Clone(list)
 	incoming := make(map[string]*clusterpb.Volume)
 	for i, v := range list {
+		if len(v.GetCopies()) > 0 { // the store is concerned with this node's only
+			list[i] = proto.CloneOf(v)
+			list[i].Copies = slices.DeleteFunc(list[i].GetCopies(), func(c *clusterpb.VolumeCopy) bool { return c.GetNodeId() != a.nodeID })
+		}
 		switch m := v.GetMove(); {
 		case m.GetTarget() == a.nodeID && volume.Transferring(m):
 			incoming[v.GetId()] = v

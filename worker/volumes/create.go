@@ -2,9 +2,11 @@ package volumes
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"os"
+	"time"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/volume"
@@ -27,6 +29,9 @@ func (s *Store) ensure(v directory, want *clusterpb.VolumeSpec) (*clusterpb.Volu
 			return nil, err
 		}
 		defer os.RemoveAll(string(next))
+		if err := os.Chtimes(string(next), time.Time{}, volume.NeverWritten()); err != nil {
+			return nil, err
+		}
 		if err := next.rename(v, 0); err != nil && !errors.Is(err, fs.ErrExist) { // another task was faster
 			return nil, err
 		}
@@ -67,5 +72,22 @@ func (s *Store) draft(want *clusterpb.VolumeSpec, policy *clusterpb.VolumePolicy
 // install gives a complete volume its name. how are the flags of renameat2(2).
 func (s *Store) install(next directory, name string, how uint) error {
 	defer signal(s.changed)
+	next.touch()
 	return next.rename(s.named(name), how)
+}
+
+// checkPresent fails if a volume with data has disappeared from the disk, so that it is not
+// silently created again, empty. It fails once for a loss that managers have not recorded, which
+// makes the node report it, and for writers as long as the record stands. The store is locked.
+func checkPresent(s *Store, name string, writable bool) error {
+	if exists(s.named(name).notes()) {
+		return nil
+	}
+	_, unreported := s.listed[name]
+	if !unreported && (!writable || len(volume.Missing(s.orders[name])) == 0) {
+		return nil
+	}
+	delete(s.listed, name)
+	signal(s.changed)
+	return fmt.Errorf(`volume %s has disappeared from %s: put it back, or give up its data with "muster volume choose"`, name, s.dir)
 }

@@ -43,7 +43,10 @@ func (v directory) init(want *clusterpb.VolumeSpec) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(os.Mkdir(v.data(), 0o755), os.WriteFile(v.notes(), raw, 0o600), synced(v.notes()), synced(string(v)))
+	// The modification time of the notes identifies this copy, so it gets the full precision
+	// of the clock instead of the kernel's tick.
+	return cmp.Or(os.Mkdir(v.data(), 0o755), os.WriteFile(v.notes(), raw, 0o600), os.Chtimes(v.notes(), time.Time{}, time.Now()),
+		synced(v.notes()), synced(string(v)))
 }
 
 // touch notes that the volume is used now, if it is there.
@@ -52,10 +55,26 @@ func (v directory) touch() {
 	_ = os.Chtimes(string(v), now, now)
 }
 
+// markWritten is touch for a writer. The first mark is durable before the task starts, because
+// a copy without one never attracts a task.
+func (v directory) markWritten() error {
+	info, err := os.Stat(string(v))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if !info.ModTime().Equal(volume.NeverWritten()) {
+		v.touch()
+		return nil
+	}
+	return cmp.Or(os.Chtimes(string(v), time.Time{}, time.Now()), synced(string(v)))
+}
+
 // rename moves the volume so that a power failure does not undo it. how are the flags of
 // renameat2(2).
 func (v directory) rename(to directory, how uint) error {
-	v.touch()
 	if err := unix.Renameat2(unix.AT_FDCWD, string(v), unix.AT_FDCWD, string(to), how); err != nil {
 		return &os.LinkError{Op: "rename", Old: string(v), New: string(to), Err: err}
 	}

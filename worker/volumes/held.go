@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -41,7 +42,19 @@ func (s *Store) Held() (list []*clusterpb.NodeVolume, err error) {
 		made.Name = d.Name()
 		list = append(list, &clusterpb.NodeVolume{Spec: made, CreatedAt: timestamppb.New(created.ModTime()), UsedAt: timestamppb.New(used.ModTime())})
 	}
+	remember(s, list)
 	return list, nil
+}
+
+// remember notes the volumes with data, for checkPresent.
+func remember(s *Store, list []*clusterpb.NodeVolume) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, v := range list {
+		if name := v.GetSpec().GetName(); volume.HasData(v) && exists(s.named(name).notes()) { // it may have been removed meanwhile
+			s.listed[name] = v
+		}
+	}
 }
 
 // Changed tells its one reader that Held may return something else.
@@ -67,6 +80,10 @@ func (s *Store) Order(list []*clusterpb.Volume) (err error) {
 	for _, v := range list {
 		name := v.GetSpec().GetName()
 		s.orders[name] = v
+		recorded := func(c *clusterpb.VolumeCopy) bool { return c.GetMissing() && volume.IsCopy(s.listed[name], c) }
+		if v.GetRemoved() || slices.ContainsFunc(v.GetCopies(), recorded) && !exists(s.named(name).notes()) {
+			delete(s.listed, name)
+		}
 		if v.GetRemoved() && !s.isClaimed(name) {
 			err = errors.Join(err, s.discard(s.named(name)))
 		}
@@ -82,6 +99,7 @@ func (s *Store) discard(v directory) error {
 		return nil
 	}
 	defer signal(s.changed)
+	delete(s.listed, filepath.Base(string(v)))
 	if err != nil || volume.IsExternal(made) {
 		if err := unmount(v.data()); err != nil {
 			return err

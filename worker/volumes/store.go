@@ -34,11 +34,12 @@ type Store struct {
 
 	mu     sync.Mutex // of who has which volume, and of unmounting and removing those that nobody has
 	orders map[string]*clusterpb.Volume
+	listed map[string]*clusterpb.NodeVolume // the volumes with data that Held has returned, by name
 }
 
 // New returns a store in the directory dir, which is made when it is needed.
 func New(dir string) *Store {
-	return &Store{Kernel: linux{}, dir: dir, drafts: draftDir + id.New(), changed: make(chan struct{}, 1)}
+	return &Store{Kernel: linux{}, dir: dir, drafts: draftDir + id.New(), changed: make(chan struct{}, 1), listed: make(map[string]*clusterpb.NodeVolume)}
 }
 
 // In the directory there is one for each volume, by its name, and one for the tasks,
@@ -63,6 +64,16 @@ func (s *Store) mountDir(taskID string, n int) string {
 // of. It is made if it is not there, and mounted if it is of a device or a server.
 // All of this holds until Release.
 func (s *Store) Volume(ctx context.Context, taskID string, n int, m *clusterpb.VolumeMount) (string, error) {
+	return s.acquire(ctx, taskID, n, m, true)
+}
+
+// ReadOnlyVolume is Volume for a read-only mount, which does not count as a use of the
+// volume's data: a copy that it creates is reported as never written.
+func (s *Store) ReadOnlyVolume(ctx context.Context, taskID string, n int, m *clusterpb.VolumeMount) (string, error) {
+	return s.acquire(ctx, taskID, n, m, false)
+}
+
+func (s *Store) acquire(ctx context.Context, taskID string, n int, m *clusterpb.VolumeMount, writable bool) (string, error) {
 	at, name := s.mountDir(taskID, n), m.GetVolume().GetName()
 	if err := os.MkdirAll(at, 0o700); err != nil {
 		return "", fmt.Errorf("make directory of the task's mounts: %w", err)
@@ -70,11 +81,11 @@ func (s *Store) Volume(ctx context.Context, taskID string, n int, m *clusterpb.V
 	v := directory(filepath.Join(at, ownDir))
 	if name != "" {
 		v = s.named(name)
-		if err := s.claim(at, name); err != nil {
+		if err := s.claim(at, name, writable); err != nil {
 			return "", err
 		}
 	}
-	path, err := s.open(ctx, v, m.GetVolume())
+	path, err := s.open(ctx, v, m.GetVolume(), writable)
 	if name != "" {
 		signal(s.changed)
 	}
@@ -88,19 +99,27 @@ func (s *Store) Volume(ctx context.Context, taskID string, n int, m *clusterpb.V
 }
 
 // claim notes that a task has a volume, which from then on is not unmounted.
-func (s *Store) claim(at, name string) error {
+func (s *Store) claim(at, name string, writable bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := checkPresent(s, name, writable); err != nil {
+		return err
+	}
 	if err := os.WriteFile(filepath.Join(at, nameFile), []byte(name), 0o600); err != nil {
 		return fmt.Errorf("note that the task has volume %s: %w", name, err)
 	}
-	s.named(name).touch()
+	if writable {
+		return s.named(name).markWritten()
+	}
 	return nil
 }
 
 // open makes a volume ready and returns where its content is.
-func (s *Store) open(ctx context.Context, v directory, want *clusterpb.VolumeSpec) (string, error) {
+func (s *Store) open(ctx context.Context, v directory, want *clusterpb.VolumeSpec, writable bool) (string, error) {
 	made, err := s.ensure(v, want)
+	if err == nil && (writable || volume.IsExternal(made)) {
+		err = v.markWritten()
+	}
 	if err != nil || !volume.IsExternal(made) {
 		return v.data(), err
 	}

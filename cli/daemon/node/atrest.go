@@ -168,7 +168,7 @@ func (h *halted) err() error {
 func (h *halted) refuse(ctx context.Context) error {
 	switch method, _ := grpc.Method(ctx); method {
 	case nodepb.LocalService_GetStatus_FullMethodName, nodepb.LocalService_DescribeMachine_FullMethodName,
-		nodepb.LocalService_Unlock_FullMethodName, nodepb.LocalService_LeaveCluster_FullMethodName,
+		nodepb.LocalService_Unlock_FullMethodName, nodepb.LocalService_LeaveCluster_FullMethodName, nodepb.LocalService_PreviewLeave_FullMethodName,
 		backuppb.StaleBackupService_CreateStaleBackup_FullMethodName:
 		return nil
 	case recoverypb.RecoveryService_Recover_FullMethodName:

@@ -4,12 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
 
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/worker/volumes"
 )
 
 // emptyTimeout bounds removing the containers that are left.
@@ -34,12 +41,65 @@ func (n *Node) leave(ctx context.Context, force bool) error {
 	if m == nil {
 		return fmt.Errorf("this node is in no cluster: %w", errdefs.ErrFailedPrecondition)
 	}
+	warnings, _ := volumeWarnings(n) // for callers without a preview, such as Docker's CLI
 	if err := n.farewell(ctx, m, force); err != nil {
 		return err
+	}
+	for _, warning := range warnings {
+		n.log.WarnContext(ctx, "this node leaves the cluster with data", "detail", warning)
 	}
 	n.member.Store(nil)
 	ctx = context.WithoutCancel(ctx) // a node that has left by half is of no use
 	return errors.Join(m.stop(), empty(ctx, m.machine), m.machine.Plane.Remove(ctx), n.cfg.wipe())
+}
+
+// PreviewLeave names the volumes with data on this node, and their services.
+func (l *Local) PreviewLeave(context.Context, *nodepb.PreviewLeaveRequest) (*nodepb.PreviewLeaveResponse, error) {
+	warnings, err := volumeWarnings(l.Node)
+	return &nodepb.PreviewLeaveResponse{Warnings: warnings}, err
+}
+
+// volumeWarnings uses only local information, because the node may be cut off or halted.
+func volumeWarnings(n *Node) ([]string, error) {
+	m := n.member.Load()
+	if m == nil && n.halted.err() == nil {
+		return nil, nil
+	}
+	held, err := volumes.New(filepath.Join(n.cfg.StateDir, "volumes")).Held()
+	if err != nil {
+		return nil, fmt.Errorf("list volumes: %w", err)
+	}
+	var names []string
+	for _, v := range held {
+		if volume.HasData(v) {
+			names = append(names, v.GetSpec().GetName())
+		}
+	}
+	hostname := n.cfg.Name
+	if m == nil || len(names) == 0 {
+		return volume.LeftBehind(hostname, names, nil), nil
+	}
+	warnings := volume.LeftBehind(hostname, names, volumeUsers(m, hostname))
+	if m.store != nil && alone(m.store) { // the cluster ends, and no service is left to wait
+		return warnings, nil
+	}
+	settings, _ := m.gossip.last()
+	return append(warnings, volume.RemovalAdvice(settings.GetFormat() >= format.Third)), nil
+}
+
+// volumeUsers maps volume names to services. A worker has only its own tasks to go by.
+func volumeUsers(m *member, hostname string) map[string][]string {
+	if m.store != nil {
+		return m.store.State().VolumeUsers()
+	}
+	self := &clusterpb.Node{Id: m.identity().NodeID, Description: &clusterpb.NodeDescription{Hostname: hostname}}
+	users := make(map[string][]string)
+	for t := range m.worker.Observed {
+		for _, name := range spec.VolumesOf(t, self) {
+			users[name] = slices.Compact(slices.Sorted(slices.Values(append(users[name], t.GetServiceName()))))
+		}
+	}
+	return users
 }
 
 // farewell makes the cluster ready to be without this node.

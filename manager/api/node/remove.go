@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -18,7 +19,8 @@ import (
 
 // RemoveNode forgets a node and revokes its certificate.
 func (s *Server) RemoveNode(ctx context.Context, r *controlpb.RemoveNodeRequest) (*controlpb.RemoveNodeResponse, error) {
-	id, err := once.Write[string]{
+	var warnings []string
+	nodeID, err := once.Write[string]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {
 			n, err := lookup.Node(st, r.GetNode())
 			if err != nil {
@@ -28,15 +30,16 @@ func (s *Server) RemoveNode(ctx context.Context, r *controlpb.RemoveNodeRequest)
 			if err := removable(n, n.GetId() == leader, r.GetForce()); err != nil {
 				return nil, err
 			}
+			warnings = state.RemovalWarnings(st, n)
 			return state.ForgetNode(st, n.GetId(), time.Now()), nil
 		},
-		Before: s.takeVote,
+		Before: s.prepareRemoval,
 		Answer: once.ID,
 	}.Do(ctx, s.Store)
 	if err != nil {
 		return nil, err
 	}
-	return &controlpb.RemoveNodeResponse{Id: id}, nil
+	return &controlpb.RemoveNodeResponse{Id: nodeID, Warnings: warnings}, nil
 }
 
 // removable refuses to remove a node that the cluster would miss.
@@ -57,10 +60,24 @@ func removable(n *clusterpb.Node, leads, force bool) error {
 func (s *Server) Forget(ctx context.Context, requestID string, n *clusterpb.Node) error {
 	st := s.Store.State()
 	change := state.ForgetNode(st, n.GetId(), time.Now())
-	if err := s.takeVote(ctx, st, change); err != nil {
+	if err := s.prepareRemoval(ctx, st, change); err != nil {
 		return err
 	}
 	_, err := s.Store.ProposeRequest(ctx, state.Request{ID: requestID}, change)
+	return err
+}
+
+// prepareRemoval takes a node's vote, and pauses its volumes if the state format requires it.
+func (s *Server) prepareRemoval(ctx context.Context, st *state.State, remove *raftpb.Change) error {
+	if err := s.takeVote(ctx, st, remove); err != nil {
+		return err
+	}
+	n, _ := st.Node(remove.GetDeleteNode().GetId())
+	pauses := state.PauseVolumesOn(st, n)
+	if len(pauses) == 0 {
+		return nil
+	}
+	_, err := s.Store.ProposeRequest(ctx, state.Request{ID: id.New()}, pauses...)
 	return err
 }
 

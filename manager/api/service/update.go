@@ -42,7 +42,7 @@ func (s *Server) UpdateService(ctx context.Context, r *controlpb.UpdateServiceRe
 	if err != nil {
 		return nil, err
 	}
-	resp.Warnings = slices.Concat(unresolved, resp.GetWarnings(), volumeWarnings(before, resp.GetService()))
+	resp.Warnings = slices.Concat(unresolved, resp.GetWarnings(), volumeWarnings(before, resp.GetService()), emptyCopyWarnings(s.Store.State(), before, resp.GetService()))
 	return resp, nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -45,14 +46,18 @@ func (s *Server) BackupVolume(r *controlpb.BackupVolumeRequest, out controlpb.Vo
 }
 
 // nodeOf returns the node on which a volume is read or written: the one that ref names, or
-// else the only one that has it. Where any node has it, it must be one of those.
+// else the only one that has its data. Where any node has its data, it must be one that has
+// the volume.
 func nodeOf(st *state.State, v *controlpb.VolumeView, ref string) (*clusterpb.Node, error) {
 	if err := checkCopyable(v); err != nil {
 		return nil, err
 	}
 	name, holders := v.GetVolume().GetId(), v.GetHolders()
+	sole := state.SoleVolumeHolder(st, name)
 	switch {
 	case ref != "":
+	case sole != nil:
+		ref = sole.GetId()
 	case len(holders) == 0:
 		return nil, refuse("no node has a volume %s yet: choose one with --node", name)
 	case len(holders) > 1:
@@ -64,7 +69,8 @@ func nodeOf(st *state.State, v *controlpb.VolumeView, ref string) (*clusterpb.No
 	switch {
 	case err != nil:
 		return nil, err
-	case len(holders) > 0 && !slices.Contains(state.VolumeHolders(st, name), n):
+	case volume.On(n, name) == nil && slices.ContainsFunc(holders, func(h *controlpb.VolumeHolder) bool { return isCurrent(v, h) }),
+		!volume.Allows(v.GetVolume().GetMove(), n.GetId()):
 		return nil, refuse("volume %s is on node %s, not on %s", name, holderNames(v), state.NodeName(st, n.GetId()))
 	case lifecycle.Down(n):
 		return nil, refuse("volume %s: node %s is down", name, state.NodeName(st, n.GetId()))
@@ -72,11 +78,16 @@ func nodeOf(st *state.State, v *controlpb.VolumeView, ref string) (*clusterpb.No
 	return n, nil
 }
 
-// checkIdle refuses a volume that a task has on a node, or is making on any. alternative
-// ends the remedy.
+func isCurrent(v *controlpb.VolumeView, h *controlpb.VolumeHolder) bool {
+	return volume.HasData(h.GetVolume()) && !volume.Superseded(v.GetVolume(), h.GetNodeId())
+}
+
+// checkIdle refuses a volume that a task has on a node, or that a writer is creating on any.
+// alternative ends the remedy.
 func checkIdle(st *state.State, name string, n *clusterpb.Node, alternative string) error {
 	for _, t := range state.VolumeTasks(st)[name] {
-		if t.GetNodeId() == n.GetId() || volume.On(n, name) == nil {
+		on, _ := st.Node(t.GetNodeId())
+		if on == n || volume.On(n, name) == nil && slices.Contains(spec.WritableVolumes(t, on), name) {
 			return refuse(`volume %s is in use by task %s: stop it with "muster volume update --availability drain %s"%s`, name, pod.ShortName(t), name, alternative)
 		}
 	}

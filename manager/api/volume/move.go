@@ -77,7 +77,7 @@ func newMove(st *state.State, names []string, to string) (*move, error) {
 		if err := cmp.Or(checkCopyable(v), m.checkHolder(v), checkTopology(v.GetVolume(), target)); err != nil {
 			return nil, err
 		}
-		m.source, _ = st.Node(v.GetHolders()[0].GetNodeId())
+		m.source = state.SoleVolumeHolder(st, name)
 	}
 	if !lifecycle.TakesTasks(target) {
 		return nil, refuse("node %s takes no tasks: move to one that is ready and active", state.NodeName(st, target.GetId()))
@@ -86,18 +86,23 @@ func newMove(st *state.State, names []string, to string) (*move, error) {
 }
 
 func (m *move) checkHolder(v *controlpb.VolumeView) error {
-	switch name, holders := v.GetVolume().GetId(), v.GetHolders(); {
+	name := v.GetVolume().GetId()
+	switch source := state.SoleVolumeHolder(m.state, name); {
 	case volume.Moving(v.GetVolume().GetMove()):
 		return refuse("node %s has yet to remove its old copy of volume %s: wait for it, or remove that node", v.GetMoveSource(), name)
-	case len(holders) == 0:
+	case len(volume.Missing(v.GetVolume())) > 0:
+		return refuse(`the copy of volume %s on node %s is missing: bring it back, or give it up with "muster volume choose"`, name, volume.Missing(v.GetVolume())[0].GetHostname())
+	case source == nil && len(v.GetHolders()) > 1:
+		return refuse(`nodes %s each have a volume %s of their own: copy one with backup and restore, or select one with "muster volume choose"`, holderNames(v), name)
+	case source == nil:
 		return refuse("no node has made volume %s yet: there is nothing to move", name)
-	case len(holders) > 1:
-		return refuse("nodes %s each have a volume %s of their own: copy one with backup and restore", holderNames(v), name)
-	case holders[0].GetNodeId() == m.target.GetId():
-		return refuse("volume %s is on node %s already", name, holderNames(v))
-	case holders[0].GetDown():
-		return refuse("volume %s is on node %s, which is down", name, holderNames(v))
-	case m.source != nil && holders[0].GetNodeId() != m.source.GetId():
+	case source.GetId() == m.target.GetId():
+		return refuse("volume %s is on node %s already", name, lifecycle.NodeName(source))
+	case volume.On(m.target, name) != nil:
+		return refuse("node %s has another copy of volume %s: delete its directory there and restart the daemon first", lifecycle.NodeName(m.target), name)
+	case lifecycle.Down(source):
+		return refuse("volume %s is on node %s, which is down", name, lifecycle.NodeName(source))
+	case m.source != nil && source.GetId() != m.source.GetId():
 		return refuse("volumes %s and %s are on different nodes: move them one after the other", m.names[0], name)
 	}
 	return nil
@@ -151,10 +156,9 @@ func (m *move) has(name string) bool { return slices.Contains(m.names, name) }
 // checkTask refuses to move a volume that does not take the task along, or to leave one
 // behind that holds it back.
 func (m *move) checkTask(svc *clusterpb.Service, t *clusterpb.Task) error {
-	own := spec.OwnVolumes(t, svc.GetSpec().GetReplicated().GetReplicas())
 	for _, name := range spec.VolumesOf(t, m.source) {
 		v, _ := m.state.Volume(name)
-		binds := !spec.IsGlobal(svc.GetSpec()) && (volume.SingleNode(v) || slices.Contains(own, name))
+		binds := !spec.IsGlobal(svc.GetSpec()) && spec.FollowsVolume(svc, t, name, v)
 		switch held := volume.On(m.source, name); {
 		case m.has(name) && !binds:
 			return refuse("service %s has a volume %s on whichever node it runs, and would not follow this one", t.GetServiceName(), name)

@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/internal/chunk"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/id"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/volume"
@@ -60,7 +61,22 @@ func (s *Server) RestoreVolume(in controlpb.VolumeService_RestoreVolumeServer) e
 	if err := s.awaitReport(in.Context(), n.GetId(), r.GetName()); err != nil {
 		return err
 	}
+	if err := s.supersedeMissing(in.Context(), n.GetId(), r.GetName()); err != nil {
+		return err
+	}
 	return in.SendAndClose(&controlpb.RestoreVolumeResponse{})
+}
+
+// supersedeMissing makes a restored copy the current one if the volume's data was missing.
+func (s *Server) supersedeMissing(ctx context.Context, nodeID, name string) error {
+	if v, _ := s.Store.State().Volume(name); len(volume.Missing(v)) == 0 {
+		return nil
+	}
+	_, err := s.Store.ProposeRequest(ctx, state.Request{ID: id.New()}, state.ChooseVolumeCopy(name, nodeID))
+	if err != nil {
+		return fmt.Errorf(`volume %s was restored, but its tasks wait until you run "muster volume choose": %w`, name, err)
+	}
+	return nil
 }
 
 // restoreTarget returns how the volume is made and on which node, if it may be restored.
@@ -78,7 +94,7 @@ func restoreTarget(st *state.State, r *controlpb.RestoreVolumeRequest) (*cluster
 	if err != nil {
 		return nil, nil, err
 	}
-	if len(v.GetHolders()) > 0 && !r.GetReplace() {
+	if volume.On(n, name) != nil && !r.GetReplace() {
 		return nil, nil, refuse("volume %s exists on node %s: --force replaces all that is in it", name, state.NodeName(st, n.GetId()))
 	}
 	return v.GetVolume(), n, cmp.Or(checkIdle(st, name, n, ""), checkTopology(v.GetVolume(), n))
@@ -90,7 +106,7 @@ func (s *Server) awaitReport(ctx context.Context, nodeID, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	for {
-		if n, _ := s.Store.State().Node(nodeID); volume.On(n, name) != nil {
+		if n, _ := s.Store.State().Node(nodeID); volume.HasData(volume.On(n, name)) {
 			return nil
 		}
 		select {

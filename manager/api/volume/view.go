@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
@@ -39,6 +40,7 @@ func view(st *state.State, name string) *controlpb.VolumeView {
 	} else if !ok {
 		return nil
 	}
+	slices.SortStableFunc(v.GetHolders(), func(a, b *controlpb.VolumeHolder) int { return lastUse(b).Compare(lastUse(a)) })
 	if m := recorded.GetMove(); m != nil {
 		source, _ := st.Node(m.GetSource())
 		target, _ := st.Node(m.GetTarget())
@@ -47,6 +49,14 @@ func view(st *state.State, name string) *controlpb.VolumeView {
 			m.GetPhase() == volume.Cleaning && lifecycle.Down(source)
 	}
 	return v
+}
+
+// lastUse is the last known use of a copy. For a copy that was only read, that is its creation.
+func lastUse(h *controlpb.VolumeHolder) time.Time {
+	if volume.Unwritten(h.GetVolume()) {
+		return h.GetVolume().GetCreatedAt().AsTime()
+	}
+	return h.GetVolume().GetUsedAt().AsTime()
 }
 
 // find is view for a name that a user gave. The name is checked even if a node reports such

@@ -37,6 +37,8 @@ type Case struct {
 	skipped bool
 	// followed is the task that the chain is about, if any.
 	followed *clusterpb.Task
+	// waitsForVolume is whether a volume keeps that task from being placed.
+	waitsForVolume bool
 	// service is nil in a case about a node.
 	service *clusterpb.Service
 }
@@ -151,6 +153,7 @@ func (c *Case) Answer(e Evidence) *whypb.WhyResponse {
 	silent := c.listeners(told, &steps)
 	deeper, others := c.judgeNodes(e, &steps)
 	resp := answer(slices.Concat(first, deeper, c.findings, silent, others), steps, c.service.GetSpec().GetName())
+	resp.Remedies = append(resp.GetRemedies(), c.volumeRemedies(resp.GetCause())...)
 	if resp.GetVerdict() != broken && slices.ContainsFunc(c.parties, func(p party) bool { return !e.Reports[p.node.GetId()].complete() }) {
 		resp.Summary += " (not everything could be examined)"
 	}

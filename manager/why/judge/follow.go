@@ -39,6 +39,7 @@ func (c *Case) follow(f fate) {
 
 func (c *Case) followUnplaced(f fate) {
 	t := f.task
+	c.waitsForVolume = f.cause == whypb.Cause_CAUSE_VOLUME_ELSEWHERE || f.cause == whypb.Cause_CAUSE_VOLUME_UNAVAILABLE
 	if t.GetStatus().GetState() == lifecycle.Pending {
 		c.chain.addf("scheduler", causes[f.cause].verdict == broken, "%s is %s", taskName(c.state, t), stateOf(t, c.now))
 	}

@@ -11,6 +11,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
+	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
@@ -75,7 +76,7 @@ func (x VolumePolicy_Availability) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use VolumePolicy_Availability.Descriptor instead.
 func (VolumePolicy_Availability) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{1, 0}
+	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{2, 0}
 }
 
 type VolumePolicy_Scope int32
@@ -127,7 +128,7 @@ func (x VolumePolicy_Scope) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use VolumePolicy_Scope.Descriptor instead.
 func (VolumePolicy_Scope) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{1, 1}
+	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{2, 1}
 }
 
 type VolumePolicy_Sharing int32
@@ -185,7 +186,7 @@ func (x VolumePolicy_Sharing) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use VolumePolicy_Sharing.Descriptor instead.
 func (VolumePolicy_Sharing) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{1, 2}
+	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{2, 2}
 }
 
 // Phase only grows.
@@ -256,7 +257,7 @@ func (x VolumeMove_Phase) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use VolumeMove_Phase.Descriptor instead.
 func (VolumeMove_Phase) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{3, 0}
+	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{4, 0}
 }
 
 // Volume is what users said of a volume, which is known by its name. Which nodes have
@@ -276,7 +277,9 @@ type Volume struct {
 	// secret_ids are the ids of the secrets that the policy names, by the same keys.
 	SecretIds map[string]string `protobuf:"bytes,8,rep,name=secret_ids,json=secretIds,proto3" json:"secret_ids,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// move is the move that is under way, or else the last one.
-	Move          *VolumeMove `protobuf:"bytes,9,opt,name=move,proto3" json:"move,omitempty"`
+	Move *VolumeMove `protobuf:"bytes,9,opt,name=move,proto3" json:"move,omitempty"`
+	// copies are the copies that are missing or superseded, oldest entry first.
+	Copies        []*VolumeCopy `protobuf:"bytes,10,rep,name=copies,proto3" json:"copies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -374,6 +377,104 @@ func (x *Volume) GetMove() *VolumeMove {
 	return nil
 }
 
+func (x *Volume) GetCopies() []*VolumeCopy {
+	if x != nil {
+		return x.Copies
+	}
+	return nil
+}
+
+// VolumeCopy is the directory of a volume on one node's disk. See
+// manager/volumes/DESIGN.md.
+type VolumeCopy struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// node_id and hostname are those of the node that reported it last.
+	NodeId   string `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	Hostname string `protobuf:"bytes,2,opt,name=hostname,proto3" json:"hostname,omitempty"`
+	// created_at and used_at are as in NodeVolume. They identify the copy when its disk
+	// returns under another node ID.
+	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	UsedAt    *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=used_at,json=usedAt,proto3" json:"used_at,omitempty"`
+	// missing: its node was removed, or no longer reports it.
+	Missing bool `protobuf:"varint,5,opt,name=missing,proto3" json:"missing,omitempty"`
+	// superseded: a user chose another copy, or an empty volume.
+	Superseded    bool `protobuf:"varint,6,opt,name=superseded,proto3" json:"superseded,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeCopy) Reset() {
+	*x = VolumeCopy{}
+	mi := &file_cluster_v1_volume_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeCopy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeCopy) ProtoMessage() {}
+
+func (x *VolumeCopy) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_volume_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeCopy.ProtoReflect.Descriptor instead.
+func (*VolumeCopy) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *VolumeCopy) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *VolumeCopy) GetHostname() string {
+	if x != nil {
+		return x.Hostname
+	}
+	return ""
+}
+
+func (x *VolumeCopy) GetCreatedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CreatedAt
+	}
+	return nil
+}
+
+func (x *VolumeCopy) GetUsedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.UsedAt
+	}
+	return nil
+}
+
+func (x *VolumeCopy) GetMissing() bool {
+	if x != nil {
+		return x.Missing
+	}
+	return false
+}
+
+func (x *VolumeCopy) GetSuperseded() bool {
+	if x != nil {
+		return x.Superseded
+	}
+	return false
+}
+
 // VolumePolicy says which tasks may use a volume, and where: the settings of Docker's
 // cluster volumes. An empty one restricts nothing.
 type VolumePolicy struct {
@@ -397,7 +498,7 @@ type VolumePolicy struct {
 
 func (x *VolumePolicy) Reset() {
 	*x = VolumePolicy{}
-	mi := &file_cluster_v1_volume_proto_msgTypes[1]
+	mi := &file_cluster_v1_volume_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -409,7 +510,7 @@ func (x *VolumePolicy) String() string {
 func (*VolumePolicy) ProtoMessage() {}
 
 func (x *VolumePolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_volume_proto_msgTypes[1]
+	mi := &file_cluster_v1_volume_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -422,7 +523,7 @@ func (x *VolumePolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumePolicy.ProtoReflect.Descriptor instead.
 func (*VolumePolicy) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{1}
+	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *VolumePolicy) GetAvailability() VolumePolicy_Availability {
@@ -491,7 +592,7 @@ type Topology struct {
 
 func (x *Topology) Reset() {
 	*x = Topology{}
-	mi := &file_cluster_v1_volume_proto_msgTypes[2]
+	mi := &file_cluster_v1_volume_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -503,7 +604,7 @@ func (x *Topology) String() string {
 func (*Topology) ProtoMessage() {}
 
 func (x *Topology) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_volume_proto_msgTypes[2]
+	mi := &file_cluster_v1_volume_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -516,7 +617,7 @@ func (x *Topology) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Topology.ProtoReflect.Descriptor instead.
 func (*Topology) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{2}
+	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Topology) GetLabels() map[string]string {
@@ -550,7 +651,7 @@ type VolumeMove struct {
 
 func (x *VolumeMove) Reset() {
 	*x = VolumeMove{}
-	mi := &file_cluster_v1_volume_proto_msgTypes[3]
+	mi := &file_cluster_v1_volume_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -562,7 +663,7 @@ func (x *VolumeMove) String() string {
 func (*VolumeMove) ProtoMessage() {}
 
 func (x *VolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_volume_proto_msgTypes[3]
+	mi := &file_cluster_v1_volume_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -575,7 +676,7 @@ func (x *VolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeMove.ProtoReflect.Descriptor instead.
 func (*VolumeMove) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{3}
+	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *VolumeMove) GetId() string {
@@ -656,7 +757,7 @@ type VolumeTransfer struct {
 
 func (x *VolumeTransfer) Reset() {
 	*x = VolumeTransfer{}
-	mi := &file_cluster_v1_volume_proto_msgTypes[4]
+	mi := &file_cluster_v1_volume_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -668,7 +769,7 @@ func (x *VolumeTransfer) String() string {
 func (*VolumeTransfer) ProtoMessage() {}
 
 func (x *VolumeTransfer) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_volume_proto_msgTypes[4]
+	mi := &file_cluster_v1_volume_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -681,7 +782,7 @@ func (x *VolumeTransfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeTransfer.ProtoReflect.Descriptor instead.
 func (*VolumeTransfer) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{4}
+	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *VolumeTransfer) GetMoveId() string {
@@ -717,7 +818,8 @@ type NodeVolume struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Spec      *VolumeSpec            `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// used_at is when a task last got it.
+	// used_at is when a task last mounted it writable. It is the Unix epoch for a copy
+	// that has only been mounted read-only.
 	UsedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=used_at,json=usedAt,proto3" json:"used_at,omitempty"`
 	// transfer is set on an entry that is no volume yet, but a copy being received.
 	Transfer      *VolumeTransfer `protobuf:"bytes,4,opt,name=transfer,proto3" json:"transfer,omitempty"`
@@ -727,7 +829,7 @@ type NodeVolume struct {
 
 func (x *NodeVolume) Reset() {
 	*x = NodeVolume{}
-	mi := &file_cluster_v1_volume_proto_msgTypes[5]
+	mi := &file_cluster_v1_volume_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -739,7 +841,7 @@ func (x *NodeVolume) String() string {
 func (*NodeVolume) ProtoMessage() {}
 
 func (x *NodeVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_volume_proto_msgTypes[5]
+	mi := &file_cluster_v1_volume_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -752,7 +854,7 @@ func (x *NodeVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVolume.ProtoReflect.Descriptor instead.
 func (*NodeVolume) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{5}
+	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *NodeVolume) GetSpec() *VolumeSpec {
@@ -798,7 +900,7 @@ type VolumeSpec struct {
 
 func (x *VolumeSpec) Reset() {
 	*x = VolumeSpec{}
-	mi := &file_cluster_v1_volume_proto_msgTypes[6]
+	mi := &file_cluster_v1_volume_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -810,7 +912,7 @@ func (x *VolumeSpec) String() string {
 func (*VolumeSpec) ProtoMessage() {}
 
 func (x *VolumeSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_volume_proto_msgTypes[6]
+	mi := &file_cluster_v1_volume_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -823,7 +925,7 @@ func (x *VolumeSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeSpec.ProtoReflect.Descriptor instead.
 func (*VolumeSpec) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{6}
+	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *VolumeSpec) GetName() string {
@@ -852,7 +954,7 @@ var File_cluster_v1_volume_proto protoreflect.FileDescriptor
 const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\n" +
 	"\x17cluster/v1/volume.proto\x12\n" +
-	"cluster.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xcc\x03\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x82\x04\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -865,10 +967,23 @@ const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\x06policy\x18\a \x01(\v2\x18.cluster.v1.VolumePolicyR\x06policy\x12@\n" +
 	"\n" +
 	"secret_ids\x18\b \x03(\v2!.cluster.v1.Volume.SecretIdsEntryR\tsecretIds\x12*\n" +
-	"\x04move\x18\t \x01(\v2\x16.cluster.v1.VolumeMoveR\x04move\x1a<\n" +
+	"\x04move\x18\t \x01(\v2\x16.cluster.v1.VolumeMoveR\x04move\x124\n" +
+	"\x06copies\x18\n" +
+	" \x03(\v2\x16.cluster.v1.VolumeCopyB\x04\xe0\xf9\x18\x03R\x06copies\x1a<\n" +
 	"\x0eSecretIdsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x99\x06\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xeb\x01\n" +
+	"\n" +
+	"VolumeCopy\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x1a\n" +
+	"\bhostname\x18\x02 \x01(\tR\bhostname\x129\n" +
+	"\n" +
+	"created_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x123\n" +
+	"\aused_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x06usedAt\x12\x18\n" +
+	"\amissing\x18\x05 \x01(\bR\amissing\x12\x1e\n" +
+	"\n" +
+	"superseded\x18\x06 \x01(\bR\n" +
+	"superseded\"\x99\x06\n" +
 	"\fVolumePolicy\x12I\n" +
 	"\favailability\x18\x01 \x01(\x0e2%.cluster.v1.VolumePolicy.AvailabilityR\favailability\x124\n" +
 	"\x05scope\x18\x02 \x01(\x0e2\x1e.cluster.v1.VolumePolicy.ScopeR\x05scope\x12:\n" +
@@ -966,59 +1081,63 @@ func file_cluster_v1_volume_proto_rawDescGZIP() []byte {
 
 var (
 	file_cluster_v1_volume_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-	file_cluster_v1_volume_proto_msgTypes  = make([]protoimpl.MessageInfo, 12)
+	file_cluster_v1_volume_proto_msgTypes  = make([]protoimpl.MessageInfo, 13)
 	file_cluster_v1_volume_proto_goTypes   = []any{
 		VolumePolicy_Availability(0),  // 0: cluster.v1.VolumePolicy.Availability
 		VolumePolicy_Scope(0),         // 1: cluster.v1.VolumePolicy.Scope
 		VolumePolicy_Sharing(0),       // 2: cluster.v1.VolumePolicy.Sharing
 		VolumeMove_Phase(0),           // 3: cluster.v1.VolumeMove.Phase
 		(*Volume)(nil),                // 4: cluster.v1.Volume
-		(*VolumePolicy)(nil),          // 5: cluster.v1.VolumePolicy
-		(*Topology)(nil),              // 6: cluster.v1.Topology
-		(*VolumeMove)(nil),            // 7: cluster.v1.VolumeMove
-		(*VolumeTransfer)(nil),        // 8: cluster.v1.VolumeTransfer
-		(*NodeVolume)(nil),            // 9: cluster.v1.NodeVolume
-		(*VolumeSpec)(nil),            // 10: cluster.v1.VolumeSpec
-		nil,                           // 11: cluster.v1.Volume.SecretIdsEntry
-		nil,                           // 12: cluster.v1.VolumePolicy.SecretsEntry
-		nil,                           // 13: cluster.v1.Topology.LabelsEntry
-		nil,                           // 14: cluster.v1.VolumeSpec.LabelsEntry
-		nil,                           // 15: cluster.v1.VolumeSpec.OptionsEntry
-		(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
-		(*durationpb.Duration)(nil),   // 17: google.protobuf.Duration
+		(*VolumeCopy)(nil),            // 5: cluster.v1.VolumeCopy
+		(*VolumePolicy)(nil),          // 6: cluster.v1.VolumePolicy
+		(*Topology)(nil),              // 7: cluster.v1.Topology
+		(*VolumeMove)(nil),            // 8: cluster.v1.VolumeMove
+		(*VolumeTransfer)(nil),        // 9: cluster.v1.VolumeTransfer
+		(*NodeVolume)(nil),            // 10: cluster.v1.NodeVolume
+		(*VolumeSpec)(nil),            // 11: cluster.v1.VolumeSpec
+		nil,                           // 12: cluster.v1.Volume.SecretIdsEntry
+		nil,                           // 13: cluster.v1.VolumePolicy.SecretsEntry
+		nil,                           // 14: cluster.v1.Topology.LabelsEntry
+		nil,                           // 15: cluster.v1.VolumeSpec.LabelsEntry
+		nil,                           // 16: cluster.v1.VolumeSpec.OptionsEntry
+		(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
+		(*durationpb.Duration)(nil),   // 18: google.protobuf.Duration
 	}
 )
 
 var file_cluster_v1_volume_proto_depIdxs = []int32{
-	16, // 0: cluster.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
-	16, // 1: cluster.v1.Volume.updated_at:type_name -> google.protobuf.Timestamp
-	10, // 2: cluster.v1.Volume.spec:type_name -> cluster.v1.VolumeSpec
-	5,  // 3: cluster.v1.Volume.policy:type_name -> cluster.v1.VolumePolicy
-	11, // 4: cluster.v1.Volume.secret_ids:type_name -> cluster.v1.Volume.SecretIdsEntry
-	7,  // 5: cluster.v1.Volume.move:type_name -> cluster.v1.VolumeMove
-	0,  // 6: cluster.v1.VolumePolicy.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	1,  // 7: cluster.v1.VolumePolicy.scope:type_name -> cluster.v1.VolumePolicy.Scope
-	2,  // 8: cluster.v1.VolumePolicy.sharing:type_name -> cluster.v1.VolumePolicy.Sharing
-	6,  // 9: cluster.v1.VolumePolicy.required:type_name -> cluster.v1.Topology
-	6,  // 10: cluster.v1.VolumePolicy.preferred:type_name -> cluster.v1.Topology
-	12, // 11: cluster.v1.VolumePolicy.secrets:type_name -> cluster.v1.VolumePolicy.SecretsEntry
-	13, // 12: cluster.v1.Topology.labels:type_name -> cluster.v1.Topology.LabelsEntry
-	3,  // 13: cluster.v1.VolumeMove.phase:type_name -> cluster.v1.VolumeMove.Phase
-	16, // 14: cluster.v1.VolumeMove.started_at:type_name -> google.protobuf.Timestamp
-	16, // 15: cluster.v1.VolumeMove.stopped_at:type_name -> google.protobuf.Timestamp
-	17, // 16: cluster.v1.VolumeMove.max_downtime:type_name -> google.protobuf.Duration
-	3,  // 17: cluster.v1.VolumeTransfer.finished:type_name -> cluster.v1.VolumeMove.Phase
-	10, // 18: cluster.v1.NodeVolume.spec:type_name -> cluster.v1.VolumeSpec
-	16, // 19: cluster.v1.NodeVolume.created_at:type_name -> google.protobuf.Timestamp
-	16, // 20: cluster.v1.NodeVolume.used_at:type_name -> google.protobuf.Timestamp
-	8,  // 21: cluster.v1.NodeVolume.transfer:type_name -> cluster.v1.VolumeTransfer
-	14, // 22: cluster.v1.VolumeSpec.labels:type_name -> cluster.v1.VolumeSpec.LabelsEntry
-	15, // 23: cluster.v1.VolumeSpec.options:type_name -> cluster.v1.VolumeSpec.OptionsEntry
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	17, // 0: cluster.v1.Volume.created_at:type_name -> google.protobuf.Timestamp
+	17, // 1: cluster.v1.Volume.updated_at:type_name -> google.protobuf.Timestamp
+	11, // 2: cluster.v1.Volume.spec:type_name -> cluster.v1.VolumeSpec
+	6,  // 3: cluster.v1.Volume.policy:type_name -> cluster.v1.VolumePolicy
+	12, // 4: cluster.v1.Volume.secret_ids:type_name -> cluster.v1.Volume.SecretIdsEntry
+	8,  // 5: cluster.v1.Volume.move:type_name -> cluster.v1.VolumeMove
+	5,  // 6: cluster.v1.Volume.copies:type_name -> cluster.v1.VolumeCopy
+	17, // 7: cluster.v1.VolumeCopy.created_at:type_name -> google.protobuf.Timestamp
+	17, // 8: cluster.v1.VolumeCopy.used_at:type_name -> google.protobuf.Timestamp
+	0,  // 9: cluster.v1.VolumePolicy.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	1,  // 10: cluster.v1.VolumePolicy.scope:type_name -> cluster.v1.VolumePolicy.Scope
+	2,  // 11: cluster.v1.VolumePolicy.sharing:type_name -> cluster.v1.VolumePolicy.Sharing
+	7,  // 12: cluster.v1.VolumePolicy.required:type_name -> cluster.v1.Topology
+	7,  // 13: cluster.v1.VolumePolicy.preferred:type_name -> cluster.v1.Topology
+	13, // 14: cluster.v1.VolumePolicy.secrets:type_name -> cluster.v1.VolumePolicy.SecretsEntry
+	14, // 15: cluster.v1.Topology.labels:type_name -> cluster.v1.Topology.LabelsEntry
+	3,  // 16: cluster.v1.VolumeMove.phase:type_name -> cluster.v1.VolumeMove.Phase
+	17, // 17: cluster.v1.VolumeMove.started_at:type_name -> google.protobuf.Timestamp
+	17, // 18: cluster.v1.VolumeMove.stopped_at:type_name -> google.protobuf.Timestamp
+	18, // 19: cluster.v1.VolumeMove.max_downtime:type_name -> google.protobuf.Duration
+	3,  // 20: cluster.v1.VolumeTransfer.finished:type_name -> cluster.v1.VolumeMove.Phase
+	11, // 21: cluster.v1.NodeVolume.spec:type_name -> cluster.v1.VolumeSpec
+	17, // 22: cluster.v1.NodeVolume.created_at:type_name -> google.protobuf.Timestamp
+	17, // 23: cluster.v1.NodeVolume.used_at:type_name -> google.protobuf.Timestamp
+	9,  // 24: cluster.v1.NodeVolume.transfer:type_name -> cluster.v1.VolumeTransfer
+	15, // 25: cluster.v1.VolumeSpec.labels:type_name -> cluster.v1.VolumeSpec.LabelsEntry
+	16, // 26: cluster.v1.VolumeSpec.options:type_name -> cluster.v1.VolumeSpec.OptionsEntry
+	27, // [27:27] is the sub-list for method output_type
+	27, // [27:27] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_volume_proto_init() }
@@ -1032,7 +1151,7 @@ func file_cluster_v1_volume_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_volume_proto_rawDesc), len(file_cluster_v1_volume_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   12,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -501,8 +501,10 @@ func (x *RemoveNodeRequest) GetForce() bool {
 }
 
 type RemoveNodeResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// warnings name the volumes that stay behind on the node, and their services.
+	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -544,6 +546,13 @@ func (x *RemoveNodeResponse) GetId() string {
 	return ""
 }
 
+func (x *RemoveNodeResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 var File_control_v1_node_proto protoreflect.FileDescriptor
 
 const file_control_v1_node_proto_rawDesc = "" +
@@ -578,9 +587,10 @@ const file_control_v1_node_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\v2\x10.cluster.v1.NodeR\x04node\"C\n" +
 	"\x11RemoveNodeRequest\x12\x18\n" +
 	"\x04node\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04node\x12\x14\n" +
-	"\x05force\x18\x02 \x01(\bR\x05force\"$\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\"@\n" +
 	"\x12RemoveNodeResponse\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id2\xb7\x03\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings2\xb7\x03\n" +
 	"\vNodeService\x12j\n" +
 	"\tListNodes\x12\x1c.control.v1.ListNodesRequest\x1a\x1d.control.v1.ListNodesResponse\" \xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x03\x03\x04\x05\xe2\xf4\x18\tread node\xb0\xf5\x18\x01\x12d\n" +
 	"\aGetNode\x12\x1a.control.v1.GetNodeRequest\x1a\x1b.control.v1.GetNodeResponse\" \xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x03\x03\x04\x05\xe2\xf4\x18\tread node\xb0\xf5\x18\x01\x12j\n" +

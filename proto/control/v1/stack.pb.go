@@ -97,9 +97,12 @@ type ApplyRequest struct {
 	OnDrift    OnDrift       `protobuf:"varint,7,opt,name=on_drift,json=onDrift,proto3,enum=control.v1.OnDrift" json:"on_drift,omitempty"`
 	// based_on are versions that objects must still have, such as those of a plan that
 	// somebody has approved. Otherwise the answer is a conflict.
-	BasedOn       []*ObjectVersion `protobuf:"bytes,8,rep,name=based_on,json=basedOn,proto3" json:"based_on,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	BasedOn []*ObjectVersion `protobuf:"bytes,8,rep,name=based_on,json=basedOn,proto3" json:"based_on,omitempty"`
+	// external_volumes are the names of the volumes that the stack does not own. One that it
+	// has owned so far loses the stack's label.
+	ExternalVolumes []string `protobuf:"bytes,20,rep,name=external_volumes,json=externalVolumes,proto3" json:"external_volumes,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ApplyRequest) Reset() {
@@ -184,6 +187,13 @@ func (x *ApplyRequest) GetOnDrift() OnDrift {
 func (x *ApplyRequest) GetBasedOn() []*ObjectVersion {
 	if x != nil {
 		return x.BasedOn
+	}
+	return nil
+}
+
+func (x *ApplyRequest) GetExternalVolumes() []string {
+	if x != nil {
+		return x.ExternalVolumes
 	}
 	return nil
 }
@@ -1158,7 +1168,7 @@ var File_control_v1_stack_proto protoreflect.FileDescriptor
 const file_control_v1_stack_proto_rawDesc = "" +
 	"\n" +
 	"\x16control/v1/stack.proto\x12\n" +
-	"control.v1\x1a\x12call/v1/call.proto\x1a\x16cluster/v1/stack.proto\x1a\x18control/v1/service.proto\"\xc7\x02\n" +
+	"control.v1\x1a\x12call/v1/call.proto\x1a\x16cluster/v1/stack.proto\x1a\x18control/v1/service.proto\"\xf2\x02\n" +
 	"\fApplyRequest\x12\x1a\n" +
 	"\x05stack\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05stack\x125\n" +
 	"\aobjects\x18\x02 \x01(\v2\x15.cluster.v1.ObjectSetB\x04\xe0\xf3\x18\x01R\aobjects\x12\x12\n" +
@@ -1168,7 +1178,8 @@ const file_control_v1_stack_proto_rawDesc = "" +
 	"pruneFiles\x123\n" +
 	"\aresolve\x18\x06 \x01(\x0e2\x19.control.v1.ResolveImagesR\aresolve\x12.\n" +
 	"\bon_drift\x18\a \x01(\x0e2\x13.control.v1.OnDriftR\aonDrift\x124\n" +
-	"\bbased_on\x18\b \x03(\v2\x19.control.v1.ObjectVersionR\abasedOn\"X\n" +
+	"\bbased_on\x18\b \x03(\v2\x19.control.v1.ObjectVersionR\abasedOn\x12)\n" +
+	"\x10external_volumes\x18\x14 \x03(\tR\x0fexternalVolumes\"X\n" +
 	"\rObjectVersion\x12-\n" +
 	"\x06object\x18\x01 \x01(\v2\x15.cluster.v1.ObjectRefR\x06object\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\":\n" +

@@ -889,6 +889,113 @@ func (*CancelVolumeMoveResponse) Descriptor() ([]byte, []int) {
 	return file_control_v1_volume_proto_rawDescGZIP(), []int{15}
 }
 
+// ChooseVolumeCopyRequest has either node or empty.
+type ChooseVolumeCopyRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// node has the copy to use, by hostname or id.
+	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	// empty supersedes every copy, so that the next task creates a new one.
+	Empty         bool `protobuf:"varint,3,opt,name=empty,proto3" json:"empty,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChooseVolumeCopyRequest) Reset() {
+	*x = ChooseVolumeCopyRequest{}
+	mi := &file_control_v1_volume_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChooseVolumeCopyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChooseVolumeCopyRequest) ProtoMessage() {}
+
+func (x *ChooseVolumeCopyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_volume_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChooseVolumeCopyRequest.ProtoReflect.Descriptor instead.
+func (*ChooseVolumeCopyRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *ChooseVolumeCopyRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ChooseVolumeCopyRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ChooseVolumeCopyRequest) GetEmpty() bool {
+	if x != nil {
+		return x.Empty
+	}
+	return false
+}
+
+type ChooseVolumeCopyResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Volume        *VolumeView            `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChooseVolumeCopyResponse) Reset() {
+	*x = ChooseVolumeCopyResponse{}
+	mi := &file_control_v1_volume_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChooseVolumeCopyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChooseVolumeCopyResponse) ProtoMessage() {}
+
+func (x *ChooseVolumeCopyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_volume_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChooseVolumeCopyResponse.ProtoReflect.Descriptor instead.
+func (*ChooseVolumeCopyResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *ChooseVolumeCopyResponse) GetVolume() *VolumeView {
+	if x != nil {
+		return x.Volume
+	}
+	return nil
+}
+
 type BackupVolumeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -902,7 +1009,7 @@ type BackupVolumeRequest struct {
 
 func (x *BackupVolumeRequest) Reset() {
 	*x = BackupVolumeRequest{}
-	mi := &file_control_v1_volume_proto_msgTypes[16]
+	mi := &file_control_v1_volume_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -914,7 +1021,7 @@ func (x *BackupVolumeRequest) String() string {
 func (*BackupVolumeRequest) ProtoMessage() {}
 
 func (x *BackupVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[16]
+	mi := &file_control_v1_volume_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -927,7 +1034,7 @@ func (x *BackupVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupVolumeRequest.ProtoReflect.Descriptor instead.
 func (*BackupVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{16}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *BackupVolumeRequest) GetName() string {
@@ -960,7 +1067,7 @@ type BackupVolumeResponse struct {
 
 func (x *BackupVolumeResponse) Reset() {
 	*x = BackupVolumeResponse{}
-	mi := &file_control_v1_volume_proto_msgTypes[17]
+	mi := &file_control_v1_volume_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -972,7 +1079,7 @@ func (x *BackupVolumeResponse) String() string {
 func (*BackupVolumeResponse) ProtoMessage() {}
 
 func (x *BackupVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[17]
+	mi := &file_control_v1_volume_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -985,7 +1092,7 @@ func (x *BackupVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupVolumeResponse.ProtoReflect.Descriptor instead.
 func (*BackupVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{17}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *BackupVolumeResponse) GetData() []byte {
@@ -1010,7 +1117,7 @@ type RestoreVolumeRequest struct {
 
 func (x *RestoreVolumeRequest) Reset() {
 	*x = RestoreVolumeRequest{}
-	mi := &file_control_v1_volume_proto_msgTypes[18]
+	mi := &file_control_v1_volume_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1022,7 +1129,7 @@ func (x *RestoreVolumeRequest) String() string {
 func (*RestoreVolumeRequest) ProtoMessage() {}
 
 func (x *RestoreVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[18]
+	mi := &file_control_v1_volume_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1035,7 +1142,7 @@ func (x *RestoreVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreVolumeRequest.ProtoReflect.Descriptor instead.
 func (*RestoreVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{18}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RestoreVolumeRequest) GetName() string {
@@ -1074,7 +1181,7 @@ type RestoreVolumeResponse struct {
 
 func (x *RestoreVolumeResponse) Reset() {
 	*x = RestoreVolumeResponse{}
-	mi := &file_control_v1_volume_proto_msgTypes[19]
+	mi := &file_control_v1_volume_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1086,7 +1193,7 @@ func (x *RestoreVolumeResponse) String() string {
 func (*RestoreVolumeResponse) ProtoMessage() {}
 
 func (x *RestoreVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[19]
+	mi := &file_control_v1_volume_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1099,7 +1206,7 @@ func (x *RestoreVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreVolumeResponse.ProtoReflect.Descriptor instead.
 func (*RestoreVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{19}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{21}
 }
 
 var File_control_v1_volume_proto protoreflect.FileDescriptor
@@ -1164,7 +1271,13 @@ const file_control_v1_volume_proto_rawDesc = "" +
 	"\amove_id\x18\x01 \x01(\tR\x06moveId\"3\n" +
 	"\x17CancelVolumeMoveRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"\x1a\n" +
-	"\x18CancelVolumeMoveResponse\"W\n" +
+	"\x18CancelVolumeMoveResponse\"]\n" +
+	"\x17ChooseVolumeCopyRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
+	"\x05empty\x18\x03 \x01(\bR\x05empty\"J\n" +
+	"\x18ChooseVolumeCopyResponse\x12.\n" +
+	"\x06volume\x18\x01 \x01(\v2\x16.control.v1.VolumeViewR\x06volume\"W\n" +
 	"\x13BackupVolumeRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
@@ -1176,7 +1289,7 @@ const file_control_v1_volume_proto_rawDesc = "" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
 	"\areplace\x18\x03 \x01(\bR\areplace\x12\x17\n" +
 	"\x04data\x18\x04 \x01(\fB\x03\x80\x01\x01R\x04data\"\x17\n" +
-	"\x15RestoreVolumeResponse2\xa1\b\n" +
+	"\x15RestoreVolumeResponse2\x9f\t\n" +
 	"\rVolumeService\x12q\n" +
 	"\vListVolumes\x12\x1e.control.v1.ListVolumesRequest\x1a\x1f.control.v1.ListVolumesResponse\"!\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\vread volume\xb0\xf5\x18\x01\x12k\n" +
 	"\tGetVolume\x12\x1c.control.v1.GetVolumeRequest\x1a\x1d.control.v1.GetVolumeResponse\"!\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\vread volume\xb0\xf5\x18\x01\x12r\n" +
@@ -1184,7 +1297,8 @@ const file_control_v1_volume_proto_rawDesc = "" +
 	"\fRemoveVolume\x12\x1f.control.v1.RemoveVolumeRequest\x1a .control.v1.RemoveVolumeResponse\"\x1f\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\rremove volume\x12r\n" +
 	"\fUpdateVolume\x12\x1f.control.v1.UpdateVolumeRequest\x1a .control.v1.UpdateVolumeResponse\"\x1f\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\rupdate volume\x12m\n" +
 	"\vMoveVolumes\x12\x1e.control.v1.MoveVolumesRequest\x1a\x1f.control.v1.MoveVolumesResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\vmove volume\x12|\n" +
-	"\x10CancelVolumeMove\x12#.control.v1.CancelVolumeMoveRequest\x1a$.control.v1.CancelVolumeMoveResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\vmove volume\x12q\n" +
+	"\x10CancelVolumeMove\x12#.control.v1.CancelVolumeMoveRequest\x1a$.control.v1.CancelVolumeMoveResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\vmove volume\x12|\n" +
+	"\x10ChooseVolumeCopy\x12#.control.v1.ChooseVolumeCopyRequest\x1a$.control.v1.ChooseVolumeCopyResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\vmove volume\x12q\n" +
 	"\fBackupVolume\x12\x1f.control.v1.BackupVolumeRequest\x1a .control.v1.BackupVolumeResponse\"\x1c\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\n" +
 	"use volume0\x01\x12t\n" +
 	"\rRestoreVolume\x12 .control.v1.RestoreVolumeRequest\x1a!.control.v1.RestoreVolumeResponse\"\x1c\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\n" +
@@ -1206,7 +1320,7 @@ func file_control_v1_volume_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_control_v1_volume_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+	file_control_v1_volume_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 	file_control_v1_volume_proto_goTypes  = []any{
 		(*ListVolumesRequest)(nil),       // 0: control.v1.ListVolumesRequest
 		(*ListVolumesResponse)(nil),      // 1: control.v1.ListVolumesResponse
@@ -1224,58 +1338,63 @@ var (
 		(*MoveVolumesResponse)(nil),      // 13: control.v1.MoveVolumesResponse
 		(*CancelVolumeMoveRequest)(nil),  // 14: control.v1.CancelVolumeMoveRequest
 		(*CancelVolumeMoveResponse)(nil), // 15: control.v1.CancelVolumeMoveResponse
-		(*BackupVolumeRequest)(nil),      // 16: control.v1.BackupVolumeRequest
-		(*BackupVolumeResponse)(nil),     // 17: control.v1.BackupVolumeResponse
-		(*RestoreVolumeRequest)(nil),     // 18: control.v1.RestoreVolumeRequest
-		(*RestoreVolumeResponse)(nil),    // 19: control.v1.RestoreVolumeResponse
-		nil,                              // 20: control.v1.UpdateVolumeRequest.AddLabelsEntry
-		(*v1.Volume)(nil),                // 21: cluster.v1.Volume
-		(*v1.VolumeTransfer)(nil),        // 22: cluster.v1.VolumeTransfer
-		(*v1.NodeVolume)(nil),            // 23: cluster.v1.NodeVolume
-		(*v1.VolumeSpec)(nil),            // 24: cluster.v1.VolumeSpec
-		(*v1.VolumePolicy)(nil),          // 25: cluster.v1.VolumePolicy
-		v1.VolumePolicy_Availability(0),  // 26: cluster.v1.VolumePolicy.Availability
-		(*durationpb.Duration)(nil),      // 27: google.protobuf.Duration
+		(*ChooseVolumeCopyRequest)(nil),  // 16: control.v1.ChooseVolumeCopyRequest
+		(*ChooseVolumeCopyResponse)(nil), // 17: control.v1.ChooseVolumeCopyResponse
+		(*BackupVolumeRequest)(nil),      // 18: control.v1.BackupVolumeRequest
+		(*BackupVolumeResponse)(nil),     // 19: control.v1.BackupVolumeResponse
+		(*RestoreVolumeRequest)(nil),     // 20: control.v1.RestoreVolumeRequest
+		(*RestoreVolumeResponse)(nil),    // 21: control.v1.RestoreVolumeResponse
+		nil,                              // 22: control.v1.UpdateVolumeRequest.AddLabelsEntry
+		(*v1.Volume)(nil),                // 23: cluster.v1.Volume
+		(*v1.VolumeTransfer)(nil),        // 24: cluster.v1.VolumeTransfer
+		(*v1.NodeVolume)(nil),            // 25: cluster.v1.NodeVolume
+		(*v1.VolumeSpec)(nil),            // 26: cluster.v1.VolumeSpec
+		(*v1.VolumePolicy)(nil),          // 27: cluster.v1.VolumePolicy
+		v1.VolumePolicy_Availability(0),  // 28: cluster.v1.VolumePolicy.Availability
+		(*durationpb.Duration)(nil),      // 29: google.protobuf.Duration
 	}
 )
 
 var file_control_v1_volume_proto_depIdxs = []int32{
 	2,  // 0: control.v1.ListVolumesResponse.volumes:type_name -> control.v1.VolumeView
-	21, // 1: control.v1.VolumeView.volume:type_name -> cluster.v1.Volume
+	23, // 1: control.v1.VolumeView.volume:type_name -> cluster.v1.Volume
 	3,  // 2: control.v1.VolumeView.holders:type_name -> control.v1.VolumeHolder
-	22, // 3: control.v1.VolumeView.transfer:type_name -> cluster.v1.VolumeTransfer
-	23, // 4: control.v1.VolumeHolder.volume:type_name -> cluster.v1.NodeVolume
+	24, // 3: control.v1.VolumeView.transfer:type_name -> cluster.v1.VolumeTransfer
+	25, // 4: control.v1.VolumeHolder.volume:type_name -> cluster.v1.NodeVolume
 	2,  // 5: control.v1.GetVolumeResponse.volume:type_name -> control.v1.VolumeView
-	24, // 6: control.v1.CreateVolumeRequest.spec:type_name -> cluster.v1.VolumeSpec
-	25, // 7: control.v1.CreateVolumeRequest.policy:type_name -> cluster.v1.VolumePolicy
+	26, // 6: control.v1.CreateVolumeRequest.spec:type_name -> cluster.v1.VolumeSpec
+	27, // 7: control.v1.CreateVolumeRequest.policy:type_name -> cluster.v1.VolumePolicy
 	2,  // 8: control.v1.CreateVolumeResponse.volume:type_name -> control.v1.VolumeView
-	26, // 9: control.v1.UpdateVolumeRequest.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	20, // 10: control.v1.UpdateVolumeRequest.add_labels:type_name -> control.v1.UpdateVolumeRequest.AddLabelsEntry
+	28, // 9: control.v1.UpdateVolumeRequest.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	22, // 10: control.v1.UpdateVolumeRequest.add_labels:type_name -> control.v1.UpdateVolumeRequest.AddLabelsEntry
 	2,  // 11: control.v1.UpdateVolumeResponse.volume:type_name -> control.v1.VolumeView
-	27, // 12: control.v1.MoveVolumesRequest.max_downtime:type_name -> google.protobuf.Duration
-	0,  // 13: control.v1.VolumeService.ListVolumes:input_type -> control.v1.ListVolumesRequest
-	4,  // 14: control.v1.VolumeService.GetVolume:input_type -> control.v1.GetVolumeRequest
-	6,  // 15: control.v1.VolumeService.CreateVolume:input_type -> control.v1.CreateVolumeRequest
-	8,  // 16: control.v1.VolumeService.RemoveVolume:input_type -> control.v1.RemoveVolumeRequest
-	10, // 17: control.v1.VolumeService.UpdateVolume:input_type -> control.v1.UpdateVolumeRequest
-	12, // 18: control.v1.VolumeService.MoveVolumes:input_type -> control.v1.MoveVolumesRequest
-	14, // 19: control.v1.VolumeService.CancelVolumeMove:input_type -> control.v1.CancelVolumeMoveRequest
-	16, // 20: control.v1.VolumeService.BackupVolume:input_type -> control.v1.BackupVolumeRequest
-	18, // 21: control.v1.VolumeService.RestoreVolume:input_type -> control.v1.RestoreVolumeRequest
-	1,  // 22: control.v1.VolumeService.ListVolumes:output_type -> control.v1.ListVolumesResponse
-	5,  // 23: control.v1.VolumeService.GetVolume:output_type -> control.v1.GetVolumeResponse
-	7,  // 24: control.v1.VolumeService.CreateVolume:output_type -> control.v1.CreateVolumeResponse
-	9,  // 25: control.v1.VolumeService.RemoveVolume:output_type -> control.v1.RemoveVolumeResponse
-	11, // 26: control.v1.VolumeService.UpdateVolume:output_type -> control.v1.UpdateVolumeResponse
-	13, // 27: control.v1.VolumeService.MoveVolumes:output_type -> control.v1.MoveVolumesResponse
-	15, // 28: control.v1.VolumeService.CancelVolumeMove:output_type -> control.v1.CancelVolumeMoveResponse
-	17, // 29: control.v1.VolumeService.BackupVolume:output_type -> control.v1.BackupVolumeResponse
-	19, // 30: control.v1.VolumeService.RestoreVolume:output_type -> control.v1.RestoreVolumeResponse
-	22, // [22:31] is the sub-list for method output_type
-	13, // [13:22] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	29, // 12: control.v1.MoveVolumesRequest.max_downtime:type_name -> google.protobuf.Duration
+	2,  // 13: control.v1.ChooseVolumeCopyResponse.volume:type_name -> control.v1.VolumeView
+	0,  // 14: control.v1.VolumeService.ListVolumes:input_type -> control.v1.ListVolumesRequest
+	4,  // 15: control.v1.VolumeService.GetVolume:input_type -> control.v1.GetVolumeRequest
+	6,  // 16: control.v1.VolumeService.CreateVolume:input_type -> control.v1.CreateVolumeRequest
+	8,  // 17: control.v1.VolumeService.RemoveVolume:input_type -> control.v1.RemoveVolumeRequest
+	10, // 18: control.v1.VolumeService.UpdateVolume:input_type -> control.v1.UpdateVolumeRequest
+	12, // 19: control.v1.VolumeService.MoveVolumes:input_type -> control.v1.MoveVolumesRequest
+	14, // 20: control.v1.VolumeService.CancelVolumeMove:input_type -> control.v1.CancelVolumeMoveRequest
+	16, // 21: control.v1.VolumeService.ChooseVolumeCopy:input_type -> control.v1.ChooseVolumeCopyRequest
+	18, // 22: control.v1.VolumeService.BackupVolume:input_type -> control.v1.BackupVolumeRequest
+	20, // 23: control.v1.VolumeService.RestoreVolume:input_type -> control.v1.RestoreVolumeRequest
+	1,  // 24: control.v1.VolumeService.ListVolumes:output_type -> control.v1.ListVolumesResponse
+	5,  // 25: control.v1.VolumeService.GetVolume:output_type -> control.v1.GetVolumeResponse
+	7,  // 26: control.v1.VolumeService.CreateVolume:output_type -> control.v1.CreateVolumeResponse
+	9,  // 27: control.v1.VolumeService.RemoveVolume:output_type -> control.v1.RemoveVolumeResponse
+	11, // 28: control.v1.VolumeService.UpdateVolume:output_type -> control.v1.UpdateVolumeResponse
+	13, // 29: control.v1.VolumeService.MoveVolumes:output_type -> control.v1.MoveVolumesResponse
+	15, // 30: control.v1.VolumeService.CancelVolumeMove:output_type -> control.v1.CancelVolumeMoveResponse
+	17, // 31: control.v1.VolumeService.ChooseVolumeCopy:output_type -> control.v1.ChooseVolumeCopyResponse
+	19, // 32: control.v1.VolumeService.BackupVolume:output_type -> control.v1.BackupVolumeResponse
+	21, // 33: control.v1.VolumeService.RestoreVolume:output_type -> control.v1.RestoreVolumeResponse
+	24, // [24:34] is the sub-list for method output_type
+	14, // [14:24] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_volume_proto_init() }
@@ -1289,7 +1408,7 @@ func file_control_v1_volume_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_control_v1_volume_proto_rawDesc), len(file_control_v1_volume_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

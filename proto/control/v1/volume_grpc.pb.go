@@ -27,6 +27,7 @@ const (
 	VolumeService_UpdateVolume_FullMethodName     = "/control.v1.VolumeService/UpdateVolume"
 	VolumeService_MoveVolumes_FullMethodName      = "/control.v1.VolumeService/MoveVolumes"
 	VolumeService_CancelVolumeMove_FullMethodName = "/control.v1.VolumeService/CancelVolumeMove"
+	VolumeService_ChooseVolumeCopy_FullMethodName = "/control.v1.VolumeService/ChooseVolumeCopy"
 	VolumeService_BackupVolume_FullMethodName     = "/control.v1.VolumeService/BackupVolume"
 	VolumeService_RestoreVolume_FullMethodName    = "/control.v1.VolumeService/RestoreVolume"
 )
@@ -49,6 +50,9 @@ type VolumeServiceClient interface {
 	MoveVolumes(ctx context.Context, in *MoveVolumesRequest, opts ...grpc.CallOption) (*MoveVolumesResponse, error)
 	// CancelVolumeMove ends a move that has not switched to its target yet.
 	CancelVolumeMove(ctx context.Context, in *CancelVolumeMoveRequest, opts ...grpc.CallOption) (*CancelVolumeMoveResponse, error)
+	// ChooseVolumeCopy selects the copy of a volume that tasks use, or lets them start with
+	// an empty volume. It deletes no data.
+	ChooseVolumeCopy(ctx context.Context, in *ChooseVolumeCopyRequest, opts ...grpc.CallOption) (*ChooseVolumeCopyResponse, error)
 	// BackupVolume streams the content of a volume as a tar archive.
 	BackupVolume(ctx context.Context, in *BackupVolumeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupVolumeResponse], error)
 	// RestoreVolume makes a tar archive the content of a volume, wholly or not at all.
@@ -133,6 +137,16 @@ func (c *volumeServiceClient) CancelVolumeMove(ctx context.Context, in *CancelVo
 	return out, nil
 }
 
+func (c *volumeServiceClient) ChooseVolumeCopy(ctx context.Context, in *ChooseVolumeCopyRequest, opts ...grpc.CallOption) (*ChooseVolumeCopyResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ChooseVolumeCopyResponse)
+	err := c.cc.Invoke(ctx, VolumeService_ChooseVolumeCopy_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *volumeServiceClient) BackupVolume(ctx context.Context, in *BackupVolumeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupVolumeResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &VolumeService_ServiceDesc.Streams[0], VolumeService_BackupVolume_FullMethodName, cOpts...)
@@ -183,6 +197,9 @@ type VolumeServiceServer interface {
 	MoveVolumes(context.Context, *MoveVolumesRequest) (*MoveVolumesResponse, error)
 	// CancelVolumeMove ends a move that has not switched to its target yet.
 	CancelVolumeMove(context.Context, *CancelVolumeMoveRequest) (*CancelVolumeMoveResponse, error)
+	// ChooseVolumeCopy selects the copy of a volume that tasks use, or lets them start with
+	// an empty volume. It deletes no data.
+	ChooseVolumeCopy(context.Context, *ChooseVolumeCopyRequest) (*ChooseVolumeCopyResponse, error)
 	// BackupVolume streams the content of a volume as a tar archive.
 	BackupVolume(*BackupVolumeRequest, grpc.ServerStreamingServer[BackupVolumeResponse]) error
 	// RestoreVolume makes a tar archive the content of a volume, wholly or not at all.
@@ -223,6 +240,10 @@ func (UnimplementedVolumeServiceServer) MoveVolumes(context.Context, *MoveVolume
 
 func (UnimplementedVolumeServiceServer) CancelVolumeMove(context.Context, *CancelVolumeMoveRequest) (*CancelVolumeMoveResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CancelVolumeMove not implemented")
+}
+
+func (UnimplementedVolumeServiceServer) ChooseVolumeCopy(context.Context, *ChooseVolumeCopyRequest) (*ChooseVolumeCopyResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ChooseVolumeCopy not implemented")
 }
 
 func (UnimplementedVolumeServiceServer) BackupVolume(*BackupVolumeRequest, grpc.ServerStreamingServer[BackupVolumeResponse]) error {
@@ -379,6 +400,24 @@ func _VolumeService_CancelVolumeMove_Handler(srv interface{}, ctx context.Contex
 	return interceptor(ctx, in, info, handler)
 }
 
+func _VolumeService_ChooseVolumeCopy_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ChooseVolumeCopyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolumeServiceServer).ChooseVolumeCopy(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: VolumeService_ChooseVolumeCopy_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolumeServiceServer).ChooseVolumeCopy(ctx, req.(*ChooseVolumeCopyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _VolumeService_BackupVolume_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(BackupVolumeRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -431,6 +470,10 @@ var VolumeService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CancelVolumeMove",
 			Handler:    _VolumeService_CancelVolumeMove_Handler,
+		},
+		{
+			MethodName: "ChooseVolumeCopy",
+			Handler:    _VolumeService_ChooseVolumeCopy_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -853,6 +853,87 @@ func (*LeaveClusterResponse) Descriptor() ([]byte, []int) {
 	return file_node_v1_local_proto_rawDescGZIP(), []int{11}
 }
 
+type PreviewLeaveRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PreviewLeaveRequest) Reset() {
+	*x = PreviewLeaveRequest{}
+	mi := &file_node_v1_local_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PreviewLeaveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PreviewLeaveRequest) ProtoMessage() {}
+
+func (x *PreviewLeaveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_v1_local_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PreviewLeaveRequest.ProtoReflect.Descriptor instead.
+func (*PreviewLeaveRequest) Descriptor() ([]byte, []int) {
+	return file_node_v1_local_proto_rawDescGZIP(), []int{12}
+}
+
+type PreviewLeaveResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// warnings name the volumes on this node, and their services.
+	Warnings      []string `protobuf:"bytes,1,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PreviewLeaveResponse) Reset() {
+	*x = PreviewLeaveResponse{}
+	mi := &file_node_v1_local_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PreviewLeaveResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PreviewLeaveResponse) ProtoMessage() {}
+
+func (x *PreviewLeaveResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_node_v1_local_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PreviewLeaveResponse.ProtoReflect.Descriptor instead.
+func (*PreviewLeaveResponse) Descriptor() ([]byte, []int) {
+	return file_node_v1_local_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *PreviewLeaveResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type CreateDashboardLinkRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// role is what the session may do: viewer, operator or admin.
@@ -863,7 +944,7 @@ type CreateDashboardLinkRequest struct {
 
 func (x *CreateDashboardLinkRequest) Reset() {
 	*x = CreateDashboardLinkRequest{}
-	mi := &file_node_v1_local_proto_msgTypes[12]
+	mi := &file_node_v1_local_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -875,7 +956,7 @@ func (x *CreateDashboardLinkRequest) String() string {
 func (*CreateDashboardLinkRequest) ProtoMessage() {}
 
 func (x *CreateDashboardLinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[12]
+	mi := &file_node_v1_local_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -888,7 +969,7 @@ func (x *CreateDashboardLinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDashboardLinkRequest.ProtoReflect.Descriptor instead.
 func (*CreateDashboardLinkRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{12}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CreateDashboardLinkRequest) GetRole() string {
@@ -910,7 +991,7 @@ type CreateDashboardLinkResponse struct {
 
 func (x *CreateDashboardLinkResponse) Reset() {
 	*x = CreateDashboardLinkResponse{}
-	mi := &file_node_v1_local_proto_msgTypes[13]
+	mi := &file_node_v1_local_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -922,7 +1003,7 @@ func (x *CreateDashboardLinkResponse) String() string {
 func (*CreateDashboardLinkResponse) ProtoMessage() {}
 
 func (x *CreateDashboardLinkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[13]
+	mi := &file_node_v1_local_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -935,7 +1016,7 @@ func (x *CreateDashboardLinkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateDashboardLinkResponse.ProtoReflect.Descriptor instead.
 func (*CreateDashboardLinkResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{13}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CreateDashboardLinkResponse) GetUrl() string {
@@ -960,7 +1041,7 @@ type DescribeMachineRequest struct {
 
 func (x *DescribeMachineRequest) Reset() {
 	*x = DescribeMachineRequest{}
-	mi := &file_node_v1_local_proto_msgTypes[14]
+	mi := &file_node_v1_local_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -972,7 +1053,7 @@ func (x *DescribeMachineRequest) String() string {
 func (*DescribeMachineRequest) ProtoMessage() {}
 
 func (x *DescribeMachineRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[14]
+	mi := &file_node_v1_local_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -985,7 +1066,7 @@ func (x *DescribeMachineRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeMachineRequest.ProtoReflect.Descriptor instead.
 func (*DescribeMachineRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{14}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{16}
 }
 
 type DescribeMachineResponse struct {
@@ -1004,7 +1085,7 @@ type DescribeMachineResponse struct {
 
 func (x *DescribeMachineResponse) Reset() {
 	*x = DescribeMachineResponse{}
-	mi := &file_node_v1_local_proto_msgTypes[15]
+	mi := &file_node_v1_local_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1016,7 +1097,7 @@ func (x *DescribeMachineResponse) String() string {
 func (*DescribeMachineResponse) ProtoMessage() {}
 
 func (x *DescribeMachineResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[15]
+	mi := &file_node_v1_local_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1029,7 +1110,7 @@ func (x *DescribeMachineResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeMachineResponse.ProtoReflect.Descriptor instead.
 func (*DescribeMachineResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{15}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DescribeMachineResponse) GetDescription() *v1.NodeDescription {
@@ -1071,7 +1152,7 @@ type ResolveImageRequest struct {
 
 func (x *ResolveImageRequest) Reset() {
 	*x = ResolveImageRequest{}
-	mi := &file_node_v1_local_proto_msgTypes[16]
+	mi := &file_node_v1_local_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1083,7 +1164,7 @@ func (x *ResolveImageRequest) String() string {
 func (*ResolveImageRequest) ProtoMessage() {}
 
 func (x *ResolveImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[16]
+	mi := &file_node_v1_local_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1096,7 +1177,7 @@ func (x *ResolveImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveImageRequest.ProtoReflect.Descriptor instead.
 func (*ResolveImageRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{16}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ResolveImageRequest) GetImage() string {
@@ -1122,7 +1203,7 @@ type ResolveImageResponse struct {
 
 func (x *ResolveImageResponse) Reset() {
 	*x = ResolveImageResponse{}
-	mi := &file_node_v1_local_proto_msgTypes[17]
+	mi := &file_node_v1_local_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1134,7 +1215,7 @@ func (x *ResolveImageResponse) String() string {
 func (*ResolveImageResponse) ProtoMessage() {}
 
 func (x *ResolveImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[17]
+	mi := &file_node_v1_local_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1147,7 +1228,7 @@ func (x *ResolveImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveImageResponse.ProtoReflect.Descriptor instead.
 func (*ResolveImageResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{17}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ResolveImageResponse) GetImage() *v1.ResolvedImage {
@@ -1167,7 +1248,7 @@ type CheckLoginRequest struct {
 
 func (x *CheckLoginRequest) Reset() {
 	*x = CheckLoginRequest{}
-	mi := &file_node_v1_local_proto_msgTypes[18]
+	mi := &file_node_v1_local_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1179,7 +1260,7 @@ func (x *CheckLoginRequest) String() string {
 func (*CheckLoginRequest) ProtoMessage() {}
 
 func (x *CheckLoginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[18]
+	mi := &file_node_v1_local_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1192,7 +1273,7 @@ func (x *CheckLoginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckLoginRequest.ProtoReflect.Descriptor instead.
 func (*CheckLoginRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{18}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CheckLoginRequest) GetRegistryAuth() string {
@@ -1210,7 +1291,7 @@ type CheckLoginResponse struct {
 
 func (x *CheckLoginResponse) Reset() {
 	*x = CheckLoginResponse{}
-	mi := &file_node_v1_local_proto_msgTypes[19]
+	mi := &file_node_v1_local_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1222,7 +1303,7 @@ func (x *CheckLoginResponse) String() string {
 func (*CheckLoginResponse) ProtoMessage() {}
 
 func (x *CheckLoginResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[19]
+	mi := &file_node_v1_local_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1235,7 +1316,7 @@ func (x *CheckLoginResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckLoginResponse.ProtoReflect.Descriptor instead.
 func (*CheckLoginResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{19}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{21}
 }
 
 type DiagnoseRequest struct {
@@ -1246,7 +1327,7 @@ type DiagnoseRequest struct {
 
 func (x *DiagnoseRequest) Reset() {
 	*x = DiagnoseRequest{}
-	mi := &file_node_v1_local_proto_msgTypes[20]
+	mi := &file_node_v1_local_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1258,7 +1339,7 @@ func (x *DiagnoseRequest) String() string {
 func (*DiagnoseRequest) ProtoMessage() {}
 
 func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[20]
+	mi := &file_node_v1_local_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1271,7 +1352,7 @@ func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseRequest.ProtoReflect.Descriptor instead.
 func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{20}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{22}
 }
 
 type DiagnoseResponse struct {
@@ -1289,7 +1370,7 @@ type DiagnoseResponse struct {
 
 func (x *DiagnoseResponse) Reset() {
 	*x = DiagnoseResponse{}
-	mi := &file_node_v1_local_proto_msgTypes[21]
+	mi := &file_node_v1_local_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1301,7 +1382,7 @@ func (x *DiagnoseResponse) String() string {
 func (*DiagnoseResponse) ProtoMessage() {}
 
 func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[21]
+	mi := &file_node_v1_local_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1314,7 +1395,7 @@ func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiagnoseResponse.ProtoReflect.Descriptor instead.
 func (*DiagnoseResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{21}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DiagnoseResponse) GetDifferences() []string {
@@ -1355,7 +1436,7 @@ type FetchBlobRequest struct {
 
 func (x *FetchBlobRequest) Reset() {
 	*x = FetchBlobRequest{}
-	mi := &file_node_v1_local_proto_msgTypes[22]
+	mi := &file_node_v1_local_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1367,7 +1448,7 @@ func (x *FetchBlobRequest) String() string {
 func (*FetchBlobRequest) ProtoMessage() {}
 
 func (x *FetchBlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[22]
+	mi := &file_node_v1_local_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1380,7 +1461,7 @@ func (x *FetchBlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchBlobRequest.ProtoReflect.Descriptor instead.
 func (*FetchBlobRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{22}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FetchBlobRequest) GetDigest() string {
@@ -1409,7 +1490,7 @@ type FetchBlobResponse struct {
 
 func (x *FetchBlobResponse) Reset() {
 	*x = FetchBlobResponse{}
-	mi := &file_node_v1_local_proto_msgTypes[23]
+	mi := &file_node_v1_local_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1421,7 +1502,7 @@ func (x *FetchBlobResponse) String() string {
 func (*FetchBlobResponse) ProtoMessage() {}
 
 func (x *FetchBlobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_local_proto_msgTypes[23]
+	mi := &file_node_v1_local_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1434,7 +1515,7 @@ func (x *FetchBlobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchBlobResponse.ProtoReflect.Descriptor instead.
 func (*FetchBlobResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_local_proto_rawDescGZIP(), []int{23}
+	return file_node_v1_local_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FetchBlobResponse) GetData() []byte {
@@ -1522,7 +1603,10 @@ const file_node_v1_local_proto_rawDesc = "" +
 	"\x04addr\x18\x01 \x01(\tR\x04addr\"+\n" +
 	"\x13LeaveClusterRequest\x12\x14\n" +
 	"\x05force\x18\x01 \x01(\bR\x05force\"\x16\n" +
-	"\x14LeaveClusterResponse\"6\n" +
+	"\x14LeaveClusterResponse\"\x15\n" +
+	"\x13PreviewLeaveRequest\"2\n" +
+	"\x14PreviewLeaveResponse\x12\x1a\n" +
+	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"6\n" +
 	"\x1aCreateDashboardLinkRequest\x12\x18\n" +
 	"\x04role\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04role\"Q\n" +
 	"\x1bCreateDashboardLinkResponse\x12\x10\n" +
@@ -1554,14 +1638,15 @@ const file_node_v1_local_proto_rawDesc = "" +
 	"\x11FetchBlobResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x1d\n" +
 	"\n" +
-	"size_bytes\x18\x02 \x01(\x03R\tsizeBytes2\x9d\b\n" +
+	"size_bytes\x18\x02 \x01(\x03R\tsizeBytes2\xf9\b\n" +
 	"\fLocalService\x12^\n" +
 	"\tGetStatus\x12\x19.node.v1.GetStatusRequest\x1a\x1a.node.v1.GetStatusResponse\"\x1a\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\tread node\x12W\n" +
 	"\vInitCluster\x12\x1b.node.v1.InitClusterRequest\x1a\x1c.node.v1.InitClusterResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12W\n" +
 	"\vJoinCluster\x12\x1b.node.v1.JoinClusterRequest\x1a\x1c.node.v1.JoinClusterResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12H\n" +
 	"\x06Unlock\x12\x16.node.v1.UnlockRequest\x1a\x17.node.v1.UnlockResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12N\n" +
 	"\bMoveNode\x12\x18.node.v1.MoveNodeRequest\x1a\x19.node.v1.MoveNodeResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12Z\n" +
-	"\fLeaveCluster\x12\x1c.node.v1.LeaveClusterRequest\x1a\x1d.node.v1.LeaveClusterResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12N\n" +
+	"\fLeaveCluster\x12\x1c.node.v1.LeaveClusterRequest\x1a\x1d.node.v1.LeaveClusterResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12Z\n" +
+	"\fPreviewLeave\x12\x1c.node.v1.PreviewLeaveRequest\x1a\x1d.node.v1.PreviewLeaveResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12N\n" +
 	"\bDiagnose\x12\x18.node.v1.DiagnoseRequest\x1a\x19.node.v1.DiagnoseResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12o\n" +
 	"\x13CreateDashboardLink\x12#.node.v1.CreateDashboardLinkRequest\x1a$.node.v1.CreateDashboardLinkResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12p\n" +
 	"\x0fDescribeMachine\x12\x1f.node.v1.DescribeMachineRequest\x1a .node.v1.DescribeMachineResponse\"\x1a\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\tread node\x12k\n" +
@@ -1587,7 +1672,7 @@ func file_node_v1_local_proto_rawDescGZIP() []byte {
 
 var (
 	file_node_v1_local_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-	file_node_v1_local_proto_msgTypes  = make([]protoimpl.MessageInfo, 24)
+	file_node_v1_local_proto_msgTypes  = make([]protoimpl.MessageInfo, 26)
 	file_node_v1_local_proto_goTypes   = []any{
 		GetStatusResponse_State(0),          // 0: node.v1.GetStatusResponse.State
 		(*GetStatusRequest)(nil),            // 1: node.v1.GetStatusRequest
@@ -1602,61 +1687,65 @@ var (
 		(*MoveNodeResponse)(nil),            // 10: node.v1.MoveNodeResponse
 		(*LeaveClusterRequest)(nil),         // 11: node.v1.LeaveClusterRequest
 		(*LeaveClusterResponse)(nil),        // 12: node.v1.LeaveClusterResponse
-		(*CreateDashboardLinkRequest)(nil),  // 13: node.v1.CreateDashboardLinkRequest
-		(*CreateDashboardLinkResponse)(nil), // 14: node.v1.CreateDashboardLinkResponse
-		(*DescribeMachineRequest)(nil),      // 15: node.v1.DescribeMachineRequest
-		(*DescribeMachineResponse)(nil),     // 16: node.v1.DescribeMachineResponse
-		(*ResolveImageRequest)(nil),         // 17: node.v1.ResolveImageRequest
-		(*ResolveImageResponse)(nil),        // 18: node.v1.ResolveImageResponse
-		(*CheckLoginRequest)(nil),           // 19: node.v1.CheckLoginRequest
-		(*CheckLoginResponse)(nil),          // 20: node.v1.CheckLoginResponse
-		(*DiagnoseRequest)(nil),             // 21: node.v1.DiagnoseRequest
-		(*DiagnoseResponse)(nil),            // 22: node.v1.DiagnoseResponse
-		(*FetchBlobRequest)(nil),            // 23: node.v1.FetchBlobRequest
-		(*FetchBlobResponse)(nil),           // 24: node.v1.FetchBlobResponse
-		v1.NodeRole(0),                      // 25: cluster.v1.NodeRole
-		v1.NodeSpec_Availability(0),         // 26: cluster.v1.NodeSpec.Availability
-		(*v1.ClusterSpec)(nil),              // 27: cluster.v1.ClusterSpec
-		(*v1.NodeDescription)(nil),          // 28: cluster.v1.NodeDescription
-		(*v1.ResolvedImage)(nil),            // 29: cluster.v1.ResolvedImage
+		(*PreviewLeaveRequest)(nil),         // 13: node.v1.PreviewLeaveRequest
+		(*PreviewLeaveResponse)(nil),        // 14: node.v1.PreviewLeaveResponse
+		(*CreateDashboardLinkRequest)(nil),  // 15: node.v1.CreateDashboardLinkRequest
+		(*CreateDashboardLinkResponse)(nil), // 16: node.v1.CreateDashboardLinkResponse
+		(*DescribeMachineRequest)(nil),      // 17: node.v1.DescribeMachineRequest
+		(*DescribeMachineResponse)(nil),     // 18: node.v1.DescribeMachineResponse
+		(*ResolveImageRequest)(nil),         // 19: node.v1.ResolveImageRequest
+		(*ResolveImageResponse)(nil),        // 20: node.v1.ResolveImageResponse
+		(*CheckLoginRequest)(nil),           // 21: node.v1.CheckLoginRequest
+		(*CheckLoginResponse)(nil),          // 22: node.v1.CheckLoginResponse
+		(*DiagnoseRequest)(nil),             // 23: node.v1.DiagnoseRequest
+		(*DiagnoseResponse)(nil),            // 24: node.v1.DiagnoseResponse
+		(*FetchBlobRequest)(nil),            // 25: node.v1.FetchBlobRequest
+		(*FetchBlobResponse)(nil),           // 26: node.v1.FetchBlobResponse
+		v1.NodeRole(0),                      // 27: cluster.v1.NodeRole
+		v1.NodeSpec_Availability(0),         // 28: cluster.v1.NodeSpec.Availability
+		(*v1.ClusterSpec)(nil),              // 29: cluster.v1.ClusterSpec
+		(*v1.NodeDescription)(nil),          // 30: cluster.v1.NodeDescription
+		(*v1.ResolvedImage)(nil),            // 31: cluster.v1.ResolvedImage
 	}
 )
 
 var file_node_v1_local_proto_depIdxs = []int32{
 	0,  // 0: node.v1.GetStatusResponse.state:type_name -> node.v1.GetStatusResponse.State
-	25, // 1: node.v1.GetStatusResponse.role:type_name -> cluster.v1.NodeRole
-	26, // 2: node.v1.InitClusterRequest.availability:type_name -> cluster.v1.NodeSpec.Availability
-	27, // 3: node.v1.InitClusterRequest.spec:type_name -> cluster.v1.ClusterSpec
-	26, // 4: node.v1.JoinClusterRequest.availability:type_name -> cluster.v1.NodeSpec.Availability
-	25, // 5: node.v1.JoinClusterResponse.role:type_name -> cluster.v1.NodeRole
-	28, // 6: node.v1.DescribeMachineResponse.description:type_name -> cluster.v1.NodeDescription
-	29, // 7: node.v1.ResolveImageResponse.image:type_name -> cluster.v1.ResolvedImage
+	27, // 1: node.v1.GetStatusResponse.role:type_name -> cluster.v1.NodeRole
+	28, // 2: node.v1.InitClusterRequest.availability:type_name -> cluster.v1.NodeSpec.Availability
+	29, // 3: node.v1.InitClusterRequest.spec:type_name -> cluster.v1.ClusterSpec
+	28, // 4: node.v1.JoinClusterRequest.availability:type_name -> cluster.v1.NodeSpec.Availability
+	27, // 5: node.v1.JoinClusterResponse.role:type_name -> cluster.v1.NodeRole
+	30, // 6: node.v1.DescribeMachineResponse.description:type_name -> cluster.v1.NodeDescription
+	31, // 7: node.v1.ResolveImageResponse.image:type_name -> cluster.v1.ResolvedImage
 	1,  // 8: node.v1.LocalService.GetStatus:input_type -> node.v1.GetStatusRequest
 	3,  // 9: node.v1.LocalService.InitCluster:input_type -> node.v1.InitClusterRequest
 	5,  // 10: node.v1.LocalService.JoinCluster:input_type -> node.v1.JoinClusterRequest
 	7,  // 11: node.v1.LocalService.Unlock:input_type -> node.v1.UnlockRequest
 	9,  // 12: node.v1.LocalService.MoveNode:input_type -> node.v1.MoveNodeRequest
 	11, // 13: node.v1.LocalService.LeaveCluster:input_type -> node.v1.LeaveClusterRequest
-	21, // 14: node.v1.LocalService.Diagnose:input_type -> node.v1.DiagnoseRequest
-	13, // 15: node.v1.LocalService.CreateDashboardLink:input_type -> node.v1.CreateDashboardLinkRequest
-	15, // 16: node.v1.LocalService.DescribeMachine:input_type -> node.v1.DescribeMachineRequest
-	17, // 17: node.v1.LocalService.ResolveImage:input_type -> node.v1.ResolveImageRequest
-	19, // 18: node.v1.LocalService.CheckLogin:input_type -> node.v1.CheckLoginRequest
-	23, // 19: node.v1.PeerService.FetchBlob:input_type -> node.v1.FetchBlobRequest
-	2,  // 20: node.v1.LocalService.GetStatus:output_type -> node.v1.GetStatusResponse
-	4,  // 21: node.v1.LocalService.InitCluster:output_type -> node.v1.InitClusterResponse
-	6,  // 22: node.v1.LocalService.JoinCluster:output_type -> node.v1.JoinClusterResponse
-	8,  // 23: node.v1.LocalService.Unlock:output_type -> node.v1.UnlockResponse
-	10, // 24: node.v1.LocalService.MoveNode:output_type -> node.v1.MoveNodeResponse
-	12, // 25: node.v1.LocalService.LeaveCluster:output_type -> node.v1.LeaveClusterResponse
-	22, // 26: node.v1.LocalService.Diagnose:output_type -> node.v1.DiagnoseResponse
-	14, // 27: node.v1.LocalService.CreateDashboardLink:output_type -> node.v1.CreateDashboardLinkResponse
-	16, // 28: node.v1.LocalService.DescribeMachine:output_type -> node.v1.DescribeMachineResponse
-	18, // 29: node.v1.LocalService.ResolveImage:output_type -> node.v1.ResolveImageResponse
-	20, // 30: node.v1.LocalService.CheckLogin:output_type -> node.v1.CheckLoginResponse
-	24, // 31: node.v1.PeerService.FetchBlob:output_type -> node.v1.FetchBlobResponse
-	20, // [20:32] is the sub-list for method output_type
-	8,  // [8:20] is the sub-list for method input_type
+	13, // 14: node.v1.LocalService.PreviewLeave:input_type -> node.v1.PreviewLeaveRequest
+	23, // 15: node.v1.LocalService.Diagnose:input_type -> node.v1.DiagnoseRequest
+	15, // 16: node.v1.LocalService.CreateDashboardLink:input_type -> node.v1.CreateDashboardLinkRequest
+	17, // 17: node.v1.LocalService.DescribeMachine:input_type -> node.v1.DescribeMachineRequest
+	19, // 18: node.v1.LocalService.ResolveImage:input_type -> node.v1.ResolveImageRequest
+	21, // 19: node.v1.LocalService.CheckLogin:input_type -> node.v1.CheckLoginRequest
+	25, // 20: node.v1.PeerService.FetchBlob:input_type -> node.v1.FetchBlobRequest
+	2,  // 21: node.v1.LocalService.GetStatus:output_type -> node.v1.GetStatusResponse
+	4,  // 22: node.v1.LocalService.InitCluster:output_type -> node.v1.InitClusterResponse
+	6,  // 23: node.v1.LocalService.JoinCluster:output_type -> node.v1.JoinClusterResponse
+	8,  // 24: node.v1.LocalService.Unlock:output_type -> node.v1.UnlockResponse
+	10, // 25: node.v1.LocalService.MoveNode:output_type -> node.v1.MoveNodeResponse
+	12, // 26: node.v1.LocalService.LeaveCluster:output_type -> node.v1.LeaveClusterResponse
+	14, // 27: node.v1.LocalService.PreviewLeave:output_type -> node.v1.PreviewLeaveResponse
+	24, // 28: node.v1.LocalService.Diagnose:output_type -> node.v1.DiagnoseResponse
+	16, // 29: node.v1.LocalService.CreateDashboardLink:output_type -> node.v1.CreateDashboardLinkResponse
+	18, // 30: node.v1.LocalService.DescribeMachine:output_type -> node.v1.DescribeMachineResponse
+	20, // 31: node.v1.LocalService.ResolveImage:output_type -> node.v1.ResolveImageResponse
+	22, // 32: node.v1.LocalService.CheckLogin:output_type -> node.v1.CheckLoginResponse
+	26, // 33: node.v1.PeerService.FetchBlob:output_type -> node.v1.FetchBlobResponse
+	21, // [21:34] is the sub-list for method output_type
+	8,  // [8:21] is the sub-list for method input_type
 	8,  // [8:8] is the sub-list for extension type_name
 	8,  // [8:8] is the sub-list for extension extendee
 	0,  // [0:8] is the sub-list for field type_name
@@ -1673,7 +1762,7 @@ func file_node_v1_local_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_v1_local_proto_rawDesc), len(file_node_v1_local_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   24,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -26,6 +26,7 @@ const (
 	LocalService_Unlock_FullMethodName              = "/node.v1.LocalService/Unlock"
 	LocalService_MoveNode_FullMethodName            = "/node.v1.LocalService/MoveNode"
 	LocalService_LeaveCluster_FullMethodName        = "/node.v1.LocalService/LeaveCluster"
+	LocalService_PreviewLeave_FullMethodName        = "/node.v1.LocalService/PreviewLeave"
 	LocalService_Diagnose_FullMethodName            = "/node.v1.LocalService/Diagnose"
 	LocalService_CreateDashboardLink_FullMethodName = "/node.v1.LocalService/CreateDashboardLink"
 	LocalService_DescribeMachine_FullMethodName     = "/node.v1.LocalService/DescribeMachine"
@@ -52,6 +53,9 @@ type LocalServiceClient interface {
 	MoveNode(ctx context.Context, in *MoveNodeRequest, opts ...grpc.CallOption) (*MoveNodeResponse, error)
 	// LeaveCluster stops this node's tasks and forgets the cluster.
 	LeaveCluster(ctx context.Context, in *LeaveClusterRequest, opts ...grpc.CallOption) (*LeaveClusterResponse, error)
+	// PreviewLeave lists the volumes that LeaveCluster would take out of the cluster. It
+	// needs no manager.
+	PreviewLeave(ctx context.Context, in *PreviewLeaveRequest, opts ...grpc.CallOption) (*PreviewLeaveResponse, error)
 	// Diagnose compares the kernel with what it should hold, and asks other
 	// nodes and tasks for an answer along the ways that requests take.
 	Diagnose(ctx context.Context, in *DiagnoseRequest, opts ...grpc.CallOption) (*DiagnoseResponse, error)
@@ -136,6 +140,16 @@ func (c *localServiceClient) LeaveCluster(ctx context.Context, in *LeaveClusterR
 	return out, nil
 }
 
+func (c *localServiceClient) PreviewLeave(ctx context.Context, in *PreviewLeaveRequest, opts ...grpc.CallOption) (*PreviewLeaveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PreviewLeaveResponse)
+	err := c.cc.Invoke(ctx, LocalService_PreviewLeave_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *localServiceClient) Diagnose(ctx context.Context, in *DiagnoseRequest, opts ...grpc.CallOption) (*DiagnoseResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(DiagnoseResponse)
@@ -205,6 +219,9 @@ type LocalServiceServer interface {
 	MoveNode(context.Context, *MoveNodeRequest) (*MoveNodeResponse, error)
 	// LeaveCluster stops this node's tasks and forgets the cluster.
 	LeaveCluster(context.Context, *LeaveClusterRequest) (*LeaveClusterResponse, error)
+	// PreviewLeave lists the volumes that LeaveCluster would take out of the cluster. It
+	// needs no manager.
+	PreviewLeave(context.Context, *PreviewLeaveRequest) (*PreviewLeaveResponse, error)
 	// Diagnose compares the kernel with what it should hold, and asks other
 	// nodes and tasks for an answer along the ways that requests take.
 	Diagnose(context.Context, *DiagnoseRequest) (*DiagnoseResponse, error)
@@ -251,6 +268,10 @@ func (UnimplementedLocalServiceServer) MoveNode(context.Context, *MoveNodeReques
 
 func (UnimplementedLocalServiceServer) LeaveCluster(context.Context, *LeaveClusterRequest) (*LeaveClusterResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LeaveCluster not implemented")
+}
+
+func (UnimplementedLocalServiceServer) PreviewLeave(context.Context, *PreviewLeaveRequest) (*PreviewLeaveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PreviewLeave not implemented")
 }
 
 func (UnimplementedLocalServiceServer) Diagnose(context.Context, *DiagnoseRequest) (*DiagnoseResponse, error) {
@@ -401,6 +422,24 @@ func _LocalService_LeaveCluster_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _LocalService_PreviewLeave_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PreviewLeaveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LocalServiceServer).PreviewLeave(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LocalService_PreviewLeave_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LocalServiceServer).PreviewLeave(ctx, req.(*PreviewLeaveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _LocalService_Diagnose_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(DiagnoseRequest)
 	if err := dec(in); err != nil {
@@ -521,6 +560,10 @@ var LocalService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "LeaveCluster",
 			Handler:    _LocalService_LeaveCluster_Handler,
+		},
+		{
+			MethodName: "PreviewLeave",
+			Handler:    _LocalService_PreviewLeave_Handler,
 		},
 		{
 			MethodName: "Diagnose",

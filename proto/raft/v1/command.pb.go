@@ -167,6 +167,7 @@ type Change struct {
 	//	*Change_UpdateVolume
 	//	*Change_StartVolumeMove
 	//	*Change_AdvanceVolumeMove
+	//	*Change_ChooseVolumeCopy
 	//	*Change_ChangeStack
 	//	*Change_SweepStack
 	//	*Change_Note
@@ -572,6 +573,15 @@ func (x *Change) GetAdvanceVolumeMove() *AdvanceVolumeMove {
 	return nil
 }
 
+func (x *Change) GetChooseVolumeCopy() *ChooseVolumeCopy {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_ChooseVolumeCopy); ok {
+			return x.ChooseVolumeCopy
+		}
+	}
+	return nil
+}
+
 func (x *Change) GetChangeStack() *ChangeStack {
 	if x != nil {
 		if x, ok := x.Kind.(*Change_ChangeStack); ok {
@@ -763,6 +773,10 @@ type Change_AdvanceVolumeMove struct {
 	AdvanceVolumeMove *AdvanceVolumeMove `protobuf:"bytes,27,opt,name=advance_volume_move,json=advanceVolumeMove,proto3,oneof"`
 }
 
+type Change_ChooseVolumeCopy struct {
+	ChooseVolumeCopy *ChooseVolumeCopy `protobuf:"bytes,180,opt,name=choose_volume_copy,json=chooseVolumeCopy,proto3,oneof"`
+}
+
 type Change_ChangeStack struct {
 	ChangeStack *ChangeStack `protobuf:"bytes,28,opt,name=change_stack,json=changeStack,proto3,oneof"`
 }
@@ -855,6 +869,8 @@ func (*Change_UpdateVolume) isChange_Kind() {}
 func (*Change_StartVolumeMove) isChange_Kind() {}
 
 func (*Change_AdvanceVolumeMove) isChange_Kind() {}
+
+func (*Change_ChooseVolumeCopy) isChange_Kind() {}
 
 func (*Change_ChangeStack) isChange_Kind() {}
 
@@ -2097,6 +2113,60 @@ func (x *AdvanceVolumeMove) GetErr() string {
 	return ""
 }
 
+// ChooseVolumeCopy supersedes all copies of a volume but one.
+type ChooseVolumeCopy struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// node_id is the node whose copy is kept in use. Empty supersedes every copy.
+	NodeId        string `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChooseVolumeCopy) Reset() {
+	*x = ChooseVolumeCopy{}
+	mi := &file_raft_v1_command_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChooseVolumeCopy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChooseVolumeCopy) ProtoMessage() {}
+
+func (x *ChooseVolumeCopy) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChooseVolumeCopy.ProtoReflect.Descriptor instead.
+func (*ChooseVolumeCopy) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ChooseVolumeCopy) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ChooseVolumeCopy) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
 // RemoveVolume has nodes remove a volume. Refused while a service names it or a task
 // that has not ended has it.
 type RemoveVolume struct {
@@ -2108,7 +2178,7 @@ type RemoveVolume struct {
 
 func (x *RemoveVolume) Reset() {
 	*x = RemoveVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2120,7 +2190,7 @@ func (x *RemoveVolume) String() string {
 func (*RemoveVolume) ProtoMessage() {}
 
 func (x *RemoveVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2133,7 +2203,7 @@ func (x *RemoveVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolume.ProtoReflect.Descriptor instead.
 func (*RemoveVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RemoveVolume) GetName() string {
@@ -2158,7 +2228,7 @@ type PutNode struct {
 
 func (x *PutNode) Reset() {
 	*x = PutNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2170,7 +2240,7 @@ func (x *PutNode) String() string {
 func (*PutNode) ProtoMessage() {}
 
 func (x *PutNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2183,7 +2253,7 @@ func (x *PutNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutNode.ProtoReflect.Descriptor instead.
 func (*PutNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PutNode) GetId() string {
@@ -2238,7 +2308,7 @@ type ObserveNode struct {
 
 func (x *ObserveNode) Reset() {
 	*x = ObserveNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2250,7 +2320,7 @@ func (x *ObserveNode) String() string {
 func (*ObserveNode) ProtoMessage() {}
 
 func (x *ObserveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2263,7 +2333,7 @@ func (x *ObserveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveNode.ProtoReflect.Descriptor instead.
 func (*ObserveNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ObserveNode) GetId() string {
@@ -2325,7 +2395,7 @@ type NodeAddresses struct {
 
 func (x *NodeAddresses) Reset() {
 	*x = NodeAddresses{}
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2337,7 +2407,7 @@ func (x *NodeAddresses) String() string {
 func (*NodeAddresses) ProtoMessage() {}
 
 func (x *NodeAddresses) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2350,7 +2420,7 @@ func (x *NodeAddresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeAddresses.ProtoReflect.Descriptor instead.
 func (*NodeAddresses) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *NodeAddresses) GetAddresses() []string {
@@ -2370,7 +2440,7 @@ type NodeImages struct {
 
 func (x *NodeImages) Reset() {
 	*x = NodeImages{}
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2382,7 +2452,7 @@ func (x *NodeImages) String() string {
 func (*NodeImages) ProtoMessage() {}
 
 func (x *NodeImages) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2395,7 +2465,7 @@ func (x *NodeImages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeImages.ProtoReflect.Descriptor instead.
 func (*NodeImages) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *NodeImages) GetImages() []*v12.NodeImage {
@@ -2415,7 +2485,7 @@ type NodeVolumes struct {
 
 func (x *NodeVolumes) Reset() {
 	*x = NodeVolumes{}
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2427,7 +2497,7 @@ func (x *NodeVolumes) String() string {
 func (*NodeVolumes) ProtoMessage() {}
 
 func (x *NodeVolumes) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2440,7 +2510,7 @@ func (x *NodeVolumes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVolumes.ProtoReflect.Descriptor instead.
 func (*NodeVolumes) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *NodeVolumes) GetVolumes() []*v12.NodeVolume {
@@ -2462,7 +2532,7 @@ type DeleteNode struct {
 
 func (x *DeleteNode) Reset() {
 	*x = DeleteNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2474,7 +2544,7 @@ func (x *DeleteNode) String() string {
 func (*DeleteNode) ProtoMessage() {}
 
 func (x *DeleteNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2487,7 +2557,7 @@ func (x *DeleteNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNode.ProtoReflect.Descriptor instead.
 func (*DeleteNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DeleteNode) GetId() string {
@@ -2532,7 +2602,7 @@ type PutService struct {
 
 func (x *PutService) Reset() {
 	*x = PutService{}
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2544,7 +2614,7 @@ func (x *PutService) String() string {
 func (*PutService) ProtoMessage() {}
 
 func (x *PutService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2557,7 +2627,7 @@ func (x *PutService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutService.ProtoReflect.Descriptor instead.
 func (*PutService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PutService) GetId() string {
@@ -2636,7 +2706,7 @@ type DeleteService struct {
 
 func (x *DeleteService) Reset() {
 	*x = DeleteService{}
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2648,7 +2718,7 @@ func (x *DeleteService) String() string {
 func (*DeleteService) ProtoMessage() {}
 
 func (x *DeleteService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2661,7 +2731,7 @@ func (x *DeleteService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteService.ProtoReflect.Descriptor instead.
 func (*DeleteService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DeleteService) GetId() string {
@@ -2690,7 +2760,7 @@ type PauseService struct {
 
 func (x *PauseService) Reset() {
 	*x = PauseService{}
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2702,7 +2772,7 @@ func (x *PauseService) String() string {
 func (*PauseService) ProtoMessage() {}
 
 func (x *PauseService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2715,7 +2785,7 @@ func (x *PauseService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseService.ProtoReflect.Descriptor instead.
 func (*PauseService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PauseService) GetId() string {
@@ -2755,7 +2825,7 @@ type AutoscaleService struct {
 
 func (x *AutoscaleService) Reset() {
 	*x = AutoscaleService{}
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2767,7 +2837,7 @@ func (x *AutoscaleService) String() string {
 func (*AutoscaleService) ProtoMessage() {}
 
 func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2780,7 +2850,7 @@ func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AutoscaleService.ProtoReflect.Descriptor instead.
 func (*AutoscaleService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AutoscaleService) GetId() string {
@@ -2830,7 +2900,7 @@ type SetJobStatus struct {
 
 func (x *SetJobStatus) Reset() {
 	*x = SetJobStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2842,7 +2912,7 @@ func (x *SetJobStatus) String() string {
 func (*SetJobStatus) ProtoMessage() {}
 
 func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2855,7 +2925,7 @@ func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetJobStatus.ProtoReflect.Descriptor instead.
 func (*SetJobStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SetJobStatus) GetServiceId() string {
@@ -2899,7 +2969,7 @@ type SetUpdateStatus struct {
 
 func (x *SetUpdateStatus) Reset() {
 	*x = SetUpdateStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[35]
+	mi := &file_raft_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2911,7 +2981,7 @@ func (x *SetUpdateStatus) String() string {
 func (*SetUpdateStatus) ProtoMessage() {}
 
 func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[35]
+	mi := &file_raft_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2924,7 +2994,7 @@ func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUpdateStatus.ProtoReflect.Descriptor instead.
 func (*SetUpdateStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SetUpdateStatus) GetServiceId() string {
@@ -2995,7 +3065,7 @@ type SetRebalanceStatus struct {
 
 func (x *SetRebalanceStatus) Reset() {
 	*x = SetRebalanceStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[36]
+	mi := &file_raft_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3007,7 +3077,7 @@ func (x *SetRebalanceStatus) String() string {
 func (*SetRebalanceStatus) ProtoMessage() {}
 
 func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[36]
+	mi := &file_raft_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3020,7 +3090,7 @@ func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalanceStatus.ProtoReflect.Descriptor instead.
 func (*SetRebalanceStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SetRebalanceStatus) GetServiceId() string {
@@ -3063,7 +3133,7 @@ type ChangeStack struct {
 
 func (x *ChangeStack) Reset() {
 	*x = ChangeStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[37]
+	mi := &file_raft_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3075,7 +3145,7 @@ func (x *ChangeStack) String() string {
 func (*ChangeStack) ProtoMessage() {}
 
 func (x *ChangeStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[37]
+	mi := &file_raft_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3088,7 +3158,7 @@ func (x *ChangeStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStack.ProtoReflect.Descriptor instead.
 func (*ChangeStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ChangeStack) GetName() string {
@@ -3179,7 +3249,7 @@ type SweepStack struct {
 
 func (x *SweepStack) Reset() {
 	*x = SweepStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[38]
+	mi := &file_raft_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3191,7 +3261,7 @@ func (x *SweepStack) String() string {
 func (*SweepStack) ProtoMessage() {}
 
 func (x *SweepStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[38]
+	mi := &file_raft_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3204,7 +3274,7 @@ func (x *SweepStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SweepStack.ProtoReflect.Descriptor instead.
 func (*SweepStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SweepStack) GetName() string {
@@ -3224,7 +3294,7 @@ type CreateTask struct {
 
 func (x *CreateTask) Reset() {
 	*x = CreateTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[39]
+	mi := &file_raft_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3236,7 +3306,7 @@ func (x *CreateTask) String() string {
 func (*CreateTask) ProtoMessage() {}
 
 func (x *CreateTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[39]
+	mi := &file_raft_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3249,7 +3319,7 @@ func (x *CreateTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTask.ProtoReflect.Descriptor instead.
 func (*CreateTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CreateTask) GetTask() *v12.Task {
@@ -3275,7 +3345,7 @@ type AssignTask struct {
 
 func (x *AssignTask) Reset() {
 	*x = AssignTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[40]
+	mi := &file_raft_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3287,7 +3357,7 @@ func (x *AssignTask) String() string {
 func (*AssignTask) ProtoMessage() {}
 
 func (x *AssignTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[40]
+	mi := &file_raft_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3300,7 +3370,7 @@ func (x *AssignTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignTask.ProtoReflect.Descriptor instead.
 func (*AssignTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *AssignTask) GetId() string {
@@ -3345,7 +3415,7 @@ type ConnectTask struct {
 
 func (x *ConnectTask) Reset() {
 	*x = ConnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[41]
+	mi := &file_raft_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3357,7 +3427,7 @@ func (x *ConnectTask) String() string {
 func (*ConnectTask) ProtoMessage() {}
 
 func (x *ConnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[41]
+	mi := &file_raft_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3370,7 +3440,7 @@ func (x *ConnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectTask.ProtoReflect.Descriptor instead.
 func (*ConnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ConnectTask) GetId() string {
@@ -3412,7 +3482,7 @@ type DisconnectTask struct {
 
 func (x *DisconnectTask) Reset() {
 	*x = DisconnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[42]
+	mi := &file_raft_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3424,7 +3494,7 @@ func (x *DisconnectTask) String() string {
 func (*DisconnectTask) ProtoMessage() {}
 
 func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[42]
+	mi := &file_raft_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3437,7 +3507,7 @@ func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectTask.ProtoReflect.Descriptor instead.
 func (*DisconnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DisconnectTask) GetId() string {
@@ -3469,7 +3539,7 @@ type SetDesired struct {
 
 func (x *SetDesired) Reset() {
 	*x = SetDesired{}
-	mi := &file_raft_v1_command_proto_msgTypes[43]
+	mi := &file_raft_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3481,7 +3551,7 @@ func (x *SetDesired) String() string {
 func (*SetDesired) ProtoMessage() {}
 
 func (x *SetDesired) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[43]
+	mi := &file_raft_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3494,7 +3564,7 @@ func (x *SetDesired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDesired.ProtoReflect.Descriptor instead.
 func (*SetDesired) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{43}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SetDesired) GetId() string {
@@ -3537,7 +3607,7 @@ type ObserveTask struct {
 
 func (x *ObserveTask) Reset() {
 	*x = ObserveTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[44]
+	mi := &file_raft_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3549,7 +3619,7 @@ func (x *ObserveTask) String() string {
 func (*ObserveTask) ProtoMessage() {}
 
 func (x *ObserveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[44]
+	mi := &file_raft_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3562,7 +3632,7 @@ func (x *ObserveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveTask.ProtoReflect.Descriptor instead.
 func (*ObserveTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ObserveTask) GetId() string {
@@ -3589,7 +3659,7 @@ type DeleteTask struct {
 
 func (x *DeleteTask) Reset() {
 	*x = DeleteTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[45]
+	mi := &file_raft_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3601,7 +3671,7 @@ func (x *DeleteTask) String() string {
 func (*DeleteTask) ProtoMessage() {}
 
 func (x *DeleteTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[45]
+	mi := &file_raft_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3614,7 +3684,7 @@ func (x *DeleteTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTask.ProtoReflect.Descriptor instead.
 func (*DeleteTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DeleteTask) GetId() string {
@@ -3634,7 +3704,7 @@ type SetClock struct {
 
 func (x *SetClock) Reset() {
 	*x = SetClock{}
-	mi := &file_raft_v1_command_proto_msgTypes[46]
+	mi := &file_raft_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3646,7 +3716,7 @@ func (x *SetClock) String() string {
 func (*SetClock) ProtoMessage() {}
 
 func (x *SetClock) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[46]
+	mi := &file_raft_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3659,7 +3729,7 @@ func (x *SetClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClock.ProtoReflect.Descriptor instead.
 func (*SetClock) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 var File_raft_v1_command_proto protoreflect.FileDescriptor
@@ -3677,7 +3747,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"request_of\x18\x04 \x01(\tR\trequestOf\x12)\n" +
 	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\x12.\n" +
 	"\x04call\x18\n" +
-	" \x01(\v2\x14.call.v1.AttributionB\x04\xe0\xf9\x18\x02R\x04call\"\xcd\x15\n" +
+	" \x01(\v2\x14.call.v1.AttributionB\x04\xe0\xf9\x18\x02R\x04call\"\x9f\x16\n" +
 	"\x06Change\x12?\n" +
 	"\x0ecreate_cluster\x18\x01 \x01(\v2\x16.raft.v1.CreateClusterH\x00R\rcreateCluster\x12C\n" +
 	"\x10put_cluster_spec\x18\x02 \x01(\v2\x17.raft.v1.PutClusterSpecH\x00R\x0eputClusterSpec\x12?\n" +
@@ -3727,7 +3797,8 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\rremove_volume\x18\x18 \x01(\v2\x15.raft.v1.RemoveVolumeH\x00R\fremoveVolume\x12<\n" +
 	"\rupdate_volume\x18\x19 \x01(\v2\x15.raft.v1.UpdateVolumeH\x00R\fupdateVolume\x12F\n" +
 	"\x11start_volume_move\x18\x1a \x01(\v2\x18.raft.v1.StartVolumeMoveH\x00R\x0fstartVolumeMove\x12L\n" +
-	"\x13advance_volume_move\x18\x1b \x01(\v2\x1a.raft.v1.AdvanceVolumeMoveH\x00R\x11advanceVolumeMove\x129\n" +
+	"\x13advance_volume_move\x18\x1b \x01(\v2\x1a.raft.v1.AdvanceVolumeMoveH\x00R\x11advanceVolumeMove\x12P\n" +
+	"\x12choose_volume_copy\x18\xb4\x01 \x01(\v2\x19.raft.v1.ChooseVolumeCopyB\x04\xe0\xf9\x18\x03H\x00R\x10chooseVolumeCopy\x129\n" +
 	"\fchange_stack\x18\x1c \x01(\v2\x14.raft.v1.ChangeStackH\x00R\vchangeStack\x126\n" +
 	"\vsweep_stack\x18\x1d \x01(\v2\x13.raft.v1.SweepStackH\x00R\n" +
 	"sweepStack\x12%\n" +
@@ -3816,7 +3887,10 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x120\n" +
 	"\x04from\x18\x02 \x01(\x0e2\x1c.cluster.v1.VolumeMove.PhaseR\x04from\x12,\n" +
 	"\x02to\x18\x03 \x01(\x0e2\x1c.cluster.v1.VolumeMove.PhaseR\x02to\x12\x10\n" +
-	"\x03err\x18\x04 \x01(\tR\x03err\"\"\n" +
+	"\x03err\x18\x04 \x01(\tR\x03err\"?\n" +
+	"\x10ChooseVolumeCopy\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
+	"\anode_id\x18\x02 \x01(\tR\x06nodeId\"\"\n" +
 	"\fRemoveVolume\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\xa4\x01\n" +
 	"\aPutNode\x12\x0e\n" +
@@ -3957,7 +4031,7 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 	file_raft_v1_command_proto_goTypes  = []any{
 		(*Command)(nil),                  // 0: raft.v1.Command
 		(*Change)(nil),                   // 1: raft.v1.Change
@@ -3982,79 +4056,80 @@ var (
 		(*UpdateVolume)(nil),             // 20: raft.v1.UpdateVolume
 		(*StartVolumeMove)(nil),          // 21: raft.v1.StartVolumeMove
 		(*AdvanceVolumeMove)(nil),        // 22: raft.v1.AdvanceVolumeMove
-		(*RemoveVolume)(nil),             // 23: raft.v1.RemoveVolume
-		(*PutNode)(nil),                  // 24: raft.v1.PutNode
-		(*ObserveNode)(nil),              // 25: raft.v1.ObserveNode
-		(*NodeAddresses)(nil),            // 26: raft.v1.NodeAddresses
-		(*NodeImages)(nil),               // 27: raft.v1.NodeImages
-		(*NodeVolumes)(nil),              // 28: raft.v1.NodeVolumes
-		(*DeleteNode)(nil),               // 29: raft.v1.DeleteNode
-		(*PutService)(nil),               // 30: raft.v1.PutService
-		(*DeleteService)(nil),            // 31: raft.v1.DeleteService
-		(*PauseService)(nil),             // 32: raft.v1.PauseService
-		(*AutoscaleService)(nil),         // 33: raft.v1.AutoscaleService
-		(*SetJobStatus)(nil),             // 34: raft.v1.SetJobStatus
-		(*SetUpdateStatus)(nil),          // 35: raft.v1.SetUpdateStatus
-		(*SetRebalanceStatus)(nil),       // 36: raft.v1.SetRebalanceStatus
-		(*ChangeStack)(nil),              // 37: raft.v1.ChangeStack
-		(*SweepStack)(nil),               // 38: raft.v1.SweepStack
-		(*CreateTask)(nil),               // 39: raft.v1.CreateTask
-		(*AssignTask)(nil),               // 40: raft.v1.AssignTask
-		(*ConnectTask)(nil),              // 41: raft.v1.ConnectTask
-		(*DisconnectTask)(nil),           // 42: raft.v1.DisconnectTask
-		(*SetDesired)(nil),               // 43: raft.v1.SetDesired
-		(*ObserveTask)(nil),              // 44: raft.v1.ObserveTask
-		(*DeleteTask)(nil),               // 45: raft.v1.DeleteTask
-		(*SetClock)(nil),                 // 46: raft.v1.SetClock
-		nil,                              // 47: raft.v1.UpdateVolume.LabelsEntry
-		nil,                              // 48: raft.v1.ChangeStack.PoliciesEntry
-		(*timestamppb.Timestamp)(nil),    // 49: google.protobuf.Timestamp
-		(*v1.Origin)(nil),                // 50: events.v1.Origin
-		(*v11.Attribution)(nil),          // 51: call.v1.Attribution
-		(*v1.Note)(nil),                  // 52: events.v1.Note
-		(*v12.ClusterSpec)(nil),          // 53: cluster.v1.ClusterSpec
-		(*v12.AddrPool)(nil),             // 54: cluster.v1.AddrPool
-		v12.NodeRole(0),                  // 55: cluster.v1.NodeRole
-		(*v12.RootRotation)(nil),         // 56: cluster.v1.RootRotation
-		(*v12.NetworkSpec)(nil),          // 57: cluster.v1.NetworkSpec
-		(*v12.FileSpec)(nil),             // 58: cluster.v1.FileSpec
-		(*v12.User)(nil),                 // 59: cluster.v1.User
-		(*v12.BackupSpec)(nil),           // 60: cluster.v1.BackupSpec
-		(*v12.BackupAttempt)(nil),        // 61: cluster.v1.BackupAttempt
-		(*v12.Recovery)(nil),             // 62: cluster.v1.Recovery
-		(*v12.VolumeSpec)(nil),           // 63: cluster.v1.VolumeSpec
-		(*v12.VolumePolicy)(nil),         // 64: cluster.v1.VolumePolicy
-		v12.VolumePolicy_Availability(0), // 65: cluster.v1.VolumePolicy.Availability
-		(*v12.VolumeMove)(nil),           // 66: cluster.v1.VolumeMove
-		v12.VolumeMove_Phase(0),          // 67: cluster.v1.VolumeMove.Phase
-		(*v12.NodeSpec)(nil),             // 68: cluster.v1.NodeSpec
-		(*v12.NodeDescription)(nil),      // 69: cluster.v1.NodeDescription
-		(*v12.NodeStatus)(nil),           // 70: cluster.v1.NodeStatus
-		(*v12.NodeImage)(nil),            // 71: cluster.v1.NodeImage
-		(*v12.NodeVolume)(nil),           // 72: cluster.v1.NodeVolume
-		(*v12.ServiceSpec)(nil),          // 73: cluster.v1.ServiceSpec
-		(*v12.Port)(nil),                 // 74: cluster.v1.Port
-		(*v12.ResolvedImage)(nil),        // 75: cluster.v1.ResolvedImage
-		(*v12.ResolvedFile)(nil),         // 76: cluster.v1.ResolvedFile
-		(*v12.AutoscalePolicy)(nil),      // 77: cluster.v1.AutoscalePolicy
-		(*v12.JobStatus)(nil),            // 78: cluster.v1.JobStatus
-		(*v12.UpdateStatus)(nil),         // 79: cluster.v1.UpdateStatus
-		(*v12.RebalanceStatus)(nil),      // 80: cluster.v1.RebalanceStatus
-		(*v12.StackRevision)(nil),        // 81: cluster.v1.StackRevision
-		(*v12.ObjectRef)(nil),            // 82: cluster.v1.ObjectRef
-		(*v12.Task)(nil),                 // 83: cluster.v1.Task
-		(*v12.Attachment)(nil),           // 84: cluster.v1.Attachment
-		(*v12.GenericResource)(nil),      // 85: cluster.v1.GenericResource
-		v12.TaskState(0),                 // 86: cluster.v1.TaskState
-		(*v12.TaskStatus)(nil),           // 87: cluster.v1.TaskStatus
+		(*ChooseVolumeCopy)(nil),         // 23: raft.v1.ChooseVolumeCopy
+		(*RemoveVolume)(nil),             // 24: raft.v1.RemoveVolume
+		(*PutNode)(nil),                  // 25: raft.v1.PutNode
+		(*ObserveNode)(nil),              // 26: raft.v1.ObserveNode
+		(*NodeAddresses)(nil),            // 27: raft.v1.NodeAddresses
+		(*NodeImages)(nil),               // 28: raft.v1.NodeImages
+		(*NodeVolumes)(nil),              // 29: raft.v1.NodeVolumes
+		(*DeleteNode)(nil),               // 30: raft.v1.DeleteNode
+		(*PutService)(nil),               // 31: raft.v1.PutService
+		(*DeleteService)(nil),            // 32: raft.v1.DeleteService
+		(*PauseService)(nil),             // 33: raft.v1.PauseService
+		(*AutoscaleService)(nil),         // 34: raft.v1.AutoscaleService
+		(*SetJobStatus)(nil),             // 35: raft.v1.SetJobStatus
+		(*SetUpdateStatus)(nil),          // 36: raft.v1.SetUpdateStatus
+		(*SetRebalanceStatus)(nil),       // 37: raft.v1.SetRebalanceStatus
+		(*ChangeStack)(nil),              // 38: raft.v1.ChangeStack
+		(*SweepStack)(nil),               // 39: raft.v1.SweepStack
+		(*CreateTask)(nil),               // 40: raft.v1.CreateTask
+		(*AssignTask)(nil),               // 41: raft.v1.AssignTask
+		(*ConnectTask)(nil),              // 42: raft.v1.ConnectTask
+		(*DisconnectTask)(nil),           // 43: raft.v1.DisconnectTask
+		(*SetDesired)(nil),               // 44: raft.v1.SetDesired
+		(*ObserveTask)(nil),              // 45: raft.v1.ObserveTask
+		(*DeleteTask)(nil),               // 46: raft.v1.DeleteTask
+		(*SetClock)(nil),                 // 47: raft.v1.SetClock
+		nil,                              // 48: raft.v1.UpdateVolume.LabelsEntry
+		nil,                              // 49: raft.v1.ChangeStack.PoliciesEntry
+		(*timestamppb.Timestamp)(nil),    // 50: google.protobuf.Timestamp
+		(*v1.Origin)(nil),                // 51: events.v1.Origin
+		(*v11.Attribution)(nil),          // 52: call.v1.Attribution
+		(*v1.Note)(nil),                  // 53: events.v1.Note
+		(*v12.ClusterSpec)(nil),          // 54: cluster.v1.ClusterSpec
+		(*v12.AddrPool)(nil),             // 55: cluster.v1.AddrPool
+		v12.NodeRole(0),                  // 56: cluster.v1.NodeRole
+		(*v12.RootRotation)(nil),         // 57: cluster.v1.RootRotation
+		(*v12.NetworkSpec)(nil),          // 58: cluster.v1.NetworkSpec
+		(*v12.FileSpec)(nil),             // 59: cluster.v1.FileSpec
+		(*v12.User)(nil),                 // 60: cluster.v1.User
+		(*v12.BackupSpec)(nil),           // 61: cluster.v1.BackupSpec
+		(*v12.BackupAttempt)(nil),        // 62: cluster.v1.BackupAttempt
+		(*v12.Recovery)(nil),             // 63: cluster.v1.Recovery
+		(*v12.VolumeSpec)(nil),           // 64: cluster.v1.VolumeSpec
+		(*v12.VolumePolicy)(nil),         // 65: cluster.v1.VolumePolicy
+		v12.VolumePolicy_Availability(0), // 66: cluster.v1.VolumePolicy.Availability
+		(*v12.VolumeMove)(nil),           // 67: cluster.v1.VolumeMove
+		v12.VolumeMove_Phase(0),          // 68: cluster.v1.VolumeMove.Phase
+		(*v12.NodeSpec)(nil),             // 69: cluster.v1.NodeSpec
+		(*v12.NodeDescription)(nil),      // 70: cluster.v1.NodeDescription
+		(*v12.NodeStatus)(nil),           // 71: cluster.v1.NodeStatus
+		(*v12.NodeImage)(nil),            // 72: cluster.v1.NodeImage
+		(*v12.NodeVolume)(nil),           // 73: cluster.v1.NodeVolume
+		(*v12.ServiceSpec)(nil),          // 74: cluster.v1.ServiceSpec
+		(*v12.Port)(nil),                 // 75: cluster.v1.Port
+		(*v12.ResolvedImage)(nil),        // 76: cluster.v1.ResolvedImage
+		(*v12.ResolvedFile)(nil),         // 77: cluster.v1.ResolvedFile
+		(*v12.AutoscalePolicy)(nil),      // 78: cluster.v1.AutoscalePolicy
+		(*v12.JobStatus)(nil),            // 79: cluster.v1.JobStatus
+		(*v12.UpdateStatus)(nil),         // 80: cluster.v1.UpdateStatus
+		(*v12.RebalanceStatus)(nil),      // 81: cluster.v1.RebalanceStatus
+		(*v12.StackRevision)(nil),        // 82: cluster.v1.StackRevision
+		(*v12.ObjectRef)(nil),            // 83: cluster.v1.ObjectRef
+		(*v12.Task)(nil),                 // 84: cluster.v1.Task
+		(*v12.Attachment)(nil),           // 85: cluster.v1.Attachment
+		(*v12.GenericResource)(nil),      // 86: cluster.v1.GenericResource
+		v12.TaskState(0),                 // 87: cluster.v1.TaskState
+		(*v12.TaskStatus)(nil),           // 88: cluster.v1.TaskStatus
 	}
 )
 
 var file_raft_v1_command_proto_depIdxs = []int32{
-	49,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
+	50,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
 	1,   // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
-	50,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
-	51,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
+	51,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
+	52,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
 	2,   // 4: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
 	4,   // 5: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
 	3,   // 6: raft.v1.Change.raise_format:type_name -> raft.v1.RaiseFormat
@@ -4062,101 +4137,102 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	6,   // 8: raft.v1.Change.rotate_gossip_keys:type_name -> raft.v1.RotateGossipKeys
 	7,   // 9: raft.v1.Change.start_root_rotation:type_name -> raft.v1.StartRootRotation
 	8,   // 10: raft.v1.Change.finish_root_rotation:type_name -> raft.v1.FinishRootRotation
-	24,  // 11: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
-	25,  // 12: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
-	29,  // 13: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
-	30,  // 14: raft.v1.Change.put_service:type_name -> raft.v1.PutService
-	31,  // 15: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
-	35,  // 16: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
-	36,  // 17: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
-	34,  // 18: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
-	32,  // 19: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
-	33,  // 20: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
-	39,  // 21: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
-	40,  // 22: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
-	43,  // 23: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
-	44,  // 24: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
-	45,  // 25: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
+	25,  // 11: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
+	26,  // 12: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
+	30,  // 13: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
+	31,  // 14: raft.v1.Change.put_service:type_name -> raft.v1.PutService
+	32,  // 15: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
+	36,  // 16: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
+	37,  // 17: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
+	35,  // 18: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
+	33,  // 19: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
+	34,  // 20: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
+	40,  // 21: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
+	41,  // 22: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
+	44,  // 23: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
+	45,  // 24: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
+	46,  // 25: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
 	9,   // 26: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
-	46,  // 27: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
+	47,  // 27: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
 	10,  // 28: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
 	11,  // 29: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
 	12,  // 30: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
 	13,  // 31: raft.v1.Change.put_user:type_name -> raft.v1.PutUser
 	14,  // 32: raft.v1.Change.delete_user:type_name -> raft.v1.DeleteUser
-	41,  // 33: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
-	42,  // 34: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
+	42,  // 33: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
+	43,  // 34: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
 	15,  // 35: raft.v1.Change.put_backup_spec:type_name -> raft.v1.PutBackupSpec
 	16,  // 36: raft.v1.Change.record_backup:type_name -> raft.v1.RecordBackup
 	17,  // 37: raft.v1.Change.set_recovery:type_name -> raft.v1.SetRecovery
 	18,  // 38: raft.v1.Change.cancel_volume_orders:type_name -> raft.v1.CancelVolumeOrders
 	19,  // 39: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
-	23,  // 40: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
+	24,  // 40: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
 	20,  // 41: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
 	21,  // 42: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
 	22,  // 43: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
-	37,  // 44: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
-	38,  // 45: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
-	52,  // 46: raft.v1.Change.note:type_name -> events.v1.Note
-	53,  // 47: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	54,  // 48: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	53,  // 49: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	55,  // 50: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	53,  // 51: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
-	56,  // 52: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
-	57,  // 53: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	58,  // 54: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	59,  // 55: raft.v1.PutUser.user:type_name -> cluster.v1.User
-	60,  // 56: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
-	61,  // 57: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
-	62,  // 58: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
-	63,  // 59: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	64,  // 60: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	47,  // 61: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	65,  // 62: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	66,  // 63: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	67,  // 64: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	67,  // 65: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	68,  // 66: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	55,  // 67: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	69,  // 68: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	70,  // 69: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	27,  // 70: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	26,  // 71: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	28,  // 72: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	71,  // 73: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	72,  // 74: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	49,  // 75: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	73,  // 76: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	74,  // 77: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	75,  // 78: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	76,  // 79: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	77,  // 80: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
-	78,  // 81: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	79,  // 82: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	73,  // 83: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	75,  // 84: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	76,  // 85: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	80,  // 86: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	81,  // 87: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
-	82,  // 88: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
-	9,   // 89: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
-	11,  // 90: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
-	19,  // 91: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
-	20,  // 92: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
-	30,  // 93: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
-	48,  // 94: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
-	83,  // 95: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	84,  // 96: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	85,  // 97: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	86,  // 98: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	87,  // 99: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	77,  // 100: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
-	101, // [101:101] is the sub-list for method output_type
-	101, // [101:101] is the sub-list for method input_type
-	101, // [101:101] is the sub-list for extension type_name
-	101, // [101:101] is the sub-list for extension extendee
-	0,   // [0:101] is the sub-list for field type_name
+	23,  // 44: raft.v1.Change.choose_volume_copy:type_name -> raft.v1.ChooseVolumeCopy
+	38,  // 45: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
+	39,  // 46: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
+	53,  // 47: raft.v1.Change.note:type_name -> events.v1.Note
+	54,  // 48: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	55,  // 49: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	54,  // 50: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	56,  // 51: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	54,  // 52: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
+	57,  // 53: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
+	58,  // 54: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	59,  // 55: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	60,  // 56: raft.v1.PutUser.user:type_name -> cluster.v1.User
+	61,  // 57: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
+	62,  // 58: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
+	63,  // 59: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
+	64,  // 60: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	65,  // 61: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	48,  // 62: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	66,  // 63: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	67,  // 64: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	68,  // 65: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	68,  // 66: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	69,  // 67: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	56,  // 68: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	70,  // 69: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	71,  // 70: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	28,  // 71: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	27,  // 72: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	29,  // 73: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	72,  // 74: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	73,  // 75: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	50,  // 76: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	74,  // 77: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	75,  // 78: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	76,  // 79: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	77,  // 80: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	78,  // 81: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
+	79,  // 82: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	80,  // 83: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	74,  // 84: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	76,  // 85: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	77,  // 86: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	81,  // 87: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	82,  // 88: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
+	83,  // 89: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
+	9,   // 90: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
+	11,  // 91: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
+	19,  // 92: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
+	20,  // 93: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
+	31,  // 94: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
+	49,  // 95: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
+	84,  // 96: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	85,  // 97: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	86,  // 98: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	87,  // 99: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	88,  // 100: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	78,  // 101: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
+	102, // [102:102] is the sub-list for method output_type
+	102, // [102:102] is the sub-list for method input_type
+	102, // [102:102] is the sub-list for extension type_name
+	102, // [102:102] is the sub-list for extension extendee
+	0,   // [0:102] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -4205,6 +4281,7 @@ func file_raft_v1_command_proto_init() {
 		(*Change_UpdateVolume)(nil),
 		(*Change_StartVolumeMove)(nil),
 		(*Change_AdvanceVolumeMove)(nil),
+		(*Change_ChooseVolumeCopy)(nil),
 		(*Change_ChangeStack)(nil),
 		(*Change_SweepStack)(nil),
 		(*Change_Note)(nil),
@@ -4215,7 +4292,7 @@ func file_raft_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_command_proto_rawDesc), len(file_raft_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   49,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

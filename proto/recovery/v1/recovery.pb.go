@@ -397,9 +397,12 @@ type Preview struct {
 	// raises_format: the cluster gets the state format that a recovery needs.
 	RaisesFormat bool `protobuf:"varint,8,opt,name=raises_format,json=raisesFormat,proto3" json:"raises_format,omitempty"`
 	// refusal says why the recovery needs force; empty if it does not.
-	Refusal       string `protobuf:"bytes,9,opt,name=refusal,proto3" json:"refusal,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Refusal string `protobuf:"bytes,9,opt,name=refusal,proto3" json:"refusal,omitempty"`
+	// volume_warnings name the volumes on nodes that do not answer or are removed, and their
+	// services.
+	VolumeWarnings []string `protobuf:"bytes,10,rep,name=volume_warnings,json=volumeWarnings,proto3" json:"volume_warnings,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Preview) Reset() {
@@ -493,6 +496,13 @@ func (x *Preview) GetRefusal() string {
 		return x.Refusal
 	}
 	return ""
+}
+
+func (x *Preview) GetVolumeWarnings() []string {
+	if x != nil {
+		return x.VolumeWarnings
+	}
+	return nil
 }
 
 // NodeReport is what a recovery found out about a node.
@@ -957,7 +967,7 @@ const file_recovery_v1_recovery_proto_rawDesc = "" +
 	"\x0fRestoreResponse\x12.\n" +
 	"\apreview\x18\x01 \x01(\v2\x14.recovery.v1.PreviewR\apreview\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x1a\n" +
-	"\bautolock\x18\x03 \x01(\bR\bautolock\"\xbb\x03\n" +
+	"\bautolock\x18\x03 \x01(\bR\bautolock\"\xe4\x03\n" +
 	"\aPreview\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x129\n" +
@@ -969,7 +979,9 @@ const file_recovery_v1_recovery_proto_rawDesc = "" +
 	"\runknown_tasks\x18\x06 \x03(\v2&.recovery.v1.Preview.UnknownTasksEntryR\funknownTasks\x12\x18\n" +
 	"\avolumes\x18\a \x03(\tR\avolumes\x12#\n" +
 	"\rraises_format\x18\b \x01(\bR\fraisesFormat\x12\x18\n" +
-	"\arefusal\x18\t \x01(\tR\arefusal\x1a?\n" +
+	"\arefusal\x18\t \x01(\tR\arefusal\x12'\n" +
+	"\x0fvolume_warnings\x18\n" +
+	" \x03(\tR\x0evolumeWarnings\x1a?\n" +
 	"\x11UnknownTasksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\xa6\x01\n" +

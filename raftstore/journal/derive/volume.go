@@ -2,7 +2,11 @@ package derive
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
@@ -25,6 +29,8 @@ func volumeEvents(d *diff, old, now *clusterpb.Volume) {
 		}
 	case move.GetId() != old.GetMove().GetId() || move.GetPhase() != old.GetMove().GetPhase():
 		d.add(s, "move: "+word(move.GetPhase()), move.GetErr(), attributes{"from": d.nodeName(move.GetSource()), "to": d.nodeName(move.GetTarget())})
+	case !slices.EqualFunc(old.GetCopies(), now.GetCopies(), func(a, b *clusterpb.VolumeCopy) bool { return proto.Equal(a, b) }):
+		copyEvents(d, s, old, now)
 	case old == nil && len(state.VolumeHolders(d.before, s.id)) == 0:
 		d.add(s, event.Create, "", nil)
 	default:
@@ -35,4 +41,22 @@ func volumeEvents(d *diff, old, now *clusterpb.Volume) {
 		}
 		d.update(s, "", a)
 	}
+}
+
+// copyEvents reports the copies that went missing or were superseded, and the return of
+// missing ones.
+func copyEvents(d *diff, s subject, old, now *clusterpb.Volume) {
+	key := func(c *clusterpb.VolumeCopy) string { return fmt.Sprint(c.GetNodeId(), c.GetCreatedAt().AsTime()) }
+	current := func(c *clusterpb.VolumeCopy) bool { return !c.GetSuperseded() }
+	superseded := func(v *clusterpb.Volume) []*clusterpb.VolumeCopy {
+		return slices.DeleteFunc(slices.Clone(v.GetCopies()), current)
+	}
+	add := func(action string, copies []*clusterpb.VolumeCopy) {
+		for _, c := range copies {
+			d.add(s, "copy: "+action, "", attributes{"on": c.GetHostname()})
+		}
+	}
+	add("missing", missing(volume.Missing(now), old.GetCopies(), key))
+	add("found", missing(volume.Missing(old), now.GetCopies(), key))
+	add("superseded", missing(superseded(now), superseded(old), key))
 }

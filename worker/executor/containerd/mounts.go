@@ -44,7 +44,11 @@ func (x *Executor) hold(ctx context.Context, r executor.Request, progress func(s
 		at, err := "", error(nil)
 		switch from := m.GetSource().(type) {
 		case *clusterpb.Mount_Volume:
-			at, err = x.cfg.Volumes.Volume(ctx, r.Task.GetId(), n, from.Volume)
+			acquire := x.cfg.Volumes.Volume
+			if m.GetReadOnly() {
+				acquire = x.cfg.Volumes.ReadOnlyVolume
+			}
+			at, err = acquire(ctx, r.Task.GetId(), n, from.Volume)
 		case *clusterpb.Mount_Image:
 			at, err = x.cfg.Volumes.Image(r.Task.GetId(), n, from.Image.GetSubpath(), func() ([]mount.Mount, error) {
 				return layers(ctx, x, r, n, from.Image, progress)

@@ -5,10 +5,12 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/api/service"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/stack"
+	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -44,6 +46,7 @@ func Remove(st *state.State, name string, volumes bool) (change *raftpb.ChangeSt
 			retire(volumeKey(v.GetSpec()), v, firstExisting(rest, users[v.GetId()]))
 		}
 	}
+	warnings = append(warnings, dataWarnings(st, members.volumes, change)...)
 	for _, f := range members.files {
 		retire(fileKey(f.GetSpec()), f, fileUser(rest, f, change.GetRetired()))
 	}
@@ -52,6 +55,35 @@ func Remove(st *state.State, name string, volumes bool) (change *raftpb.ChangeSt
 	}
 	return change, warnings, nil
 }
+
+// dataWarnings names the volumes with data that a removal deletes or leaves behind, with their
+// services and nodes.
+func dataWarnings(st *state.State, volumes []*clusterpb.Volume, change *raftpb.ChangeStack) (warnings []string) {
+	users := st.VolumeUsers()
+	for _, v := range volumes {
+		var nodes []string
+		for _, c := range state.VolumeCopies(st, v.GetId()) {
+			nodes = append(nodes, c.GetHostname())
+		}
+		if len(nodes) == 0 || slices.ContainsFunc(change.GetVolumes(), func(u *raftpb.UpdateVolume) bool { return u.GetName() == v.GetId() }) {
+			continue
+		}
+		slices.Sort(nodes)
+		own := slices.DeleteFunc(slices.Clone(users[v.GetId()]), func(name string) bool {
+			svc, _ := st.ServiceByName(name)
+			return stack.Of(svc.GetSpec()) != change.GetName()
+		})
+		outcome := "%s stays on node %s; the next deploy uses it again"
+		if stack.Contains(change.GetRetired(), stack.Volume, v.GetId()) {
+			outcome = "%s is deleted with its data on node %s"
+		}
+		warnings = append(warnings, fmt.Sprintf(outcome, volume.Describe(v.GetId(), own), text.List(nodes, maxNamedNodes)))
+	}
+	return warnings
+}
+
+// maxNamedNodes limits how many nodes a warning names.
+const maxNamedNodes = 5
 
 // disown takes the stack's label off a volume. Only the services say that it is external, so
 // once they are gone another removal would take it for the stack's own.

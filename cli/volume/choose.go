@@ -1,0 +1,46 @@
+package volume
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/flags"
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+func newChooseCommand(env *command.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "choose [OPTIONS] VOLUME",
+		Short: "Select the copy of a volume that tasks use, or start empty",
+		Long: "Select the copy of a volume that tasks use, when several nodes have one or its node is gone. Tasks on another copy are restarted on the selected one. " +
+			"No data is deleted: the other copies stay on their disks, marked as superseded, and can be selected later.",
+		Args:              command.ExactArgs(1),
+		ValidArgsFunction: command.Complete(env, 1, command.VolumeNames),
+	}
+	r := &controlpb.ChooseVolumeCopyRequest{}
+	flags.Var(cmd.Flags(), "node", "", "use the copy on this node", flags.Name, flags.Into(&r.Node))
+	flags.On(cmd.Flags(), &r.Empty, "empty", "", "use none of the copies: the next task starts with an empty volume")
+	command.CompleteFlagFrom(env, cmd, "node", command.NodeNames)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if r.GetEmpty() == (r.GetNode() != "") {
+			return command.Misusef("specify either --node or --empty")
+		}
+		volumes, err := command.Client(env, controlpb.NewVolumeServiceClient)()
+		if err != nil {
+			return err
+		}
+		r.Name = args[0]
+		resp, err := volumes.ChooseVolumeCopy(cmd.Context(), r)
+		if err != nil {
+			return err
+		}
+		for _, c := range resp.GetVolume().GetVolume().GetCopies() {
+			env.Warn(fmt.Sprintf("the copy on node %s is superseded; it is not deleted", command.Printable(c.GetHostname())))
+		}
+		fmt.Fprintln(env.Out, r.GetName())
+		return nil
+	}
+	return cmd
+}

@@ -1,0 +1,74 @@
+package volume
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/manager/api/lookup"
+	"github.com/muster/muster/manager/api/once"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// ChooseVolumeCopy selects the copy of a volume that tasks use, or lets them start empty.
+func (s *Server) ChooseVolumeCopy(ctx context.Context, r *controlpb.ChooseVolumeCopyRequest) (*controlpb.ChooseVolumeCopyResponse, error) {
+	if r.GetEmpty() == (r.GetNode() != "") {
+		return nil, fmt.Errorf("specify either a node or empty: %w", errdefs.ErrInvalidArgument)
+	}
+	v, err := once.Write[*controlpb.VolumeView]{
+		Decide: func(st *state.State) (*raftpb.Change, error) {
+			v, err := find(st, r.GetName())
+			if err != nil {
+				return nil, err
+			}
+			if err := format.Require(st.Cluster(), format.Third, "choosing a copy of a volume"); err != nil {
+				return nil, err
+			}
+			if volume.IsExternal(v.GetVolume().GetSpec()) {
+				return nil, refuse("volume %s is not stored on a node's disk, so it has no copies", r.GetName())
+			}
+			if r.GetEmpty() {
+				return state.ChooseVolumeCopy(r.GetName(), ""), checkUnused(st, r.GetName())
+			}
+			return chooseNode(st, r.GetName(), r.GetNode())
+		},
+		Answer: show,
+	}.Do(ctx, s.Store)
+	if err != nil {
+		return nil, err
+	}
+	return &controlpb.ChooseVolumeCopyResponse{Volume: v}, nil
+}
+
+func chooseNode(st *state.State, name, ref string) (*raftpb.Change, error) {
+	n, err := lookup.Node(st, ref)
+	switch held := volume.On(n, name); {
+	case err != nil:
+		return nil, err
+	case held == nil:
+		return nil, refuse(`node %s has no copy of volume %s: "muster volume inspect --pretty %[2]s" lists the copies`, lifecycle.NodeName(n), name)
+	case !volume.HasData(held):
+		return nil, refuse("no task has written to the copy of volume %s on node %s: use --empty to start without data", name, lifecycle.NodeName(n))
+	}
+	return state.ChooseVolumeCopy(name, n.GetId()), nil
+}
+
+// checkUnused rejects giving up data that a task is working with. The missing node may have
+// returned since the user looked.
+func checkUnused(st *state.State, name string) error {
+	v, _ := st.Volume(name)
+	for _, t := range state.VolumeTasks(st)[name] {
+		n, _ := st.Node(t.GetNodeId())
+		if lifecycle.Wanted(t) && !lifecycle.Down(n) && volume.HasData(volume.On(n, name)) && !volume.Superseded(v, n.GetId()) {
+			return refuse("volume %s is in use by task %s on node %s: keep that copy with --node, or stop the service first", name, pod.ShortName(t), lifecycle.NodeName(n))
+		}
+	}
+	return nil
+}

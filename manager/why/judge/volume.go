@@ -1,0 +1,63 @@
+package judge
+
+import (
+	"fmt"
+	"slices"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/spec"
+	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// volumeRemedies returns the commands that resolve the wait of the followed task for its data.
+// It also explains the effect on volumes if the remedies of cause take a node out of the cluster.
+func (c *Case) volumeRemedies(cause whypb.Cause) (lines []string) {
+	var names []string
+	if t := c.followed; c.waitsForVolume {
+		n, _ := c.state.Node(t.GetSlotNodeId())
+		for _, name := range spec.VolumesOf(t, n) {
+			if v, _ := c.state.Volume(name); len(v.GetCopies()) > 0 || spec.FollowsVolume(c.service, t, name, v) {
+				names = append(names, name)
+			}
+		}
+	}
+	if cause == whypb.Cause_CAUSE_NODE_UNREACHABLE || cause == whypb.Cause_CAUSE_CERTIFICATE_EXPIRED {
+		for _, p := range c.parties {
+			// Users with a scope must not learn the names of other volumes on the node.
+			if held := state.DataOn(c.state, p.node); len(held) > 0 && !lifecycle.Connected(p.node) {
+				lines = append(lines, fmt.Sprintf("%s has volumes with data (muster volume ls). If it is removed or leaves, their services wait until it joins again.", lifecycle.NodeName(p.node)))
+			}
+		}
+	}
+	for _, name := range names {
+		lines = append(lines, copyRemedies(c.state, name)...)
+	}
+	lines = lines[:min(len(lines), maxListed)]
+	for i, line := range lines {
+		lines[i] = oneLine(line)
+	}
+	return lines
+}
+
+func copyRemedies(st *state.State, name string) []string {
+	copies := state.VolumeCopies(st, name)
+	unreachable := func(c *clusterpb.VolumeCopy) bool {
+		n, _ := st.Node(c.GetNodeId())
+		return c.GetMissing() || lifecycle.Down(n)
+	}
+	switch {
+	case !state.RecordsCopies(st): // the task's status names the remedy
+		return nil
+	case len(copies) > 1:
+		return []string{fmt.Sprintf("Select the copy of volume %s to use; the others are kept, but not used: muster volume choose --node NODE %[1]s", name)}
+	case !slices.ContainsFunc(copies, unreachable):
+		return nil
+	}
+	return []string{
+		fmt.Sprintf("The data of volume %s was last on %s. The task starts when a node reports it again, under any ID or hostname.", name, copies[0].GetHostname()),
+		fmt.Sprintf("If it is lost for good, restore a backup once that node is removed: muster volume restore --node NODE %s < FILE", name),
+		"Or give up the data and start empty: muster volume choose --empty " + name,
+	}
+}

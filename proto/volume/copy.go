@@ -1,0 +1,94 @@
+package volume
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// NeverWritten returns the used_at of a copy that has only been mounted read-only.
+func NeverWritten() time.Time { return time.Unix(0, 0) }
+
+// Unwritten reports whether a copy has only been mounted read-only.
+func Unwritten(held *clusterpb.NodeVolume) bool {
+	return held.GetUsedAt() != nil && held.GetUsedAt().AsTime().Equal(NeverWritten())
+}
+
+// HasData reports whether a copy is on its node's disk and may have been written to.
+// It is false for nil.
+func HasData(held *clusterpb.NodeVolume) bool {
+	return held != nil && held.GetTransfer() == nil && !IsExternal(held.GetSpec()) && !Unwritten(held)
+}
+
+// CopyOn describes the copy of a volume that a node reports.
+func CopyOn(n *clusterpb.Node, name string) *clusterpb.VolumeCopy {
+	held := On(n, name)
+	return &clusterpb.VolumeCopy{NodeId: n.GetId(), Hostname: n.GetDescription().GetHostname(), CreatedAt: held.GetCreatedAt(), UsedAt: held.GetUsedAt()}
+}
+
+// IsCopy reports whether held is the directory that c describes, and not an older snapshot
+// of it. Node IDs and hostnames do not matter: both change when a machine joins again.
+func IsCopy(held *clusterpb.NodeVolume, c *clusterpb.VolumeCopy) bool {
+	return c.GetCreatedAt() != nil && proto.Equal(held.GetCreatedAt(), c.GetCreatedAt()) && !held.GetUsedAt().AsTime().Before(c.GetUsedAt().AsTime())
+}
+
+// Superseded reports whether the copy on a node has been superseded.
+func Superseded(v *clusterpb.Volume, nodeID string) bool {
+	return slices.ContainsFunc(v.GetCopies(), func(c *clusterpb.VolumeCopy) bool {
+		return c.GetNodeId() == nodeID && c.GetSuperseded() && !c.GetMissing()
+	})
+}
+
+// Missing returns the copies that no node reports and that have not been superseded.
+func Missing(v *clusterpb.Volume) (missing []*clusterpb.VolumeCopy) {
+	for _, c := range v.GetCopies() {
+		if c.GetMissing() && !c.GetSuperseded() {
+			missing = append(missing, c)
+		}
+	}
+	return missing
+}
+
+// Describe names a volume with the services that mount it: "volume data (service db)".
+func Describe(name string, services []string) string {
+	switch len(services) {
+	case 0:
+		return "volume " + name
+	case 1:
+		return fmt.Sprintf("volume %s (service %s)", name, services[0])
+	}
+	return fmt.Sprintf("volume %s (services %s)", name, strings.Join(services, ", "))
+}
+
+// maxLeftBehind limits how many volumes of a node LeftBehind names.
+const maxLeftBehind = 100
+
+// LeftBehind returns one warning for each volume that stays on a node which leaves the
+// cluster. users maps volume names to services.
+func LeftBehind(node string, names []string, users map[string][]string) (warnings []string) {
+	// Volumes with services come first, so that the limit omits unused ones.
+	names = slices.Clone(names)
+	slices.SortStableFunc(names, func(a, b string) int { return min(len(users[b]), 1) - min(len(users[a]), 1) })
+	for _, name := range names[:min(len(names), maxLeftBehind)] {
+		warnings = append(warnings, fmt.Sprintf("%s stays on node %s", Describe(name, users[name]), node))
+	}
+	if more := len(names) - maxLeftBehind; more > 0 {
+		warnings = append(warnings, fmt.Sprintf("%d more volumes stay on node %s", more, node))
+	}
+	return warnings
+}
+
+// RemovalAdvice explains the effect of a node's removal on the services that need its volumes.
+// recorded is whether the cluster's state format can record a missing copy.
+func RemovalAdvice(recorded bool) string {
+	if recorded {
+		return `a service that needs such a volume waits until the machine joins again; "muster volume choose --empty VOLUME" gives up the data and starts it empty`
+	}
+	return `the cluster's state format cannot record where such a volume is, so it is paused when its node is removed: ` +
+		`run "muster volume update --availability active VOLUME" after the machine has joined again; any earlier, its service starts empty`
+}

@@ -1,0 +1,253 @@
+package state
+
+import (
+	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/lifecycle"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/volume"
+)
+
+const (
+	// maxMissingCopies limits the missing copies that are recorded for one volume.
+	maxMissingCopies = 16
+	// maxVolumeRecords is the number of volume records beyond which the loss of a volume that
+	// no service mounts is not recorded. Every record is sent to every node.
+	maxVolumeRecords = 2000
+)
+
+// RecordsCopies reports whether the cluster's state format has Volume.copies.
+func RecordsCopies(s *State) bool { return recordsCopies(&s.objects) }
+
+func recordsCopies(o *objects) bool { return format.Of(o.cluster.one()) >= format.Third }
+
+// VolumeCopies returns the copies that may hold the current data of a volume: those that were
+// written to and are not superseded, including missing ones.
+func VolumeCopies(s *State, name string) []*clusterpb.VolumeCopy {
+	return volumeCopies(&s.objects, name)
+}
+
+func volumeCopies(o *objects, name string) (copies []*clusterpb.VolumeCopy) {
+	v, _ := o.Volume(name)
+	holders := volumeHolders(o, name)
+	for _, n := range holders {
+		if volume.HasData(volume.On(n, name)) && !volume.Superseded(v, n.GetId()) && !hasRejoined(n, name, holders) {
+			copies = append(copies, volume.CopyOn(n, name))
+		}
+	}
+	return append(copies, volume.Missing(v)...)
+}
+
+// hasRejoined reports whether a later node has brought n's copy of a volume. That happens
+// when a machine leaves without reaching a manager, and joins again.
+func hasRejoined(n *clusterpb.Node, name string, holders []*clusterpb.Node) bool {
+	if lifecycle.Connected(n) {
+		return false
+	}
+	c := volume.CopyOn(n, name)
+	return slices.ContainsFunc(holders, func(other *clusterpb.Node) bool {
+		joined := other.GetCreatedAt().AsTime()
+		return joined.After(n.GetCreatedAt().AsTime()) && joined.After(c.GetCreatedAt().AsTime()) && volume.IsCopy(volume.On(other, name), c)
+	})
+}
+
+// DataOn returns the names of the volumes for which [VolumeCopies] has a copy on a node.
+func DataOn(s *State, n *clusterpb.Node) (names []string) {
+	for _, held := range n.GetVolumes() {
+		name := held.GetSpec().GetName()
+		if v, _ := s.Volume(name); volume.HasData(held) && !v.GetRemoved() && slices.ContainsFunc(VolumeCopies(s, name), presentOn(n.GetId())) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func presentOn(nodeID string) func(*clusterpb.VolumeCopy) bool {
+	return func(c *clusterpb.VolumeCopy) bool { return c.GetNodeId() == nodeID && !c.GetMissing() }
+}
+
+// RemovalWarnings names the volumes that the removal of these nodes leaves behind, and
+// explains the effect on their services.
+func RemovalWarnings(s *State, nodes ...*clusterpb.Node) (warnings []string) {
+	users := s.VolumeUsers()
+	for _, n := range nodes {
+		warnings = append(warnings, volume.LeftBehind(lifecycle.NodeName(n), DataOn(s, n), users)...)
+	}
+	if len(warnings) == 0 {
+		return nil
+	}
+	return append(warnings, volume.RemovalAdvice(RecordsCopies(s)))
+}
+
+// PauseVolumesOn returns the changes that must precede the removal of nodes in a state format
+// without Volume.copies: it pauses their volumes, so that no task starts with an empty one.
+func PauseVolumesOn(s *State, nodes ...*clusterpb.Node) (changes []*raftpb.Change) {
+	if RecordsCopies(s) {
+		return nil
+	}
+	paused := make(map[string]*raftpb.Change)
+	for _, n := range nodes {
+		perNode := perNodeVolumes(&s.objects, n)
+		for _, name := range DataOn(s, n) {
+			v, ok := s.Volume(name)
+			if volume.Availability(v) != volume.Active || perNode[name] && len(VolumeCopies(s, name)) > 1 {
+				continue
+			}
+			labels := v.GetSpec().GetLabels()
+			if !ok {
+				labels = volume.On(n, name).GetSpec().GetLabels()
+			}
+			paused[name] = UpdateVolume(&raftpb.UpdateVolume{Name: name, Version: v.GetVersion(), Labels: labels, Availability: volume.Pause})
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(paused)) {
+		changes = append(changes, paused[name])
+	}
+	return changes
+}
+
+// perNodeVolumes has an entry for each volume that a service would write to on n. It is true
+// if all of those services expect a separate copy on each node.
+func perNodeVolumes(o *objects, n *clusterpb.Node) map[string]bool {
+	perNode := make(map[string]bool)
+	for svc := range o.services.all() {
+		for t := range spec.NextTasks(svc, o.tasks.with(taskByService, svc.GetId()), o.nodes.all()) {
+			for _, name := range spec.WritableVolumes(t, n) {
+				v, _ := o.Volume(name)
+				soFar, seen := perNode[name]
+				perNode[name] = (soFar || !seen) && !spec.FollowsVolume(svc, t, name, v)
+			}
+		}
+	}
+	return perNode
+}
+
+// recordLostCopies records the copies that node old has and next does not. next is nil when
+// the node is removed. It runs before the node is changed in the state.
+func recordLostCopies(tx *tx, old, next *clusterpb.Node) {
+	lost := slices.DeleteFunc(slices.Clone(old.GetVolumes()), func(held *clusterpb.NodeVolume) bool {
+		return !volume.HasData(held) || volume.HasData(volume.On(next, held.GetSpec().GetName()))
+	})
+	if len(lost) == 0 || !recordsCopies(&tx.objects) {
+		return
+	}
+	perNode, records := perNodeVolumes(&tx.objects, old), len(slices.Collect(tx.Volumes()))
+	for _, held := range lost {
+		name := held.GetSpec().GetName()
+		v, err := editVolume(tx, name)
+		if _, mounted := perNode[name]; err != nil || v.GetVersion() == 0 && !mounted && records >= maxVolumeRecords {
+			continue
+		}
+		copies, c := volumeCopies(&tx.objects, name), volume.CopyOn(old, name)
+		c.Missing, c.Superseded = true, volume.Superseded(v, old.GetId()) || !volume.Allows(v.GetMove(), old.GetId())
+		kept := slices.DeleteFunc(slices.Clone(v.GetCopies()), presentOn(old.GetId()))
+		needed := slices.ContainsFunc(copies, presentOn(old.GetId())) && (!perNode[name] || len(copies) == 1)
+		// A superseded copy on a removed node must still be recognized when it returns.
+		if needed || c.GetSuperseded() && next == nil {
+			kept = append(kept, c)
+		} else if len(kept) == len(v.GetCopies()) {
+			continue
+		}
+		if v.GetVersion() == 0 {
+			records++
+		}
+		v.Copies = limitMissing(kept)
+		putVolume(tx, v)
+	}
+}
+
+// limitMissing drops the oldest missing copy if there are too many, a superseded one if possible.
+func limitMissing(copies []*clusterpb.VolumeCopy) []*clusterpb.VolumeCopy {
+	missing := slices.DeleteFunc(slices.Clone(copies), func(c *clusterpb.VolumeCopy) bool { return !c.GetMissing() })
+	if len(missing) <= maxMissingCopies {
+		return copies
+	}
+	dropped := missing[max(0, slices.IndexFunc(missing, (*clusterpb.VolumeCopy).GetSuperseded))]
+	return slices.DeleteFunc(copies, func(c *clusterpb.VolumeCopy) bool { return c == dropped })
+}
+
+// recordFoundCopies updates the records of the copies that node next reports and old did not.
+func recordFoundCopies(tx *tx, old, next *clusterpb.Node) {
+	for _, recorded := range slices.Collect(tx.Volumes()) {
+		if len(recorded.GetCopies()) == 0 {
+			continue
+		}
+		name := recorded.GetId()
+		held, before := volume.On(next, name), volume.On(old, name)
+		if !volume.HasData(held) || volume.HasData(before) && proto.Equal(before.GetCreatedAt(), held.GetCreatedAt()) {
+			continue
+		}
+		v := proto.CloneOf(recorded)
+		matches := func(c *clusterpb.VolumeCopy) bool { return volume.IsCopy(held, c) }
+		superseded := slices.ContainsFunc(v.GetCopies(), matches) && !slices.ContainsFunc(volume.Missing(v), matches)
+		v.Copies = slices.DeleteFunc(v.GetCopies(), func(c *clusterpb.VolumeCopy) bool {
+			return c.GetMissing() && matches(c) || presentOn(next.GetId())(c)
+		})
+		if superseded {
+			c := volume.CopyOn(next, name)
+			c.Superseded = true
+			v.Copies = append(v.GetCopies(), c)
+		}
+		if !proto.Equal(v, recorded) {
+			putVolume(tx, v)
+		}
+	}
+}
+
+// ChooseVolumeCopy supersedes all copies of a volume except the one on a node. With an empty
+// nodeID it supersedes every copy.
+func ChooseVolumeCopy(name, nodeID string) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_ChooseVolumeCopy{ChooseVolumeCopy: &raftpb.ChooseVolumeCopy{Name: name, NodeId: nodeID}}}
+}
+
+func chooseVolumeCopy(tx *tx, choice *raftpb.ChooseVolumeCopy) error {
+	name := choice.GetName()
+	v, err := editVolume(tx, name)
+	if err != nil {
+		return err
+	}
+	if volume.Moving(v.GetMove()) {
+		return refuse(precondition, "volume %s is being moved", name)
+	}
+	if n, _ := tx.nodes.get(choice.GetNodeId()); choice.GetNodeId() != "" && !volume.HasData(volume.On(n, name)) {
+		return refuse(conflict, "volume %s was changed meanwhile", name)
+	}
+	for _, c := range volumeCopies(&tx.objects, name) {
+		if !c.GetMissing() {
+			v.Copies = append(v.GetCopies(), c)
+		}
+	}
+	v.Copies = slices.DeleteFunc(v.GetCopies(), presentOn(choice.GetNodeId()))
+	for _, c := range v.GetCopies() {
+		c.Superseded = true
+	}
+	putVolume(tx, v)
+	return nil
+}
+
+// SoleVolumeHolder returns the node that a volume can be moved from, or nil if there is not
+// exactly one. Before state format 3, every copy counts.
+func SoleVolumeHolder(s *State, name string) *clusterpb.Node {
+	return soleVolumeHolder(&s.objects, name)
+}
+
+func soleVolumeHolder(o *objects, name string) *clusterpb.Node {
+	v, _ := o.Volume(name)
+	if copies := volumeCopies(o, name); recordsCopies(o) && len(copies) > 0 {
+		if len(copies) > 1 || copies[0].GetMissing() {
+			return nil
+		}
+		n, _ := o.nodes.get(copies[0].GetNodeId())
+		return n
+	}
+	if holders := volumeHolders(o, name); len(holders) == 1 && !volume.Superseded(v, holders[0].GetId()) {
+		return holders[0]
+	}
+	return nil
+}

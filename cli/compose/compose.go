@@ -41,6 +41,9 @@ type Stack struct {
 	Built map[string]string
 	// Warnings begin with a file and a line.
 	Warnings []string
+	// UnmountedExternal are the names of the external volumes that no service mounts, of
+	// which Objects has no trace.
+	UnmountedExternal []string
 }
 
 // Load translates compose files. Equal input gives equal objects. The error joins one

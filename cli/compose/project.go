@@ -38,7 +38,7 @@ func translate(m *model.Model, o Options) *Stack {
 	objects.Services = services
 	objects.Networks = declareNetworks(p)
 	objects.Files = slices.Concat(declareFiles(p, file.Secret), declareFiles(p, file.Config), sortedValues(p.trees))
-	return &Stack{Objects: objects, Built: built, Warnings: m.Warnings()}
+	return &Stack{Objects: objects, Built: built, Warnings: m.Warnings(), UnmountedExternal: unmountedExternal(p, services)}
 }
 
 // objectName returns the full name of a network, volume, secret or config.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/template"
 )
@@ -20,6 +21,21 @@ func declareVolumes(p *project) (volumes []*clusterpb.DeclaredVolume) {
 		}
 	}
 	return volumes
+}
+
+func unmountedExternal(p *project, services []*clusterpb.DeclaredService) (names []string) {
+	mounted := make(map[string]bool)
+	for _, s := range services {
+		for _, m := range pod.Mounts(s.GetSpec().GetTask()) {
+			mounted[m.GetVolume().GetVolume().GetName()] = true
+		}
+	}
+	for _, v := range p.Root().Get("volumes").Entries() {
+		if isExternal(v) && !mounted[p.objectName(v)] {
+			names = append(names, p.objectName(v))
+		}
+	}
+	return names
 }
 
 func validateVolume(v *clusterpb.DeclaredVolume) error {

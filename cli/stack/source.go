@@ -100,6 +100,9 @@ func (s *source) apply(ctx context.Context, env *command.Env, request *controlpb
 		return nil, err
 	}
 	request.Objects, request.Resolve, request.Prune, request.PruneFiles = loaded.Objects, s.resolve, s.prune, true
+	if request.ExternalVolumes, err = stillOwned(ctx, env, request.GetStack(), loaded.UnmountedExternal); err != nil {
+		return nil, err
+	}
 	r, err := stacks.Apply(ctx, request)
 	if err != nil {
 		return nil, explainBuild(err, loaded.Built)

@@ -178,8 +178,8 @@ func TestRemove(t *testing.T) {
 		for _, volumes := range []bool{false, true} {
 			f := deployed(t)
 			f.set.Volumes, mainOf(f.web).Mounts[0].GetVolume().Volume.Labels = nil, nil
-			f.apply("orphan data, change web [task.mounts./data.volume.volume.labels." + stack.Label + "]")
-			equal(t, "removal", remove(f, volumes), "5 1 <nil>")
+			f.apply("change data, change web [task.mounts./data.volume.volume.labels." + stack.Label + "]")
+			equal(t, "removal", remove(f, volumes), "5 0 <nil>")
 			f.sweep("volume")
 			equal(t, "again", remove(f, true), `0 0 no stack "shop": not found`)
 			f.sweep("volume")

@@ -1,9 +1,14 @@
 package plan
 
 import (
+	"cmp"
 	"iter"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
@@ -72,13 +77,51 @@ func (p *planner) pruneResources() {
 			p.pruneFile(f)
 		}
 	}
+	p.pruneVolumes()
+}
+
+// pruneVolumes never removes a volume. One that has become external leaves the stack, so that
+// no later removal of the stack deletes it.
+func (p *planner) pruneVolumes() {
+	external := p.externalVolumes()
 	for _, v := range p.members.volumes {
 		k := volumeKey(v.GetSpec())
-		if was := find(p.base.GetObjects().GetVolumes(), volumeKey, k); was != nil && p.objects[k] == nil {
+		switch was := find(p.base.GetObjects().GetVolumes(), volumeKey, k); {
+		case p.objects[k] != nil:
+		case external[v.GetId()]:
+			p.list(k, v, stack.Change)
+			p.change.Volumes = append(p.change.Volumes, disown(v))
+			p.warn("%s is external now, and no longer belongs to the stack", k)
+		case was != nil:
 			p.list(k, v, stack.Orphan)
 			p.next.Objects.Volumes = append(p.next.Objects.Volumes, was)
 		}
 	}
+}
+
+// externalVolumes returns the names that the request lists as external, and those that declared
+// services mount without the stack's label, with templates expanded.
+func (p *planner) externalVolumes() map[string]bool {
+	external := make(map[string]bool)
+	for _, name := range p.request.GetExternalVolumes() {
+		external[name] = true
+	}
+	for _, svc := range state.StackServices(p.trial, p.request.GetStack()) {
+		if p.objects[serviceKey(svc.GetSpec())].GetAction() == stack.Orphan {
+			continue
+		}
+		svc = proto.CloneOf(svc)
+		for _, c := range svc.GetSpec().GetTask().GetContainers() {
+			c.Mounts = slices.DeleteFunc(c.GetMounts(), func(m *clusterpb.Mount) bool { return stack.Of(m.GetVolume().GetVolume()) == p.request.GetStack() })
+		}
+		for t := range spec.NextTasks(svc, p.trial.TasksOf(svc.GetId()), p.trial.Nodes()) {
+			n, _ := p.trial.Node(cmp.Or(t.GetNodeId(), t.GetSlotNodeId()))
+			for _, name := range spec.VolumesOf(t, n) {
+				external[name] = true
+			}
+		}
+	}
+	return external
 }
 
 // pruneFile is careful with a file that the stack has never declared or used, such as one made

@@ -16,14 +16,14 @@ import (
 type Options struct {
 	// Name is the stack's. [Config] needs none.
 	Name string
-	// Files are merged in order; "-" is Stdin. Without any, compose.yaml or
-	// docker-compose.yml is used, with its override file.
+	// Files are merged in order; "-" is Stdin. The default is $COMPOSE_FILE, or else
+	// compose.yaml or docker-compose.yml in Dir or a parent, with its override file.
 	Files []string
 	Stdin io.Reader
 	// Dir is what Files and EnvFiles are relative to; the working directory if empty.
 	Dir string
 	// Environ has the client's variables as KEY=VALUE. They override those of EnvFiles,
-	// whose default is .env beside the first file.
+	// whose default is $COMPOSE_ENV_FILES, or else .env.
 	Environ, EnvFiles []string
 	// Profiles are the active ones; "*" is all. The default is $COMPOSE_PROFILES.
 	Profiles []string
@@ -39,6 +39,9 @@ type Stack struct {
 	// Built has the images of the services with a build section, by the services' full
 	// names. Nothing builds them, so the caller has to check that they exist.
 	Built map[string]string
+	// LiteralEnv has the KEY=VALUE lines of env files whose parsed value is not VALUE.
+	// "docker stack deploy" takes these lines literally. They can contain passwords.
+	LiteralEnv map[string]bool
 	// Warnings begin with a file and a line.
 	Warnings []string
 	// UnmountedExternal are the names of the external volumes that no service mounts, of
@@ -64,7 +67,8 @@ func Load(ctx context.Context, o Options) (*Stack, error) {
 }
 
 // Config merges compose files into one that can stand in the place of the first. It
-// checks their keys as [Load] does, but reads none of the files that services need.
+// checks their keys as [Load] does, but requires none of the files that services need.
+// It returns the warnings for the env files that exist.
 func Config(ctx context.Context, o Options) (merged []byte, warnings []string, err error) {
 	m, err := load(ctx, o)
 	if err != nil {
@@ -72,6 +76,11 @@ func Config(ctx context.Context, o Options) (merged []byte, warnings []string, e
 	}
 	if err := m.Err(); err != nil {
 		return nil, nil, err
+	}
+	if !o.SkipInterpolation {
+		for _, v := range m.Workloads() {
+			readEnvironment(&project{Model: m, literalEnv: make(map[string]bool)}, nil, v, func(value, error) {})
+		}
 	}
 	merged, err = m.YAML()
 	return merged, m.Warnings(), err

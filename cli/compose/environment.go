@@ -1,13 +1,13 @@
 package compose
 
 import (
-	"bytes"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"slices"
+	"strings"
 
-	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/muster/muster/cli/compose/model"
@@ -16,6 +16,16 @@ import (
 )
 
 func setEnvironment(p *project, c *clusterpb.ContainerSpec, v value) {
+	c.Env = readEnvironment(p, c.GetEnv(), v, func(item value, err error) {
+		if !errors.Is(err, fs.ErrNotExist) || get(item.Get("required"), flags.Bool) {
+			check(item, err)
+		}
+	})
+}
+
+// readEnvironment returns base with the env_file and environment of v, sorted. It calls fail
+// for each env file that it cannot read.
+func readEnvironment(p *project, base []string, v value, fail func(item value, err error)) []string {
 	written := make(types.Mapping)
 	for _, pair := range v.Get("environment").Pairs() {
 		if pair.IsSet() {
@@ -24,52 +34,59 @@ func setEnvironment(p *project, c *clusterpb.ContainerSpec, v value) {
 			written[pair.Key()] = s
 		}
 	}
-	env := types.NewMapping(c.GetEnv())
+	env := types.NewMapping(base)
 	maps.Copy(env, written) // files may refer to these
 	for _, item := range v.Get("env_file").Items() {
 		fromFile, err := readEnvFile(p, item, env)
-		if !errors.Is(err, fs.ErrNotExist) || get(item.Get("required"), flags.Bool) {
-			check(item, err)
+		if err != nil {
+			fail(item, err)
 		}
 		maps.Copy(env, fromFile)
 		maps.Copy(env, written)
 	}
-	c.Env = slices.Sorted(slices.Values(env.Values()))
+	return slices.Sorted(slices.Values(env.Values()))
 }
 
 func readEnvFile(p *project, v value, earlier types.Mapping) (map[string]string, error) {
 	path := v.Get("path").Text()
-	if get(v.Get("format"), oneOf("raw")) == "" {
-		return readDotEnv(p, path, earlier)
+	if get(v.Get("format"), oneOf("raw")) != "" {
+		entries, err := flags.EnvFile(p.LookupEnv).Parse(p.Abs(path))
+		if err != nil && strings.HasPrefix(err.Error(), "line ") && strings.Contains(err.Error(), `"`) { // it quotes the line
+			err = model.EnvFileError(path, err)
+		}
+		return types.NewMapping(entries), err
 	}
-	entries, err := flags.EnvFile(p.LookupEnv).Parse(p.Abs(path))
-	return types.NewMapping(entries), err
+	f, err := readDotEnv(p, path, earlier, model.QuoteRemedy+`, or read the file with "format: raw"`)
+	for line := range strings.Lines(f.Text) {
+		line = strings.TrimRight(strings.TrimLeft(line, " \t"), "\r\n")
+		key, literal, found := strings.Cut(line, "=")
+		if parsed, ok := f.Variables[key]; found && ok && parsed != literal {
+			p.literalEnv[line] = true
+		}
+	}
+	return f.Variables, err
 }
 
 // readDotEnv reads a file whose values may refer to the client's variables and to earlier ones.
-func readDotEnv(p *project, path string, earlier types.Mapping) (map[string]string, error) {
-	content, err := model.ReadFile(p.Abs(path))
-	if err != nil {
-		return nil, err
-	}
-	variables, err := dotenv.ParseWithLookup(bytes.NewReader(content), func(name string) (string, bool) {
+func readDotEnv(p *project, path string, earlier types.Mapping, remedy string) (model.EnvFile, error) {
+	f, err := p.ReadEnvFile(p.Abs(path), path, func(name string) (string, bool) {
 		if s, ok := p.LookupEnv(name); ok {
 			return s, true
 		}
 		return earlier.Resolve(name)
-	})
-	if err != nil {
-		return nil, model.EnvFileError(path, err)
+	}, remedy)
+	if f.InvalidLine != 0 {
+		return model.EnvFile{}, fmt.Errorf("%s:%d: must be text in UTF-8", path, f.InvalidLine)
 	}
-	return variables, nil
+	return f, err
 }
 
 func setLabels(p *project, c *clusterpb.ContainerSpec, v value) {
 	labels := maps.Collect(maps.All(c.GetLabels()))
 	for _, item := range v.Get("label_file").Items() {
-		fromFile, err := readDotEnv(p, item.Text(), labels)
+		f, err := readDotEnv(p, item.Text(), labels, model.QuoteRemedy)
 		check(item, err)
-		maps.Copy(labels, fromFile)
+		maps.Copy(labels, f.Variables)
 	}
 	maps.Copy(labels, p.labels(v.Get("labels")))
 	c.Labels = labels

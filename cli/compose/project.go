@@ -26,11 +26,13 @@ type project struct {
 	needsDefault bool
 	// trees are the configs that relative binds have become, by name.
 	trees map[string]*clusterpb.DeclaredFile
+	// literalEnv becomes [Stack.LiteralEnv].
+	literalEnv map[string]bool
 }
 
 func translate(m *model.Model, o Options) *Stack {
 	p := &project{
-		Model: m, name: o.Name, bindHost: o.BindHost,
+		Model: m, name: o.Name, bindHost: o.BindHost, literalEnv: make(map[string]bool),
 		workloads: make(map[string]value), awaited: make(map[string]bool), trees: make(map[string]*clusterpb.DeclaredFile),
 	}
 	objects := &clusterpb.ObjectSet{Volumes: declareVolumes(p)}
@@ -38,7 +40,7 @@ func translate(m *model.Model, o Options) *Stack {
 	objects.Services = services
 	objects.Networks = declareNetworks(p)
 	objects.Files = slices.Concat(declareFiles(p, file.Secret), declareFiles(p, file.Config), sortedValues(p.trees))
-	return &Stack{Objects: objects, Built: built, Warnings: m.Warnings(), UnmountedExternal: unmountedExternal(p, services)}
+	return &Stack{Objects: objects, Built: built, LiteralEnv: p.literalEnv, Warnings: m.Warnings(), UnmountedExternal: unmountedExternal(p, services)}
 }
 
 // objectName returns the full name of a network, volume, secret or config.

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
 	"github.com/muster/muster/internal/text"
 )
 
@@ -35,11 +38,8 @@ func Env(lookup Lookup) Kind[string] {
 // longer variable.
 const maxEnvLine = text.MaxAsked
 
-// byteOrderMark begins files of some editors and is no part of the first name.
-const byteOrderMark = "\ufeff"
-
 // EnvFile is the path of a file with one Env a line; empty lines and lines
-// that begin with # are skipped.
+// that begin with # are skipped. A byte order mark selects UTF-8 or UTF-16.
 func EnvFile(lookup Lookup) Kind[[]string] {
 	env := Env(lookup)
 	return Kind[[]string]{"file", func(path string) ([]string, error) {
@@ -49,14 +49,11 @@ func EnvFile(lookup Lookup) Kind[[]string] {
 		}
 		defer f.Close()
 		var list []string
-		lines := bufio.NewScanner(f)
+		lines := bufio.NewScanner(transform.NewReader(f, unicode.BOMOverride(transform.Nop)))
 		lines.Buffer(nil, maxEnvLine)
 		n := 1
 		for ; lines.Scan(); n++ {
 			read := lines.Text()
-			if n == 1 {
-				read = strings.TrimPrefix(read, byteOrderMark)
-			}
 			if !utf8.ValidString(read) || strings.Contains(read, "\x00") {
 				return nil, errorf("line %d: %s: must be text in UTF-8", n, text.Quote(read))
 			}

@@ -99,6 +99,7 @@ func (s *source) apply(ctx context.Context, env *command.Env, request *controlpb
 	if err != nil {
 		return nil, err
 	}
+	warnOfReinterpretedEnv(ctx, env, request.GetStack(), loaded)
 	request.Objects, request.Resolve, request.Prune, request.PruneFiles = loaded.Objects, s.resolve, s.prune, true
 	if request.ExternalVolumes, err = stillOwned(ctx, env, request.GetStack(), loaded.UnmountedExternal); err != nil {
 		return nil, err

@@ -1,18 +1,21 @@
 package model
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
-	"github.com/compose-spec/compose-go/v2/dotenv"
+	"github.com/compose-spec/compose-go/v2/consts"
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/internal/text"
 )
 
 const (
@@ -20,67 +23,131 @@ const (
 	maxFileSize = 16 << 20
 )
 
-// readInput reads the compose files and the variables for them.
-func readInput(o Options) (d types.ConfigDetails, err error) {
-	files := o.Files
-	if len(files) == 0 {
-		files = defaultFiles(o.Dir)
+// readInput reads the compose files and the variables for them, in the order of docker compose.
+// Without --compose-file, the variables of the working directory come first and can select the
+// files. The .env beside the first file then adds the variables that are still unset.
+func (m *Model) readInput() (err error) {
+	o, d := m.options, &m.details
+	d.Environment = types.NewMapping(o.Environ)
+	envFiles, useDotEnv, err := envFileChoice(o, d.Environment)
+	if err != nil {
+		return err
 	}
-	if len(files) == 0 {
-		return d, command.Misusef("there is no compose.yaml or docker-compose.yml in %s: name a file with --compose-file", o.Dir)
+	if useDotEnv && len(o.Files) == 0 {
+		envFiles = existing(o.Dir, ".env")
+	}
+	if err := m.addVariables(d.Environment, envFiles); err != nil {
+		return err
+	}
+	files, origin, err := m.selectFiles()
+	if err != nil {
+		return err
+	}
+	if d.ConfigFiles, err = readFiles(o, files); err != nil {
+		return command.Misusef("compose file%s: %w", origin, err)
 	}
 	d.WorkingDir = filepath.Dir(join(o.Dir, files[0]))
-	for i, name := range files {
+	if dotEnv := existing(d.WorkingDir, ".env"); useDotEnv && !slices.Equal(dotEnv, envFiles) {
+		return m.addVariables(d.Environment, dotEnv)
+	}
+	return nil
+}
+
+// envFileChoice returns the env files that the user has named, or else whether to read .env.
+func envFileChoice(o Options, environ types.Mapping) (paths []string, useDotEnv bool, err error) {
+	names := o.EnvFiles
+	if len(names) == 0 {
+		names = strings.FieldsFunc(environ["COMPOSE_ENV_FILES"], func(r rune) bool { return r == ',' })
+	}
+	for _, name := range names {
+		paths = append(paths, join(o.Dir, name))
+	}
+	if len(paths) > 0 {
+		return paths, false, nil
+	}
+	value := environ[consts.ComposeDisableDefaultEnvFile]
+	disabled, err := strconv.ParseBool(cmp.Or(value, "false"))
+	if err != nil {
+		return nil, false, command.Misusef("%s %s: must be true or false", consts.ComposeDisableDefaultEnvFile, text.Quote(value))
+	}
+	return nil, !disabled, nil
+}
+
+// selectFiles returns the compose files. origin is for errors, and empty unless a variable chose them.
+func (m *Model) selectFiles() (files []string, origin string, err error) {
+	if len(m.options.Files) > 0 {
+		return m.options.Files, "", nil
+	}
+	if list, ok := m.LookupEnv(consts.ComposeFilePath); ok {
+		separator := cmp.Or(m.details.Environment[consts.ComposePathSeparator], string(os.PathListSeparator))
+		if files = strings.Split(list, separator); slices.Contains(files, "") {
+			return nil, "", command.Misusef("%s %s: must be paths separated by %q", consts.ComposeFilePath, text.Quote(list), separator)
+		}
+		return files, " (from " + consts.ComposeFilePath + ")", nil
+	}
+	if files = m.defaultFiles(); len(files) == 0 {
+		return nil, "", command.Misusef("there is no compose.yaml or docker-compose.yml in %s: name a file with --compose-file", m.options.Dir)
+	}
+	return files, "", nil
+}
+
+// defaultFiles returns the compose file of the working directory or its nearest parent that
+// has one, and the override file next to it.
+func (m *Model) defaultFiles() []string {
+	for dir := m.options.Dir; ; dir = filepath.Dir(dir) {
+		files := m.firstOf(existing(dir, "compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"))
+		if len(files) > 0 {
+			if dir != m.options.Dir {
+				m.warn(position{file: files[0]}, "used because the working directory has no compose file")
+			}
+			overrides := existing(dir, "compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml")
+			return slices.Concat(files, m.firstOf(overrides))
+		}
+		if dir == filepath.Dir(dir) {
+			return nil
+		}
+	}
+}
+
+// firstOf keeps the first of alternative files, and warns about the others.
+func (m *Model) firstOf(paths []string) []string {
+	if len(paths) == 0 {
+		return nil
+	}
+	for _, path := range paths[1:] {
+		m.warn(position{file: path}, "ignored because "+filepath.Base(paths[0])+" takes precedence; select files with --compose-file")
+	}
+	return paths[:1]
+}
+
+// existing returns the paths of the named files that exist in dir.
+func existing(dir string, names ...string) (paths []string) {
+	for _, name := range names {
+		if info, err := os.Stat(join(dir, name)); err == nil && !info.IsDir() {
+			paths = append(paths, join(dir, name))
+		}
+	}
+	return paths
+}
+
+func readFiles(o Options, names []string) (files []types.ConfigFile, err error) {
+	for i, name := range names {
 		f := types.ConfigFile{Filename: join(o.Dir, name)}
 		switch {
 		case name != "-":
 			f.Content, err = ReadFile(f.Filename)
-		case slices.Contains(files[:i], name):
+		case slices.Contains(names[:i], name):
 			err = errors.New("standard input can be read only once")
 		default:
 			f.Filename = stdinName
 			f.Content, err = readBounded(stdinName, o.Stdin)
 		}
 		if err != nil {
-			return d, command.Misusef("compose file: %w", err)
+			return nil, err
 		}
-		d.ConfigFiles = append(d.ConfigFiles, f)
+		files = append(files, f)
 	}
-	d.Environment, err = readVariables(o, d.WorkingDir)
-	return d, err
-}
-
-// defaultFiles returns the file that docker compose would take in dir, and its override.
-func defaultFiles(dir string) []string {
-	for _, name := range []string{"compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"} {
-		if isFile(join(dir, name)) {
-			base, _, _ := strings.Cut(name, ".")
-			return slices.DeleteFunc([]string{name, base + ".override.yml", base + ".override.yaml"},
-				func(f string) bool { return !isFile(join(dir, f)) })
-		}
-	}
-	return nil
-}
-
-func readVariables(o Options, projectDir string) (types.Mapping, error) {
-	var files []string
-	for _, name := range o.EnvFiles {
-		files = append(files, join(o.Dir, name))
-	}
-	if dotEnv := join(projectDir, ".env"); files == nil && isFile(dotEnv) {
-		files = []string{dotEnv}
-	}
-	environ := types.NewMapping(o.Environ)
-	fromFiles, err := dotenv.GetEnvFromFile(environ, files)
-	if err != nil {
-		return nil, command.Misusef("%w", redact(err))
-	}
-	return environ.Merge(fromFiles), nil
-}
-
-func isFile(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && !info.IsDir()
+	return files, nil
 }
 
 // ReadFile is os.ReadFile for at most 16 MiB.

@@ -3,12 +3,14 @@
 package model
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"path/filepath"
 
+	"github.com/compose-spec/compose-go/v2/consts"
 	"github.com/compose-spec/compose-go/v2/loader"
 	"github.com/compose-spec/compose-go/v2/paths"
 	"github.com/compose-spec/compose-go/v2/types"
@@ -46,9 +48,10 @@ func Load(ctx context.Context, o Options) (*Model, error) {
 		return nil, err
 	}
 	m := &Model{options: o, report: report{dir: o.Dir}}
-	if m.details, err = readInput(o); err != nil {
+	if err = m.readInput(); err != nil {
 		return nil, err
 	}
+	m.options.Name = cmp.Or(o.Name, m.details.Environment[consts.ComposeProjectName])
 	if m.refuseAliasCycles(); m.Failures() > 0 {
 		return nil, m.Err()
 	}
@@ -64,6 +67,12 @@ func Load(ctx context.Context, o Options) (*Model, error) {
 	}
 	if m.root == nil {
 		return nil, m.Err()
+	}
+	for _, f := range m.details.ConfigFiles {
+		if bytes.Contains(f.Content, []byte("include")) { // saves parsing the files again
+			m.sources.index()
+			m.checkIncludedEnvFiles(m.sources.files[f.Filename], nil, m.details.WorkingDir, m.details.Environment)
+		}
 	}
 	m.selectProfiles()
 	m.undoMountGuesses()

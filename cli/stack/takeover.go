@@ -1,0 +1,45 @@
+package stack
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/compose"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/pod"
+)
+
+// warnOfReinterpretedEnv names the variables that a service has literally as an env file
+// writes them, and that the deploy changes by parsing that file. This happens when a stack
+// of "docker stack deploy" is taken over.
+func warnOfReinterpretedEnv(ctx context.Context, env *command.Env, name string, loaded *compose.Stack) {
+	if len(loaded.LiteralEnv) == 0 {
+		return
+	}
+	declared := make(map[string]*clusterpb.ServiceSpec)
+	for _, s := range loaded.Objects.GetServices() {
+		declared[s.GetSpec().GetName()] = s.GetSpec()
+	}
+	r, _ := getStack(ctx, env, name) // the stack may be new; the deploy reports other errors
+	for _, view := range r.GetServices() {
+		live := view.GetService().GetSpec()
+		next := pod.Main(declared[live.GetName()].GetTask()).GetEnv()
+		var changed []string
+		for _, entry := range pod.Main(live.GetTask()).GetEnv() {
+			key, _, _ := strings.Cut(entry, "=")
+			differs := func(other string) bool { return other != entry && strings.HasPrefix(other, key+"=") }
+			if loaded.LiteralEnv[entry] && slices.ContainsFunc(next, differs) {
+				changed = append(changed, key)
+			}
+		}
+		if len(changed) > 0 {
+			slices.Sort(changed)
+			env.Warn(fmt.Sprintf(`service %s: the values of %s change: "docker stack deploy" reads an env_file literally, `+
+				`and muster parses quotes, "$" and comments as "docker compose" does; "format: raw" keeps the values`,
+				live.GetName(), strings.Join(changed, ", ")))
+		}
+	}
+}

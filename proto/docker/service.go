@@ -7,6 +7,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/dependency"
+	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -65,8 +66,7 @@ func ServiceOf(s *clusterpb.Service) Service {
 	if spec.IsJob(s.GetSpec()) {
 		out.JobStatus = jobStatus(s.GetJob())
 	}
-	if h := s.GetHistory(); len(h) > 0 {
-		last := h[len(h)-1]
+	if last := rollout.Previous(s); last != nil {
 		previous := ServiceSpecOf(last.GetSpec(), last.GetImages(), last.GetFiles(), last.GetRestarts())
 		out.PreviousSpec = &previous
 	}

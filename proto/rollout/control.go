@@ -34,7 +34,7 @@ func Resume(svc *clusterpb.Service, now time.Time) (*clusterpb.UpdateStatus, err
 	}
 	next := proto.CloneOf(svc.GetUpdate())
 	next.State, next.PausedFrom = pausedFrom(next), never
-	next.Message, next.ResumedAt = "resumed by the user", timestamppb.New(now)
+	next.Message, next.ResumedAt = "resumed by the user"+rollbackCause(svc.GetUpdate()), timestamppb.New(now)
 	kept := next.GetProgress()[:0]
 	for _, p := range next.GetProgress() {
 		if p.GetFailed() {

@@ -48,6 +48,20 @@ func Present(svc *clusterpb.Service) *clusterpb.SpecRecord {
 	return r
 }
 
+// Previous returns the spec before the service's last change, which is Docker's PreviousSpec.
+// It is nil if there is none, and after an automatic rollback: that spec is the failed one.
+func Previous(svc *clusterpb.Service) *clusterpb.SpecRecord {
+	history := svc.GetHistory()
+	if len(history) == 0 {
+		return nil
+	}
+	last := history[len(history)-1]
+	if last.GetSpecVersion() != svc.GetSpecVersion() && rollbackCause(svc.GetUpdate()) != "" {
+		return nil
+	}
+	return last
+}
+
 // Ports returns the ports that the record's tasks had, those that were left open
 // filled in.
 func Ports(r *clusterpb.SpecRecord) []*clusterpb.Port {

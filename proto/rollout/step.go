@@ -84,8 +84,26 @@ func GiveUp(u *clusterpb.UpdateStatus, why string) *clusterpb.UpdateStatus {
 	return pause(u, what+" paused: "+why)
 }
 
-// turnedBack begins what a rollback says that nobody asked for.
-const turnedBack = "rolled back: "
+// The message of an automatic rollback contains the failure that caused it: after turnedBack
+// at first, and after causedBy once another step has replaced the message. The stored
+// state has no other record that a rollback was automatic.
+const (
+	turnedBack = "rolled back: "
+	causedBy   = ", after: "
+)
+
+// rollbackCause returns the end of the next message of an automatic rollback, and "" for
+// any other rollout.
+func rollbackCause(u *clusterpb.UpdateStatus) string {
+	why, found := strings.CutPrefix(u.GetMessage(), turnedBack)
+	if !found {
+		_, why, found = strings.Cut(u.GetMessage(), causedBy)
+	}
+	if !found || !IsRollback(u.GetState()) {
+		return ""
+	}
+	return causedBy + why
+}
 
 // TurnBack is a rollback that takes the place of the failed rollout u. Its
 // version makes sure that u has not changed meanwhile.
@@ -114,9 +132,7 @@ func Complete(u *clusterpb.UpdateStatus, now time.Time) *clusterpb.UpdateStatus 
 	if n := Failed(u); n > 0 {
 		next.Message += fmt.Sprintf(", %d of %d slots failed", n, max(int(u.GetSlots()), n))
 	}
-	if why, ok := strings.CutPrefix(u.GetMessage(), turnedBack); ok {
-		next.Message += ", after: " + why
-	}
+	next.Message += rollbackCause(u)
 	next.CompletedAt = timestamppb.New(now)
 	return next
 }
@@ -127,6 +143,6 @@ func pause(u *clusterpb.UpdateStatus, message string) *clusterpb.UpdateStatus {
 	if IsRollback(u.GetState()) {
 		next.State = rollbackPaused
 	}
-	next.Message = message
+	next.Message = message + rollbackCause(u)
 	return next
 }

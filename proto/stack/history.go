@@ -101,5 +101,10 @@ func Earlier(s *clusterpb.Stack, number uint64, byName ServiceByName) (*clusterp
 		return nil, fmt.Errorf("stack %s was just rolled back: name the revision to go to (--to %d to %d): %w",
 			s.GetId(), history[0].GetNumber(), present.GetNumber()-1, errdefs.ErrFailedPrecondition)
 	}
-	return lastGood(history[:len(history)-1], byName), nil
+	back := lastGood(history[:len(history)-1], byName)
+	if len(RolledBack(back)) > 0 {
+		return nil, fmt.Errorf("stack %s keeps no earlier revision that worked: name the revision to go to (--to %d to %d): %w",
+			s.GetId(), history[0].GetNumber(), present.GetNumber()-1, errdefs.ErrFailedPrecondition)
+	}
+	return back, nil
 }

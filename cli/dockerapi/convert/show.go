@@ -17,15 +17,13 @@ import (
 )
 
 // Previous returns the spec that s had before its last update, which is what Docker
-// shows as PreviousSpec and rolls back to; nil if it was never updated.
+// shows as PreviousSpec and rolls back to; nil if it was never updated, or the
+// update was rolled back automatically.
 func Previous(s *clusterpb.Service) *clusterpb.SpecRecord {
-	switch history := s.GetHistory(); {
-	case s.GetRepeatedSpec():
+	if s.GetRepeatedSpec() {
 		return rollout.Present(s)
-	case len(history) > 0:
-		return history[len(history)-1]
 	}
-	return nil
+	return rollout.Previous(s)
 }
 
 // ShowService returns s as Docker would. With defaults, unset policies are shown with

@@ -89,6 +89,22 @@ func TestRollbackSkipsRolloutsThatDidNotComplete(t *testing.T) {
 	f.rollback(0, "to 1: change web [task.image]")
 }
 
+func TestRollbackNeverRestoresARevisionThatWasRolledBack(t *testing.T) {
+	f := deployed(t)
+	for i := range stack.MaxRevisions - 2 {
+		mainOf(f.web).Image = fmt.Sprint("broken", i)
+		f.apply("change web [task.image]")
+		f.fail("web")
+	}
+	// The history drops revision 1 while the rollout of the last one can still succeed.
+	mainOf(f.web).Image = "broken"
+	f.apply("change web [task.image]")
+	f.declare("new")
+	f.apply("create new")
+	f.fail("web")
+	f.rollback(0, "stack shop keeps no earlier revision that worked")
+}
+
 func TestFileThatWasNeverDeclaredNeedsPrune(t *testing.T) {
 	f := deployed(t)
 	f.store.Commit(state.PutFile(&raftpb.PutFile{Id: "n", Spec: &clusterpb.FileSpec{Kind: file.Secret, Name: "next", Labels: ownedBy("shop")}, Content: []byte("x")}))

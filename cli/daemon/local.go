@@ -127,6 +127,8 @@ type progress struct {
 	updates chan images.Progress
 	sent    chan error
 	send    func(*controlpb.ImageProgress) error
+	// warnings are sent with the outcome, because updates can be dropped.
+	warnings []string
 }
 
 // newProgress sends from one goroutine, since streams allow no more, and
@@ -146,6 +148,9 @@ func newProgress(send func(*controlpb.ImageProgress) error) *progress {
 }
 
 func (p *progress) tell(u images.Progress) {
+	if u.Warning != "" {
+		p.warnings = append(p.warnings, u.Warning)
+	}
 	select {
 	case p.updates <- u:
 	default:
@@ -161,5 +166,5 @@ func (p *progress) end(err error, loaded ...*clusterpb.NodeImage) error {
 	if err != nil {
 		return err
 	}
-	return p.send(&controlpb.ImageProgress{Stage: "done", Images: loaded})
+	return p.send(&controlpb.ImageProgress{Stage: "done", Images: loaded, Warnings: p.warnings})
 }

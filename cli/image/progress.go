@@ -15,10 +15,14 @@ import (
 // returns what it brought. Without a terminal it shows each stage once.
 func watch(env *command.Env, quiet bool, recv func() (*controlpb.ImageProgress, error)) ([]*clusterpb.NodeImage, error) {
 	var images []*clusterpb.NodeImage
+	var warnings []string
 	stage, open := "", false
 	defer func() {
 		if open {
 			fmt.Fprintln(env.Err)
+		}
+		for _, warning := range warnings {
+			env.Warn(warning)
 		}
 	}()
 	for {
@@ -29,7 +33,7 @@ func watch(env *command.Env, quiet bool, recv func() (*controlpb.ImageProgress, 
 		if err != nil {
 			return nil, err
 		}
-		images = append(images, p.GetImages()...)
+		images, warnings = append(images, p.GetImages()...), append(warnings, p.GetWarnings()...)
 		switch {
 		case quiet:
 		case env.Screen != nil:

@@ -113,7 +113,7 @@ func checkPlatform(ctx context.Context, cs content.Store, target ocispec.Descrip
 		}
 		others = append(others, platforms.Format(p))
 	}
-	return foreign(strings.Join(others, ", "))
+	return foreignError(strings.Join(others, ", "))
 }
 
 // checkConfig refuses an image whose configuration is of another platform than
@@ -135,10 +135,26 @@ func checkConfig(ctx context.Context, cs content.Store, target ocispec.Descripto
 	case p.Architecture == "" || platforms.Default().Match(p):
 		return nil
 	}
-	return foreign(platforms.Format(p))
+	return foreignError(platforms.Format(p))
 }
 
-// foreign says that an image is for others.
-func foreign(platform string) error {
-	return fmt.Errorf("it is for %s, this node is %s: %w", platform, platforms.Format(platforms.DefaultSpec()), errdefs.ErrInvalidArgument)
+// omitsThisPlatform reports whether target is an index without a stored manifest for this
+// node. "docker save" writes such an index on a host of another platform.
+func omitsThisPlatform(ctx context.Context, cs content.Store, target ocispec.Descriptor) bool {
+	if _, err := cs.Info(ctx, target.Digest); err != nil || !images.IsIndexType(target.MediaType) {
+		return false
+	}
+	_, err := images.Manifest(ctx, cs, target, platforms.Default())
+	return errdefs.IsNotFound(err)
 }
+
+func thisPlatform() string { return platforms.Format(platforms.DefaultSpec()) }
+
+// foreignError lists the platforms of an image that this node cannot run.
+type foreignError string
+
+func (e foreignError) Error() string {
+	return fmt.Sprintf("it is for %s, this node is %s", string(e), thisPlatform())
+}
+
+func (foreignError) Unwrap() error { return errdefs.ErrInvalidArgument }

@@ -13,7 +13,9 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/empty"
 	"github.com/google/go-containerregistry/pkg/v1/layout"
+	"github.com/google/go-containerregistry/pkg/v1/match"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/partial"
 	"github.com/ulikunitz/xz"
 
 	"github.com/muster/muster/integration/needs"
@@ -56,10 +58,14 @@ func many(t *testing.T, built map[string]v1.Image) v1.ImageIndex {
 // packed returns an OCI layout as tools write it, without what is left out.
 func packed(t *testing.T, name string, what mutate.Appendable, left ...v1.Image) []byte {
 	t.Helper()
-	dir := t.TempDir()
-	index := mutate.AppendManifests(empty.Index, mutate.IndexAddendum{Add: what, Descriptor: v1.Descriptor{
+	return packedIndex(t, mutate.AppendManifests(empty.Index, mutate.IndexAddendum{Add: what, Descriptor: v1.Descriptor{
 		Annotations: map[string]string{"org.opencontainers.image.ref.name": name},
-	}})
+	}}), left...)
+}
+
+func packedIndex(t *testing.T, index v1.ImageIndex, left ...v1.Image) []byte {
+	t.Helper()
+	dir := t.TempDir()
 	if _, err := layout.Write(dir, index); err != nil {
 		t.Fatal(err)
 	}
@@ -122,6 +128,49 @@ func TestLoadWhatToolsWrite(t *testing.T) {
 			if _, err := s.Remove(t.Context(), "web:1", false, nobody); err != nil {
 				t.Error(err)
 			}
+		})
+	}
+}
+
+func TestLoadSkipsImagesOfOtherPlatforms(t *testing.T) {
+	s := store(t, nil)
+	amd, arm := sample(t), built(t, "arm64")
+	tests := map[string]mutate.Appendable{
+		"a single image":                      arm,
+		"an index":                            many(t, map[string]v1.Image{"arm64": arm}),
+		"an index saved on the other machine": many(t, map[string]v1.Image{"amd64": built(t, "amd64"), "arm64": arm}),
+	}
+	for what, other := range tests {
+		t.Run(what, func(t *testing.T) {
+			index := v1.ImageIndex(empty.Index)
+			for name, add := range map[string]mutate.Appendable{"web:1": amd, "db:1": other} {
+				index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: add, Descriptor: v1.Descriptor{
+					Annotations: map[string]string{"org.opencontainers.image.ref.name": name},
+				}})
+			}
+			var left []v1.Image
+			if nested, ok := other.(v1.ImageIndex); ok {
+				var err error
+				if left, err = partial.FindImages(nested, match.Platforms(v1.Platform{OS: "linux", Architecture: "amd64"})); err != nil {
+					t.Fatal(err)
+				}
+			}
+			var warnings []string
+			loaded, err := s.Load(t.Context(), bytes.NewReader(packedIndex(t, index, left...)), func(p images.Progress) {
+				if p.Warning != "" {
+					warnings = append(warnings, p.Warning)
+				}
+			})
+			if err != nil || len(loaded) != 1 || loaded[0].GetName() != "docker.io/library/web:1" {
+				t.Fatalf("Load = %v, %v", loaded, err)
+			}
+			if len(warnings) != 1 || !strings.Contains(warnings[0], `"db:1"`) || !strings.Contains(warnings[0], "linux/amd64") {
+				t.Errorf("warnings = %q", warnings)
+			}
+			if _, err := s.Remove(t.Context(), "web:1", false, nobody); err != nil {
+				t.Error(err)
+			}
+			wantHeld(t, s)
 		})
 	}
 }

@@ -11,6 +11,8 @@ type Progress struct {
 	Stage string
 	// Done and Total are bytes; Total is 0 when it is not known.
 	Done, Total int64
+	// Warning names an image that a load skipped. It is set in the stage done only.
+	Warning string
 }
 
 // subject is what callers share the work on: an image, and the login to get it

@@ -17,8 +17,9 @@ import (
 )
 
 // Load reads a docker-archive or an OCI layout from a tar stream, compressed
-// or not, and unpacks its images. It returns them by their full names. Nothing
-// is named when one of them cannot be had.
+// or not, and unpacks its images. It returns them by their full names. Images for
+// other platforms are skipped, with a [Progress.Warning] each, unless there is no other image.
+// After any error, no image is named.
 func (s *Store) Load(ctx context.Context, r io.Reader, progress func(Progress)) ([]*clusterpb.NodeImage, error) {
 	ctx = s.inNamespace(ctx)
 	counted := &countingReader{r: r, progress: progress}
@@ -44,21 +45,47 @@ func (s *Store) Load(ctx context.Context, r io.Reader, progress func(Progress)) 
 			errdefs.ErrInvalidArgument)
 	}
 	progress(Progress{Stage: "unpacking", Done: counted.n})
-	for _, a := range list {
-		if err := link(ctx, s.cfg.Client.ContentStore(), a.target); err != nil {
-			return nil, unreadable(ctx, err)
-		}
-		if _, err := s.prepare(ctx, images.Image{Name: a.ref.Name(), Target: a.target}); err != nil {
-			return nil, incomplete(err)
-		}
+	list, skipped, err := s.unpackAll(ctx, list)
+	if err != nil {
+		return nil, err
 	}
 	loaded, err := s.bindAll(ctx, list)
 	if err != nil {
 		return nil, err
 	}
 	s.notify()
+	for _, reason := range skipped {
+		progress(Progress{Stage: "done", Done: counted.n, Total: counted.n, Warning: "skipped " + reason})
+	}
 	progress(Progress{Stage: "done", Done: counted.n, Total: counted.n})
 	return loaded, nil
+}
+
+// unpackAll unpacks the images for this node's platform, and describes the others.
+func (s *Store) unpackAll(ctx context.Context, list []archived) (usable []archived, skipped []string, err error) {
+	cs := s.cfg.Client.ContentStore()
+	for _, a := range list {
+		if err := link(ctx, cs, a.target); err != nil {
+			return nil, nil, unreadable(ctx, err)
+		}
+		_, err := s.prepare(ctx, images.Image{Name: a.ref.Name(), Target: a.target})
+		if _, isForeign := errors.AsType[foreignError](err); isForeign {
+			skipped = append(skipped, err.Error())
+			continue
+		}
+		switch {
+		case err == nil:
+			usable = append(usable, a)
+		case errdefs.IsNotFound(err) && omitsThisPlatform(ctx, cs, a.target):
+			skipped = append(skipped, fmt.Sprintf("image %q: the archive lacks a part: the manifest for %s", a.ref.Familiar(), thisPlatform()))
+		default:
+			return nil, nil, incomplete(err)
+		}
+	}
+	if len(usable) == 0 {
+		return nil, nil, fmt.Errorf("%s: %w", strings.Join(skipped, "; "), errdefs.ErrInvalidArgument)
+	}
+	return usable, skipped, nil
 }
 
 // bindAll names what an archive holds.

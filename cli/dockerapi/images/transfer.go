@@ -126,6 +126,9 @@ func relay(c *rest.Call, next reports, bar jsonstream.Message, result func(*clus
 		for _, i := range p.GetImages() {
 			messages = append(messages, result(i)...)
 		}
+		for _, warning := range p.GetWarnings() {
+			messages = append(messages, jsonstream.Message{Stream: "Warning: " + warning + "\n"})
+		}
 		for _, m := range messages {
 			if err := c.Progress(m); err != nil {
 				return err

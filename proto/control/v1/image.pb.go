@@ -218,7 +218,9 @@ type ImageProgress struct {
 	DoneBytes  int64  `protobuf:"varint,2,opt,name=done_bytes,json=doneBytes,proto3" json:"done_bytes,omitempty"`
 	TotalBytes int64  `protobuf:"varint,3,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
 	// images is set at the end.
-	Images        []*v1.NodeImage `protobuf:"bytes,4,rep,name=images,proto3" json:"images,omitempty"`
+	Images []*v1.NodeImage `protobuf:"bytes,4,rep,name=images,proto3" json:"images,omitempty"`
+	// warnings is set at the end of a load, and names the images that were skipped.
+	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -277,6 +279,13 @@ func (x *ImageProgress) GetTotalBytes() int64 {
 func (x *ImageProgress) GetImages() []*v1.NodeImage {
 	if x != nil {
 		return x.Images
+	}
+	return nil
+}
+
+func (x *ImageProgress) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -1003,14 +1012,15 @@ const file_control_v1_image_proto_rawDesc = "" +
 	"\x05image\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05image\x12(\n" +
 	"\rregistry_auth\x18\x02 \x01(\tB\x03\x80\x01\x01R\fregistryAuth\"J\n" +
 	"\x11PullImageResponse\x125\n" +
-	"\bprogress\x18\x01 \x01(\v2\x19.control.v1.ImageProgressR\bprogress\"\x94\x01\n" +
+	"\bprogress\x18\x01 \x01(\v2\x19.control.v1.ImageProgressR\bprogress\"\xb0\x01\n" +
 	"\rImageProgress\x12\x14\n" +
 	"\x05stage\x18\x01 \x01(\tR\x05stage\x12\x1d\n" +
 	"\n" +
 	"done_bytes\x18\x02 \x01(\x03R\tdoneBytes\x12\x1f\n" +
 	"\vtotal_bytes\x18\x03 \x01(\x03R\n" +
 	"totalBytes\x12-\n" +
-	"\x06images\x18\x04 \x03(\v2\x15.cluster.v1.NodeImageR\x06images\"O\n" +
+	"\x06images\x18\x04 \x03(\v2\x15.cluster.v1.NodeImageR\x06images\x12\x1a\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"O\n" +
 	"\x11ListImagesRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
@@ -30,7 +31,7 @@ const imageBytes = 1000
 
 // imageStore is a node's ImageService. It holds names only, which tasks take no notice
 // of. Any image can be pulled, one of private.example.com only with a login. An archive is
-// a list of names.
+// a list of names, of which those with the tag arm64 are skipped.
 type imageStore struct {
 	controlpb.UnimplementedImageServiceServer
 
@@ -136,21 +137,26 @@ func (s *imageStore) LoadImage(stream controlpb.ImageService_LoadImageServer) er
 	if err != nil {
 		return err
 	}
-	var loaded []*clusterpb.NodeImage
+	done := transferred()
 	for name := range strings.FieldsSeq(string(names)) {
-		loaded = append(loaded, s.put(name, ""))
+		if strings.HasSuffix(name, ":arm64") {
+			done.Warnings = append(done.Warnings, "skipped image "+name)
+		} else {
+			done.Images = append(done.Images, s.put(name, ""))
+		}
 	}
-	return stream.Send(&controlpb.LoadImageResponse{Progress: transferred(loaded...)})
+	return stream.Send(&controlpb.LoadImageResponse{Progress: done})
 }
 
 // Registry knows which content images stand for: what they are called, until
-// their tag moves. Those called mongo declare the volume /data/db.
+// their tag moves. Those called mongo declare the volume /data/db. The registry
+// private.example.com requires a login, and public.example.com rejects any.
 type Registry struct {
 	mu    sync.Mutex
 	moved map[string]string
 }
 
-var _ service.Images = (*Registry)(nil)
+var _ service.FallbackImages = (*Registry)(nil)
 
 func newRegistry() *Registry { return &Registry{moved: make(map[string]string)} }
 
@@ -161,8 +167,26 @@ func (r *Registry) MoveTag(name, pinned string) {
 	r.moved[name] = pinned
 }
 
+// LookUp implements service.FallbackImages. The registry offline.example.com is unreachable,
+// and the cluster has a copy of each of its images.
+func (r *Registry) LookUp(ctx context.Context, st *state.State, name, auth string) (found image.Resolution, err error) {
+	if strings.HasPrefix(name, "offline.example.com/") {
+		found.RegistryErr = &image.Refusal{Registry: "offline.example.com", Err: image.NoAnswer(time.Second)}
+		found.Image = &clusterpb.ResolvedImage{Image: name, Pinned: name + "@" + digest.FromString(name).String()}
+		return found, nil
+	}
+	found.Image, err = r.Resolve(ctx, st, name, auth)
+	return found, err
+}
+
 // Resolve implements service.Images.
-func (r *Registry) Resolve(_ context.Context, _ *state.State, name, _ string) (*clusterpb.ResolvedImage, error) {
+func (r *Registry) Resolve(_ context.Context, _ *state.State, name, auth string) (*clusterpb.ResolvedImage, error) {
+	if err := checkLogin(name, auth); err != nil {
+		return nil, err
+	}
+	if strings.HasPrefix(name, "public.example.com/") && auth != "" {
+		return nil, fmt.Errorf("registry public.example.com received a login of another registry: %w", errdefs.ErrInvalidArgument)
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	pinned, ok := r.moved[name]

@@ -39,7 +39,7 @@ const DefaultTimeout = 10 * time.Second
 // lets registries refuse more than 4 MiB.
 const maxManifest = 4 << 20
 
-// Resolver implements service.Images of the API.
+// Resolver implements service.FallbackImages of the API.
 type Resolver struct {
 	// HostsDir holds a directory with a hosts.toml for each registry that has
 	// mirrors or settings of its own (containerd's format).
@@ -52,19 +52,30 @@ type Resolver struct {
 	claims repeat.Filter
 }
 
-// Resolve pins the image of that name to its content. NotFound means that neither a node nor
-// the registry has it, FailedPrecondition that no node has it and the registry
-// could not be asked.
+// Resolve is [Resolver.LookUp] for callers that accept a fallback without a warning.
 func (r *Resolver) Resolve(ctx context.Context, s *state.State, name, auth string) (*clusterpb.ResolvedImage, error) {
+	found, err := r.LookUp(ctx, s, name, auth)
+	return found.Image, err
+}
+
+// LookUp pins the image of that name to its content. NotFound means that the registry does not
+// have it, FailedPrecondition that the registry failed otherwise; in both cases the cluster
+// has no usable copy.
+func (r *Resolver) LookUp(ctx context.Context, s *state.State, name, auth string) (image.Resolution, error) {
 	ref, err := image.Parse(name)
 	if err != nil {
-		return nil, err
+		return image.Resolution{}, err
 	}
-	resolved, err := r.resolve(ctx, s, name, ref, auth)
+	var found image.Resolution
+	c, err := r.resolve(ctx, s, name, ref, auth)
+	if err == nil {
+		found.Image, err = pin(name, ref, c)
+		found.RegistryErr = c.registryErr
+	}
 	if r.Log != nil {
-		r.logClaims(ctx, s, ref.Name(), resolved.GetPinned())
+		r.logClaims(ctx, s, ref.Name(), found.Image.GetPinned())
 	}
-	return resolved, err
+	return found, err
 }
 
 // logClaims names the workers that say they were given other content under the name.
@@ -82,26 +93,34 @@ func (r *Resolver) logClaims(ctx context.Context, s *state.State, name, pinned s
 	}
 }
 
-func (r *Resolver) resolve(ctx context.Context, s *state.State, name string, ref image.Ref, auth string) (*clusterpb.ResolvedImage, error) {
+func (r *Resolver) resolve(ctx context.Context, s *state.State, name string, ref image.Ref, auth string) (content, error) {
 	held := holding(s, ref.Name())
 	if held.loaded != nil {
-		return pin(name, ref, heldContent(held.loaded))
+		return heldContent(held.loaded), nil
 	}
 	found, err := r.ask(ctx, ref, auth)
+	if err == nil {
+		return found, nil
+	}
+	refusal := refusalOf(ref, err)
 	switch {
-	case err == nil:
-		return pin(name, ref, found)
-	case held.pulled != nil:
-		return pin(name, ref, heldContent(held.pulled))
+	case held.pulled == nil:
+		found = inUse(s, ref.Name(), held.copies)
+	case errdefs.IsUnavailable(refusal):
+		found = heldContent(held.pulled)
+	default: // the registry rejected the login or the name, so the copy would never be refreshed
+		return content{}, fmt.Errorf("image %q: %s, or use the copy that a manager pulled earlier: run \"muster image tag %[3]s %[3]s\" there: %[4]w",
+			name, refusal.Error(), ref.Familiar(), kindOf(refusal))
 	}
-	if used := inUse(s, ref.Name(), held.copies); used.digest != "" {
-		return pin(name, ref, used)
+	switch {
+	case found.digest != "":
+		found.registryErr = refusal
+		return found, nil
+	case held.worker != "":
+		return content{}, fmt.Errorf("image %q: only worker %s holds an image of that name, and what a name stands for comes from managers: run \"muster image load\" on a manager (%s): %w",
+			name, held.worker, refusal.Error(), errdefs.ErrFailedPrecondition)
 	}
-	if held.worker != "" {
-		return nil, fmt.Errorf("image %q: only worker %s holds an image of that name, and what a name stands for comes from managers: run \"muster image load\" on a manager: %w",
-			name, held.worker, errdefs.ErrFailedPrecondition)
-	}
-	return nil, explain(name, ref, err)
+	return content{}, fmt.Errorf("image %q: no node holds it and %s, %s: %w", name, refusal.Error(), image.LoadRemedy, kindOf(refusal))
 }
 
 // content is what is known of the image that a name stands for.
@@ -109,6 +128,8 @@ type content struct {
 	digest    string
 	platforms []*clusterpb.Platform
 	volumes   []string
+	// registryErr is set if this is a copy in the cluster, used because the registry failed.
+	registryErr error
 }
 
 func heldContent(i *clusterpb.NodeImage) content {
@@ -184,20 +205,21 @@ func pin(name string, ref image.Ref, c content) (*clusterpb.ResolvedImage, error
 	return &clusterpb.ResolvedImage{Image: name, Pinned: ref.Pin(dgst).Familiar(), Platforms: c.platforms, Volumes: c.volumes}, nil
 }
 
-// explain says in one line what is wrong and what to do.
-func explain(name string, ref image.Ref, err error) error {
+func refusalOf(ref image.Ref, err error) *image.Refusal {
 	answer, _ := errors.AsType[remoteerrors.ErrUnexpectedStatus](err)
-	refusal := &image.Refusal{
+	return &image.Refusal{
 		Registry: ref.Registry(), Err: err, StatusCode: answer.StatusCode,
 		Unauthorized: errors.Is(err, docker.ErrInvalidAuthorization),
 	}
-	// Never Unavailable: that is what a cluster without a leader answers, and
-	// clients would ask again.
-	var kind error = errdefs.ErrFailedPrecondition
+}
+
+// kindOf returns the error kind of a failed lookup. It is never Unavailable: a cluster without
+// a leader returns that, and clients would retry.
+func kindOf(refusal *image.Refusal) error {
 	if errdefs.IsNotFound(refusal) {
-		kind = errdefs.ErrNotFound
+		return errdefs.ErrNotFound
 	}
-	return fmt.Errorf("image %q: no node holds it and %s, %s: %w", name, refusal.Error(), image.LoadRemedy, kind)
+	return errdefs.ErrFailedPrecondition
 }
 
 // ask asks the registry.
@@ -259,8 +281,8 @@ func readContent(ctx context.Context, resolver remotes.Resolver, name string, de
 		return c, nil
 	}
 	var index ocispec.Index
-	if err := read(ctx, fetcher, desc, &index); err != nil {
-		return c, err
+	if read(ctx, fetcher, desc, &index) != nil {
+		index.Manifests = nil // the digest is current even if a rate limit rejects this request
 	}
 	for _, m := range index.Manifests {
 		if p := m.Platform; p != nil && p.OS != "" && p.OS != "unknown" {

@@ -125,7 +125,7 @@ func TestResolve(t *testing.T) {
 		"from the registry":          {nothing, image, right, here.String(), nil},
 		"loaded goes first":          {holds(t, image, loaded, true), image, right, loaded.String(), nil},
 		"pulled before comes second": {holds(t, image, loaded, false), image, right, here.String(), nil},
-		"pulled before and no login": {holds(t, image, loaded, false), image, "", loaded.String(), nil},
+		"pulled before and no login": {holds(t, image, loaded, false), image, "", "wants a login", errdefs.IsFailedPrecondition},
 		"a worker decides nothing": {
 			holdsAs(t, clusterpb.NodeRole_NODE_ROLE_WORKER, image, loaded, true), image, right, here.String(), nil,
 		},

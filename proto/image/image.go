@@ -65,6 +65,12 @@ func (r Ref) Registry() string {
 	return reference.Domain(named)
 }
 
+// RegistryOf returns the registry of a reference; "" for an invalid one.
+func RegistryOf(name string) string {
+	ref, _ := Parse(name)
+	return ref.Registry()
+}
+
 // IsPinned reports whether the reference says what the content is.
 func (r Ref) IsPinned() bool { return r.Digest != "" }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/dispatcher/rpcerror"
 	"github.com/muster/muster/manager/api/backup"
+	"github.com/muster/muster/manager/api/service"
 	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/manager/forward"
 	backuppb "github.com/muster/muster/proto/backup/v1"
@@ -162,14 +163,18 @@ func (l *Local) LeaveCluster(ctx context.Context, r *nodepb.LeaveClusterRequest)
 	return &nodepb.LeaveClusterResponse{}, l.Node.leave(ctx, r.GetForce())
 }
 
-// ResolveImage tells which content an image stands for.
+// ResolveImage resolves a tag to a digest. Docker's clients write the result into the spec
+// and cannot receive a warning here, so a fallback is an error. They then send the bare tag.
 func (l *Local) ResolveImage(ctx context.Context, r *nodepb.ResolveImageRequest) (*nodepb.ResolveImageResponse, error) {
 	known := state.NewState() // which leaves it to the registry
 	if store := l.Node.Store(); store != nil {
 		known = store.State()
 	}
-	resolved, err := l.Node.cfg.Images.Resolve(ctx, known, r.GetImage(), r.GetRegistryAuth())
-	return &nodepb.ResolveImageResponse{Image: resolved}, err
+	found, err := service.LookUp(ctx, l.Node.cfg.Images, known, r.GetImage(), r.GetRegistryAuth())
+	if found.RegistryErr != nil {
+		return nil, fmt.Errorf("image %q: %s: %w", r.GetImage(), found.RegistryErr.Error(), errdefs.ErrFailedPrecondition)
+	}
+	return &nodepb.ResolveImageResponse{Image: found.Image}, err
 }
 
 // Diagnose compares the kernel with what it should hold.

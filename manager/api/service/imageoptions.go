@@ -29,18 +29,17 @@ type imageOptions interface {
 }
 
 // imagesFor resolves the images of next as a request asks; old is nil for a new service.
-// It sets unresolved to the warning about a failure that the request allows.
+// It sets unresolved to the warnings about failed lookups.
 func (s *Server) imagesFor(
 	ctx context.Context, st *state.State, old *clusterpb.Service, next *clusterpb.ServiceSpec, o imageOptions, unresolved *[]string,
 ) ([]*clusterpb.ResolvedImage, error) {
 	if err := checkPlatforms(o.GetPlatforms()); err != nil {
 		return nil, err
 	}
-	images, err := Resolve(ctx, s.Images, st, old, next, o.GetResolve())
-	if err != nil && o.GetAllowUnresolved() && ctx.Err() == nil {
-		*unresolved = []string{"no new digest was recorded: " + err.Error()}
-		images, err = Resolve(ctx, s.Images, st, old, next, controlpb.ResolveImages_RESOLVE_IMAGES_NEVER)
-	}
+	policy := &FallbackPolicy{Images: s.Images, Current: old, allowUnresolved: o.GetAllowUnresolved(), restore: make(map[string]string)}
+	images, err := Resolve(ctx, policy, st, old, next, o.GetResolve())
+	policy.restoreDigests(next)
+	*unresolved = policy.Warnings
 	if err == nil && o.GetKeepImageVolumes() {
 		err = keepImageVolumes(next, images)
 	}

@@ -2,11 +2,13 @@ package service
 
 import (
 	"context"
+	"iter"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -22,7 +24,7 @@ type Images interface {
 func Resolve(
 	ctx context.Context, images Images, st *state.State, old *clusterpb.Service, next *clusterpb.ServiceSpec, which controlpb.ResolveImages,
 ) (resolved []*clusterpb.ResolvedImage, err error) {
-	for name, auth := range pod.Images(next.GetTask()) {
+	for name, auth := range imagesWithLogins(next) {
 		ref, err := image.Parse(name)
 		if err != nil {
 			return nil, err
@@ -41,6 +43,19 @@ func Resolve(
 		}
 	}
 	return resolved, nil
+}
+
+// imagesWithLogins yields the images of a spec, each with the login for its registry.
+func imagesWithLogins(s *clusterpb.ServiceSpec) iter.Seq2[string, string] {
+	return func(yield func(name, auth string) bool) {
+		for _, c := range s.GetTask().GetContainers() {
+			for name := range pod.Images(&clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{c}}) {
+				if !yield(name, spec.ImageLogin(c, name)) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // asks reports whether the image is one of those to be asked about.

@@ -81,7 +81,7 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 
 // ensureImage brings an image, which is named as the task's spec writes it.
 func (x *Executor) ensureImage(ctx context.Context, r executor.Request, written string, progress func(string)) (*images.Image, error) {
-	name, auth := pod.Pinned(r.Task.GetImages(), written), pod.Main(r.Task.GetSpec()).GetRegistryAuth()
+	name, auth := pod.Pinned(r.Task.GetImages(), written), spec.ImageLogin(pod.Main(r.Task.GetSpec()), written)
 	from := source(r.Sources, name)
 	// A tag follows the content that is fetched for it, and other services go by that tag.
 	// Where the spec's author chose the digest, nobody has checked that the two belong together.

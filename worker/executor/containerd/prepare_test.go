@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/credential"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/images"
@@ -15,11 +16,12 @@ import (
 type askedImages struct {
 	Images
 	name   string
+	auth   string
 	source images.Source
 }
 
-func (a *askedImages) Ensure(_ context.Context, name string, source images.Source, _ string, _ func(images.Progress)) (*images.Image, error) {
-	a.name, a.source = name, source
+func (a *askedImages) Ensure(_ context.Context, name string, source images.Source, auth string, _ func(images.Progress)) (*images.Image, error) {
+	a.name, a.source, a.auth = name, source, auth
 	return new(images.Image), nil
 }
 
@@ -36,6 +38,29 @@ func TestASpecCannotGiveATagOtherContent(t *testing.T) {
 		x := &Executor{cfg: Config{Images: asked}}
 		if _, err := x.ensureImage(t.Context(), r, written, nil); err != nil || asked.name != want || len(asked.source.Addrs) != 1 {
 			t.Errorf("%s is fetched as %s from %v (%v), want %s from its holder", written, asked.name, asked.source.Addrs, err, want)
+		}
+	}
+}
+
+func TestLoginGoesToItsRegistryOnly(t *testing.T) {
+	for _, tt := range []struct {
+		image, server string
+		want          bool
+	}{
+		{"example.com/app", "", true},
+		{"example.com/data", "example.com", true},
+		{"example.org/data", "https://example.org/v2/", true},
+		{"example.org/data", "example.com", false},
+		{"example.com:5000/data", "example.com", false},
+		{"data", "", false},
+		{"data", credential.HubAddress, true},
+	} {
+		asked := new(askedImages)
+		auth := credential.Login{Username: "u", Password: "p", ServerAddress: tt.server}.Header()
+		task := &clusterpb.Task{Spec: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Image: "example.com/app", RegistryAuth: auth}}}}
+		x := &Executor{cfg: Config{Images: asked}}
+		if _, err := x.ensureImage(t.Context(), executor.Request{Task: task}, tt.image, nil); err != nil || (asked.auth == auth) != tt.want {
+			t.Errorf("%s with a login of %q: sent = %t (%v), want %t", tt.image, tt.server, asked.auth != "", err, tt.want)
 		}
 	}
 }

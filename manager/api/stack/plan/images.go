@@ -27,17 +27,25 @@ func (p *planner) resolveImages(ctx context.Context, images service.Images, serv
 	defer cancel()
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxLookups)
-	for _, s := range services {
+	policies := make([]service.FallbackPolicy, len(services))
+	for i, s := range services {
+		policies[i] = service.FallbackPolicy{Images: images, Current: s.live}
 		known := s.live
 		if p.restored != nil {
 			known = &clusterpb.Service{Images: slices.Concat(p.restored.GetImages()[s.GetSpec().GetName()].GetImages(), s.live.GetImages())}
 		}
 		g.Go(func() (err error) {
-			s.images, err = service.Resolve(ctx, images, p.before, known, s.GetSpec(), p.request.GetResolve())
+			s.images, err = service.Resolve(ctx, &policies[i], p.before, known, s.GetSpec(), p.request.GetResolve())
 			return serviceKey(s.GetSpec()).wrap(err)
 		})
 	}
-	return g.Wait()
+	err := g.Wait()
+	for i, s := range services {
+		for _, warning := range policies[i].Warnings {
+			p.warn("%s: %s", serviceKey(s.GetSpec()), warning)
+		}
+	}
+	return err
 }
 
 // samePins reports whether both lists stand for the same contents. What else is known of an
@@ -63,12 +71,18 @@ type question struct{ ref, auth string }
 
 type answer struct {
 	ready    chan struct{}
-	resolved *clusterpb.ResolvedImage
+	resolved image.Resolution
 	err      error
 }
 
 // Resolve implements [service.Images].
 func (c *imageCache) Resolve(ctx context.Context, st *state.State, ref, auth string) (*clusterpb.ResolvedImage, error) {
+	found, err := c.LookUp(ctx, st, ref, auth)
+	return found.Image, err
+}
+
+// LookUp implements [service.FallbackImages].
+func (c *imageCache) LookUp(ctx context.Context, st *state.State, ref, auth string) (image.Resolution, error) {
 	c.mu.Lock()
 	a, asked := c.answers[question{ref, auth}]
 	if !asked {
@@ -77,7 +91,7 @@ func (c *imageCache) Resolve(ctx context.Context, st *state.State, ref, auth str
 	}
 	c.mu.Unlock()
 	if !asked {
-		a.resolved, a.err = c.images.Resolve(ctx, st, ref, auth)
+		a.resolved, a.err = service.LookUp(ctx, c.images, st, ref, auth)
 		close(a.ready)
 	}
 	<-a.ready

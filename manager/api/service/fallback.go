@@ -1,0 +1,125 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/image"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// FallbackImages is an [Images] that falls back to a copy in the cluster when a registry
+// fails, and reports that.
+type FallbackImages interface {
+	Images
+	LookUp(ctx context.Context, s *state.State, ref, auth string) (image.Resolution, error)
+}
+
+// LookUp resolves an image, and reports a fallback if images supports them.
+func LookUp(ctx context.Context, images Images, st *state.State, ref, auth string) (image.Resolution, error) {
+	if fallback, ok := images.(FallbackImages); ok {
+		return fallback.LookUp(ctx, st, ref, auth)
+	}
+	resolved, err := images.Resolve(ctx, st, ref, auth)
+	return image.Resolution{Image: resolved}, err
+}
+
+// FallbackPolicy is the [Images] for one write of one service. When a registry fails, the
+// service keeps the image that it runs. Only a tag that is new to the service resolves to a
+// copy in the cluster. Both cases add a warning.
+type FallbackPolicy struct {
+	Images Images
+	// Current is the service before the write, nil for a new one.
+	Current *clusterpb.Service
+	// Warnings is the output.
+	Warnings []string
+
+	// allowUnresolved turns every failed lookup into a warning.
+	allowUnresolved bool
+	// restore maps a tag to the TAG@DIGEST of the current spec that must replace it.
+	restore map[string]string
+}
+
+// Resolve implements [Images]. It returns nil for an image that stays unpinned.
+func (p *FallbackPolicy) Resolve(ctx context.Context, st *state.State, name, auth string) (*clusterpb.ResolvedImage, error) {
+	found, err := LookUp(ctx, p.Images, st, name, auth)
+	switch {
+	case err != nil && (!p.allowUnresolved || ctx.Err() != nil):
+		return nil, err
+	case err != nil:
+		return p.fallBack(name, nil, fmt.Errorf("no new digest was recorded: %w", err))
+	case found.RegistryErr != nil:
+		return p.fallBack(name, found.Image, fmt.Errorf("image %q may be out of date: %w", name, found.RegistryErr))
+	}
+	// A registry can return the digest and then fail to return the platforms and volumes.
+	known := pod.Resolved(p.Current.GetImages(), name)
+	if known.GetPinned() == found.Image.GetPinned() && len(found.Image.GetPlatforms())+len(found.Image.GetVolumes()) == 0 {
+		return known, nil
+	}
+	return found.Image, nil
+}
+
+// fallBack chooses the image after a failed lookup. cached is nil if there is no usable copy.
+func (p *FallbackPolicy) fallBack(name string, cached *clusterpb.ResolvedImage, cause error) (*clusterpb.ResolvedImage, error) {
+	written := referenceTo(p.Current, name)
+	known := pod.Resolved(p.Current.GetImages(), written)
+	current := digestOf(pod.Pinned(p.Current.GetImages(), written))
+	result, outcome := cached, "the service keeps "+current
+	switch {
+	case written == "" && cached != nil:
+		outcome = "using the cluster's copy, " + digestOf(cached.GetPinned())
+	case current == "":
+		result, outcome = pod.Resolved(p.Current.GetImages(), name), "nodes may run old or different copies of it"
+	case digestOf(written) == "":
+		result = &clusterpb.ResolvedImage{Image: name, Pinned: known.GetPinned(), Platforms: known.GetPlatforms(), Volumes: known.GetVolumes()}
+	// A user chose the current digest. Nodes bind a resolved digest to its tag for all
+	// services, so this one must stay in the spec and cannot become the resolved digest.
+	case p.allowUnresolved:
+		result, p.restore[name] = known, written
+	case current != digestOf(cached.GetPinned()):
+		return nil, fmt.Errorf("%s; the service runs %s, and the cluster's copy differs: %w", cause.Error(), current, errdefs.ErrFailedPrecondition)
+	}
+	if warning := cause.Error() + "; " + outcome; !slices.Contains(p.Warnings, warning) {
+		p.Warnings = append(p.Warnings, warning)
+	}
+	return result, nil
+}
+
+// restoreDigests writes the digests back into next that only the current spec can hold.
+func (p *FallbackPolicy) restoreDigests(next *clusterpb.ServiceSpec) {
+	for _, c := range next.GetTask().GetContainers() {
+		if written, ok := p.restore[c.GetImage()]; ok {
+			c.Image = written
+		}
+		for _, m := range c.GetMounts() {
+			if written, ok := p.restore[m.GetImage().GetImage()]; ok {
+				m.GetImage().Image = written
+			}
+		}
+	}
+}
+
+// referenceTo returns the reference in the spec of svc that has the same repository and tag
+// as name, in any spelling; "" if there is none.
+func referenceTo(svc *clusterpb.Service, name string) (found string) {
+	want, _ := image.Parse(name) // Resolve has parsed it
+	for written := range pod.Images(svc.GetSpec().GetTask()) {
+		if written == name {
+			return written
+		}
+		if ref, err := image.Parse(written); err == nil && found == "" && ref.Name() == want.Name() {
+			found = written
+		}
+	}
+	return found
+}
+
+func digestOf(reference string) string {
+	ref, _ := image.Parse(reference) // an invalid reference has no digest
+	return ref.Digest.String()
+}

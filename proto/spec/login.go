@@ -1,0 +1,22 @@
+package spec
+
+import (
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/credential"
+	"github.com/muster/muster/proto/image"
+)
+
+// ImageLogin returns the registry login for the image of c or an image that c mounts. A
+// container has one login, so an image of another registry gets it only if the login names
+// that registry.
+func ImageLogin(c *clusterpb.ContainerSpec, name string) string {
+	login, _ := credential.Parse(c.GetRegistryAuth()) // an invalid login names no registry
+	host := credential.Host(login.ServerAddress)
+	if host == credential.Host(credential.HubAddress) {
+		host = "docker.io"
+	}
+	if registry := image.RegistryOf(name); registry == image.RegistryOf(c.GetImage()) || registry == host {
+		return c.GetRegistryAuth()
+	}
+	return ""
+}

@@ -163,6 +163,7 @@ func updateRequest(ctx context.Context, env *command.Env, before *clusterpb.Serv
 		Spec:    s,
 		Resolve: resolveImages(opts.newImage, opts.noResolve),
 
+		LoginFrom:        controlpb.UpdateServiceRequest_LOGIN_FROM_SPEC,
 		KeepImageVolumes: opts.keepVolumes,
 		Plan:             opts.plan,
 		Force:            opts.force,

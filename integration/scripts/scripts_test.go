@@ -130,6 +130,7 @@ func (s story) muster(ts *testscript.TestScript, _ bool, args []string) {
 // run runs a command that must end with a status.
 func (s story) run(ts *testscript.TestScript, on *cluster.Node, want int, input string, args ...string) {
 	s.cluster.WorkDir = ts.MkAbs(".")
+	s.cluster.Environment = map[string]string{"DOCKER_CONFIG": ts.MkAbs("docker")}
 	r := on.MusterWith(s.ctx, input, args...)
 	_, err := ts.Stdout().Write([]byte(r.Out))
 	ts.Check(err)

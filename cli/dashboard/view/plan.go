@@ -92,7 +92,10 @@ func UpdateRequest(svc *clusterpb.Service, options string) (*controlpb.UpdateSer
 	if err := edits.Check(); err != nil {
 		return nil, err
 	}
-	request := &controlpb.UpdateServiceRequest{Service: svc.GetId(), Version: svc.GetVersion(), Spec: proto.CloneOf(svc.GetSpec())}
+	request := &controlpb.UpdateServiceRequest{
+		Service: svc.GetId(), Version: svc.GetVersion(), Spec: proto.CloneOf(svc.GetSpec()),
+		LoginFrom: controlpb.UpdateServiceRequest_LOGIN_FROM_SPEC,
+	}
 	if set.Changed("image") {
 		request.Resolve = controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS
 	}

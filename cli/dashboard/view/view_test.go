@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"
 )
 
@@ -73,5 +74,13 @@ func TestUpdateRequestReadsNothingOfThisMachine(t *testing.T) {
 		if got := fmt.Sprint(request, err); !strings.Contains(got, want) || strings.Contains(got, "s3cret") {
 			t.Errorf("%s: %s, want %s", options, got, want)
 		}
+	}
+}
+
+func TestUpdateRequestKeepsTheLogin(t *testing.T) {
+	svc := &clusterpb.Service{Spec: &clusterpb.ServiceSpec{Task: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Image: "a:1"}}}}}
+	request, err := UpdateRequest(svc, "--image a:2")
+	if err != nil || request.GetLoginFrom() != controlpb.UpdateServiceRequest_LOGIN_FROM_SPEC {
+		t.Errorf("request = %v, %v; want the login of the current spec", request, err)
 	}
 }

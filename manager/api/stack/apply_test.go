@@ -334,3 +334,19 @@ func BenchmarkApplyUnchanged(b *testing.B) {
 		equal(b, "unchanged", p.GetUnchanged(), true)
 	}
 }
+
+func TestSidecarKeepsItsLoginWithinItsRegistry(t *testing.T) {
+	f := deployed(t)
+	login := credential.Login{Username: "u", Password: "p"}.Header()
+	side := &clusterpb.ContainerSpec{Name: "side", Role: pod.Sidecar, Image: "example.com/side:1", RegistryAuth: login}
+	f.db.Task.Containers = append(f.db.Task.Containers, side)
+	f.apply("change db [task.containers.side]")
+	for _, step := range [][2]string{{"example.com/side:2", login}, {"example.org/side:2", ""}} {
+		side.Image, side.RegistryAuth = step[0], ""
+		if _, err := f.try(); err != nil {
+			t.Fatal(err)
+		}
+		equal(t, "the login for "+step[0], f.service("db").GetSpec().GetTask().GetContainers()[1].GetRegistryAuth(), step[1])
+		equal(t, "the login of the main container", mainOf(f.service("db").GetSpec()).GetRegistryAuth(), "")
+	}
+}

@@ -82,7 +82,7 @@ func (ResolveImages) EnumDescriptor() ([]byte, []int) {
 	return file_control_v1_service_proto_rawDescGZIP(), []int{0}
 }
 
-// LoginFrom says which registry login the main container gets if spec has none.
+// LoginFrom says which registry login a container gets if it has none in spec.
 type UpdateServiceRequest_LoginFrom int32
 
 const (
@@ -90,7 +90,7 @@ const (
 	UpdateServiceRequest_LOGIN_FROM_UNSPECIFIED UpdateServiceRequest_LoginFrom = 0
 	// SPEC: the present one, if the registry stays the same.
 	UpdateServiceRequest_LOGIN_FROM_SPEC UpdateServiceRequest_LoginFrom = 1
-	// PREVIOUS_SPEC: that of the newest spec in the history, if it is for the same registry.
+	// PREVIOUS_SPEC: the login of the spec before the last update, if it is for the same registry.
 	UpdateServiceRequest_LOGIN_FROM_PREVIOUS_SPEC UpdateServiceRequest_LoginFrom = 2
 )
 

@@ -37,6 +37,7 @@ const layers = `
 	WIRE, internal/text < proto/logdriver < proto/spec;
 	proto/*, internal/text < proto/configtree < proto/spec;
 	proto/spec < proto/autoscale < proto/dependency;
+	proto/rollout < proto/dependency;
 	proto/spec, proto/stack < proto/access < proto/oidc < PROTO;
 	proto/* < proto/role < proto/spec;
 	proto/call/v1 < proto/quorum/v1 < proto/*/v1;

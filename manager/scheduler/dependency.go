@@ -10,9 +10,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// unblocked returns the groups whose services have all that they depend on, and the
-// changes that tell the tasks of the others what they wait for. Waiting here, before
-// a task has a node, covers every task whoever created it, and reserves nothing.
+// unblocked removes from the groups the tasks that wait for a dependency. It returns the
+// groups that have tasks left, and the changes that record why the others wait. Waiting
+// here, before a task has a node, reserves nothing.
 func unblocked(s *state.State, groups []*group, now time.Time) (ready []*group, changes []*raftpb.Change, again time.Duration) {
 	for _, g := range groups {
 		svc, _ := s.Service(g.service)
@@ -21,8 +21,16 @@ func unblocked(s *state.State, groups []*group, now time.Time) (ready []*group, 
 			ready = append(ready, g)
 			continue
 		}
+		var replacements []*clusterpb.Task
 		for _, t := range g.tasks {
-			changes = append(changes, g.postpone(t, why, now)...)
+			if dependency.Gates(t, s.Task) {
+				changes = append(changes, g.postpone(t, why, now)...)
+			} else {
+				replacements = append(replacements, t)
+			}
+		}
+		if g.tasks = replacements; len(replacements) > 0 {
+			ready = append(ready, g)
 		}
 		if g.unsettled {
 			again = settle

@@ -27,7 +27,7 @@ type Obstacle struct {
 // closest: if 99 nodes lack a label and the one that has it lacks memory, it is memory.
 func ObstacleOf(s *state.State, t *clusterpb.Task, now time.Time) Obstacle {
 	svc, _ := s.Service(t.GetServiceId())
-	if why := dependency.Unmet(svc.GetSpec(), s); why != "" {
+	if why := dependency.Unmet(svc.GetSpec(), s); why != "" && dependency.Gates(t, s.Task) {
 		return Obstacle{Cause: whypb.Cause_CAUSE_DEPENDENCY, Text: why}
 	}
 	g := newGroup(t)

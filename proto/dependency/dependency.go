@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 
 	"github.com/muster/muster/proto/autoscale"
@@ -13,6 +14,7 @@ import (
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/rollout"
 )
 
 // Short names of the conditions.
@@ -36,46 +38,96 @@ type Cluster interface {
 	Node(id string) (*clusterpb.Node, bool)
 }
 
-// Unmet says in words which dependency of a service is the first that is not met;
-// "" when all are.
-func Unmet(s *clusterpb.ServiceSpec, c Cluster) string {
-	for _, d := range s.GetDependsOn() {
+// Unmet describes the first dependency of a service that is not met; "" when all are.
+func Unmet(s *clusterpb.ServiceSpec, c Cluster) string { return firstUnmet(s.GetDependsOn(), c) }
+
+func firstUnmet(list []*clusterpb.Dependency, c Cluster) string {
+	for _, d := range list {
 		if svc, ok := c.ServiceByName(d.GetService()); !ok || !isMet(d, svc, c) {
-			return fmt.Sprintf("waiting for %s to be %s%s", d.GetService(), condition(d), obstacle(d, svc))
+			why := fmt.Sprintf("waiting for %s to be %s", d.GetService(), condition(d))
+			if o := obstacle(d, svc, c); o != "" {
+				why += ": " + o
+			}
+			return why
 		}
 	}
 	return ""
 }
 
 func isMet(d *clusterpb.Dependency, svc *clusterpb.Service, c Cluster) bool {
-	if done := job.Current(svc.GetJob()).GetState() == job.Completed; done || d.GetCondition() == Completed {
+	run := job.Current(svc.GetJob())
+	if done := run.GetState() == job.Completed; done || d.GetCondition() == Completed {
 		return done
 	}
 	if autoscale.Asleep(svc) { // the dependent's first connection starts it, and waits for it
 		return true
 	}
+	if svc.GetPausedToZero() {
+		return false
+	}
+	if hasNoReplicas(svc) { // as in Compose
+		return true
+	}
 	for t := range c.TasksOf(svc.GetId()) {
 		n, _ := c.Node(t.GetNodeId())
-		started := lifecycle.Wanted(t) && pod.MainStatus(t.GetStatus()).GetPid() != 0 && !lifecycle.Down(n)
-		if lifecycle.TakesConnections(t, n) || started && d.GetCondition() != Healthy {
+		running := lifecycle.Wanted(t) && pod.MainStatus(t.GetStatus()).GetPid() != 0 && !lifecycle.Down(n)
+		started := running || hasExited(t) && t.GetRun() == run.GetNumber()
+		finished := svc.GetJob() == nil && lifecycle.GivenUp(t) && t.GetStatus().GetState() == lifecycle.Complete
+		if lifecycle.TakesConnections(t, n) || finished || started && d.GetCondition() != Healthy {
 			return true
 		}
 	}
 	return false
 }
 
-// obstacle adds why waiting alone will not meet a dependency on svc, which is nil
-// when it does not exist.
-func obstacle(d *clusterpb.Dependency, svc *clusterpb.Service) string {
+// hasExited reports whether the task's main container was started and ended by itself.
+func hasExited(t *clusterpb.Task) bool {
+	return lifecycle.EndedByItself(t.GetStatus().GetState()) && (t.GetRunningAt() != nil || pod.Ended(pod.MainStatus(t.GetStatus())))
+}
+
+func hasNoReplicas(svc *clusterpb.Service) bool {
+	mode := svc.GetSpec().GetReplicated()
+	return mode != nil && mode.GetReplicas() == 0
+}
+
+// obstacle returns why waiting alone will not meet a dependency on svc, which is nil
+// when it does not exist; "" if it may.
+func obstacle(d *clusterpb.Dependency, svc *clusterpb.Service, c Cluster) string {
 	switch run := job.Current(svc.GetJob()); {
 	case svc == nil:
-		return ": there is no such service"
+		return "there is no such service"
 	case d.GetCondition() == Completed && svc.GetJob() == nil:
-		return ": it is not a job"
+		return "it is not a job"
 	case svc.GetPausedToZero():
-		return ": it is paused"
+		return "it is paused"
 	case run.GetState() == job.Failed:
-		return fmt.Sprintf(": its run %d failed", run.GetNumber())
+		return fmt.Sprintf("its run %d failed", run.GetNumber())
+	case svc.GetJob() == nil && !rollout.TakesSlots(svc.GetUpdate().GetState()) && allGivenUp(svc, c):
+		return "its tasks have failed and are not restarted"
 	}
 	return ""
+}
+
+func allGivenUp(svc *clusterpb.Service, c Cluster) bool {
+	tasks := slices.Collect(c.TasksOf(svc.GetId()))
+	return slices.ContainsFunc(tasks, lifecycle.GivenUp) && !slices.ContainsFunc(tasks, lifecycle.Wanted)
+}
+
+// Warnings describes the dependencies on existing services that waiting cannot meet,
+// and those that are not waited for.
+func Warnings(s *clusterpb.ServiceSpec, c Cluster) (warnings []string) {
+	for _, d := range s.GetDependsOn() {
+		svc, ok := c.ServiceByName(d.GetService())
+		if !ok {
+			continue
+		}
+		switch why := obstacle(d, svc, c); {
+		case why != "" && !isMet(d, svc, c):
+			warnings = append(warnings, fmt.Sprintf("service %s depends on %s, which cannot be met: %s; new replicas and updates wait until that changes",
+				s.GetName(), Text(d), why))
+		case hasNoReplicas(svc) && !autoscale.Asleep(svc):
+			warnings = append(warnings, fmt.Sprintf("service %s depends on %s, which has 0 replicas and is not waited for", s.GetName(), d.GetService()))
+		}
+	}
+	return warnings
 }

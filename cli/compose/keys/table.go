@@ -90,7 +90,7 @@ func workloads() []Row {
 	return []Row{
 		works("profiles", "chosen by --profile or COMPOSE_PROFILES"),
 		works("build", "nothing is built: the image, STACK-SERVICE by default, must exist"),
-		works("depends_on.*.{condition,required}", "every task waits, also one that replaces another"),
+		works("depends_on.*.{condition,required}", "the first task of each replica and updates wait; restarts do not"),
 		works("healthcheck.{test,disable,"+checkTimes+"}", "an unhealthy task is replaced"),
 		works("hostname dns dns_opt dns_search sysctls shm_size tty stdin_open", ""),
 		works("extra_hosts", "host-gateway only for host.docker.internal"),

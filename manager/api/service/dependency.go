@@ -23,15 +23,15 @@ func checkDependencies(st *state.State, s *clusterpb.ServiceSpec) error {
 	return nil
 }
 
-// missingDependencies warns of names that may be mistyped. They are not refused, so
-// that services can be created in any order.
-func missingDependencies(st *state.State, s *clusterpb.ServiceSpec) (warnings []string) {
+// dependencyWarnings reports dependencies that cannot be met. Unknown names are not
+// rejected, so that services can be created in any order.
+func dependencyWarnings(st *state.State, s *clusterpb.ServiceSpec) (warnings []string) {
 	for _, d := range s.GetDependsOn() {
 		if _, ok := st.ServiceByName(d.GetService()); !ok {
 			warnings = append(warnings, missingDependency(s.GetName(), d.GetService()))
 		}
 	}
-	return warnings
+	return append(warnings, dependency.Warnings(s, st)...)
 }
 
 // StrandedDependents warns of the services that depend on one which is removed.
@@ -43,5 +43,5 @@ func StrandedDependents(st *state.State, removed string) (warnings []string) {
 }
 
 func missingDependency(service, needs string) string {
-	return fmt.Sprintf("service %s depends on %s: its new tasks will wait until there is a service of that name", service, needs)
+	return fmt.Sprintf("service %s depends on %s: its new tasks will wait until there is a service of that name, except those that replace a task", service, needs)
 }

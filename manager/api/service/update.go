@@ -25,7 +25,7 @@ import (
 // UpdateService replaces a service's spec; tasks that differ are rolled. As a
 // plan it tells what that would do, and does nothing.
 func (s *Server) UpdateService(ctx context.Context, r *controlpb.UpdateServiceRequest) (*controlpb.UpdateServiceResponse, error) {
-	resp := &controlpb.UpdateServiceResponse{Warnings: append(warnings(r.GetSpec()), missingDependencies(s.Store.State(), r.GetSpec())...)}
+	resp := &controlpb.UpdateServiceResponse{Warnings: append(warnings(r.GetSpec()), dependencyWarnings(s.Store.State(), r.GetSpec())...)}
 	before, _ := lookup.Service(s.Store.State(), r.GetService()) // the write says if there is none
 	var (
 		unresolved []string

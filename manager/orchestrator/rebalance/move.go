@@ -41,7 +41,7 @@ func (p planner) next() []*raftpb.Change {
 	if !rollout.IsOver(p.svc.GetUpdate().GetState()) {
 		return p.end(overtaken)
 	}
-	if why := dependency.Unmet(p.svc.GetSpec(), p.state); why != "" {
+	if why := dependency.Unmet(p.svc.GetSpec(), p.state); why != "" && !p.restarts() {
 		return p.end("a new task would be " + why)
 	}
 	if p.restarts() {

@@ -1,0 +1,54 @@
+package dependency
+
+import (
+	"slices"
+	"strings"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// Gates reports whether t has to wait for the dependencies of its service. They order the
+// first start of a slot, in a job once per run. A task that replaces one that had a node
+// does not wait. byID looks up the tasks that it replaces.
+func Gates(t *clusterpb.Task, byID func(string) (*clusterpb.Task, bool)) bool {
+	for run := t.GetRun(); t.GetPredecessor() != ""; {
+		old, ok := byID(t.GetPredecessor())
+		switch {
+		case !ok: // pruned from the history; in a job it may have belonged to an earlier run
+			return run != 0
+		case old.GetRun() != run:
+			return true
+		case old.GetNodeId() != "":
+			return false
+		}
+		t = old
+	}
+	return true
+}
+
+// UnmetForRollout is Unmet for the rollout of svc. It skips a removed service that an
+// earlier spec depended on too, provided that svc has started before.
+func UnmetForRollout(svc *clusterpb.Service, c Cluster) string {
+	removed := func(d *clusterpb.Dependency) bool {
+		_, exists := c.ServiceByName(d.GetService())
+		return !exists && dependedOn(svc, d.GetService()) && hasStarted(svc, c)
+	}
+	return firstUnmet(slices.DeleteFunc(slices.Clone(svc.GetSpec().GetDependsOn()), removed), c)
+}
+
+// dependedOn reports whether svc had a dependency on name before its current rollout.
+func dependedOn(svc *clusterpb.Service, name string) bool {
+	return slices.ContainsFunc(svc.GetHistory(), func(r *clusterpb.SpecRecord) bool {
+		return r.GetSpecVersion() != svc.GetSpecVersion() &&
+			slices.ContainsFunc(r.GetSpec().GetDependsOn(), func(d *clusterpb.Dependency) bool { return strings.EqualFold(d.GetService(), name) })
+	})
+}
+
+func hasStarted(svc *clusterpb.Service, c Cluster) bool {
+	for t := range c.TasksOf(svc.GetId()) {
+		if t.GetNodeId() != "" || t.GetPredecessor() != "" {
+			return true
+		}
+	}
+	return false
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,6 +19,8 @@ import (
 const (
 	// tailLines of a failed task's logs are shown.
 	tailLines = 10
+	// maxDeferred is how many pending slots are listed one by one.
+	maxDeferred = 5
 	// explainTimeout bounds the questions asked about a failure.
 	explainTimeout = 5 * time.Second
 )
@@ -34,6 +37,7 @@ func (f *follower) outcome(ctx context.Context) error {
 	if f.report.Unrouted {
 		fmt.Fprintf(f.env.Err, "%s: not every node has confirmed in %s that it routes to the tasks as they are; see \"muster node doctor\"\n", f.name, routeLimit)
 	}
+	f.warnDeferred()
 	message := ""
 	if f.report.Message != "" {
 		message = ": " + strings.TrimPrefix(f.report.Message, "rollback completed, after: ")
@@ -85,6 +89,21 @@ func (f *follower) outcome(ctx context.Context) error {
 	return fmt.Errorf("service %s was removed while waiting for it", f.name)
 }
 
+// warnDeferred reports the slots that still have no node, also with --quiet.
+func (f *follower) warnDeferred() {
+	slots := f.report.deferred()
+	for _, s := range slots[:min(len(slots), maxDeferred)] {
+		f.env.Warn(fmt.Sprintf("%s.%s is still pending, as before the update: %s", f.name, s.Name, command.Printable(s.Reason)))
+	}
+	if more := len(slots) - maxDeferred; more > 0 {
+		f.env.Warn(fmt.Sprintf("%s has %d more pending slots; see \"muster service ps %[1]s\"", f.name, more))
+	}
+}
+
+func (r Report) deferred() []Slot {
+	return slices.DeleteFunc(slices.Clone(r.Slots), func(s Slot) bool { return !s.Deferred })
+}
+
 // reached says what there is to say of a service that is as it was asked for.
 func (r Report) reached() string {
 	switch {
@@ -96,6 +115,8 @@ func (r Report) reached() string {
 		return "converged; no node fits it, so it has no tasks until one does"
 	case r.Desired == 0:
 		return "converged; it has no replicas, so nothing shows that they would run"
+	case len(r.deferred()) > 0:
+		return "converged; " + count(r)
 	default:
 		return "converged"
 	}
@@ -136,7 +157,7 @@ func (f *follower) explain(ctx context.Context) {
 	failure := f.report.Failure
 	if failure.TaskID == "" {
 		for _, s := range f.report.Slots {
-			if !s.Done && s.Reason != "" {
+			if !s.Done && !s.Deferred && s.Reason != "" {
 				fmt.Fprintf(f.env.Err, "%s\n", view{f.name, f.nodeName}.slot(s))
 				return
 			}

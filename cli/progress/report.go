@@ -79,6 +79,9 @@ type Slot struct {
 	Done bool
 	// Before tells that a task from before the change serves in it.
 	Before bool
+	// Deferred is set if the slot had no node before the rollout and still has none.
+	// It is not waited for.
+	Deferred bool
 }
 
 // Failure is a task that failed.

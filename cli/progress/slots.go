@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/rollout"
 )
 
 // waitsForTurn is the reason of a slot that the rollout has not taken yet.
@@ -30,6 +31,9 @@ func slots(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(*cluste
 	var list []Slot
 	for _, number := range numbers(int(svc.GetSpec().GetReplicated().GetReplicas()), bySlot) {
 		s := slot(number, bySlot[number], current, now)
+		if t := deferredTask(svc, bySlot[number], current); t != nil {
+			s.Deferred, s.Reason = true, t.GetStatus().GetErr()
+		}
 		if s.Reason == waitsForTurn {
 			s.Reason = cmp.Or(svc.GetUpdate().GetBlocked(), s.Reason)
 		}
@@ -44,6 +48,22 @@ func slots(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(*cluste
 		})
 	}
 	return list
+}
+
+// deferredTask returns the pending task of a slot that the rollout went on without, or nil.
+// A global rollout also skips a paused or unwell node, whose task keeps the old spec.
+func deferredTask(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(*clusterpb.Task) bool) *clusterpb.Task {
+	for _, t := range tasks {
+		if !lifecycle.Wanted(t) || t.GetStatus().GetState() != lifecycle.Pending {
+			continue
+		}
+		progress := rollout.Progress(svc.GetUpdate(), t.GetSlot())
+		skipped := t.GetSlotNodeId() != "" && !current(t) && rollout.IsOver(svc.GetUpdate().GetState())
+		if skipped || rollout.IsDeferred(progress) && progress.GetTaskId() == t.GetId() {
+			return t
+		}
+	}
+	return nil
 }
 
 // numbers returns which slots count, in order: those with a task that managers

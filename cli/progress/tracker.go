@@ -82,8 +82,8 @@ func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report
 		if s.Canary {
 			continue
 		}
-		if r.Global && s.Before && !s.Done && rollout.IsOver(r.Phase) {
-			done++ // its node was away or paused, and follows when it is back
+		if s.Deferred || r.Global && s.Before && !s.Done && rollout.IsOver(r.Phase) {
+			done++ // it follows when it has a node, or when its node is back
 		}
 		if s.Done {
 			done++

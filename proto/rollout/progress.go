@@ -20,6 +20,12 @@ func Progress(u *clusterpb.UpdateStatus, slot uint32) *clusterpb.SlotUpdate {
 	return u.GetProgress()[i]
 }
 
+// IsDeferred reports whether the rollout went on without the slot, because its new task
+// has no node for the same reason as the task before. TaskId is that new task.
+func IsDeferred(p *clusterpb.SlotUpdate) bool {
+	return p.GetDoneAt() != nil && p.GetTaskId() != "" && !p.GetFailed()
+}
+
 // Sort brings the progress of u into the order of its slots.
 func Sort(u *clusterpb.UpdateStatus) { slices.SortStableFunc(u.GetProgress(), bySlot) }
 

@@ -19,7 +19,7 @@ import (
 func (p *planner) begin() {
 	waiting := p.waiting()
 	if len(waiting) > 0 && p.unmet != "" {
-		p.status.Blocked = p.unmet // old tasks would be stopped for new ones that cannot start
+		p.status.Blocked = p.unmet // the new spec may need a migration that has not completed
 		return
 	}
 	room := p.room(len(waiting))
@@ -48,7 +48,7 @@ func (p *planner) room(waiting int) int {
 			limit--
 			continue
 		}
-		if end := e.GetDoneAt().AsTime().Add(p.cfg.GetDelay().AsDuration()); end.After(p.now) {
+		if end := e.GetDoneAt().AsTime().Add(p.cfg.GetDelay().AsDuration()); end.After(p.now) && !rollout.IsDeferred(e) {
 			if waiting > 0 {
 				p.wake(end)
 			}
@@ -70,12 +70,12 @@ func (p *planner) replace(s slot.Slot) []*raftpb.Change {
 	if i := slices.IndexFunc(old, lifecycle.Unready); kept == nil && i >= 0 {
 		kept = old[i] // it may serve again long before the new one does
 	}
+	t := next.Successor(p.id(), s, s.Newest(), p.now)
+	t.DesiredReason = p.priorObstacle(s)
 	if p.canarying() || kept != nil && p.startFirst() {
-		t := next.Successor(p.id(), s, s.Newest(), p.now)
 		t.Canary = p.canarying()
 		return append(shutDown(without(old, kept)), state.CreateTask(t))
 	}
-	t := next.Successor(p.id(), s, s.Newest(), p.now)
 	if last := s.LastToStop(p.nodes.Node); last != nil {
 		t.Predecessor = last.GetId()
 		slot.HoldBack(t)

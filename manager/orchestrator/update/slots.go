@@ -61,19 +61,22 @@ func (p *planner) unproven(s slot.Slot) bool {
 }
 
 // waiting returns the slots that are still to be taken: those that serve
-// nothing first, since taking them costs nothing.
+// nothing first, since taking them costs nothing. Slots without a node are the
+// last choice for canaries, which would prove nothing there.
 func (p *planner) waiting() (out []slot.Slot) {
-	var serving []slot.Slot
+	var serving, unplaced []slot.Slot
 	for _, s := range p.slots {
 		switch {
 		case rollout.Progress(p.status, s.Number) != nil || !p.dirty(s) && !p.unproven(s):
 		case s.Serving() != nil:
 			serving = append(serving, s)
+		case slices.ContainsFunc(s.Wanted(), slot.Unplaceable) && p.canarying():
+			unplaced = append(unplaced, s)
 		default:
 			out = append(out, s)
 		}
 	}
-	return append(out, serving...)
+	return slices.Concat(out, serving, unplaced)
 }
 
 // canarying reports whether the rollout is at its canaries.

@@ -43,7 +43,7 @@ func Controller(id func() string, since time.Time) *control.Controller {
 				return nil, 0
 			}
 			p := newPlanner(svc, slices.Collect(s.TasksOf(key)), s, id, now)
-			p.since, p.unmet = since, dependency.Unmet(svc.GetSpec(), s)
+			p.since, p.unmet = since, dependency.UnmetForRollout(svc, s)
 			p.plan()
 			return p.result()
 		},
@@ -95,7 +95,7 @@ func newPlanner(svc *clusterpb.Service, tasks []*clusterpb.Task, nodes slot.Clus
 	all := slot.Group(slices.Values(tasks))
 	p := &planner{
 		svc: svc, cfg: rollout.Config(svc), nodes: nodes, id: id, now: now,
-		all: all, slots: slot.Within(svc, all, nodes.Node), dates: slot.NewDates(svc, nodes.Node),
+		all: all, slots: withoutUnwell(slot.Within(svc, all, nodes.Node), svc.GetUpdate(), nodes.Node), dates: slot.NewDates(svc, nodes.Node),
 		status: proto.CloneOf(svc.GetUpdate()),
 	}
 	for _, e := range p.status.GetProgress() {

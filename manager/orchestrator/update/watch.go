@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -37,6 +38,15 @@ func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
 		return
 	}
 	t := p.present(s)
+	switch deferred := rollout.IsDeferred(e); {
+	case deferred && t.GetId() == e.GetTaskId() && t.GetNodeId() == "":
+		return
+	case deferred: // it has a node now, and is watched like any other slot
+		e.StartedAt, e.DoneAt, e.TaskId = timestamppb.New(p.now), nil, ""
+	case stillUnplaced(t):
+		e.RunningAt, e.DoneAt, e.TaskId = nil, timestamppb.New(p.now), t.GetId()
+		return
+	}
 	if t == nil || !lifecycle.Serving(t) {
 		if e.GetDoneAt() != nil { // it was lost or moved: the next one has to prove itself too
 			e.StartedAt, e.DoneAt = timestamppb.New(p.now), nil

@@ -1,0 +1,58 @@
+package update
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/muster/muster/manager/orchestrator/slot"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/rollout"
+)
+
+// priorObstacle returns the scheduler's reason if the slot had no node before the rollout;
+// otherwise "". The slot's new task keeps it as its DesiredReason, because the old task
+// may be pruned at any time.
+//
+// A slot that lost its node to an unfinished rollout does not qualify. Otherwise each
+// further attempt with a spec that fits nowhere would stop one more serving task.
+func (p *planner) priorObstacle(s slot.Slot) string {
+	old := s.WithoutCanaries().Wanted()
+	if len(old) != 1 || !slot.Unplaceable(old[0]) {
+		return ""
+	}
+	if t := old[0]; stillUnplaced(t) || !rollout.FellShort(p.svc, t.GetSpecVersion()) {
+		return t.GetStatus().GetErr()
+	}
+	return ""
+}
+
+// stillUnplaced reports whether t has no node for reasons that its slot had before.
+func stillUnplaced(t *clusterpb.Task) bool {
+	if !slot.Unplaceable(t) || t.GetDesiredReason() == "" {
+		return false
+	}
+	before := causes(t.GetDesiredReason())
+	return !slices.ContainsFunc(causes(t.GetStatus().GetErr()), func(c string) bool { return !slices.Contains(before, c) })
+}
+
+// figures matches the node counts and amounts in a reason, which change while its cause stays.
+var figures = regexp.MustCompile(`\b[0-9][0-9.]*( nodes?\b|[A-Za-z]*)`)
+
+// causes splits a reason of the scheduler into its parts, without their figures.
+func causes(reason string) []string {
+	parts := strings.FieldsFunc(figures.ReplaceAllString(reason, ""), func(r rune) bool { return strings.ContainsRune("();", r) })
+	for i, part := range parts {
+		parts[i] = strings.TrimSpace(part)
+	}
+	return parts
+}
+
+// withoutUnwell drops the slots of a global service whose nodes are unwell, unless the
+// rollout has begun them. Such a node keeps its task but would not take the replacement.
+func withoutUnwell(slots []slot.Slot, u *clusterpb.UpdateStatus, nodes slot.Nodes) []slot.Slot {
+	return slices.DeleteFunc(slices.Clone(slots), func(s slot.Slot) bool {
+		n, _ := nodes(s.Node)
+		return n.GetStatus().GetState() == clusterpb.NodeStatus_STATE_UNWELL && rollout.Progress(u, s.Number) == nil
+	})
+}

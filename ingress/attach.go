@@ -174,7 +174,7 @@ func (k *kernel) attach(ctx context.Context, t Task, ways []way, netns string, m
 func (k *kernel) veth(t Task, ns *os.File, mtu int) (int, error) {
 	name := taskLink(t.ID)
 	if link, err := k.nl.LinkByName(name); err == nil {
-		if leadsTo(link, ns.Name()) {
+		if isIntact(link) && leadsTo(link, ns.Name()) {
 			return link.Attrs().Index, nil
 		}
 		if err := k.deleteLink(name); err != nil {
@@ -199,6 +199,13 @@ func (k *kernel) veth(t Task, ns *os.File, mtu int) (int, error) {
 		return 0, fmt.Errorf("name the task of veth %s: %w", name, err)
 	}
 	return link.Attrs().Index, nil
+}
+
+// isIntact reports whether the host's end of a veth still has the link attributes that
+// the task's traffic depends on.
+func isIntact(link netlink.Link) bool {
+	a := link.Attrs()
+	return slices.Equal(a.HardwareAddr, hostMAC().addr()) && a.RawFlags&unix.IFF_NOARP == 0 && a.MasterIndex == 0
 }
 
 // leadsTo reports whether the other end of the veth is the task's device in

@@ -16,6 +16,13 @@ func TestDrift(t *testing.T) {
 	l.publish(8002, b)
 	l.apply()
 	link := taskLink("a")
+	// reload replaces the table by a skeleton of itself that a sed script has edited: the kernel
+	// cannot change these attributes in place, and nft cannot parse all of the rules.
+	reload := func(script string) string {
+		return "rules=$(nft -t list table ip muster | grep -v ' comment ' | sed '" + script + "') && nft delete table ip muster && echo \"$rules\" | nft -f -"
+	}
+	// replaceRule keeps the comment of the rule.
+	const replaceRule = `rule=$(nft -a list chain ip muster forget | sed -n 's/.*\(comment ".*"\) # \(handle .*\)/\2 drop \1/p') && echo "replace rule ip muster forget $rule" | nft -f -`
 	tests := map[string]struct {
 		harm string
 		want string // of the report
@@ -45,6 +52,19 @@ func TestDrift(t *testing.T) {
 		"zone deleted":       {"nft flush chain ip muster_zones zone", "nftables ip muster_zones: chain zone has other rules"},
 		"zones deleted":      {"nft delete table ip6 muster_zones", "nftables ip6 muster_zones: the table is missing"},
 		"foreign zone":       {"nft add chain ip muster_zones mine", "nftables ip muster_zones: chain mine is left over"},
+		"chain policy":       {"nft add chain ip muster input '{ policy drop; }'", "chain input has the policy drop"},
+		"zone chain policy":  {"nft add chain ip6 muster_zones zone '{ policy drop; }'", "chain zone has the policy drop"},
+		"table dormant":      {"nft add table ip muster '{ flags dormant; }'", "nftables ip muster: the table is dormant"},
+		"zones dormant":      {"nft add table ip muster_zones '{ flags dormant; }'", "nftables ip muster_zones: the table is dormant"},
+		"set size":           {reload("/set empty {/a size 1"), "set empty has other options"},
+		"set timeout":        {reload("/set empty {/a flags timeout"), "set empty has other options"},
+		"rule replaced":      {replaceRule, "chain forget has other rules"},
+		"verdict changed":    {"nft delete element ip muster ports { tcp . 8002 }; nft add element ip muster ports { tcp . 8002 : drop }", "ports has left over tcp . 8002"},
+		"ARP off":            {"ip link set mu0 arp off", "arp off"},
+		"device in a bridge": {"ip link add br9 type bridge; ip link set mu0 master br9", "has a master"},
+		"veth ARP off":       {"ip link set " + link + " arp off", "task a is not attached"},
+		"veth link address":  {"ip link set " + link + " address 02:00:00:00:00:99", "task a is not attached"},
+		"veth in a bridge":   {"ip link add br8 type bridge; ip link set " + link + " master br8", "task a is not attached"},
 		"everything of nft":  {"nft flush ruleset", "the table is missing"},
 	}
 	for name, tt := range tests {

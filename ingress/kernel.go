@@ -125,7 +125,7 @@ func (k *kernel) readOverlays(s *state) (links, error) {
 			return nil, fmt.Errorf("look at device %s: %w", name, err)
 		}
 		a := link.Attrs()
-		d := device{mtu: a.MTU, group: a.Group, up: a.Flags&net.FlagUp != 0}
+		d := device{mtu: a.MTU, group: a.Group, up: a.Flags&net.FlagUp != 0, noARP: a.RawFlags&unix.IFF_NOARP != 0, enslaved: a.MasterIndex != 0}
 		copy(d.mac[:], a.HardwareAddr)
 		if v, ok := link.(*netlink.Vxlan); ok && !v.Learning {
 			local, _ := netip.AddrFromSlice(v.SrcAddr)

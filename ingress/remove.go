@@ -109,7 +109,7 @@ func (k *kernel) attachedTasks(tasks []Task) (attached map[string]bool, left map
 		if link == nil {
 			continue
 		}
-		attached[t.ID] = holdsSettings(taskSettings(taskLink(t.ID), k.ipv6))
+		attached[t.ID] = isIntact(link) && holdsSettings(taskSettings(taskLink(t.ID), k.ipv6))
 		leads := routes[link.Attrs().Index]
 		for _, a := range t.addrs() {
 			if to := host(a.Unmap()); to.Addr().Is4() || k.ipv6 {

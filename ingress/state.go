@@ -61,6 +61,8 @@ type device struct {
 	mtu   int
 	group uint32
 	up    bool
+	// noARP and enslaved are never wanted: either makes the device lose all packets.
+	noARP, enslaved bool
 }
 
 // ownAddr is an address on a VXLAN device.
@@ -191,7 +193,14 @@ func (d device) String() string {
 	if d == (device{}) {
 		return "missing"
 	}
-	return fmt.Sprintf("vni %d port %d local %s mac %s mtu %d group %d up %t", d.vni, d.port, d.local, d.mac, d.mtu, d.group, d.up)
+	line := fmt.Sprintf("vni %d port %d local %s mac %s mtu %d group %d up %t", d.vni, d.port, d.local, d.mac, d.mtu, d.group, d.up)
+	if d.noARP {
+		line += " arp off"
+	}
+	if d.enslaved {
+		line += " and has a master"
+	}
+	return line
 }
 
 func (m mac) String() string { return m.addr().String() }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"math/bits"
 	"slices"
 
 	"github.com/google/nftables"
@@ -56,6 +57,8 @@ func readRules(id ID) (*Table, error) {
 		return nil, fmt.Errorf("list nftables table %s: %w", id.Name, err)
 	}
 	t := &Table{ID: id, Chains: make(map[string]*Chain), Sets: make(map[string]*Set)}
+	// The library decodes the flags in the host's byte order, although they are big-endian.
+	t.dormant = (nt.Flags|bits.ReverseBytes32(nt.Flags))&unix.NFT_TABLE_F_DORMANT != 0
 	if err := t.readChains(c); err != nil {
 		return nil, err
 	}
@@ -74,7 +77,7 @@ func (t *Table) readChains(c *nftables.Conn) error {
 	if err != nil {
 		return err
 	}
-	tags, err := ruleTags(t.ID)
+	rules, err := listRules(t.ID)
 	if err != nil {
 		return fmt.Errorf("list rules of nftables table %s: %w", t.Name, err)
 	}
@@ -82,11 +85,10 @@ func (t *Table) readChains(c *nftables.Conn) error {
 		if nc.Table.Name != t.Name {
 			continue
 		}
-		chain := &Chain{Type: nc.Type, Hook: nc.Hooknum, Priority: nc.Priority}
-		for _, tag := range tags[nc.Name] {
-			chain.Rules = append(chain.Rules, Rule{Tag: tag})
+		t.Chains[nc.Name] = &Chain{
+			Type: nc.Type, Hook: nc.Hooknum, Priority: nc.Priority, Rules: rules[nc.Name],
+			drops: nc.Policy != nil && *nc.Policy == nftables.ChainPolicyDrop,
 		}
-		t.Chains[nc.Name] = chain
 	}
 	return nil
 }

@@ -83,6 +83,9 @@ func missing(a, b map[Element]string) map[Element]string {
 
 // structure says what differs beside elements and whole balancers, or "".
 func structure(have, want *Table) string {
+	if have.dormant {
+		return "the table is dormant"
+	}
 	for _, name := range slices.Sorted(maps.Keys(want.Sets)) {
 		s, w := have.Sets[name], want.Sets[name]
 		switch {
@@ -91,6 +94,8 @@ func structure(have, want *Table) string {
 		case s.Spec.KeyType.Bytes != w.Spec.KeyType.Bytes && !w.verdicts() || // the library misreads the key of a verdict map
 			s.Spec.IsMap != w.Spec.IsMap || s.Spec.Interval != w.Spec.Interval:
 			return fmt.Sprintf("set %s has another type", name)
+		case !sameOptions(s, w):
+			return fmt.Sprintf("set %s has other options", name)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(have.Sets)) {
@@ -111,6 +116,13 @@ func structure(have, want *Table) string {
 	return ""
 }
 
+// sameOptions compares the options that can make a set reject or lose elements. The kernel
+// chooses the size of a set that packets fill.
+func sameOptions(have, want *Set) bool {
+	h, w := &have.Spec, &want.Spec
+	return h.Constant == w.Constant && h.HasTimeout == w.HasTimeout && (w.Dynamic || h.Size == w.Size)
+}
+
 func chainDiffers(name string, have, want *Chain) string {
 	switch {
 	case have == nil && want.isBalancer():
@@ -121,7 +133,9 @@ func chainDiffers(name string, have, want *Chain) string {
 		return fmt.Sprintf("chain %s is hooked elsewhere", name)
 	case !want.isBalancer() && (have.Type != want.Type || *have.Hook != *want.Hook || *have.Priority != *want.Priority):
 		return fmt.Sprintf("chain %s is hooked elsewhere", name)
-	case !slices.EqualFunc(have.Rules, want.Rules, func(a, b Rule) bool { return a.Tag == b.Tag }):
+	case have.drops:
+		return fmt.Sprintf("chain %s has the policy drop", name)
+	case !slices.EqualFunc(have.Rules, want.Rules, sameRule):
 		return fmt.Sprintf("chain %s has other rules", name)
 	}
 	return ""

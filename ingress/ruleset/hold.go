@@ -48,7 +48,7 @@ func hold(f family) []Rule {
 // supported returns what a rule does in a form that this kernel takes. Rules are
 // compared by their tags, so it stays the same rule.
 func supported(r Rule) ([]expr.Any, error) {
-	if !slices.ContainsFunc(r.Exprs, func(e expr.Any) bool { _, queues := e.(*expr.Queue); return queues }) {
+	if !queues(r) {
 		return r.Exprs, nil
 	}
 	queue, err := queueExpr()
@@ -56,6 +56,10 @@ func supported(r Rule) ([]expr.Any, error) {
 		return counter(), nil // the rest of the table must not fail with it; CheckQueue tells
 	}
 	return []expr.Any{queue}, err
+}
+
+func queues(r Rule) bool {
+	return slices.ContainsFunc(r.Exprs, func(e expr.Any) bool { _, ok := e.(*expr.Queue); return ok })
 }
 
 // CheckQueue returns why the kernel cannot hold packets, or nil.

@@ -27,6 +27,8 @@ type Table struct {
 	ID
 	Chains map[string]*Chain
 	Sets   map[string]*Set
+	// dormant is set if the kernel has the table switched off. A planned table never is.
+	dormant bool
 }
 
 // Chain is a list of rules, hooked into the kernel's packet path if Hook is set.
@@ -35,6 +37,8 @@ type Chain struct {
 	Hook     *nftables.ChainHook
 	Priority *nftables.ChainPriority
 	Rules    []Rule
+	// drops is set if the chain's policy in the kernel is drop. A planned chain accepts.
+	drops bool
 }
 
 // Rule is one rule. What was read from the kernel has a Tag and no Exprs.
@@ -46,6 +50,8 @@ type Rule struct {
 	// encoded is what the rule does in the kernel's form, if the library has
 	// no expressions for it.
 	encoded [][]byte
+	// outline is the result of outlineOf for its expressions; empty if not compared.
+	outline string
 }
 
 // Set is a set, or a map when Spec.IsMap. Element keys and values are in the
@@ -82,7 +88,12 @@ func (s *Set) verdicts() bool {
 // rule makes a rule that says why it is there.
 func rule(family nftables.TableFamily, why string, parts ...[]expr.Any) Rule {
 	exprs := slices.Concat(parts...)
-	return Rule{Tag: tag(why, encode(family, exprs)), Exprs: exprs}
+	encoded := encode(family, exprs)
+	r := Rule{Tag: tag(why, encoded), Exprs: exprs}
+	if !queues(r) { // the kernel may hold a substitute, see supported
+		r.outline = outlineOf(encoded)
+	}
+	return r
 }
 
 func tag(why string, encoded [][]byte) string {

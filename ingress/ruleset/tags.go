@@ -9,16 +9,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ruleTags returns the tags of a table's rules, in order, by chain. The
+// listRules returns the tags and outlines of a table's rules, in order, by chain. The
 // library would also decode what the rules do, and cannot for those it cannot write.
-func ruleTags(id ID) (map[string][]string, error) {
+func listRules(id ID) (map[string][]Rule, error) {
 	rules, err := ask(id.Family, unix.NFT_MSG_GETRULE, netlink.Request|netlink.Dump, func(e *netlink.AttributeEncoder) {
 		e.String(unix.NFTA_RULE_TABLE, id.Name)
 	})
 	if err != nil {
 		return nil, err
 	}
-	tags := make(map[string][]string)
+	byChain := make(map[string][]Rule)
 	for _, r := range rules {
 		if len(r.Data) < headerLen {
 			continue
@@ -39,9 +39,10 @@ func ruleTags(id ID) (map[string][]string, error) {
 		if err := attrs.Err(); err != nil {
 			return nil, err
 		}
-		tags[chain] = append(tags[chain], tag)
+		outline := outlineOf(items(attr(r.Data[headerLen:], unix.NFTA_RULE_EXPRESSIONS)))
+		byChain[chain] = append(byChain[chain], Rule{Tag: tag, outline: outline})
 	}
-	return tags, nil
+	return byChain, nil
 }
 
 // ask sends one request and returns the answers.

@@ -1,0 +1,54 @@
+package ruleset
+
+import (
+	"bytes"
+	"fmt"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/ingress/dump"
+)
+
+// outlineOf summarizes encoded expressions, to detect a rule that was edited but kept its
+// comment. The kernel renumbers registers and adds defaults, so only the parts that it
+// returns unchanged are used: expression names, comparisons, constants, verdicts and set names.
+func outlineOf(exprs [][]byte) string {
+	outline := []byte("rule")
+	for _, e := range exprs {
+		name := bytes.TrimRight(attr(e, unix.NFTA_EXPR_NAME), "\x00")
+		outline = append(append(outline, ' '), name...)
+		switch data := attr(e, unix.NFTA_EXPR_DATA); string(name) {
+		case "cmp":
+			outline = fmt.Appendf(outline, "(%x %x)", attr(data, unix.NFTA_CMP_OP), datum(attr(data, unix.NFTA_CMP_DATA)))
+		case "immediate":
+			value := attr(data, unix.NFTA_IMMEDIATE_DATA)
+			outline = fmt.Appendf(outline, "(%x %x)", attr(attr(value, unix.NFTA_DATA_VERDICT), unix.NFTA_VERDICT_CODE), datum(value))
+		case "lookup":
+			outline = fmt.Appendf(outline, "(%s)", bytes.TrimRight(attr(data, unix.NFTA_LOOKUP_SET), "\x00"))
+		}
+	}
+	return string(outline)
+}
+
+// items returns the payloads of a list of netlink attributes.
+func items(list []byte) (all [][]byte) {
+	for a, rest, more := dump.Next(list); more; a, rest, more = dump.Next(rest) {
+		all = append(all, a.Data)
+	}
+	return all
+}
+
+// attr returns the payload of the first netlink attribute of a kind, or nil.
+func attr(list []byte, kind uint16) []byte {
+	for a, rest, more := dump.Next(list); more; a, rest, more = dump.Next(rest) {
+		if a.Kind == kind {
+			return a.Data
+		}
+	}
+	return nil
+}
+
+// sameRule compares the tags of two rules, and their outlines if both have one.
+func sameRule(a, b Rule) bool {
+	return a.Tag == b.Tag && (a.outline == b.outline || a.outline == "" || b.outline == "")
+}

@@ -10,7 +10,10 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/port"
+	"github.com/muster/muster/proto/stack"
+	"github.com/muster/muster/worker/state"
 	"github.com/muster/muster/worker/task"
 )
 
@@ -22,6 +25,9 @@ type directory struct {
 	clients  map[string]names.Client
 	// used are the networks that clients are in: nobody here asks for names of others.
 	used map[string]bool
+	// stacks are those of the clients. Their services are needed in all networks,
+	// because their aliases hide those of other stacks.
+	stacks map[string]bool
 	// services are all that managers named, by state.ServiceKey. Those in serving are
 	// to be told with fewer endpoints.
 	services sharded.Map[*service]
@@ -40,7 +46,7 @@ func directoryOf(h *held, tasks map[string]task.Snapshot, nodeID, dataAddr strin
 	}
 	d := &directory{
 		networks: make(map[string]*dispatchpb.Network), clients: make(map[string]names.Client), used: make(map[string]bool),
-		services: h.services, serving: servingNow(h, tasks, nodeID),
+		stacks: make(map[string]bool), services: h.services, serving: servingNow(h, tasks, nodeID),
 	}
 	for _, n := range h.settings.GetNetworks() {
 		d.networks[n.GetId()] = n
@@ -58,6 +64,9 @@ func directoryOf(h *held, tasks map[string]task.Snapshot, nodeID, dataAddr strin
 		c := d.client(t.Task)
 		c.Netns, c.Hosts = netns(id), hosts
 		d.clients[id] = c
+		if c.Stack != "" {
+			d.stacks[c.Stack] = true
+		}
 		for _, n := range c.Networks {
 			d.used[n] = true
 		}
@@ -71,6 +80,7 @@ func (d *directory) client(t *clusterpb.Task) names.Client {
 	for _, a := range network.Own(t.GetAttachments()) {
 		c.Networks = append(c.Networks, a.GetNetworkId())
 	}
+	c.Stack, c.Removed = d.stackOf(t, c.Networks)
 	c.Internal = len(c.Networks) > 0 && !slices.ContainsFunc(c.Networks, func(id string) bool { return !d.networks[id].GetInternal() })
 	for _, addr := range parseAddrs(t.GetSpec().GetDns().GetServers()) {
 		c.Upstreams = append(c.Upstreams, netip.AddrPortFrom(addr, 53))
@@ -78,10 +88,25 @@ func (d *directory) client(t *clusterpb.Task) names.Client {
 	return c
 }
 
+// stackOf returns the stack of a task's service. If the service was removed, only the
+// label of the task's container still names the stack.
+func (d *directory) stackOf(t *clusterpb.Task, networks []string) (name string, removed bool) {
+	for _, id := range networks {
+		if s := d.services.Get(state.ServiceKey(&dispatchpb.MeshService{ServiceId: t.GetServiceId(), NetworkId: id})); s != nil {
+			return s.GetStack(), false
+		}
+	}
+	name = stack.Of(pod.Main(t.GetSpec()))
+	return name, name != ""
+}
+
+// needs reports whether a service can affect the answer to a client.
+func (d *directory) needs(s *service) bool { return d.used[s.GetNetworkId()] || d.stacks[s.GetStack()] }
+
 // service returns what is to be told of a service; nil for nothing.
 func (d *directory) service(key string) *dispatchpb.MeshService {
 	s := d.services.Get(key)
-	if s == nil || !d.used[s.GetNetworkId()] {
+	if s == nil || !d.needs(s) {
 		return nil
 	}
 	if fewer := d.serving[key]; fewer != nil {
@@ -92,7 +117,7 @@ func (d *directory) service(key string) *dispatchpb.MeshService {
 
 // named returns a service as the resolver should know it.
 func named(s *dispatchpb.MeshService) names.Service {
-	n := names.Service{Key: nameOf(s), Aliases: s.GetAliases(), Virtual: parseAddrs(s.GetVirtual())}
+	n := names.Service{Key: nameOf(s), Aliases: s.GetAliases(), Stack: s.GetStack(), Virtual: parseAddrs(s.GetVirtual())}
 	for _, e := range s.GetEndpoints() {
 		slot := e.GetNodeId()
 		if e.GetSlot() > 0 {

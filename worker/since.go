@@ -48,9 +48,9 @@ func (d *directory) touched(earlier *directory) map[string]bool {
 	for _, key := range d.services.Since(earlier.services) {
 		keys[key] = true
 	}
-	if !maps.Equal(d.used, earlier.used) {
+	if !maps.Equal(d.used, earlier.used) || !maps.Equal(d.stacks, earlier.stacks) {
 		for key, s := range d.services.All() {
-			if in := s.GetNetworkId(); d.used[in] != earlier.used[in] {
+			if d.needs(s) != earlier.needs(s) {
 				keys[key] = true
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/stack"
 )
 
 // nextServices returns the services after some may have changed, which are the
@@ -60,7 +61,7 @@ func servicesOf(v View, id string) []*dispatchpb.MeshService {
 			n, _ := v.Network(networkID)
 			found[networkID] = &dispatchpb.MeshService{
 				ServiceId: id, NetworkId: networkID, Name: svc.GetSpec().GetName(), Aliases: aliases(), Ports: listening(svc.GetPorts()),
-				Local: n.GetSpec().GetLocal(), OnDemand: autoscale.OnDemand(svc),
+				Local: n.GetSpec().GetLocal(), OnDemand: autoscale.OnDemand(svc), Stack: stack.Of(svc.GetSpec()),
 			}
 		}
 		return found[networkID]

@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"encoding/hex"
+	"iter"
 	"net/netip"
 	"slices"
 	"strings"
@@ -205,6 +206,11 @@ func virtualIndex(s *clusterpb.Service) (keys []string) {
 func addressKey(a netip.Addr) string {
 	b := a.As16()
 	return hex.EncodeToString(b[:])
+}
+
+// ServicesWithAlias returns the services that have an alias in a network.
+func ServicesWithAlias(s *State, networkName, alias string) iter.Seq[*clusterpb.Service] {
+	return s.services.with(serviceByAlias, aliasKey(networkName, alias))
 }
 
 // aliasIndex returns the service's aliases, each with its network.

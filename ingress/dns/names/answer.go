@@ -116,6 +116,9 @@ func (t *Table) find(c *Client, name string) (all []*Service) {
 			all = append(all, aliased...)
 		}
 	}
+	if all = t.inScope(c, name, all); len(all) == 0 {
+		return nil
+	}
 	if serves := func(s *Service) bool { return len(s.Endpoints) > 0 }; len(all) > 1 && slices.ContainsFunc(all, serves) {
 		all = slices.DeleteFunc(all, func(s *Service) bool { return !serves(s) })
 	}

@@ -44,6 +44,8 @@ type Service struct {
 	// Aliases mean the same. One that is another's name gives way to it; one that
 	// several have means all of them.
 	Aliases []string `json:"aliases,omitempty"`
+	// Stack is the name of the stack that owns the service, if any.
+	Stack string `json:"stack,omitempty"`
 	// Virtual are the service's own addresses in the network. A service without
 	// any is known by its endpoints' addresses.
 	Virtual []netip.Addr `json:"virtual,omitempty"`
@@ -76,6 +78,12 @@ type Client struct {
 	Netns string `json:"netns"`
 	// Networks that it is in, by id. It knows names of no other.
 	Networks []string `json:"networks,omitempty"`
+	// Stack is the name of the stack that owns its service, if any. The aliases of
+	// that stack's services hide those of all others.
+	Stack string `json:"stack,omitempty"`
+	// Removed is set when its service was removed, possibly with the whole stack.
+	// The aliases of other stacks then stay hidden until the task has stopped.
+	Removed bool `json:"removed,omitempty"`
 	// Upstreams are who it wants to be asked about all that is not ours, from
 	// within its network namespace; the node's where it names none.
 	Upstreams []netip.AddrPort `json:"upstreams,omitempty"`

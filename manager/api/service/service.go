@@ -77,7 +77,7 @@ func (s *Server) RemoveService(ctx context.Context, r *controlpb.RemoveServiceRe
 			if err != nil {
 				return nil, err
 			}
-			stranded = StrandedDependents(st, svc.GetSpec().GetName())
+			stranded = append(StrandedDependents(st, svc.GetSpec().GetName()), ExposedAliases(st, svc)...)
 			return state.DeleteService(svc.GetId()), nil
 		},
 		Answer: once.ID,

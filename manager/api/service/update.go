@@ -43,6 +43,7 @@ func (s *Server) UpdateService(ctx context.Context, r *controlpb.UpdateServiceRe
 		return nil, err
 	}
 	resp.Warnings = slices.Concat(unresolved, resp.GetWarnings(), volumeWarnings(before, resp.GetService()), emptyCopyWarnings(s.Store.State(), before, resp.GetService()))
+	resp.Warnings = append(resp.Warnings, aliasWarnings(s.Store.State(), before, resp.GetService())...)
 	return resp, nil
 }
 

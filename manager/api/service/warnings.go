@@ -14,7 +14,7 @@ import (
 // Warnings are what a user should know of a service that was written and is in st.
 // before is what it was, nil if it is new.
 func Warnings(st *state.State, before, svc *clusterpb.Service) []string {
-	return slices.Concat(warnings(svc.GetSpec()), volumeWarnings(before, svc), emptyCopyWarnings(st, before, svc), dependencyWarnings(st, svc.GetSpec()))
+	return slices.Concat(warnings(svc.GetSpec()), volumeWarnings(before, svc), emptyCopyWarnings(st, before, svc), dependencyWarnings(st, svc.GetSpec()), aliasWarnings(st, before, svc))
 }
 
 // warnings are what a user should know of a spec that is taken all the same.

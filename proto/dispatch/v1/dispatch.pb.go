@@ -1708,7 +1708,9 @@ type MeshService struct {
 	Guarded bool          `protobuf:"varint,10,opt,name=guarded,proto3" json:"guarded,omitempty"`
 	Callers []*MeshCaller `protobuf:"bytes,11,rep,name=callers,proto3" json:"callers,omitempty"`
 	// on_demand is as in MeshPort.
-	OnDemand      bool `protobuf:"varint,12,opt,name=on_demand,json=onDemand,proto3" json:"on_demand,omitempty"`
+	OnDemand bool `protobuf:"varint,12,opt,name=on_demand,json=onDemand,proto3" json:"on_demand,omitempty"`
+	// stack is the name of the stack that owns the service; empty if none does.
+	Stack         string `protobuf:"bytes,13,opt,name=stack,proto3" json:"stack,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1825,6 +1827,13 @@ func (x *MeshService) GetOnDemand() bool {
 		return x.OnDemand
 	}
 	return false
+}
+
+func (x *MeshService) GetStack() string {
+	if x != nil {
+		return x.Stack
+	}
+	return ""
 }
 
 // MeshCaller is who may call the tasks of a service in one network.
@@ -2544,7 +2553,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1c\n" +
 	"\taddresses\x18\x02 \x03(\tR\taddresses\x12\x16\n" +
 	"\x06target\x18\x03 \x01(\rR\x06target\x12\x17\n" +
-	"\anode_id\x18\x04 \x01(\tR\x06nodeId\"\x97\x03\n" +
+	"\anode_id\x18\x04 \x01(\tR\x06nodeId\"\xad\x03\n" +
 	"\vMeshService\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x12\x1d\n" +
@@ -2560,7 +2569,8 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\aguarded\x18\n" +
 	" \x01(\bR\aguarded\x121\n" +
 	"\acallers\x18\v \x03(\v2\x17.dispatch.v1.MeshCallerR\acallers\x12\x1b\n" +
-	"\ton_demand\x18\f \x01(\bR\bonDemand\"s\n" +
+	"\ton_demand\x18\f \x01(\bR\bonDemand\x12\x14\n" +
+	"\x05stack\x18\r \x01(\tR\x05stack\"s\n" +
 	"\n" +
 	"MeshCaller\x12\x1a\n" +
 	"\bprefixes\x18\x01 \x03(\tR\bprefixes\x12\x12\n" +

@@ -154,6 +154,8 @@ func (p *planner) putServices(services []*nextService) (err error) {
 	}
 	for _, ref := range p.change.GetRetired() {
 		p.warnings = append(p.warnings, service.StrandedDependents(p.trial, ref.GetName())...)
+		removed, _ := p.before.Service(ref.GetId())
+		p.warnings = append(p.warnings, service.ExposedAliases(p.trial, removed)...)
 	}
 	return nil
 }

@@ -18,13 +18,20 @@ const (
 	// The kernel's numbers (linux/inet_diag.h, net/tcp_states.h).
 	diagRequest = 56 // bytes of inet_diag_req_v2
 	diagMessage = 72 // bytes of inet_diag_msg at least
+	diagV6Only  = 11 // INET_DIAG_SKV6ONLY
 	tcpListen   = 10
 	tcpClose    = 7 // a UDP socket that is connected to nobody
 )
 
 // listening returns where TCP or UDP sockets of the calling thread's network
 // namespace listen; the unspecified address is all of them.
-func listening(protocol uint8) (at []netip.AddrPort, err error) {
+func listening(protocol uint8) (all []netip.AddrPort, err error) {
+	err = eachListener(protocol, func(at netip.AddrPort, _ bool) { all = append(all, at) })
+	return all, err
+}
+
+// eachListener calls do for each socket of listening. v6Only is its option IPV6_V6ONLY.
+func eachListener(protocol uint8, do func(at netip.AddrPort, v6Only bool)) error {
 	state := tcpListen
 	if protocol == unix.IPPROTO_UDP {
 		state = tcpClose
@@ -39,7 +46,7 @@ func listening(protocol uint8) (at []netip.AddrPort, err error) {
 			return req.Execute(unix.NETLINK_SOCK_DIAG, nl.SOCK_DIAG_BY_FAMILY)
 		})
 		if err != nil {
-			return nil, fmt.Errorf("list listening sockets: %w", err)
+			return fmt.Errorf("list listening sockets: %w", err)
 		}
 		for _, m := range messages {
 			if len(m) < diagMessage {
@@ -50,10 +57,10 @@ func listening(protocol uint8) (at []netip.AddrPort, err error) {
 			if family == unix.AF_INET6 {
 				addr = netip.AddrFrom16([16]byte(m[8:24]))
 			}
-			at = append(at, netip.AddrPortFrom(addr, port))
+			do(netip.AddrPortFrom(addr, port), slices.Equal(attribute(m, diagMessage, diagV6Only), []byte{1}))
 		}
 	}
-	return at, nil
+	return nil
 }
 
 // Silent returns those of the ports on which nobody in the task's network
@@ -97,7 +104,7 @@ func (t Trace) Listening(_ context.Context, taskID string, protocol uint8, port 
 
 // Shadowed returns which published ports this machine has a use of its own for,
 // or nil: those on which it listens for the cluster, which are not published
-// here, and TCP ports of other listeners, whose new connections go to tasks.
+// here, and TCP and UDP ports of other listeners, whose new connections go to tasks.
 func (p *Plane) Shadowed(context.Context) error {
 	w := p.want.Load()
 	if w == nil {
@@ -135,28 +142,70 @@ func (w *Want) contested() (ports []string) {
 	return slices.Compact(ports)
 }
 
-// takenPorts returns the published TCP ports on which somebody of the network
-// namespace listens.
-func takenPorts(netns string, w *Want) (ports []string, err error) {
-	var sockets []netip.AddrPort
-	err = namespace.In(netns, func() (err error) {
-		sockets, err = listening(unix.IPPROTO_TCP)
+// takenPorts returns the published ports that take the traffic of a process in the network
+// namespace. A process that listens on all addresses does not count against a port that
+// is published at one: it keeps the others, which is the purpose of such a port.
+func takenPorts(netns string, w *Want) ([]string, error) {
+	ports := slices.DeleteFunc(slices.Clone(w.Ports), func(p Port) bool { return !p.isPublished() || w.owns(p) })
+	return conflicts(netns, ports, nil)
+}
+
+// Conflicts returns those of the ports, such as "5353/udp", that take traffic from a process
+// on this node once they are published. It includes a port that is published at only one
+// of the addresses that a process listens on.
+func Conflicts(p *Plane, ports []Port) ([]string, error) {
+	local := make(set[netip.Addr])
+	err := p.in(func(k *kernel) error {
+		addrs, err := addrsOf(k.nl, nil)
+		for _, a := range addrs {
+			local.add(prefix(a.IPNet).Addr())
+		}
 		return err
 	})
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("list addresses: %w", err)
 	}
-	limits := limited(w, false)
-	for key := range published(w, false) {
-		at := limits[key].at // of one address the node has the port for itself at all others
-		isTaken := slices.ContainsFunc(sockets, func(s netip.AddrPort) bool {
-			here := s.Addr().Unmap()
-			return s.Port() == key.port && !here.IsLoopback() && (!at.IsSingleIP() || at.Addr() == here)
+	return conflicts(p.cfg.Netns, ports, local)
+}
+
+// conflicts returns the TCP and UDP ports that overlap with a listening socket. local are
+// the single addresses at which a socket on the unspecified address counts.
+func conflicts(netns string, ports []Port, local set[netip.Addr]) (found []string, err error) {
+	bound := make(map[portKey][]netip.Addr)
+	for _, protocol := range []byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP} {
+		if !slices.ContainsFunc(ports, func(p Port) bool { return p.Protocol == protocol }) {
+			continue
+		}
+		err := namespace.In(netns, func() error {
+			return eachListener(protocol, func(at netip.AddrPort, v6Only bool) {
+				key := portKey{protocol, at.Port()}
+				bound[key] = append(bound[key], at.Addr().Unmap())
+				if at.Addr() == netip.IPv6Unspecified() && !v6Only {
+					bound[key] = append(bound[key], netip.IPv4Unspecified())
+				}
+			})
 		})
-		if key.proto == unix.IPPROTO_TCP && isTaken {
-			ports = append(ports, key.String())
+		if err != nil {
+			return nil, err
 		}
 	}
-	slices.Sort(ports)
-	return ports, nil
+	for _, p := range ports {
+		if slices.ContainsFunc(bound[p.key()], func(a netip.Addr) bool { return takesFrom(p.At, a, local) }) {
+			found = append(found, p.key().String())
+		}
+	}
+	slices.Sort(found)
+	return slices.Compact(found), nil
+}
+
+// takesFrom reports whether a port that is published at some addresses (all if not valid)
+// takes traffic from a socket that is bound to an address.
+func takesFrom(at netip.Prefix, bound netip.Addr, local set[netip.Addr]) bool {
+	switch {
+	case bound == netip.IPv6Loopback(): // never translated, unlike 127.0.0.0/8
+		return false
+	case !at.IsValid() || at.Contains(bound):
+		return true
+	}
+	return bound.IsUnspecified() && bound.Is4() == at.Addr().Is4() && local.has(at.Addr())
 }

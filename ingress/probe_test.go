@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"errors"
+	"io"
 	"net"
 	"net/netip"
 	"slices"
@@ -201,12 +202,66 @@ func TestHostListeners(t *testing.T) {
 	}
 	l.serveOn(l.nodes[0].netns, "host", 8002)
 	l.serveOn(l.nodes[0].netns, "host", 9000)
-	if err := plane.Shadowed(t.Context()); err == nil || !strings.HasPrefix(err.Error(), "8002/tcp: a process of this machine listens") {
+	if err := plane.Shadowed(t.Context()); err == nil || !strings.HasPrefix(err.Error(), "8002/tcp, 8002/udp: a process of this machine listens") {
 		t.Errorf("got %v", err)
 	}
 	l.limit(host(l.addr4(101)))
 	if err := plane.Shadowed(t.Context()); err != nil {
 		t.Errorf("the port is published at one address: %v", err)
+	}
+}
+
+// TestListenersOfEachKind compares the warning with the traffic that a published port takes.
+func TestListenersOfEachKind(t *testing.T) {
+	l := newLab(t, 1, false)
+	l.apply()
+	plane := l.nodes[0].plane
+	for _, tt := range []struct {
+		name, network, listen string
+		at                    string // the addresses that the port is published at
+		hostMode              bool
+		want                  string
+	}{
+		{name: "UDP", network: "udp4", listen: "0.0.0.0", want: "5353/udp"},
+		{name: "UDP over IPv6", network: "udp6", listen: "[::]", want: "5353/udp"},
+		{name: "UDP in host mode", network: "udp", hostMode: true, want: "5353/udp"},
+		{name: "published for IPv6 only", network: "tcp6", listen: "[::]", at: "::/0", want: "5353/tcp"},
+		{name: "dual-stack listener", network: "tcp", at: "0.0.0.0/0", want: "5353/tcp"},
+		{name: "IPv4 loopback", network: "udp4", listen: "127.0.0.53", want: "5353/udp"},
+		{name: "same address", network: "tcp4", listen: "127.0.0.1", at: "127.0.0.1/32", want: "5353/tcp"},
+		{name: "IPv6 loopback", network: "tcp6", listen: "[::1]"},
+		{name: "IPv6-only listener", network: "tcp6", listen: "[::]", at: "0.0.0.0/0"},
+		{name: "IPv4-only listener", network: "udp4", listen: "0.0.0.0", at: "::/0"},
+		{name: "other address", network: "udp4", listen: "127.0.0.53", at: "10.77.0.101/32"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			port := Port{Protocol: unix.IPPROTO_UDP, Published: 5353, HostMode: tt.hostMode, Endpoints: []Endpoint{{Addr4: netip.MustParseAddrPort("10.88.0.10:80")}}}
+			port.At, _ = netip.ParsePrefix(tt.at)
+			var socket io.Closer
+			err := namespace.In(l.nodes[0].netns, func() (err error) {
+				if strings.HasPrefix(tt.network, "udp") {
+					socket, err = net.ListenPacket(tt.network, tt.listen+":5353")
+					return err
+				}
+				port.Protocol = unix.IPPROTO_TCP
+				socket, err = net.Listen(tt.network, tt.listen+":5353")
+				return err
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer socket.Close()
+			w := l.want(0)
+			w.Ports = []Port{port}
+			plane.Set(w)
+			var got string
+			if f, ok := errors.AsType[*Finding](plane.Shadowed(t.Context())); ok {
+				got = strings.Join(f.Ports, " ")
+			}
+			if got != tt.want {
+				t.Errorf("conflicts: %q, want %q", got, tt.want)
+			}
+		})
 	}
 }
 

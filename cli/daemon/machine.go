@@ -80,6 +80,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		Run:      func(ctx context.Context) error { return r.runChildren(ctx, names, logs) },
 		Release:  func(ctx context.Context) error { return r.release(ctx, x, logs) },
 
+		Conflicts: func(ports []ingress.Port) ([]string, error) { return ingress.Conflicts(plane, ports) },
 		MeshSyncs: func() histogram.Counts { return ingress.SyncTimes(plane) },
 		DNSStats:  names.Stats,
 	}, nil

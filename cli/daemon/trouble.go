@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/proto/port"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/worker/executor/containerd"
 	"github.com/muster/muster/worker/logship"
@@ -17,6 +18,10 @@ import (
 // obstaclePeriod is how often the rules and routes of others are read, and tasks
 // looked for that containerd lost.
 const obstaclePeriod = time.Minute
+
+// listenerPeriod is how often published ports are compared with the node's listening sockets.
+// Two periods fit into the default monitor period, so a conflict is listed when "service create" returns.
+const listenerPeriod = 2 * time.Second
 
 // checks are what tells whether the node can do its work.
 func (r *runtime) checks(plane *ingress.Plane, names names, x *containerd.Executor, logs *logship.Shipper) []trouble.Check {
@@ -32,7 +37,7 @@ func (r *runtime) checks(plane *ingress.Plane, names names, x *containerd.Execut
 		{Name: "left out", Look: near.LeftOut, Warning: true},
 		{Name: "encrypted networks", Look: func(context.Context) error { return ingress.Unencrypted(plane) }, Warning: true},
 		{Name: "services at zero", Look: func(context.Context) error { return ingress.HoldTrouble(plane) }, Warning: true},
-		{Name: "published port", Look: plane.Shadowed, Warning: true},
+		{Name: port.ConflictCheck, Look: plane.Shadowed, Period: listenerPeriod, Warning: true},
 		{Name: "tasks", Look: func(ctx context.Context) error { return containerd.Lost(ctx, x, obstaclePeriod) }, Period: obstaclePeriod, Warning: true},
 		{Name: "log drivers", Look: logs.Trouble, Warning: true},
 		{Name: "CDI specs", Look: r.cfg.catalog().Check, Period: obstaclePeriod, Warning: true},

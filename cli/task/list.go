@@ -50,6 +50,9 @@ func Command(env *command.Env, cmd *cobra.Command, which Select) *cobra.Command 
 			if err != nil {
 				return nil, errors.Join(errSelect, err)
 			}
+			for _, warning := range portConflicts(tasks, opts.names.warned) {
+				env.Warn(warning)
+			}
 			pods = slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool { return pod.Several(t.GetSpec()) })
 			return tasks, errSelect
 		},

@@ -15,6 +15,8 @@ import (
 type Names struct {
 	nodes   map[string]string
 	resolve bool
+	// warned are the nodes that report warnings.
+	warned []*clusterpb.Node
 }
 
 // Resolve asks the cluster for the names of nodes.
@@ -26,6 +28,9 @@ func Resolve(ctx context.Context, client controlpb.NodeServiceClient) (Names, er
 	n := Names{nodes: make(map[string]string), resolve: true}
 	for _, v := range nodes {
 		n.nodes[v.GetNode().GetId()] = v.GetNode().GetDescription().GetHostname()
+		if len(v.GetNode().GetDescription().GetWarnings()) > 0 {
+			n.warned = append(n.warned, v.GetNode())
+		}
 	}
 	return n, nil
 }

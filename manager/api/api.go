@@ -87,6 +87,7 @@ func New(c Config) *API {
 		node:    &node.Server{Store: c.Store, Members: c.Members, Gossip: c.Gossip},
 		service: &service.Server{
 			Store: c.Store, Images: c.Images, Preview: c.Preview, Explain: c.Explain, Moves: c.Moves, Tally: c.Tally, LowWaterMark: c.LowWaterMark,
+			Listeners: service.ListenerCheck{Node: c.Node},
 		},
 		task:   &task.Server{Store: c.Store, OutOfDate: c.OutOfDate},
 		user:   &user.Server{Store: c.Store},
@@ -94,7 +95,7 @@ func New(c Config) *API {
 
 		autoscale: &autoscale.Server{Store: c.Store, Status: c.Autoscaling},
 	}
-	a.stack = &stack.Server{Store: c.Store, Images: c.Images, Preview: c.Preview, View: a.service.View}
+	a.stack = &stack.Server{Store: c.Store, Images: c.Images, Preview: c.Preview, View: a.service.View, Listeners: a.service.Listeners}
 	return a
 }
 

@@ -58,6 +58,8 @@ type Server struct {
 	// Names and Logs are nil where the node has none.
 	Names Names
 	Logs  Logs
+	// Conflicts checks ports against the node's listening sockets, as [ingress.Conflicts] does; may be nil.
+	Conflicts func(ports []ingress.Port) ([]string, error)
 	// Failures returns the checks of the node that keep failing.
 	Failures func() []trouble.Failure
 	// Expires returns when the node's certificate expires.
@@ -85,6 +87,7 @@ func (s *Server) Examine(ctx context.Context, r *whypb.ExamineRequest) (*whypb.E
 		start(ctx, "network probes", s.probe, r),
 		start(ctx, "last lines", s.lastLines, r),
 		start(ctx, "listening ports", s.silentPorts, r),
+		start(ctx, "published ports", s.conflictingPorts, r),
 	} {
 		proto.Merge(resp, wait())
 	}
@@ -98,8 +101,12 @@ func check(r *whypb.ExamineRequest) error {
 	if c := r.GetContainerId(); (c != "" || len(r.GetPorts()) > 0) && (!id.Valid(pod.TaskID(c)) || filepath.Base(c) != c) {
 		return fmt.Errorf("container %s: want the id of a task or of one of its containers: %w", text.Quote(c), errdefs.ErrInvalidArgument)
 	}
-	if i := slices.IndexFunc(r.GetPorts(), func(p uint32) bool { return p == 0 || p > port.Max }); i >= 0 {
-		return fmt.Errorf("port %d: want 1 to %d: %w", r.GetPorts()[i], port.Max, errdefs.ErrInvalidArgument)
+	numbers := slices.Clone(r.GetPorts())
+	for _, p := range r.GetPublished() {
+		numbers = append(numbers, p.GetPublished())
+	}
+	if i := slices.IndexFunc(numbers, func(p uint32) bool { return p == 0 || p > port.Max }); i >= 0 {
+		return fmt.Errorf("port %d: want 1 to %d: %w", numbers[i], port.Max, errdefs.ErrInvalidArgument)
 	}
 	return nil
 }
@@ -170,5 +177,18 @@ func (s *Server) silentPorts(ctx context.Context, r *whypb.ExamineRequest, resp 
 	for _, p := range silent {
 		resp.SilentPorts = append(resp.SilentPorts, uint32(p))
 	}
+	return err
+}
+
+func (s *Server) conflictingPorts(_ context.Context, r *whypb.ExamineRequest, resp *whypb.ExamineResponse) (err error) {
+	if len(r.GetPublished()) == 0 || s.Conflicts == nil {
+		return nil
+	}
+	var ports []ingress.Port
+	for _, p := range r.GetPublished() {
+		at, _ := port.ParseHostIP(p.GetHostIp()) // not valid, which means all addresses, without a host IP
+		ports = append(ports, ingress.Port{Protocol: port.IPProtocol(port.Protocol(p)), Published: uint16(p.GetPublished()), At: at})
+	}
+	resp.ConflictingPorts, err = s.Conflicts(ports)
 	return err
 }

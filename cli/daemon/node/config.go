@@ -146,6 +146,8 @@ type Machine struct {
 	Trace examine.Trace
 	// Traffic tells how much addresses of its tasks are called, as [traffic.Meter.Measure] does.
 	Traffic func(ctx context.Context, addrs []netip.Addr) (map[netip.Addr]traffic.Traffic, error)
+	// Conflicts checks ports against the node's listening sockets, as [ingress.Conflicts] does; may be nil.
+	Conflicts func(ports []ingress.Port) ([]string, error)
 	// Names is what tasks look up names by; nil when they cannot.
 	Names Names
 	// Images is the image store; nil when the node offers none to others.

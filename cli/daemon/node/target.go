@@ -137,7 +137,7 @@ func registerWhy(s grpc.ServiceRegistrar, m *member) {
 // examiner finds out what is wrong with this node.
 func examiner(m *member) *examine.Server {
 	s := &examine.Server{
-		Plane: m.machine.Plane, Names: m.machine.Names, Logs: m.machine.Logs, Failures: m.machine.Troubles.Failures,
+		Plane: m.machine.Plane, Names: m.machine.Names, Logs: m.machine.Logs, Failures: m.machine.Troubles.Failures, Conflicts: m.machine.Conflicts,
 		Expires: func() time.Time { return m.holder.Current().NotAfter() },
 		LeaderIndex: func() uint64 {
 			if m.store == nil || !m.store.IsLeader() {

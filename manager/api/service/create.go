@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -33,5 +34,7 @@ func (s *Server) CreateService(ctx context.Context, r *controlpb.CreateServiceRe
 	if err != nil {
 		return nil, err
 	}
-	return &controlpb.CreateServiceResponse{Service: svc, Warnings: append(unresolved, Warnings(s.Store.State(), nil, svc)...)}, nil
+	st := s.Store.State()
+	all := slices.Concat(unresolved, Warnings(st, nil, svc), s.Listeners.Warnings(ctx, st, NewPorts(nil, svc)))
+	return &controlpb.CreateServiceResponse{Service: svc, Warnings: all}, nil
 }

@@ -29,6 +29,8 @@ type Server struct {
 
 	Store  Store
 	Images Images
+	// Listeners checks newly published ports against the processes on the nodes.
+	Listeners ListenerCheck
 	// Preview returns what the orchestrators would do to each slot of svc if it
 	// were next.
 	Preview func(st *state.State, svc, next *clusterpb.Service) []*controlpb.PlannedSlot

@@ -44,6 +44,7 @@ func (s *Server) UpdateService(ctx context.Context, r *controlpb.UpdateServiceRe
 	}
 	resp.Warnings = slices.Concat(unresolved, resp.GetWarnings(), volumeWarnings(before, resp.GetService()), emptyCopyWarnings(s.Store.State(), before, resp.GetService()))
 	resp.Warnings = append(resp.Warnings, aliasWarnings(s.Store.State(), before, resp.GetService())...)
+	resp.Warnings = append(resp.Warnings, s.Listeners.Warnings(ctx, s.Store.State(), NewPorts(before, resp.GetService()))...)
 	return resp, nil
 }
 

@@ -30,6 +30,8 @@ type Server struct {
 
 	Store  once.Store
 	Images service.Images
+	// Listeners checks newly published ports against the processes on the nodes.
+	Listeners service.ListenerCheck
 	// Preview returns what the orchestrators would do to each slot of svc if it were next.
 	Preview func(st *state.State, svc, next *clusterpb.Service) []*controlpb.PlannedSlot
 	// View returns a service as it is shown.

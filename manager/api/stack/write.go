@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/manager/api/service"
 	"github.com/muster/muster/manager/api/stack/plan"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -86,16 +87,18 @@ func (s *Server) write(ctx context.Context, name string, onlyPlan bool, decide f
 		if err != nil {
 			return nil, err
 		}
+		p.Report.Warnings = append(p.Report.GetWarnings(), s.Listeners.Warnings(ctx, st, newPorts(st, p, name))...)
 		return s.preview(st, p), nil
 	}
 	report := &controlpb.StackPlan{} // stays empty in a repetition
+	var ports []service.NewPort
 	return once.Write[*controlpb.StackPlan]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {
 			p, err := decide(st)
 			if err != nil {
 				return nil, err
 			}
-			report = p.Report
+			report, ports = p.Report, newPorts(st, p, name)
 			return p.Change, nil
 		},
 		Answer: func(st *state.State, revision string) (_ *controlpb.StackPlan, err error) {
@@ -103,10 +106,20 @@ func (s *Server) write(ctx context.Context, name string, onlyPlan bool, decide f
 				report.Revision, err = strconv.ParseUint(revision, 10, 64)
 				record, _ := state.Stack(st, name)
 				addOutcome(report, record)
+				report.Warnings = append(report.GetWarnings(), s.Listeners.Warnings(ctx, st, ports)...)
 			}
 			return report, err
 		},
 	}.Do(ctx, s.Store)
+}
+
+// newPorts returns the ports that a plan for a stack publishes in addition to those in st.
+func newPorts(st *state.State, p *plan.Plan, name string) (ports []service.NewPort) {
+	for _, svc := range state.StackServices(p.After, name) {
+		before, _ := st.Service(svc.GetId())
+		ports = append(ports, service.NewPorts(before, svc)...)
+	}
+	return ports
 }
 
 // preview returns the report of a plan that is not carried out, with what it would do to slots.

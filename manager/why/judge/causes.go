@@ -54,7 +54,7 @@ var causes = map[whypb.Cause]struct {
 		"Bring the node back into service: muster node why {node}",
 	}},
 	whypb.Cause_CAUSE_PORT_TAKEN: {"port taken", broken, []string{
-		"Publish another port, or stop what has this one: see muster node ps {node}, and ss -ltnp there.",
+		"Publish another port, or stop what has this one: see muster node ps {node}, and ss -ltunp there.",
 		"A port in host mode allows one task per node; mode ingress has no such limit.",
 	}},
 	whypb.Cause_CAUSE_VOLUME_ELSEWHERE: {"volume elsewhere", broken, []string{

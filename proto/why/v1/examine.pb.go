@@ -12,7 +12,8 @@ import (
 	unsafe "unsafe"
 
 	_ "github.com/muster/muster/proto/call/v1"
-	v1 "github.com/muster/muster/proto/quorum/v1"
+	v1 "github.com/muster/muster/proto/cluster/v1"
+	v11 "github.com/muster/muster/proto/quorum/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -32,7 +33,9 @@ type ExamineRequest struct {
 	// container_id names the container whose last lines are wanted; may be empty.
 	ContainerId string `protobuf:"bytes,2,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
 	// ports are TCP ports, 1 to 65535, on which that container's task should listen.
-	Ports         []uint32 `protobuf:"varint,3,rep,packed,name=ports,proto3" json:"ports,omitempty"`
+	Ports []uint32 `protobuf:"varint,3,rep,packed,name=ports,proto3" json:"ports,omitempty"`
+	// published are ports to check for processes that listen on the node itself.
+	Published     []*v1.Port `protobuf:"bytes,4,rep,name=published,proto3" json:"published,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -88,6 +91,13 @@ func (x *ExamineRequest) GetPorts() []uint32 {
 	return nil
 }
 
+func (x *ExamineRequest) GetPublished() []*v1.Port {
+	if x != nil {
+		return x.Published
+	}
+	return nil
+}
+
 type ExamineResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// received_at and answered_at are by the node's clock.
@@ -103,9 +113,12 @@ type ExamineResponse struct {
 	// incomplete says what could not be found out, and why.
 	Incomplete []string `protobuf:"bytes,8,rep,name=incomplete,proto3" json:"incomplete,omitempty"`
 	// replica is set by managers.
-	Replica       *v1.Replica `protobuf:"bytes,9,opt,name=replica,proto3" json:"replica,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Replica *v11.Replica `protobuf:"bytes,9,opt,name=replica,proto3" json:"replica,omitempty"`
+	// conflicting_ports are those of the request's published ports that take the
+	// traffic of a process on the node, such as "5353/udp".
+	ConflictingPorts []string `protobuf:"bytes,10,rep,name=conflicting_ports,json=conflictingPorts,proto3" json:"conflicting_ports,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ExamineResponse) Reset() {
@@ -194,9 +207,16 @@ func (x *ExamineResponse) GetIncomplete() []string {
 	return nil
 }
 
-func (x *ExamineResponse) GetReplica() *v1.Replica {
+func (x *ExamineResponse) GetReplica() *v11.Replica {
 	if x != nil {
 		return x.Replica
+	}
+	return nil
+}
+
+func (x *ExamineResponse) GetConflictingPorts() []string {
+	if x != nil {
+		return x.ConflictingPorts
 	}
 	return nil
 }
@@ -276,11 +296,12 @@ var File_why_v1_examine_proto protoreflect.FileDescriptor
 
 const file_why_v1_examine_proto_rawDesc = "" +
 	"\n" +
-	"\x14why/v1/examine.proto\x12\x06why.v1\x1a\x12call/v1/call.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16quorum/v1/quorum.proto\x1a\x10why/v1/why.proto\"_\n" +
+	"\x14why/v1/examine.proto\x12\x06why.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/service.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16quorum/v1/quorum.proto\x1a\x10why/v1/why.proto\"\x8f\x01\n" +
 	"\x0eExamineRequest\x12\x14\n" +
 	"\x05probe\x18\x01 \x01(\bR\x05probe\x12!\n" +
 	"\fcontainer_id\x18\x02 \x01(\tR\vcontainerId\x12\x14\n" +
-	"\x05ports\x18\x03 \x03(\rR\x05ports\"\xbd\x03\n" +
+	"\x05ports\x18\x03 \x03(\rR\x05ports\x12.\n" +
+	"\tpublished\x18\x04 \x03(\v2\x10.cluster.v1.PortR\tpublished\"\xea\x03\n" +
 	"\x0fExamineResponse\x12;\n" +
 	"\vreceived_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"receivedAt\x12;\n" +
@@ -295,7 +316,9 @@ const file_why_v1_examine_proto_rawDesc = "" +
 	"\n" +
 	"incomplete\x18\b \x03(\tR\n" +
 	"incomplete\x12,\n" +
-	"\areplica\x18\t \x01(\v2\x12.quorum.v1.ReplicaR\areplica\"q\n" +
+	"\areplica\x18\t \x01(\v2\x12.quorum.v1.ReplicaR\areplica\x12+\n" +
+	"\x11conflicting_ports\x18\n" +
+	" \x03(\tR\x10conflictingPorts\"q\n" +
 	"\aFinding\x12#\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\r.why.v1.CauseR\x05cause\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x17\n" +
@@ -324,26 +347,28 @@ var (
 		(*ExamineRequest)(nil),        // 0: why.v1.ExamineRequest
 		(*ExamineResponse)(nil),       // 1: why.v1.ExamineResponse
 		(*Finding)(nil),               // 2: why.v1.Finding
-		(*timestamppb.Timestamp)(nil), // 3: google.protobuf.Timestamp
-		(*v1.Replica)(nil),            // 4: quorum.v1.Replica
-		Cause(0),                      // 5: why.v1.Cause
+		(*v1.Port)(nil),               // 3: cluster.v1.Port
+		(*timestamppb.Timestamp)(nil), // 4: google.protobuf.Timestamp
+		(*v11.Replica)(nil),           // 5: quorum.v1.Replica
+		Cause(0),                      // 6: why.v1.Cause
 	}
 )
 
 var file_why_v1_examine_proto_depIdxs = []int32{
-	3, // 0: why.v1.ExamineResponse.received_at:type_name -> google.protobuf.Timestamp
-	3, // 1: why.v1.ExamineResponse.answered_at:type_name -> google.protobuf.Timestamp
-	3, // 2: why.v1.ExamineResponse.certificate_expires_at:type_name -> google.protobuf.Timestamp
-	2, // 3: why.v1.ExamineResponse.findings:type_name -> why.v1.Finding
-	4, // 4: why.v1.ExamineResponse.replica:type_name -> quorum.v1.Replica
-	5, // 5: why.v1.Finding.cause:type_name -> why.v1.Cause
-	0, // 6: why.v1.ExamineService.Examine:input_type -> why.v1.ExamineRequest
-	1, // 7: why.v1.ExamineService.Examine:output_type -> why.v1.ExamineResponse
-	7, // [7:8] is the sub-list for method output_type
-	6, // [6:7] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	3, // 0: why.v1.ExamineRequest.published:type_name -> cluster.v1.Port
+	4, // 1: why.v1.ExamineResponse.received_at:type_name -> google.protobuf.Timestamp
+	4, // 2: why.v1.ExamineResponse.answered_at:type_name -> google.protobuf.Timestamp
+	4, // 3: why.v1.ExamineResponse.certificate_expires_at:type_name -> google.protobuf.Timestamp
+	2, // 4: why.v1.ExamineResponse.findings:type_name -> why.v1.Finding
+	5, // 5: why.v1.ExamineResponse.replica:type_name -> quorum.v1.Replica
+	6, // 6: why.v1.Finding.cause:type_name -> why.v1.Cause
+	0, // 7: why.v1.ExamineService.Examine:input_type -> why.v1.ExamineRequest
+	1, // 8: why.v1.ExamineService.Examine:output_type -> why.v1.ExamineResponse
+	8, // [8:9] is the sub-list for method output_type
+	7, // [7:8] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_why_v1_examine_proto_init() }

@@ -69,9 +69,11 @@ func (m *merger) object(o types.Object) types.Object {
 	case *types.Func:
 		return types.NewFunc(token.NoPos, m.pkg, m.name(o), m.signature(o.Signature(), nil))
 	case *types.TypeName:
-		if named, ok := t.(*types.Named); ok && !o.IsAlias() {
+		named, isNamed := t.(*types.Named)
+		if isNamed && !o.IsAlias() {
 			return named.Obj()
-		} else if alias, generic := o.Type().(*types.Alias); ok && generic && alias.TypeParams().Len() > 0 {
+		}
+		if alias, ok := o.Type().(*types.Alias); ok && isNamed && alias.TypeParams().Len() > 0 {
 			t = named.Origin() // type List[T any] = moved.List[T]
 		}
 		return types.NewTypeName(token.NoPos, m.pkg, m.name(o), t)

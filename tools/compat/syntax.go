@@ -37,6 +37,8 @@ func typeName(t types.Type) string {
 }
 
 // objectName qualifies a name by the name of its package, which a move does not change. It accepts nil.
+// If a helper such as render.Column gets another name, its features are reported as removed until
+// the code that recognizes it accepts both names.
 func objectName(o types.Object) string {
 	if o == nil || o.Pkg() == nil {
 		return ""

@@ -91,7 +91,8 @@ func binAt(t *testing.T, now time.Time) string {
 	err := nodes.WriteSkewed(filepath.Join(dir, "muster"), filepath.Join(needs.Runtime(t, "muster"), "muster"), time.Until(now))
 	if errors.Is(err, errors.ErrUnsupported) {
 		t.Skipf("the golden state directories hold an amd64 image: %v", err)
-	} else if err != nil {
+	}
+	if err != nil {
 		t.Fatal(err)
 	}
 	return dir
@@ -186,10 +187,11 @@ func contains(got, want any, ignored []string) error {
 		rest, _ := got.([]any)
 		for i, element := range want {
 			at := slices.IndexFunc(rest, func(v any) bool { return contains(v, element, ignored) == nil })
-			if at < 0 && len(rest) > 0 {
-				return fmt.Errorf("element %d: %w", i, contains(rest[0], element, ignored))
-			} else if at < 0 {
+			if len(rest) == 0 {
 				return fmt.Errorf("element %d is missing: %v", i, element)
+			}
+			if at < 0 {
+				return fmt.Errorf("element %d: %w", i, contains(rest[0], element, ignored))
 			}
 			rest = rest[at+1:]
 		}

@@ -59,6 +59,9 @@ type Config struct {
 	Images Images
 	// Volumes may be nil: then the node tells of none.
 	Volumes Volumes
+	// LocateVolume returns the directory of a named volume and the spec that it was
+	// created with. If it is nil, volumes are compared by their mounts alone.
+	LocateVolume func(want *clusterpb.VolumeSpec) (dir string, actual *clusterpb.VolumeSpec)
 	// Logs are the logs of the node's tasks; nil when it keeps none.
 	Logs Logs
 

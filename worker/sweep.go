@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"time"
@@ -50,18 +51,22 @@ func (s *sweeper) sweep(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	var failed error
+	stuck := make(map[string]bool)
 	for _, f := range slices.Backward(found) { // the main container of a pod goes last
 		// A task is known before anything of it exists, so one that is unknown
 		// once the list is made stays unknown. One that was known before the list
 		// was made is being removed by its controller.
 		id := pod.TaskID(f.TaskID)
-		if _, was := before[id]; was || s.tasks.has(id) {
+		if _, was := before[id]; was || stuck[id] || s.tasks.has(id) {
 			continue
 		}
 		s.log.InfoContext(ctx, "removing a task that no manager knows", "task", f.TaskID, "running", f.Running)
 		if err := s.executor.Remove(ctx, f.TaskID); err != nil && !errdefs.IsNotFound(err) {
-			return err
+			// A leftover that cannot be removed must not keep the others running.
+			failed = errors.Join(failed, err)
+			stuck[id] = true
 		}
 	}
-	return nil
+	return failed
 }

@@ -13,6 +13,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/worker/report"
+	"github.com/muster/muster/worker/runconfig"
 	"github.com/muster/muster/worker/state"
 	"github.com/muster/muster/worker/task"
 )
@@ -24,6 +25,7 @@ type Worker struct {
 	dataAddr string
 
 	tasks     *tasks
+	writers   *writerGate
 	mesh      *mesh
 	naming    *naming
 	arriving  arriving
@@ -66,6 +68,7 @@ func New(cfg Config) (*Worker, error) {
 	w.volumes = &volumeReporter{volumes: cfg.Volumes, log: cfg.Log, changed: w.wake}
 	w.volumes.order(w.held.settings)
 	w.describer = &describer{describe: cfg.Describe, troubles: cfg.Troubles, renewed: cfg.Renewed, log: cfg.Log, changed: w.wake, stopping: newLatch()}
+	w.writers = newWriterGate(cfg, func() map[string]task.Snapshot { return w.tasks.snapshots() })
 	w.tasks = w.newTasks(saved)
 	w.logs = newLogPublisher(cfg, w.tasks)
 	w.sweeper = &sweeper{tasks: w.tasks, executor: cfg.Executor, log: cfg.Log, due: make(chan struct{}, 1)}
@@ -85,7 +88,11 @@ func (w *Worker) newTasks(saved *state.Saved) *tasks {
 		cfg: task.Config{
 			Executor: w.cfg.Executor, Freezer: w.cfg.Freezer, Mesh: w.mesh, Log: w.cfg.Log,
 			Save: w.cfg.State.SaveStatus, Report: w.reports.Put,
-			Changed: func() { wake(w.mesh.due) },
+			Admit: w.writers.admit,
+			Changed: func() {
+				wake(w.mesh.due)
+				w.writers.notify()
+			},
 		},
 		forgotten: w.forget,
 		byID:      make(map[string]*task.Controller),
@@ -111,12 +118,14 @@ func (w *Worker) Run(ctx context.Context) error {
 		return fmt.Errorf("describe the node: %w", err)
 	}
 	w.dataAddr = desc.GetDataAddr()
+	w.writers.resolver.node = runconfig.Node(desc.GetHostname())
 	w.passOn(w.told())
 
 	g, ctx := errgroup.WithContext(ctx)
 	// The mesh first: tasks that run already must not leave it.
 	g.Go(func() error { return w.mesh.run(ctx, w.look) })
 	w.tasks.run(ctx, g)
+	g.Go(func() error { return w.writers.watchStrays(ctx) })
 	g.Go(func() error { return w.sweeper.run(ctx) })
 	g.Go(func() error { return w.images.run(ctx) })
 	g.Go(func() error { return w.images.keep(ctx) })
@@ -244,6 +253,7 @@ func (w *Worker) passOn(h *held) {
 // forget drops what is remembered of a task of which nothing is left.
 func (w *Worker) forget(id string) {
 	w.reports.Forget(id)
+	w.writers.forget(id)
 	if err := w.cfg.State.Forget(id); err != nil {
 		w.cfg.Log.Warn("a task that is gone stays in the node's state", "task", id, "err", err)
 	}

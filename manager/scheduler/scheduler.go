@@ -94,6 +94,10 @@ func (c *cluster) place(g *group, free *allocator.Pass, now time.Time) (changes 
 			g.unplaced = append(g.unplaced, &unplaced{task: t, only: h, why: waits})
 			continue
 		}
+		if why := c.unstoppedWriter(t, h); why != "" {
+			changes = append(changes, g.postpone(t, why, now)...)
+			continue
+		}
 		attachments, err := free.Attach(t)
 		if err != nil {
 			changes = append(changes, g.postpone(t, err.Error(), now)...)

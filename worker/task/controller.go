@@ -14,7 +14,6 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/lifecycle"
-	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/worker/executor"
 )
 
@@ -50,7 +49,10 @@ type Config struct {
 	Changed func()
 	// HostPorts chooses the node's ports for the task's ports in host mode.
 	HostPorts func(t *clusterpb.Task) ([]*clusterpb.Port, error)
-	Log       *slog.Logger
+	// Admit blocks until the task may start its first container, or ctx is done. It calls
+	// waiting with the reason of a noticeable delay. Nil admits every task.
+	Admit func(ctx context.Context, t *clusterpb.Task, waiting func(reason string)) error
+	Log   *slog.Logger
 }
 
 // Controller brings one task along.
@@ -135,6 +137,11 @@ type Snapshot struct {
 	Serving bool
 	// Attached: it has a network namespace.
 	Attached bool
+	// Stopping: it is shutting down, on request or by itself, and is not released yet.
+	// Its status may be final while a process is left: only the release rules that out.
+	Stopping bool
+	// Released: it has no process and no mount any more.
+	Released bool
 }
 
 // Snapshot returns the task as it is now.
@@ -147,6 +154,8 @@ func (c *Controller) Snapshot() Snapshot {
 		Serving: state == lifecycle.Running && c.task.GetDesired() <= lifecycle.Running && !c.leaving && !c.discarded() &&
 			!c.status.GetUnready() && c.status.GetHealth().GetState() != clusterpb.HealthStatus_STATE_UNHEALTHY,
 		Attached: state >= lifecycle.Ready && !c.released && len(c.task.GetAttachments()) > 0,
+		Stopping: !c.released && (c.stopping() || c.leaving || lifecycle.Ended(state) || recordedCause(c.status) != nil),
+		Released: c.released,
 	}
 }
 
@@ -191,7 +200,7 @@ func (c *Controller) Run(ctx context.Context) {
 		case prepare:
 			c.advance(ctx, next, nil, c.prepare(ctx, t))
 		case start:
-			edit, err := c.start(ctx, t, pod.StartOrder(t.GetSpec())[0])
+			edit, err := c.startFirstContainer(ctx, t)
 			c.advance(ctx, next, edit, err)
 		case watch:
 			c.watch(ctx, t)
@@ -280,7 +289,7 @@ func (c *Controller) report(state clusterpb.TaskState, edit func(*clusterpb.Task
 		next = &clusterpb.TaskStatus{}
 	}
 	if next.GetState() != state {
-		next.Message = ""
+		next.Message, next.Err = "", ""
 	}
 	next.State, next.At, next.AppliedAt = state, timestamppb.Now(), nil
 	if edit != nil {

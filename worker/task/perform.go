@@ -104,6 +104,21 @@ func (c *Controller) progress(message string) {
 	}
 }
 
+// startFirstContainer waits until the node admits the task, and starts its first container.
+func (c *Controller) startFirstContainer(ctx context.Context, t *clusterpb.Task) (edit func(*clusterpb.TaskStatus), err error) {
+	if c.cfg.Admit != nil {
+		wanted, cancel := while(ctx, c.unwanted)
+		defer cancel()
+		err := c.cfg.Admit(wanted, t, func(reason string) {
+			c.report(lifecycle.Ready, func(s *clusterpb.TaskStatus) { s.Message, s.Err = reason, reason })
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return c.start(ctx, t, pod.StartOrder(t.GetSpec())[0])
+}
+
 // start runs the process of container i, as long as the task is wanted, and returns
 // what to report beside the state.
 func (c *Controller) start(ctx context.Context, t *clusterpb.Task, i int) (edit func(*clusterpb.TaskStatus), err error) {

@@ -3,6 +3,7 @@ package volumes
 import (
 	"path/filepath"
 
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/volume"
 )
 
@@ -12,6 +13,16 @@ type Location struct {
 	ID string
 	// Path is empty if the content is on a device or a server, not on this disk.
 	Path string
+}
+
+// Locate returns the directory that has the content of a named volume, and the spec that
+// the volume was created with. That is want if the volume does not exist.
+func Locate(s *Store, want *clusterpb.VolumeSpec) (dir string, actual *clusterpb.VolumeSpec) {
+	v := s.named(want.GetName())
+	if made, err := v.spec(); err == nil {
+		return v.data(), made
+	}
+	return v.data(), want
 }
 
 // Locations lists the node's volumes, also those without a name.

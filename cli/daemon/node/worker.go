@@ -51,6 +51,9 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 		},
 		Log: m.log.With("part", "worker"),
 	}
+	cfg.LocateVolume = func(want *clusterpb.VolumeSpec) (string, *clusterpb.VolumeSpec) {
+		return volumes.Locate(m.machine.Volumes, want)
+	}
 	for _, number := range m.node.cfg.HTTPPorts {
 		cfg.Own = append(cfg.Own, port.TCP(number))
 	}

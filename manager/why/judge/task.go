@@ -59,6 +59,8 @@ func fateOf(st *state.State, t *clusterpb.Task, now time.Time) fate {
 		f.cause, f.text = whypb.Cause_CAUSE_STOPPED, name+detail(cmp.Or(t.GetDesiredReason(), status.GetErr(), "it is no longer needed"))
 	case status.GetState() == lifecycle.Pending:
 		return unplacedFate(st, t, name, now)
+	case status.GetState() == lifecycle.Ready && status.GetMessage() != "": // its node delays the start
+		f.cause, f.text = whypb.Cause_CAUSE_STARTING, name+" is "+stateOf(t, now)
 	case len(earlier) > 0 && !recovered(t, earlier, now):
 		f.finding, f.witness = ending(st, earlier[0]), earlier[0]
 	case t.GetAttempt() > 1 && slot.Uptime(t, now) < minProbation: // no history is kept

@@ -1,0 +1,200 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/worker/executor"
+	"github.com/muster/muster/worker/task"
+)
+
+const (
+	// quietWait is how long a task waits before it reports the reason. Every stop-first
+	// update waits briefly for the release of the old task.
+	quietWait = time.Second
+	// strayPoll is how often the runtime is listed while it runs unknown containers.
+	strayPoll = time.Second
+)
+
+// writerGate delays the start of a task while a stopping or superseded task of the node
+// can still write to the same storage. See "One writer" in DESIGN.md.
+type writerGate struct {
+	executor executor.Executor
+	tasks    func() map[string]task.Snapshot
+	resolver mountResolver
+
+	mu sync.Mutex
+	// changed is closed when the state of a task changes. It is nil while no task waits.
+	changed chan struct{}
+	// writables caches the storage of tasks by ID: a link may be changed after it was mounted.
+	writables map[string][]writable
+	// strays is the reason to wait for containers of unknown tasks; "" once there are none.
+	strays string
+}
+
+func newWriterGate(cfg Config, tasks func() map[string]task.Snapshot) *writerGate {
+	return &writerGate{
+		executor: cfg.Executor, tasks: tasks, resolver: mountResolver{locate: cfg.LocateVolume},
+		writables: make(map[string][]writable), strays: "waiting for the runtime to list the node's containers",
+	}
+}
+
+// admit implements task.Config.Admit.
+func (g *writerGate) admit(ctx context.Context, t *clusterpb.Task, waiting func(reason string)) error {
+	own := g.resolve(t)
+	if len(own) == 0 {
+		return nil
+	}
+	// Tasks that are assigned later do not count, so a stream of them cannot starve t.
+	earlier := slices.Sorted(maps.Keys(g.tasks()))
+	quiet, reported := time.After(quietWait), ""
+	for {
+		changed, reason := g.subscribe()
+		if reason == "" {
+			reason = g.conflict(t, own, earlier)
+		}
+		if reason == "" {
+			return ctx.Err()
+		}
+		if quiet == nil && reason != reported {
+			reported = reason
+			waiting(reason)
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-quiet:
+			quiet = nil
+		case <-changed:
+		}
+	}
+}
+
+// conflict returns why t, which writes to own, must wait for one of the earlier tasks, or "".
+func (g *writerGate) conflict(t *clusterpb.Task, own []writable, earlier []string) string {
+	tasks := g.tasks()
+	delete(tasks, t.GetId())
+	for _, id := range earlier {
+		other, ok := tasks[id]
+		superseded := t.GetHold() && t.GetPredecessor() == id
+		if !ok || other.Released || !other.Stopping && !superseded {
+			continue
+		}
+		sibling := other.Task.GetServiceId() == t.GetServiceId()
+		for _, w := range own {
+			if g.writesTo(other.Task, w) && (superseded || !sibling || !g.sharedByReplicas(t, w, tasks)) {
+				return fmt.Sprintf("waiting for task %s to stop: it can still write to %s", taskLabel(other.Task, t), w.name)
+			}
+		}
+	}
+	return ""
+}
+
+// sharedByReplicas reports whether another task of t's service writes to w and keeps running.
+// The service then has several writers by design, and need not wait for its own old tasks.
+func (g *writerGate) sharedByReplicas(t *clusterpb.Task, w writable, others map[string]task.Snapshot) bool {
+	for _, s := range others {
+		running := s.Status.GetState() >= lifecycle.Starting && !s.Stopping && !s.Released
+		if running && s.Task.GetServiceId() == t.GetServiceId() && g.writesTo(s.Task, w) {
+			return true
+		}
+	}
+	return false
+}
+
+// taskLabel names other in the status of t. The readers of that status may have no access
+// to other services, so it names only their task IDs.
+func taskLabel(other, t *clusterpb.Task) string {
+	if other.GetServiceName() == t.GetServiceName() {
+		return pod.Name(other)
+	}
+	return other.GetId()
+}
+
+func (g *writerGate) writesTo(t *clusterpb.Task, w writable) bool {
+	g.mu.Lock()
+	list, ok := g.writables[t.GetId()]
+	g.mu.Unlock()
+	if !ok { // it was started by an earlier daemon, or never
+		list = g.resolve(t)
+	}
+	return slices.ContainsFunc(list, w.overlaps)
+}
+
+// resolve finds and caches the storage of a task.
+func (g *writerGate) resolve(t *clusterpb.Task) []writable {
+	list := g.resolver.writables(t)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.writables[t.GetId()] = list
+	return list
+}
+
+// forget drops the cache entry of a deleted task.
+func (g *writerGate) forget(id string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.writables, id)
+}
+
+// subscribe returns a channel that is closed by the next notify, and the current g.strays.
+func (g *writerGate) subscribe() (changed <-chan struct{}, strays string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.changed == nil {
+		g.changed = make(chan struct{})
+	}
+	return g.changed, g.strays
+}
+
+// notify makes the waiting tasks check again.
+func (g *writerGate) notify() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.changed != nil {
+		close(g.changed)
+		g.changed = nil
+	}
+}
+
+// watchStrays keeps the gate closed until every running container belongs to a known task.
+// Only an earlier daemon can leave others. Their mounts are unknown, and the sweeper
+// removes them.
+func (g *writerGate) watchStrays(ctx context.Context) error {
+	for {
+		reason := g.findStray(ctx)
+		g.mu.Lock()
+		g.strays = reason
+		g.mu.Unlock()
+		g.notify()
+		if reason == "" {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(strayPoll):
+		}
+	}
+}
+
+func (g *writerGate) findStray(ctx context.Context) (reason string) {
+	found, err := g.executor.List(ctx)
+	if err != nil {
+		return "waiting for the runtime to list the node's containers: " + err.Error()
+	}
+	tasks := g.tasks()
+	for _, f := range found {
+		if _, known := tasks[pod.TaskID(f.TaskID)]; f.Running && !known {
+			return fmt.Sprintf("waiting for leftover container %s to stop: it may write to the same storage", f.TaskID)
+		}
+	}
+	return ""
+}

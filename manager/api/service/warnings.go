@@ -19,7 +19,7 @@ func Warnings(st *state.State, before, svc *clusterpb.Service) []string {
 
 // warnings are what a user should know of a spec that is taken all the same.
 func warnings(s *clusterpb.ServiceSpec) []string {
-	all := hostPortWarnings(s)
+	all := slices.Concat(hostPortWarnings(s), secondWriterWarnings(s))
 	for _, c := range s.GetTask().GetContainers() {
 		for _, warning := range monitorWarnings(s, c.GetHealth()) {
 			if c.GetRole() == pod.Sidecar {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"iter"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -54,6 +55,20 @@ func (p *planner) pruneServices() {
 	for _, svc := range p.members.services {
 		if k := serviceKey(svc.GetSpec()); p.objects[k] == nil && p.prune(k, svc, p.request.GetPrune(), "") {
 			p.next.Objects.Services = append(p.next.Objects.Services, serviceIn(p.base, svc))
+			p.warnOfSecondWriter(svc.GetSpec())
+		}
+	}
+}
+
+// warnOfSecondWriter reports a service that was probably renamed without a prune: it keeps
+// running, and a service that this deploy writes uses the same storage.
+func (p *planner) warnOfSecondWriter(orphan *clusterpb.ServiceSpec) {
+	for _, storage := range spec.SingleWriterStorage(orphan) {
+		for _, put := range p.change.GetServices() {
+			if !strings.Contains(storage, ".Service.") && slices.Contains(spec.SingleWriterStorage(put.GetSpec()), storage) {
+				p.warn("%s is no longer declared but keeps running, and %s also writes to %s: deploy with --prune to stop the old service first",
+					serviceKey(orphan), serviceKey(put.GetSpec()), storage)
+			}
 		}
 	}
 }

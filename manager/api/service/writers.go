@@ -1,0 +1,36 @@
+package service
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/port"
+	"github.com/muster/muster/proto/spec"
+)
+
+// secondWriterWarnings reports the rollout settings that run a new task next to the old one
+// on storage that otherwise has one writer.
+func secondWriterWarnings(s *clusterpb.ServiceSpec) (warnings []string) {
+	storage := strings.Join(spec.SingleWriterStorage(s), " and ")
+	if storage == "" {
+		return nil
+	}
+	warn := func(setting, remedy string) {
+		warnings = append(warnings, fmt.Sprintf("with %s, the old and the new task write to %s at the same time, which can corrupt data: %s", setting, storage, remedy))
+	}
+	// A fixed host port makes every rollout stop-first.
+	if !slices.ContainsFunc(s.GetPorts(), port.IsFixedOnHost) {
+		if s.GetUpdate().GetOrder() == clusterpb.UpdateConfig_ORDER_START_FIRST {
+			warn("start-first updates", "use --update-order stop-first")
+		}
+		if s.GetRollback().GetOrder() == clusterpb.UpdateConfig_ORDER_START_FIRST {
+			warn("start-first rollbacks", "use --rollback-order stop-first")
+		}
+	}
+	if s.GetUpdate().GetCanary() > 0 {
+		warn("canary or blue-green updates", "use --update-canary 0 and --update-order stop-first")
+	}
+	return warnings
+}

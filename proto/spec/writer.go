@@ -1,0 +1,46 @@
+package spec
+
+import (
+	"cmp"
+	"path"
+	"slices"
+	"strings"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/pod"
+)
+
+// SingleWriterStorage names the writable volumes and bind mounts that a task of the service
+// passes on to its replacement and shares with no other replica: "volume data",
+// "bind mount /srv/data". Templates are not expanded.
+func SingleWriterStorage(s *clusterpb.ServiceSpec) (names []string) {
+	for _, m := range pod.Mounts(s.GetTask()) {
+		name := storageName(m)
+		location := name + m.GetVolume().GetSubpath()
+		perTask := strings.Contains(location, ".Task.ID") || strings.Contains(location, ".Task.Name")
+		shared := !IsGlobal(s) && Replicas(s) > 1 && !strings.Contains(location, ".Task.Slot")
+		if name != "" && !m.GetReadOnly() && !perTask && !shared && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// storageName names the source of a mount if it stores data that outlives a task, else "".
+func storageName(m *clusterpb.Mount) string {
+	if b := m.GetBind(); b != nil && !isHostInterface(path.Clean(b.GetSource())) {
+		return "bind mount " + path.Clean(b.GetSource())
+	}
+	v := m.GetVolume().GetVolume()
+	if source := cmp.Or(v.GetName(), v.GetOptions()["device"]); source != "" && v.GetOptions()["type"] != "tmpfs" {
+		return "volume " + source
+	}
+	return ""
+}
+
+// isHostInterface reports whether a path is, by convention, a socket or an interface of the
+// kernel. Managers cannot inspect the file itself.
+func isHostInterface(source string) bool {
+	return path.Ext(source) == ".sock" ||
+		slices.ContainsFunc([]string{"/dev", "/proc", "/sys", "/run", "/var/run"}, func(dir string) bool { return within(source, dir) })
+}

@@ -117,9 +117,13 @@ type checker struct {
 	// drained are the nodes that were ever drained, shut down, relabelled, or had a taint for
 	// what runs there: what moved off them ran beside its replacement.
 	drained map[string]bool
+	// wasDown are the nodes that were ever down.
+	wasDown map[string]bool
 }
 
-func newChecker() checker { return checker{before: state.NewState(), drained: make(map[string]bool)} }
+func newChecker() checker {
+	return checker{before: state.NewState(), drained: make(map[string]bool), wasDown: make(map[string]bool)}
+}
 
 // next returns what is wrong with the next state.
 func (c *checker) next(now *state.State) (problems []string) {
@@ -127,6 +131,7 @@ func (c *checker) next(now *state.State) (problems []string) {
 	c.before = now
 	for n := range now.Nodes() {
 		old, _ := before.Node(n.GetId())
+		c.wasDown[n.GetId()] = c.wasDown[n.GetId()] || lifecycle.Down(n)
 		relabelled := !maps.Equal(old.GetSpec().GetLabels(), n.GetSpec().GetLabels())
 		expels := len(constraint.Expelling(constraint.Taints(n), nil)) > 0
 		if n.GetSpec().GetAvailability() == clusterpb.NodeSpec_AVAILABILITY_DRAIN || n.GetDescription().GetStopping() || expels || relabelled {
@@ -234,6 +239,9 @@ func (c *checker) alone(t *clusterpb.Task) bool {
 	svc, ok := c.before.Service(t.GetServiceId())
 	if !ok || !lifecycle.Wanted(t) || t.GetCanary() {
 		return false
+	}
+	if old, _ := c.before.Task(t.GetPredecessor()); t.GetHold() && t.GetDesired() == lifecycle.Ready && c.wasDown[old.GetNodeId()] {
+		return false // a standby, which must not be told to run while the old task is wanted
 	}
 	update, rollback := svc.GetSpec().GetUpdate(), svc.GetSpec().GetRollback()
 	if startFirst(update) || startFirst(rollback) {

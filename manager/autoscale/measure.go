@@ -50,7 +50,7 @@ func (m *meter) measure(ctx context.Context, st *state.State, svc *clusterpb.Ser
 	reports := make(map[*clusterpb.Node]*report)
 	for t := range st.TasksOf(svc.GetId()) {
 		switch n, _ := st.Node(t.GetNodeId()); {
-		case !lifecycle.Wanted(t) || rollout.IsOnTrial(svc, t):
+		case !lifecycle.Wanted(t) || lifecycle.Down(n) || rollout.IsOnTrial(svc, t):
 		case !lifecycle.TakesConnections(t, n):
 			l.unready++
 		default:

@@ -25,7 +25,8 @@ func Controller(id func() string) *control.Controller {
 				return removeAll(slices.Collect(s.TasksOf(key)), "its service was removed"), 0
 			}
 			p := planner{svc: svc, nodes: s, dates: slot.NewDates(svc, s.Node), id: id, now: now}
-			return p.plan(slices.Collect(s.TasksOf(key))), 0
+			tasks := slices.Collect(s.TasksOf(key))
+			return p.plan(tasks), p.nextGraceEnd(tasks, s.Task)
 		},
 	}
 }

@@ -19,9 +19,11 @@ func (p planner) settle(s slot.Slot) (changes []*raftpb.Change) {
 	if n, is := p.nodes.Node(s.Node); is && slot.Rests(p.svc, n) {
 		return rest(s, n)
 	}
-	var placed, leaving []*clusterpb.Task
+	var placed, leaving, stranded []*clusterpb.Task
 	for _, t := range s.Wanted() {
 		switch lost := slot.Lost(t, p.nodes.Node); {
+		case p.isStranded(t):
+			stranded = append(stranded, t)
 		case lost != "":
 			// Asked to stop, so that it is stopped should the node come back.
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, lost))
@@ -35,8 +37,9 @@ func (p planner) settle(s slot.Slot) (changes []*raftpb.Change) {
 			placed = append(placed, t)
 		}
 	}
+	placed, recalled := p.withoutStandby(placed)
 	placed, extra := p.best(p.withoutMover(placed))
-	changes = append(changes, extra...)
+	changes = slices.Concat(changes, recalled, extra, p.abandon(stranded, placed))
 	if len(placed) > 0 {
 		return append(changes, p.letGo(leaving, placed)...)
 	}
@@ -47,7 +50,7 @@ func (p planner) settle(s slot.Slot) (changes []*raftpb.Change) {
 		}
 		own = s
 	}
-	return append(changes, p.refill(own, leaving)...)
+	return append(changes, p.refill(own, leaving, stranded)...)
 }
 
 // withoutMover leaves out a task that a rebalance is trying beside another one of
@@ -138,10 +141,13 @@ func (p planner) version(t *clusterpb.Task) uint64 {
 func (p planner) letGo(leaving, placed []*clusterpb.Task) (changes []*raftpb.Change) {
 	serves := slices.ContainsFunc(placed, lifecycle.Serving)
 	noPlace := len(placed) > 0 && !slices.ContainsFunc(placed, func(t *clusterpb.Task) bool { return !slot.Unplaceable(t) })
-	assigned := slices.ContainsFunc(placed, func(t *clusterpb.Task) bool { return t.GetNodeId() != "" })
+	assigned := slices.ContainsFunc(placed, hasNode)
+	stopsAtOnce := len(leaving) > 0 && !slot.Overlaps(p.svc) && !slot.HandsOver(p.svc)
 	for _, t := range leaving {
 		needed := lifecycle.Serving(t) || lifecycle.Unready(t) && !assigned
-		if serves || !needed || !slot.Overlaps(p.svc) || noPlace && slot.Stopping(t, p.nodes.Node) {
+		// A held replacement starts only after t has stopped.
+		awaited := slices.ContainsFunc(placed, func(next *clusterpb.Task) bool { return hasNode(next) && slot.StandsBy(next, t) })
+		if serves || !needed || awaited || stopsAtOnce || noPlace && slot.Stopping(t, p.nodes.Node) {
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, p.leaves(t)))
 		}
 	}
@@ -150,9 +156,14 @@ func (p planner) letGo(leaving, placed []*clusterpb.Task) (changes []*raftpb.Cha
 
 // refill gives the slot a new task. Only a task that ended by itself makes it
 // wait; the loss of a node does not.
-func (p planner) refill(s slot.Slot, leaving []*clusterpb.Task) []*raftpb.Change {
+func (p planner) refill(s slot.Slot, leaving, stranded []*clusterpb.Task) []*raftpb.Change {
 	next, last := slot.TemplateFor(p.svc, s), s.Newest()
 	changes := p.letGo(leaving, nil)
+	if old := p.incumbent(leaving, stranded); old != nil {
+		t := next.Successor(p.id(), s, last, p.now)
+		t.Predecessor = old.GetId()
+		return append(changes, state.CreateTask(slot.HoldBack(t)))
+	}
 	// The task of a job that was asked to stop has not had its attempt, however it ended.
 	interrupted := spec.IsJob(p.svc.GetSpec()) && lifecycle.Asked(last)
 	if lifecycle.EndedByItself(last.GetStatus().GetState()) && !interrupted {

@@ -66,6 +66,9 @@ func (p planner) restarts() bool { return p.status.GetRestart() != "" }
 func (p planner) replace(old *clusterpb.Task, nodeID string) []*raftpb.Change {
 	slots := slot.Group(p.state.TasksOf(p.svc.GetId()))
 	s := slots[slices.IndexFunc(slots, func(s slot.Slot) bool { return s.Number == old.GetSlot() })]
+	if len(s.Wanted()) > 1 { // a second successor would run next to the first
+		return p.end("the task is being replaced already")
+	}
 	t := slot.Current(p.svc).Successor(p.id(), s, old, p.now)
 	t.MoveTo, p.status.TaskId = nodeID, t.GetId()
 	// The status comes first: if only a part is committed, no task is left unwatched.

@@ -92,8 +92,23 @@ func expelling(n *clusterpb.Node, p *clusterpb.Placement) []constraint.Taint {
 // Overlaps reports whether a task may be started beside the one it is to
 // replace on another node. Draining moves start-first unless the service says
 // stop-first in so many words or binds ports of the nodes. What a job does is not
-// to be done twice at a time.
-func Overlaps(svc *clusterpb.Service) bool {
+// to be done twice at a time. See also [HandsOver].
+func Overlaps(svc *clusterpb.Service) bool { return allowsOverlap(svc) && !HandsOver(svc) }
+
+// HandsOver reports whether only the service's storage rules out an overlap: it has a single
+// writer and did not request start-first. A task that has to leave its node then runs until
+// its replacement is assigned, and stops before that starts.
+func HandsOver(svc *clusterpb.Service) bool {
+	requested := svc.GetSpec().GetUpdate().GetOrder() == clusterpb.UpdateConfig_ORDER_START_FIRST
+	return allowsOverlap(svc) && !requested && len(spec.SingleWriterStorage(svc.GetSpec())) > 0
+}
+
+// StandsBy reports whether t is a held replacement of old, which has not been asked to stop.
+func StandsBy(t, old *clusterpb.Task) bool {
+	return t.GetHold() && t.GetPredecessor() == old.GetId() && lifecycle.Wanted(t) && lifecycle.Wanted(old) && old.GetNodeId() != ""
+}
+
+func allowsOverlap(svc *clusterpb.Service) bool {
 	order := svc.GetSpec().GetUpdate().GetOrder()
 	return !spec.IsJob(svc.GetSpec()) && order != clusterpb.UpdateConfig_ORDER_STOP_FIRST && !HostPorts(svc.GetPorts())
 }
@@ -119,6 +134,9 @@ func Stopped(t *clusterpb.Task, nodes Nodes) bool {
 // MayFollow reports whether t, which waits for old, may start. On one node that
 // takes the end of old: a node that was down may come back with what it ran.
 func MayFollow(t, old *clusterpb.Task, nodes Nodes) bool {
+	if StandsBy(t, old) {
+		return false
+	}
 	if at := cmp.Or(t.GetNodeId(), t.GetSlotNodeId()); at != "" && at == old.GetNodeId() {
 		if _, ok := nodes(at); ok {
 			return lifecycle.Ended(old.GetStatus().GetState())

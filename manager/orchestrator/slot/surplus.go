@@ -6,7 +6,7 @@ import (
 )
 
 // surplus picks which slots go when only keep may stay, in Swarm's order:
-// those that serve nothing first, then those on the node with most of the
+// those that serve nothing or wait for a replacement first, then those on the node with most of the
 // service's serving slots, then the higher numbers.
 func surplus(slots []Slot, keep uint32) (gone []Slot) {
 	excess := len(slots) - int(keep)
@@ -16,7 +16,7 @@ func surplus(slots []Slot, keep uint32) (gone []Slot) {
 	var idle []Slot
 	perNode := make(map[string][]Slot) // each ordered by number, as slots are
 	for _, s := range slots {
-		if t := s.Serving(); t != nil {
+		if t := s.Serving(); t != nil && !StandsBy(s.Newest(), t) {
 			perNode[t.GetNodeId()] = append(perNode[t.GetNodeId()], s)
 		} else {
 			idle = append(idle, s)

@@ -21,10 +21,10 @@ func (p *planner) outdated(s slot.Slot) (out []*clusterpb.Task) {
 }
 
 // present returns the slot's task that is to run and is up to date, the
-// serving one if there are two, or nil.
+// serving one if there are two, or nil. The task of a down node yields to its standby.
 func (p *planner) present(s slot.Slot) (found *clusterpb.Task) {
 	for _, t := range s.Wanted() {
-		if !p.dates.OutOfDate(t) && (found == nil || lifecycle.Serving(t)) {
+		if !p.dates.OutOfDate(t) && (found == nil || lifecycle.Serving(t) && slot.Lost(t, p.nodes.Node) == "") {
 			found = t
 		}
 	}

@@ -24,7 +24,7 @@ func Node(st *state.State, n *clusterpb.Node, now time.Time) *Case {
 		if lifecycle.Wanted(t) {
 			wanted++
 		}
-		if lifecycle.Serving(t) {
+		if lifecycle.Serving(t) && !lifecycle.Down(n) {
 			running++
 		}
 	}

@@ -92,7 +92,7 @@ func (c *Case) count(slots []slot.Slot) finding {
 	desired, _ := slot.Tally(svc, c.state.TasksOf(svc.GetId()), c.state)
 	var running, completed uint32
 	for _, s := range slots {
-		if s.Serving() != nil {
+		if t := s.Serving(); t != nil && slot.Lost(t, c.state.Node) == "" {
 			running++
 		} else if t := s.Newest(); t.GetStatus().GetState() == lifecycle.Complete {
 			completed++

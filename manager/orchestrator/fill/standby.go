@@ -1,0 +1,91 @@
+package fill
+
+import (
+	"slices"
+	"time"
+
+	"github.com/muster/muster/manager/orchestrator/slot"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+)
+
+// A desired state never goes back, so a task can only be kept by not asking it to stop. The
+// task of a down node, and a single writer that has to leave its node, therefore stay wanted
+// and get a standby: a held replacement, which cannot start while its predecessor is wanted
+// (slot.MayFollow). If the standby is assigned first, the old task is stopped. If the old
+// task can stay after all, the standby is removed. Workers see only ordinary desired states.
+
+// returnGrace is how long a standby outlasts the return of its predecessor's node. A node is
+// ready before its task statuses are recorded, and the task may have died in a reboot.
+const returnGrace = 3 * time.Second
+
+// isStranded reports whether a started task is on a down node and could stay if that returns.
+func (p planner) isStranded(t *clusterpb.Task) bool {
+	n, ok := p.nodes.Node(t.GetNodeId())
+	return ok && lifecycle.Down(n) && t.GetStatus().GetState() >= lifecycle.Starting && !t.GetCanary() && p.leaves(t) == ""
+}
+
+// incumbent returns the task that keeps running until its replacement is assigned, or nil.
+func (p planner) incumbent(leaving, stranded []*clusterpb.Task) *clusterpb.Task {
+	if len(stranded) > 0 {
+		return stranded[0]
+	}
+	for _, t := range leaving {
+		if (lifecycle.Serving(t) || lifecycle.Unready(t)) && slot.HandsOver(p.svc) {
+			return t
+		}
+	}
+	return nil
+}
+
+// abandon stops the stranded tasks once another task of their slot has a node.
+func (p planner) abandon(stranded, placed []*clusterpb.Task) (changes []*raftpb.Change) {
+	if !slices.ContainsFunc(placed, hasNode) {
+		return nil
+	}
+	for _, t := range stranded {
+		changes = append(changes, slot.Desire(t, lifecycle.Shutdown, slot.Lost(t, p.nodes.Node)))
+	}
+	return changes
+}
+
+// withoutStandby drops the standbys whose predecessor is among the tasks that can stay, and
+// returns the changes that remove them.
+func (p planner) withoutStandby(placed []*clusterpb.Task) (rest []*clusterpb.Task, changes []*raftpb.Change) {
+	for _, t := range placed {
+		switch i := slices.IndexFunc(placed, func(old *clusterpb.Task) bool { return slot.StandsBy(t, old) }); {
+		case i < 0:
+			rest = append(rest, t)
+		case p.graceLeft(placed[i]) <= 0:
+			changes = append(changes, slot.Desire(t, lifecycle.Remove, "the task that it was to replace keeps running"))
+		}
+	}
+	return rest, changes
+}
+
+// graceLeft returns the rest of returnGrace for the node of a task. It is 0 if that is down.
+func (p planner) graceLeft(t *clusterpb.Task) time.Duration {
+	n, ok := p.nodes.Node(t.GetNodeId())
+	if !ok || lifecycle.Down(n) {
+		return 0
+	}
+	return max(0, n.GetStatus().GetSince().AsTime().Add(returnGrace).Sub(p.now))
+}
+
+// nextGraceEnd returns the delay until one of the standbys among the tasks may be removed, or 0.
+func (p planner) nextGraceEnd(tasks []*clusterpb.Task, lookup func(id string) (*clusterpb.Task, bool)) (again time.Duration) {
+	for _, t := range tasks {
+		if t.GetDesired() != lifecycle.Ready {
+			continue
+		}
+		if old, ok := lookup(t.GetPredecessor()); ok && slot.StandsBy(t, old) {
+			if left := p.graceLeft(old); left > 0 && (again == 0 || left < again) {
+				again = left
+			}
+		}
+	}
+	return again
+}
+
+func hasNode(t *clusterpb.Task) bool { return t.GetNodeId() != "" }

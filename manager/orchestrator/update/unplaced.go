@@ -17,7 +17,8 @@ import (
 // A slot that lost its node to an unfinished rollout does not qualify. Otherwise each
 // further attempt with a spec that fits nowhere would stop one more serving task.
 func (p *planner) priorObstacle(s slot.Slot) string {
-	old := s.WithoutCanaries().Wanted()
+	// The task of a down node stays wanted next to its standby, but serves nothing.
+	old := slices.DeleteFunc(s.WithoutCanaries().Wanted(), func(t *clusterpb.Task) bool { return slot.Lost(t, p.nodes.Node) != "" })
 	if len(old) != 1 || !slot.Unplaceable(old[0]) {
 		return ""
 	}

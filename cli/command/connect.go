@@ -96,7 +96,7 @@ func Connect(ctx context.Context, env *Env, c contexts.Context) (*grpc.ClientCon
 	if err := probe(ctx, env, to, insecure.NewCredentials()); err != nil {
 		return nil, unreachable(to, err)
 	}
-	return socketClient(env.Err, func(ctx context.Context) (net.Conn, error) { return reach(ctx, env, to) })
+	return socketClient(env.Err, func(ctx context.Context) (net.Conn, error) { return reach(ctx, env, to) }, userAgent(env))
 }
 
 func connectTCP(ctx context.Context, env *Env, c contexts.Context) (*grpc.ClientConn, error) {
@@ -109,7 +109,7 @@ func connectTCP(ctx context.Context, env *Env, c contexts.Context) (*grpc.Client
 		return nil, err
 	}
 	return newClient(env.Err, append(withFailover(env, c.Hosts, first),
-		grpc.WithTransportCredentials(creds),
+		grpc.WithTransportCredentials(creds), userAgent(env),
 		// A manager that lost its power does not close its connections.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: dialTimeout}),
 	)...)
@@ -127,7 +127,7 @@ func connectSSH(ctx context.Context, env *Env, to endpoint.Endpoint) (*grpc.Clie
 			return endpoint.DialSSH(ctx, to.Addr)
 		}
 		return first, nil
-	})
+	}, userAgent(env))
 	if err != nil {
 		return nil, errors.Join(err, first.Close())
 	}
@@ -142,12 +142,15 @@ func NewConn(dial func(context.Context) (net.Conn, error)) (*grpc.ClientConn, er
 	return socketClient(io.Discard, dial)
 }
 
-func socketClient(notices io.Writer, dial func(context.Context) (net.Conn, error)) (*grpc.ClientConn, error) {
-	return newClient(notices,
+func socketClient(notices io.Writer, dial func(context.Context) (net.Conn, error), more ...grpc.DialOption) (*grpc.ClientConn, error) {
+	return newClient(notices, append(more,
 		grpc.WithTransportCredentials(insecure.NewCredentials()), // the socket's file mode is the guard
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return dial(ctx) }),
-	)
+	)...)
 }
+
+// userAgent sends the client's version, which a daemon names if it does not have a method.
+func userAgent(env *Env) grpc.DialOption { return grpc.WithUserAgent(call.UserAgent(env.Version)) }
 
 // targetScheme makes gRPC leave addresses to the dialer.
 const targetScheme = "passthrough"

@@ -36,6 +36,9 @@ type Gate struct {
 	Users Users
 	// Auditor sees every call, also those that are refused; nil where none comes in from outside.
 	Auditor Auditor
+	// Version is the daemon's. If it is set, an authenticated call of a method that does not exist
+	// fails with [call.ErrUnknownMethod].
+	Version string
 }
 
 // Auditor keeps a record of calls. Its methods must call serve once and return its error.
@@ -111,7 +114,10 @@ func (g Gate) enter(ctx context.Context, method string, now time.Time) (context.
 		peer.Kind = certified
 		return call.NewContext(call.Strip(ctx), peer), err
 	}
-	rule, _ := call.Lookup(method)
+	rule, known := call.Lookup(method)
+	if !known && g.Version != "" && peer.Kind != call.Anonymous && call.Describe(method) == nil {
+		return call.NewContext(call.Strip(ctx), peer), call.ErrUnknownMethod(ctx, method, g.Version)
+	}
 	// A manager hands on only what the leader or a certain node answers. Only
 	// there, and only a manager, is believed about who calls: for all other
 	// calls the certificate says it.

@@ -74,7 +74,8 @@ func IsHalted(err error) bool {
 }
 
 // IsUnknownMethod reports whether a call was refused by a daemon that is older than the
-// method. Such a daemon has no rule for it, and so allows it to nobody.
+// method: with [ErrUnknownMethod], or up to release 08fe4ff7 as a method that nobody may call.
 func IsUnknownMethod(err error) bool {
-	return errdefs.IsPermissionDenied(err) && strings.Contains(err.Error(), " is for "+Callers(0).String())
+	return errdefs.IsNotImplemented(err) && strings.Contains(err.Error(), noSuchMethod) ||
+		errdefs.IsPermissionDenied(err) && strings.Contains(err.Error(), " is for "+Callers(0).String())
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/containerd/containerd/v2/pkg/namespaces"
 	"github.com/containerd/errdefs"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 
@@ -30,6 +31,18 @@ func collect(t *testing.T, s *images.Store) {
 	if _, err := s.Remove(t.Context(), "other:1", false, nobody); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// TestMovedTagKeepsContentOfTheFirstRelease covers release c45c217, which stored only the tag.
+func TestMovedTagKeepsContentOfTheFirstRelease(t *testing.T) {
+	var cfg images.Config
+	s := store(t, func(c *images.Config) { cfg = *c })
+	first := load(t, s, "web:1", sample(t))
+	if err := cfg.Client.ImageService().Delete(namespaces.WithNamespace(t.Context(), cfg.Namespace), "docker.io/library/web@"+first); err != nil {
+		t.Fatal(err)
+	}
+	load(t, s, "web:1", sample(t))
+	wantHeld(t, s, "web:1", "web@"+first)
 }
 
 // TestMovedTagKeepsContent: a service may go back to what a tag stood for.

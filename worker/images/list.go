@@ -151,6 +151,10 @@ func (s *Store) usedBy(ctx context.Context) (map[digest.Digest][]string, error) 
 	used := make(map[digest.Digest][]string)
 	for _, c := range list {
 		content := contentOf(c.Image)
+		if content == "" { // release c45c217 stored the tag
+			record, _ := s.records().Get(ctx, c.Image)
+			content = record.Target.Digest
+		}
 		used[content] = append(used[content], c.ID)
 	}
 	return used, nil

@@ -29,6 +29,12 @@ func (rs records) bind(ctx context.Context, r image.Ref, target ocispec.Descript
 	if err := rs.keep(ctx, kept.Name, target, labels[loadedLabel]); err != nil {
 		return images.Image{}, err
 	}
+	// Release c45c217 stored only the tag, so its content has no record by digest yet.
+	if old, err := rs.Get(ctx, r.Name()); err == nil {
+		if err := rs.keep(ctx, keptAs(old), old.Target, old.Labels[loadedLabel]); err != nil {
+			return images.Image{}, err
+		}
+	}
 	return rs.put(ctx, images.Image{Name: r.Name(), Target: target, Labels: labels})
 }
 

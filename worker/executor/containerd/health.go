@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/containerd/errdefs"
 	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
@@ -44,7 +43,7 @@ func (x *Executor) HealthCheck(ctx context.Context, t *clusterpb.Task) (*cluster
 	check := &clusterpb.HealthCheck{}
 	kept := c.Extensions[checkExtension]
 	if kept == nil {
-		return nil, fmt.Errorf("container %s keeps no health check: it was made by an earlier build: %w", t.GetId(), errdefs.ErrFailedPrecondition)
+		return checkFromImage(ctx, x, t)
 	}
 	if err := proto.Unmarshal(kept.GetValue(), check); err != nil {
 		return nil, fmt.Errorf("read the health check of container %s: %w", t.GetId(), err)
@@ -53,6 +52,18 @@ func (x *Executor) HealthCheck(ctx context.Context, t *clusterpb.Task) (*cluster
 		return nil, nil //nolint:nilnil // documented: there is none
 	}
 	return check, nil
+}
+
+// checkFromImage derives the check of a container of release c45c217, which did not store
+// it. A missing image is no reason to end the task: the spec's own check applies then.
+func checkFromImage(ctx context.Context, x *Executor, t *clusterpb.Task) (*clusterpb.HealthCheck, error) {
+	main := pod.Main(t.GetSpec())
+	img, err := x.cfg.Images.Ensure(ctx, pod.Image(t.GetSpec(), t.GetImages()), images.Source{}, main.GetRegistryAuth(), func(images.Progress) {})
+	if err != nil {
+		x.cfg.Log.WarnContext(ctx, "cannot read the health check of the image", "task", t.GetId(), "err", err)
+		return executor.MergeHealth(main.GetHealth(), nil), ctx.Err()
+	}
+	return executor.MergeHealth(main.GetHealth(), imageHealth(img.Config.Healthcheck)), nil
 }
 
 // imageHealth is the check that an image brings.

@@ -1,7 +1,9 @@
 package raftstore
 
 import (
+	"bytes"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -17,6 +19,11 @@ import (
 	"github.com/muster/muster/raftstore/journal/derive"
 	"github.com/muster/muster/raftstore/state"
 )
+
+// SnapshotEntry in the Extensions of a log entry means that its Data is a snapshot, which
+// replaces the state. Only a migration writes such an entry: unlike a snapshot on disk, it
+// takes effect once a quorum has committed it.
+const SnapshotEntry = "snapshot"
 
 // FSM folds committed log entries into a state.State. Raft calls Apply from a single
 // goroutine, so the only lock here guards the subscriber set.
@@ -56,6 +63,14 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 	for i, l := range logs {
 		if l.Type != raft.LogCommand {
 			continue // raft's own entries tell of its members, not of the state
+		}
+		if string(l.Extensions) == SnapshotEntry {
+			imported, err := state.ReadSnapshot(bytes.NewReader(l.Data))
+			if err != nil {
+				panic(fmt.Sprintf("raftstore: entry %d is not a snapshot: %v", l.Index, err))
+			}
+			next, touched = imported, slices.Concat(touched, next.Refs(), imported.Refs())
+			continue
 		}
 		cmd := new(raftpb.Command)
 		if err := proto.Unmarshal(l.Data, cmd); err != nil {

@@ -159,6 +159,9 @@ const layers = `
 	dispatcher/agent, dispatcher/listen, manager/* < cli/daemon/connect < cli/daemon/node;
 	dispatcher/mtls, ingress/dns, internal/quota < cli/daemon/metrics < cli/daemon/node;
 
+	# The migration from release c45c217, and its routes.
+	dispatcher/rpcerror, raftstore, worker/* < cli/daemon/internal/legacy < cli/daemon/node;
+
 	# What tests alone use.
 	NOTHING < internal/goldentest, manager/login/logintest;
 	raftstore < raftstore/storetest;

@@ -15,7 +15,8 @@ var owned = []struct {
 	also        map[string]string
 }{
 	{"UpdateStatus_STATE_", "proto/rollout", map[string]string{
-		"proto/docker": "has Docker's word for each",
+		"proto/docker":               "has Docker's word for each",
+		"cli/daemon/internal/legacy": "replays the frozen rules of release c45c217",
 	}},
 	{`"github.com/distribution/reference"`, "proto/image", nil},
 	{`"google.golang.org/grpc/metadata"`, "proto/call", map[string]string{"manager/forward": "hands trailers on unread"}},

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/muster/muster/cli/daemon/address"
+	"github.com/muster/muster/cli/daemon/internal/legacy"
 	"github.com/muster/muster/cli/daemon/metrics"
 	"github.com/muster/muster/cli/daemon/node"
 	"github.com/muster/muster/cli/daemon/program"
@@ -31,6 +32,9 @@ func Run(ctx context.Context, cfg Config, version string, installed program.Inst
 	}
 	defer func() { err = errors.Join(err, state.Close()) }()
 	log := cfg.Logger().With("node", cfg.Name)
+	if err := legacy.Migrate(cfg.StateDir, cfg.RunDir, log); err != nil {
+		return err
+	}
 	// Sockets say nothing of the state directory they belong to.
 	sock, err := listen(cfg.Socket(), log)
 	if err != nil {

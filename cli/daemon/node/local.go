@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/cli/daemon/internal/legacy"
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/dispatcher/rpcerror"
@@ -40,10 +41,9 @@ func (n *Node) ServeLocal(ctx context.Context, l net.Listener, s Answers) error 
 	case <-ctx.Done():
 		return l.Close()
 	}
-	gate := mtls.Gate{Peer: socket{n}.principal, Users: authz.Guard{Store: n.Store, Forwards: true}, Auditor: n.audit}
+	gate := mtls.Gate{Peer: socket{n}.principal, Users: authz.Guard{Store: n.Store, Forwards: true}, Auditor: n.audit, Version: n.cfg.Version}
 	opts := append(rpcerror.ServerOptions(), gate.ServerOptions()...)
-	server := grpc.NewServer(append(opts,
-		grpc.Creds(listen.ServerCredentials()),
+	server := legacy.NewServer(listen.ServerCredentials(), append(opts,
 		grpc.ForceServerCodecV2(forward.Codec()),
 		grpc.UnknownServiceHandler(socket{n}.toCluster),
 		grpc.MaxRecvMsgSize(call.MaxMessage),

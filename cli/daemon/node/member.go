@@ -15,6 +15,7 @@ import (
 
 	"github.com/muster/muster/cli/daemon/address"
 	"github.com/muster/muster/cli/daemon/connect"
+	"github.com/muster/muster/cli/daemon/internal/legacy"
 	"github.com/muster/muster/cli/daemon/metrics"
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
@@ -46,6 +47,7 @@ type member struct {
 	renew    chan struct{} // a token has the certificate renewed at once
 	wanted   *mtls.Wanted
 	connect  connect.Connector
+	fence    legacy.Fence
 
 	store   *raftstore.Store // nil on workers
 	manager *manager.Manager // nil on workers
@@ -78,6 +80,7 @@ func (n *Node) startMember(ctx context.Context, s address.Settings, credentials 
 	m.holder.Set(credentials)
 	m.wanted = mtls.NewWanted()
 	m.connect = connect.Connector{Dial: n.cfg.Network.Dial, Credentials: m.holder.Current, Renewed: m.holder.Renewed}
+	m.fence = legacy.Fence{Active: legacy.IsMigrated(n.cfg.StateDir), Connect: m.connect.Node, Log: n.log}
 	n.peers.Use(m.holder)
 	port, err := n.cfg.Network.Listen(s.Listen.String())
 	if err != nil {
@@ -143,7 +146,7 @@ func (m *member) assemble(ctx context.Context) (run func(context.Context) error,
 // assembleManager makes the control plane of a node that votes.
 func (m *member) assembleManager(ctx context.Context) error {
 	cfg := m.node.cfg.raft(m.identity().NodeID)
-	cfg.Stream = transport.New(m.listener.For(listen.ProtocolRaft), m.settings.Advertise.String(), m.connect.Raft)
+	cfg.Stream = transport.New(m.fence.Listener(m.listener.For(listen.ProtocolRaft)), m.settings.Advertise.String(), m.fence.Dialer(m.connect.Raft))
 	cfg.Audit = m.node.audit.Log.Applying(ctx)
 	cfg.Recovered, m.node.recovered = m.node.recovered, nil
 	var err error

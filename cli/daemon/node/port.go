@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/muster/muster/cli/daemon/internal/legacy"
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/dispatcher/rpcerror"
@@ -141,14 +142,15 @@ func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
 		recoverypb.SurvivorService_ListLoggedEvents_FullMethodName: m.survivorStanding,
 		recoverypb.SurvivorService_Announce_FullMethodName:         m.survivorStanding,
 	}}
+	gate.Version = m.node.cfg.Version
 	opts := slices.Concat(listen.LogRefusals(m.log.With("part", "port")), rpcerror.ServerOptions(), gate.ServerOptions(), limits)
 	opts = append(opts,
-		grpc.Creds(listen.ServerCredentials()),
+		m.fence.ServerOption(),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 		grpc.ForceServerCodecV2(forward.Codec()),
 		grpc.UnknownServiceHandler(route(m.member, errdefs.ErrNotImplemented)), // by which a joining node knows a worker
 	)
-	s := grpc.NewServer(opts...)
+	s := legacy.NewServer(listen.ServerCredentials(), opts...)
 	nodepb.RegisterPeerServiceServer(s, m.node.cfg.Content)
 	autoscalepb.RegisterTrafficServiceServer(s, trafficServer{machine: m.machine})
 	nodepb.RegisterVolumeDataServiceServer(s, volumes.Server{Store: m.machine.Volumes})

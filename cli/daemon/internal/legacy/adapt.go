@@ -1,0 +1,128 @@
+package legacy
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/rollout"
+)
+
+// adapt makes an upgraded request mean what the old one did. An update is merged into the
+// stored spec and made conditional on its version.
+func adapt(ctx context.Context, conn *grpc.ClientConn, request proto.Message, old protoreflect.Message) error {
+	switch r := request.(type) {
+	case *controlpb.CreateServiceRequest:
+		r.Resolve = resolveMode(old)
+	case *controlpb.UpdateServiceRequest:
+		svc, err := getService(ctx, conn, r.GetService())
+		if err != nil {
+			return err
+		}
+		r.Resolve, r.Force = resolveMode(old), get(old, "spec.task.force_update").Uint() != svc.GetRestarts()
+		r.Version = cmp.Or(r.GetVersion(), svc.GetVersion())
+		return mergeSpec(&r.Spec, svc)
+	case *controlpb.UpdateNodeRequest:
+		stored, err := controlpb.NewNodeServiceClient(conn).GetNode(ctx, &controlpb.GetNodeRequest{Node: r.GetNode()})
+		if err != nil {
+			return err
+		}
+		r.Version = cmp.Or(r.GetVersion(), stored.GetNode().GetNode().GetVersion())
+		return mergeSpec(&r.Spec, stored.GetNode().GetNode())
+	case *controlpb.UpdateClusterRequest:
+		stored, err := controlpb.NewClusterServiceClient(conn).GetCluster(ctx, &controlpb.GetClusterRequest{})
+		if err != nil {
+			return err
+		}
+		r.Version = cmp.Or(r.GetVersion(), stored.GetCluster().GetVersion())
+		return mergeSpec(&r.Spec, stored.GetCluster())
+	case *controlpb.RollbackServiceRequest:
+		svc, err := getService(ctx, conn, r.GetService())
+		// By default the old release returns to the previous spec, even after a mere change of
+		// scale. The current API still decides if that spec was rolled back.
+		if n := len(svc.GetHistory()); n > 0 && svc.GetHistory()[n-1].GetOutcome() != clusterpb.SpecRecord_OUTCOME_ROLLED_BACK {
+			r.To = cmp.Or(r.GetTo(), svc.GetHistory()[n-1].GetNumber())
+		}
+		return err
+	}
+	return nil
+}
+
+func resolveMode(old protoreflect.Message) controlpb.ResolveImages {
+	if get(old, "no_resolve_image").Bool() {
+		return controlpb.ResolveImages_RESOLVE_IMAGES_NEVER
+	}
+	return controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS
+}
+
+func getService(ctx context.Context, conn *grpc.ClientConn, name string) (*clusterpb.Service, error) {
+	response, err := controlpb.NewServiceServiceClient(conn).GetService(ctx, &controlpb.GetServiceRequest{Service: name})
+	return response.GetService(), err
+}
+
+// mergeSpec replaces the spec that the old client sent by its merge into the spec of a stored object.
+func mergeSpec[S proto.Message](spec *S, object proto.Message) error {
+	sent := (*spec).ProtoReflect()
+	if !sent.IsValid() {
+		return nil // the current API rejects the request
+	}
+	old := newOld(object.ProtoReflect().Descriptor().FullName())
+	downgrade(old, proto.Clone(object))
+	seen := upgrade(object.ProtoReflect().New().Interface(), old)
+	parent, field := find(object.ProtoReflect(), "spec")
+	stored := parent.Mutable(field).Message()
+	*spec, _ = stored.Interface().(S)
+	return merge(stored, get(seen.ProtoReflect(), "spec").Message(), sent)
+}
+
+// follower turns the changes that FollowService streams into the complete states that the
+// old client expects.
+type follower struct {
+	tasks    map[string]*clusterpb.Task
+	progress []*clusterpb.SlotUpdate
+	// history is that of the service at version.
+	history []*clusterpb.SpecRecord
+	version uint64
+}
+
+func (f *follower) apply(change *controlpb.FollowServiceResponse) {
+	if f.tasks == nil {
+		f.tasks = make(map[string]*clusterpb.Task)
+	}
+	for _, id := range change.GetRemoved() {
+		delete(f.tasks, id)
+	}
+	for _, t := range change.GetTasks() {
+		f.tasks[t.GetId()] = t
+	}
+	f.progress = rollout.Merge(f.progress, change.GetProgress(), change.GetDropped())
+}
+
+// fill adds to a change everything that it omits.
+func (f *follower) fill(ctx context.Context, conn *grpc.ClientConn, change *controlpb.FollowServiceResponse) error {
+	change.Tasks = slices.SortedFunc(maps.Values(f.tasks), func(a, b *clusterpb.Task) int { return cmp.Compare(a.GetId(), b.GetId()) })
+	svc := change.GetService()
+	if svc == nil {
+		return nil
+	}
+	if svc.GetVersion() != f.version {
+		full, err := getService(ctx, conn, svc.GetId())
+		if err != nil && status.Code(err) != codes.NotFound { // the stream reports a removal
+			return err
+		}
+		f.history, f.version = full.GetHistory(), svc.GetVersion()
+	}
+	if svc.History = f.history; svc.GetUpdate() != nil {
+		svc.Update.Progress = f.progress
+	}
+	return nil
+}

@@ -1,0 +1,8 @@
+// Package legacy keeps release c45c217 working. That release predates state formats, and
+// its protobuf schema is not wire-compatible with later ones. [Migrate] converts its state
+// directory, [NewServer] serves its gRPC routes, and [Fence] keeps its daemons out of a
+// migrated cluster.
+package legacy
+
+// release is the commit that this package supports.
+const release = "c45c217"

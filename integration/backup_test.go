@@ -2,9 +2,11 @@ package integration_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -103,6 +105,37 @@ func TestScheduledBackupsOutliveTheirLeader(t *testing.T) {
 		}
 		if b := c.State().Cluster().GetBackups(); b.GetLastSuccess().GetName() != files[3].Name() || b.GetLastFailure() != nil {
 			c.T().Errorf("the state says %v", b)
+		}
+	})
+}
+
+func TestRootRotationTriggersABackup(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3}, func(ctx context.Context, c *cluster.Cluster) {
+		o, open, dir := operator{c}, withBackupKey(c), filepath.Join(c.WorkDir, "shared")
+		lastHasRoot := func() bool {
+			st, _ := open("kept/" + c.State().Cluster().GetBackups().GetLastSuccess().GetName())
+			return st.Cluster().GetRootRotation() == nil && string(st.Cluster().GetRootCa()) == string(c.State().Cluster().GetRootCa())
+		}
+		// The destination is a link, which dangles while the backups are to fail.
+		link := func(target string) {
+			if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(filepath.Join(c.WorkDir, "kept"), 0o700), os.Symlink(target, dir)); err != nil {
+				c.T().Fatal(err)
+			}
+		}
+		link("kept")
+		runOnM1(ctx, c, "swarm backup schedule set -R key.pub --schedule @yearly "+dir, "swarm ca --rotate")
+		c.Within(2*time.Second, "a backup with the new root", lastHasRoot)
+
+		link("missing")
+		runOnM1(ctx, c, "swarm ca --rotate")
+		time.Sleep(time.Second)
+		o.run(c.Leader(), "swarm health", 0, "old root")
+		o.run(c.Leader(), "swarm backup schedule show", 0, "old root")
+		c.Crash(c.Leader())
+		link("kept")
+		c.Eventually("the next leader to take the backup", lastHasRoot)
+		if out := swarmOn(ctx, c, c.Leader(), "backup", "schedule", "show"); strings.Contains(out.Out, "old root") {
+			c.T().Errorf("the warning stays: %+v", out)
 		}
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/cli/backupfile"
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/proto/backup"
 	backuppb "github.com/muster/muster/proto/backup/v1"
@@ -80,6 +81,9 @@ func runSet(ctx context.Context, env *command.Env, spec *clusterpb.BackupSpec, d
 		return err
 	}
 	b, err := putSchedule(ctx, env, spec)
+	if err == nil && spec.GetS3Secret() != "" {
+		noun.WarnIfMounted(ctx, env, spec.GetS3Secret())
+	}
 	if err != nil || detach {
 		return err
 	}
@@ -127,10 +131,15 @@ func putSchedule(ctx context.Context, env *command.Env, spec *clusterpb.BackupSp
 
 // getSchedule returns nil if there is none.
 func getSchedule(ctx context.Context, env *command.Env) (*clusterpb.BackupSchedule, error) {
+	c, err := getCluster(ctx, env)
+	return c.GetBackups(), err
+}
+
+func getCluster(ctx context.Context, env *command.Env) (*clusterpb.Cluster, error) {
 	client, err := command.Client(env, controlpb.NewClusterServiceClient)()
 	if err != nil {
 		return nil, err
 	}
 	r, err := client.GetCluster(ctx, &controlpb.GetClusterRequest{})
-	return r.GetCluster().GetBackups(), err
+	return r.GetCluster(), err
 }

@@ -33,16 +33,16 @@ func runShow(ctx context.Context, env *command.Env, format string) error {
 	if err := render.CheckInspect(format, "json"); err != nil {
 		return err
 	}
-	b, err := getSchedule(ctx, env)
+	c, err := getCluster(ctx, env)
 	switch {
 	case err != nil:
 		return err
-	case b == nil:
+	case c.GetBackups() == nil:
 		return errdefs.ErrNotFound.WithMessage(`there is no backup schedule: "muster swarm backup schedule set" makes one`)
 	case format != "":
-		return render.Inspect(env.Out, format, []any{reportOf(b, env.Now())})
+		return render.Inspect(env.Out, format, []any{reportOf(c, env.Now())})
 	}
-	writeSchedule(env.Out, b, env.Now())
+	writeSchedule(env.Out, c, env.Now())
 	return nil
 }
 
@@ -56,6 +56,7 @@ type report struct {
 	Failures                        uint32
 	Overdue                         bool
 	NextAttempt                     time.Time `json:",omitzero"`
+	Warning                         string    `json:",omitempty"`
 }
 
 type attempt struct {
@@ -64,13 +65,14 @@ type attempt struct {
 	Size                  int64  `json:",omitempty"`
 }
 
-func reportOf(b *clusterpb.BackupSchedule, now time.Time) report {
+func reportOf(c *clusterpb.Cluster, now time.Time) report {
+	b := c.GetBackups()
 	s := b.GetSpec()
 	return report{
 		Schedule: s.GetSchedule(), TimeZone: s.GetTimeZone(), Destination: s.GetDestination(), Recipients: s.GetRecipients(), Keep: s.GetKeep(),
 		S3Endpoint: s.GetS3Endpoint(), S3Region: s.GetS3Region(), S3Secret: s.GetS3Secret(),
 		LastSuccess: attemptOf(b.GetLastSuccess()), LastFailure: attemptOf(b.GetLastFailure()), Failures: b.GetFailures(),
-		Overdue: backup.Overdue(b, now), NextAttempt: backup.NextAttempt(b).UTC(),
+		Overdue: backup.Overdue(b, now), NextAttempt: backup.NextAttemptIn(c).UTC(), Warning: backup.Outdated(c),
 	}
 }
 
@@ -81,7 +83,8 @@ func attemptOf(a *clusterpb.BackupAttempt) *attempt {
 	return &attempt{At: a.GetAt().AsTime(), Hostname: a.GetHostname(), File: a.GetName(), Error: a.GetErr(), Size: a.GetSizeBytes()}
 }
 
-func writeSchedule(w io.Writer, b *clusterpb.BackupSchedule, now time.Time) {
+func writeSchedule(w io.Writer, c *clusterpb.Cluster, now time.Time) {
+	b := c.GetBackups()
 	field, s := render.Fields(w), b.GetSpec()
 	field("Schedule", s.GetSchedule())
 	field("Time zone", s.GetTimeZone())
@@ -103,13 +106,14 @@ func writeSchedule(w io.Writer, b *clusterpb.BackupSchedule, now time.Time) {
 	if a := b.GetLastSuccess(); a != nil {
 		field("Last success", fmt.Sprintf("%s: %s (%s)", when(a), a.GetName(), render.Size(a.GetSizeBytes())))
 	}
+	field("Warning", backup.Outdated(c))
 	if a := b.GetLastFailure(); a != nil {
 		field("Last failure", when(a)+": "+command.Printable(a.GetErr()))
 	}
 	if b.GetFailures() > 0 {
 		field("Failures", fmt.Sprintf("%d in a row", b.GetFailures()))
 	}
-	if next := backup.NextAttempt(b); next.After(now) {
+	if next := backup.NextAttemptIn(c); next.After(now) {
 		field("Next attempt", inZone(s, next))
 	} else {
 		field("Next attempt", "now")

@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/cli/noun"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/docker"
@@ -49,6 +52,9 @@ func runCreate(ctx context.Context, env *command.Env, v *clusterpb.VolumeSpec, p
 	}
 	if _, err := volumes.CreateVolume(ctx, &controlpb.CreateVolumeRequest{Spec: v, Policy: policy}); err != nil {
 		return err
+	}
+	for _, secret := range slices.Compact(slices.Sorted(maps.Values(policy.GetSecrets()))) {
+		noun.WarnIfMounted(ctx, env, secret)
 	}
 	fmt.Fprintln(env.Out, v.GetName())
 	return nil

@@ -72,7 +72,7 @@ func current(files []file, st *state.State, now time.Time) (file, bool) {
 // none: if the wrong backup was restored, the right one must still be there.
 func keepOf(c *clusterpb.Cluster) uint32 {
 	b, epoch := c.GetBackups(), c.GetRecovery().GetEpoch()
-	if last, _ := parse(c.GetId(), b.GetLastSuccess().GetName()); max(b.GetVersion(), last.index) < epoch {
+	if last, _ := parse(c.GetId(), b.GetLastSuccess().GetName()); cmp.Or(last.index, b.GetVersion()) < epoch {
 		return 0
 	}
 	return b.GetSpec().GetKeep()

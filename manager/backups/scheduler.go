@@ -66,7 +66,7 @@ func New(cfg Config) *Scheduler {
 }
 
 // Lead takes backups until the term ends, and then returns nil. An attempt is given up
-// when its schedule is replaced or removed.
+// when its schedule is replaced or removed, or a CA rotation ends.
 func (s *Scheduler) Lead(term context.Context) error {
 	term = event.ByComponent(term, "backups")
 	changed := s.cfg.Store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindCluster })
@@ -98,8 +98,12 @@ func (s *Scheduler) schedule() *clusterpb.BackupSchedule {
 
 // follow makes the attempts of one version of the schedule.
 func (s *Scheduler) follow(ctx context.Context, version uint64) {
-	for b := s.schedule(); b != nil && b.GetVersion() == version && ctx.Err() == nil; b = s.schedule() {
-		wait := time.Until(backup.NextAttempt(b))
+	for ctx.Err() == nil {
+		c := s.cfg.Store.State().Cluster()
+		if c.GetBackups() == nil || c.GetBackups().GetVersion() != version {
+			return
+		}
+		wait := time.Until(backup.NextAttemptIn(c))
 		if wait <= 0 {
 			if err := s.attempt(ctx, version); err != nil && ctx.Err() == nil {
 				s.cfg.Log.Warn("could not take or record a scheduled backup", "err", err)

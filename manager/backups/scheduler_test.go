@@ -252,3 +252,17 @@ func TestRetentionFails(t *testing.T) {
 		})
 	}
 }
+
+// Nodes that follow a recovery reject a backup from before it.
+func TestRecoveryTriggersABackup(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.schedule(1)
+		s.resign()
+		s.propose(state.SetRecovery(&clusterpb.Recovery{Epoch: s.store.State().Index + 1}))
+		s.lead()
+		s.pass(time.Second)
+		s.expect(2, 2, 0, "")
+		s.pass(time.Minute)
+		s.expect(2, 2, 0, "")
+	})
+}

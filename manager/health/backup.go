@@ -17,6 +17,9 @@ func (a *assessment) checkBackups() {
 	if at := b.GetLastSuccess().GetAt(); at != nil {
 		last = "the last success was at " + at.AsTime().Format(time.RFC3339)
 	}
+	if why := backup.Outdated(a.state.Cluster()); why != "" {
+		a.warnf(check, "", "%s: nodes would reject its restore, and a new one is due", why)
+	}
 	switch {
 	case b.GetFailures() > 0:
 		report := a.warnf

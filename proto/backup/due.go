@@ -1,6 +1,8 @@
 package backup
 
 import (
+	"strconv"
+	"strings"
 	"time"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -40,6 +42,31 @@ func NextAttempt(b *clusterpb.BackupSchedule) time.Time {
 		return DueAfter(b.GetSpec(), b.GetLastSuccess().GetAt().AsTime())
 	}
 	return time.Time{}
+}
+
+// NextAttemptIn is [NextAttempt] for the schedule of a cluster, but the zero time if the
+// last backup is [Outdated] and no attempt to replace it has failed yet.
+func NextAttemptIn(c *clusterpb.Cluster) time.Time {
+	if c.GetBackups().GetFailures() == 0 && Outdated(c) != "" {
+		return time.Time{}
+	}
+	return NextAttempt(c.GetBackups())
+}
+
+// Outdated returns why the cluster's nodes would reject a restore of the last scheduled
+// backup, or "". Setting a schedule clears its last success, so only the end of a CA
+// rotation leaves one that is older than the schedule's version.
+func Outdated(c *clusterpb.Cluster) string {
+	// A file name ends with the log index of its state.
+	name := strings.TrimSuffix(c.GetBackups().GetLastSuccess().GetName(), ".age")
+	switch index, err := strconv.ParseUint(name[strings.LastIndex(name, "-")+1:], 10, 64); {
+	case err != nil:
+	case index < c.GetRecovery().GetEpoch():
+		return "the last scheduled backup is older than the cluster's recovery"
+	case index < c.GetBackups().GetVersion():
+		return "the last scheduled backup has the old root certificate, from before the CA rotation"
+	}
+	return ""
 }
 
 // Overdue reports whether a backup that was due more than an hour ago has not succeeded,

@@ -163,6 +163,12 @@ func finishRootRotation(tx *tx, f *raftpb.FinishRootRotation) error {
 	}
 	c, secrets := shallow(tx.cluster.one()), shallow(tx.secrets.one())
 	c.RootCa, c.CrossSigned, c.RootRotation = rootca.Signing(old), rootca.CrossSigned(old), nil
+	if c.GetBackups() != nil && format.Of(c) >= format.Third {
+		// The new version cancels an attempt that still has the old root, and marks the last
+		// backup as outdated: see backup.Outdated.
+		c.Backups = shallow(c.GetBackups())
+		c.Backups.Version, c.Backups.Failures = tx.index, 0
+	}
 	secrets.RootCaKey, secrets.NextRootCaKey = secrets.GetNextRootCaKey(), nil
 	secrets.WorkerSecret, secrets.ManagerSecret = f.GetWorkerSecret(), f.GetManagerSecret()
 	set(tx, &tx.cluster, c)

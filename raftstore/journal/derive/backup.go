@@ -8,11 +8,13 @@ import (
 
 // backupEvents tells of changes to the backup schedule, and of each attempt. Attempts are
 // not compared by their times, which move when the clock is set back.
-func backupEvents(d *diff, s subject, old, now *clusterpb.BackupSchedule) {
+func backupEvents(d *diff, s subject, old, now *clusterpb.BackupSchedule, rotated bool) {
 	a := attributes{"destination": now.GetSpec().GetDestination()}
 	switch {
 	case now == nil && old != nil:
 		d.add(s, "backup: unscheduled", "", nil)
+	case now.GetVersion() != old.GetVersion() && rotated:
+		d.add(s, "backup: due", "the root certificate was replaced", a)
 	case now.GetVersion() != old.GetVersion():
 		a["schedule"], a["keep"] = now.GetSpec().GetSchedule(), number(now.GetSpec().GetKeep())
 		d.add(s, "backup: scheduled", "", a)

@@ -19,7 +19,7 @@ func clusterEvents(d *diff, old, now *clusterpb.Cluster) {
 	a.compare("format", number(format.Of(old)), number(format.Of(now)))
 	a.changed(fields(old.GetSpec(), now.GetSpec()))
 	d.update(s, "", a)
-	backupEvents(d, s, old.GetBackups(), now.GetBackups())
+	backupEvents(d, s, old.GetBackups(), now.GetBackups(), old.GetRootRotation() != nil && now.GetRootRotation() == nil)
 	if now.GetRecovery().GetEpoch() != old.GetRecovery().GetEpoch() {
 		d.add(s, "recover", "", nil)
 	}

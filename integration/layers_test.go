@@ -82,6 +82,7 @@ const layers = `
 	raftstore/state < manager/allocator;
 	manager/control, manager/orchestrator/slot < manager/orchestrator/restart, manager/scheduler;
 	manager/allocator < manager/scheduler;
+	raftstore/state < manager/internal/claims < manager/api/once, manager/scheduler;
 	manager/scheduler < manager/orchestrator/rebalance < manager;
 	manager/orchestrator/restart < manager/orchestrator/*;
 	manager/control, dispatcher/mtls < manager/*, manager/ca, manager/gossipkeys;

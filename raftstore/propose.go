@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/proto/audit"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -59,16 +60,9 @@ func (s *Store) ProposeRequest(ctx context.Context, request state.Request, chang
 		Origin:     format.Strip(cluster, event.OriginOf(ctx)),
 		Call:       audit.Proposer(ctx, cluster),
 	}
-	if err := checkWritable(cluster, cmd); err != nil {
-		return "", err
-	}
-	data, err := proto.Marshal(cmd)
+	data, err := encodeCommand(cluster, cmd)
 	if err != nil {
-		return "", fmt.Errorf("encode command: %w", err)
-	}
-	if len(data) > state.MaxCommand {
-		return "", fmt.Errorf("the change takes %.1f MiB, but at most %.1f MiB fit one log entry: %w",
-			mebibytes(len(data)), mebibytes(state.MaxCommand), errdefs.ErrInvalidArgument)
+		return "", err
 	}
 	defer s.proposals.begin()()
 	var out state.Outcome
@@ -91,6 +85,34 @@ func (s *Store) ProposeRequest(ctx context.Context, request state.Request, chang
 		audit.Committed(ctx, cluster)
 	}
 	return out.ObjectID, out.Err
+}
+
+// DryRun returns the state that proposing a change would lead to, or the error that the
+// proposal would fail with. It commits nothing.
+func DryRun(st *state.State, change *raftpb.Change) (*state.State, error) {
+	cmd := &raftpb.Command{ProposedAt: timestamppb.Now(), Changes: []*raftpb.Change{proto.CloneOf(change)}}
+	if _, err := encodeCommand(st.Cluster(), cmd); err != nil {
+		return nil, err
+	}
+	after, outcome := st.Apply(st.Index+1, cmd)
+	return after, outcome.Err
+}
+
+// encodeCommand returns the log entry of a command that the cluster's state format and the
+// size limit allow.
+func encodeCommand(cluster *clusterpb.Cluster, cmd *raftpb.Command) ([]byte, error) {
+	if err := checkWritable(cluster, cmd); err != nil {
+		return nil, err
+	}
+	data, err := proto.Marshal(cmd)
+	if err != nil {
+		return nil, fmt.Errorf("encode command: %w", err)
+	}
+	if len(data) > state.MaxCommand {
+		return nil, fmt.Errorf("the change takes %.1f MiB, but at most %.1f MiB fit one log entry: %w",
+			mebibytes(len(data)), mebibytes(state.MaxCommand), errdefs.ErrInvalidArgument)
+	}
+	return data, nil
 }
 
 func mebibytes(n int) float64 { return float64(n) / (1 << 20) }

@@ -15,6 +15,8 @@ import (
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/prune"
 	"github.com/muster/muster/cli/render"
+	accesspb "github.com/muster/muster/proto/access/v1"
+	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/image"
 	systempb "github.com/muster/muster/proto/system/v1"
 )
@@ -66,6 +68,9 @@ func runPrune(ctx context.Context, env *command.Env, o pruneOptions) error {
 		lines = append(lines, kindOf(i)+" "+command.Printable(nameOf(i)))
 	}
 	if o.dryRun {
+		if err := checkPermission(ctx, env, chosen); err != nil {
+			return err
+		}
 		for _, line := range lines {
 			fmt.Fprintln(env.Out, line)
 		}
@@ -75,6 +80,24 @@ func runPrune(ctx context.Context, env *command.Env, o pruneOptions) error {
 		return errors.New("nothing was removed")
 	}
 	return remove(ctx, env, chosen, o.all)
+}
+
+// checkPermission returns the error of [remove] for a user who may not prune.
+func checkPermission(ctx context.Context, env *command.Env, items []*systempb.Item) error {
+	client, err := command.Client(env, accesspb.NewUserServiceClient)()
+	if err != nil {
+		return err
+	}
+	switch r, err := client.CheckAccess(ctx, &accesspb.CheckAccessRequest{Verb: "prune", Kind: "system"}); {
+	case call.IsUnknownMethod(err) || r.GetAllowed(): // a daemon without that method has no users
+		return nil
+	case err != nil:
+		return err
+	default:
+		return noun.ForEach(items, func(i *systempb.Item) error {
+			return fmt.Errorf("%s %s: %w", kindOf(i), nameOf(i), errdefs.ErrPermissionDenied.WithMessage(r.GetReason()))
+		})
+	}
 }
 
 func tagged(i *systempb.Item) bool {

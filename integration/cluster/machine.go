@@ -50,10 +50,17 @@ func (l *life) machine(applied, named func(index uint64)) (*node.Machine, error)
 		Disk:     diskusage.Server{Volumes: kept, StateDir: n.dir},
 		Logs:     journal{n},
 		Describe: l.describeMachine,
-		Troubles: trouble.New(slog.New(slog.DiscardHandler)),
+		Troubles: trouble.New(slog.New(slog.DiscardHandler), trouble.Check{Name: "log drivers", Look: l.checkLogDrivers, Warning: true}),
 		Run:      untilDone,
 		Release:  func(context.Context) error { return nil },
 	}, nil
+}
+
+func (l *life) checkLogDrivers(context.Context) error {
+	if warning := l.of.Warning.Load(); warning != nil {
+		return errors.New(*warning)
+	}
+	return nil
 }
 
 // describeMachine says that there is enough of everything.

@@ -41,6 +41,8 @@ type Node struct {
 	Program Program
 	// GossipPortTaken: another process has the gossip port.
 	GossipPortTaken atomic.Bool
+	// Warning is the problem that its log drivers report; nil for none.
+	Warning atomic.Pointer[string]
 
 	diskDelay  atomic.Int64 // a time.Duration
 	cluster    *Cluster

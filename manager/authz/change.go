@@ -14,7 +14,6 @@ import (
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/job"
 	raftpb "github.com/muster/muster/proto/raft/v1"
-	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -81,10 +80,15 @@ func (d diff) service(serviceID string) error {
 		return err
 	}
 	o := serviceObject(next)
-	if err := d.after.adminOnly(o, access.ServiceSetting(old, next)); err != nil || runsTheSame(old, next) {
+	switch err := d.after.adminOnly(o, access.ServiceSetting(old, next)); {
+	case err != nil:
 		return err
+	case !runsTheSame(old, next):
+		return cmp.Or(d.after.code(o, old.GetSpec().GetTask(), next.GetSpec().GetTask()), d.after.fallback(next), d.after.fallbackReferences(old, next))
+	case startsTasks(old, next):
+		return cmp.Or(d.after.start(next), d.after.fallbackReferences(old, next))
 	}
-	return cmp.Or(d.after.code(o, old.GetSpec().GetTask(), next.GetSpec().GetTask()), d.after.fallback(next))
+	return nil
 }
 
 // runsTheSame reports whether a change only scales, restarts or pauses a service. Anything
@@ -125,12 +129,7 @@ func (d diff) file(fileID string) error {
 	case next.GetSpec().GetDriver() != "": // its name and labels choose what the driver fetches
 		return d.after.adminOnly(fileObject(next), "a driver")
 	}
-	for v := range d.after.st.Volumes() {
-		if newContent && volume.HasSecret(v, fileID) {
-			return d.after.adminOnly(fileObject(next), "the mount options of a volume")
-		}
-	}
-	return nil // the services that get the content are touched too
+	return d.after.adminOnly(fileObject(next), clusterCredential(d.before.st, old)) // the services that get the content are touched too
 }
 
 func (d diff) network(networkID string) error {

@@ -5,18 +5,15 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/text"
 	volumeapi "github.com/muster/muster/manager/api/volume"
+	"github.com/muster/muster/manager/internal/claims"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
-	"github.com/muster/muster/proto/pod"
-	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -39,28 +36,20 @@ func (s *Scope) code(o access.Object, was, next *clusterpb.TaskSpec) error {
 		each(next.GetContainers(), func(c *clusterpb.ContainerSpec) error {
 			return each(c.GetFiles(), func(f *clusterpb.FileReference) error { return s.file(access.UseFile, f.GetKind(), f.GetName()) })
 		}),
-		each(volumesOf(o.Name, next), func(v *clusterpb.VolumeSpec) error { return s.mount(v, contains(volumesOf(o.Name, was), v)) }),
+		each(claims.Volumes(o.Name, next), func(v *clusterpb.VolumeSpec) error { return s.mount(v, contains(claims.Volumes(o.Name, was), v)) }),
 	)
 }
 
 // fallback refuses a rollout that would bring privileges back if it failed: the user can make
 // it fail, and the cluster then rolls back without asking anybody.
 func (s *Scope) fallback(svc *clusterpb.Service) error {
-	if what := privilege(s.st, svc.GetSpec().GetName(), fallbackOf(svc)); what != "" {
+	if what := privilege(s.st, svc.GetSpec().GetName(), claims.Fallback(svc)); what != "" {
 		return s.adminOnly(serviceObject(svc), what+" in the spec that a failed update goes back to")
 	}
 	return nil
 }
 
-// fallbackOf returns what the service's tasks become if its rollout fails; nil without one.
-func fallbackOf(svc *clusterpb.Service) *clusterpb.TaskSpec {
-	if is := svc.GetUpdate().GetState(); rollout.IsOver(is) || rollout.IsRollback(is) {
-		return nil
-	}
-	return rollout.Retreat(svc).GetSpec().GetTask()
-}
-
-// mount checks one result of volumesOf.
+// mount checks one result of claims.Volumes.
 func (s *Scope) mount(v *clusterpb.VolumeSpec, kept bool) error {
 	existing := volumeapi.Named(s.st, v.GetName())
 	if !kept && !maps.Equal(v.GetOptions(), existing.GetSpec().GetOptions()) {
@@ -107,14 +96,14 @@ func (s *Scope) sharing(pattern string) error {
 	})
 }
 
-// privilege is [access.TaskPrivilege] with the networks and volumes that the spec refers to.
+// privilege is [access.TaskPrivilege] with the networks, volumes and secrets that the spec refers to.
 func privilege(st *state.State, service string, t *clusterpb.TaskSpec) string {
-	what := access.TaskPrivilege(t)
+	what := cmp.Or(access.TaskPrivilege(t), mountedCredential(st, t))
 	for _, a := range t.GetNetworks() {
 		n, _ := st.NetworkByName(a.GetNetwork())
 		what = cmp.Or(what, access.NetworkPrivilege(n.GetSpec()))
 	}
-	for _, v := range volumesOf(service, t) {
+	for _, v := range claims.Volumes(service, t) {
 		what = cmp.Or(what, access.VolumePrivilege(v))
 		for _, name := range existingVolumes(st, v.GetName()) {
 			what = cmp.Or(what, volumePrivilege(st, name))
@@ -133,32 +122,8 @@ func volumePrivilege(st *state.State, name string) string {
 	return what
 }
 
-// volumesOf returns the volumes that the tasks of a service mount. A name with a template
-// becomes a pattern: the text before the template, and a * for whatever that may yield.
-func volumesOf(service string, t *clusterpb.TaskSpec) (all []*clusterpb.VolumeSpec) {
-	for _, m := range pod.Mounts(t) {
-		v := m.GetVolume().GetVolume()
-		if v == nil {
-			continue
-		}
-		name, _, open := strings.Cut(strings.ReplaceAll(v.GetName(), "{{.Service.Name}}", service), "{{")
-		if open {
-			name = strings.TrimSpace(name) + "*" // "{{-" takes the spaces before it away
-		}
-		all = append(all, &clusterpb.VolumeSpec{Name: name, Labels: v.GetLabels(), Options: v.GetOptions()})
-	}
-	return all
-}
-
-// overlap reports whether two names or patterns of volumesOf can stand for the same volume.
-func overlap(a, b string) bool {
-	startA, openA := strings.CutSuffix(a, "*")
-	startB, openB := strings.CutSuffix(b, "*")
-	return a != "" && b != "" && (a == b || openA && strings.HasPrefix(startB, startA) || openB && strings.HasPrefix(startA, startB))
-}
-
 func existingVolumes(st *state.State, pattern string) []string {
-	return volumeapi.Names(st, func(v *clusterpb.VolumeSpec) bool { return overlap(pattern, v.GetName()) })
+	return volumeapi.Names(st, func(v *clusterpb.VolumeSpec) bool { return claims.Overlap(pattern, v.GetName()) })
 }
 
 // mounter is a service with one of its specs.
@@ -170,25 +135,13 @@ type mounter struct {
 // mounters returns the specs that may mount a volume of the pattern.
 func mounters(st *state.State, pattern string) (found []mounter) {
 	for svc := range st.Services() {
-		for _, t := range specsOf(st, svc) {
-			if slices.ContainsFunc(volumesOf(svc.GetSpec().GetName(), t), func(v *clusterpb.VolumeSpec) bool { return overlap(pattern, v.GetName()) }) {
+		for _, t := range claims.Specs(st, svc) {
+			if slices.ContainsFunc(claims.Volumes(svc.GetSpec().GetName(), t), func(v *clusterpb.VolumeSpec) bool { return claims.Overlap(pattern, v.GetName()) }) {
 				found = append(found, mounter{svc, t})
 			}
 		}
 	}
 	return found
-}
-
-// specsOf returns the specs that tasks of a service have, or can get with nobody's consent.
-func specsOf(st *state.State, svc *clusterpb.Service) []*clusterpb.TaskSpec {
-	specs := []*clusterpb.TaskSpec{svc.GetSpec().GetTask(), fallbackOf(svc)}
-	seen := map[uint64]bool{svc.GetSpecVersion(): true}
-	for t := range st.TasksOf(svc.GetId()) {
-		if !seen[t.GetSpecVersion()] && !lifecycle.Ended(t.GetStatus().GetState()) {
-			specs, seen[t.GetSpecVersion()] = append(specs, t.GetSpec()), true
-		}
-	}
-	return specs
 }
 
 func contains[M proto.Message](all []M, m M) bool {

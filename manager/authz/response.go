@@ -14,9 +14,20 @@ import (
 	statspb "github.com/muster/muster/proto/stats/v1"
 )
 
-// Response removes from a response what the user may not read, or refuses it. It edits
-// lists and views, which are the response's own, and never the objects of the state.
+// Response removes the objects, names and addresses that the user may not read from a
+// response, or rejects it. It never modifies the objects of the state.
 func (s *Scope) Response(response any) error {
+	if err := s.filterObjects(response); err != nil {
+		return err
+	}
+	if m, ok := response.(proto.Message); ok && (filter{s}).scoped() {
+		filter{s}.redact(m)
+	}
+	return nil
+}
+
+// filterObjects edits only lists and views, which belong to the response.
+func (s *Scope) filterObjects(response any) error {
 	f := filter{s}
 	switch r := response.(type) {
 	case *controlpb.ListServicesResponse:

@@ -128,7 +128,10 @@ func isCommon(n *clusterpb.Network) bool {
 
 func (s *Scope) file(p access.Permission, kind clusterpb.FileKind, ref string) error {
 	f, err := lookup.File(s.st, kind, ref)
-	return cmp.Or(err, s.check(p, fileObject(f)))
+	if err = cmp.Or(err, s.check(p, fileObject(f))); err != nil || p == access.ReadFile {
+		return err
+	}
+	return s.adminOnly(fileObject(f), clusterCredential(s.st, f))
 }
 
 func (s *Scope) volume(p access.Permission, name string) error {

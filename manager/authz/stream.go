@@ -30,7 +30,7 @@ func (g Guard) Stream(in grpc.ServerStream, rule call.Rule, handler func(grpc.Se
 		go func() { end(c.watch(ctx)) }()
 	}
 	err = handler(&stream{ServerStream: in, admitted: c, end: end, ctx: event.WithVisible(ctx, func(e *eventspb.Event) bool {
-		return SeesEvent(c.user, e)
+		return filter{c.on(c.store.State())}.seesEvent(e)
 	})})
 	if ctx.Err() != nil && in.Context().Err() == nil {
 		return context.Cause(ctx)

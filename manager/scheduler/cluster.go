@@ -3,6 +3,7 @@ package scheduler
 import (
 	"time"
 
+	"github.com/muster/muster/manager/internal/claims"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/lifecycle"
@@ -32,6 +33,7 @@ type cluster struct {
 	service      func(id string) (*clusterpb.Service, bool)
 	volume       func(name string) (*clusterpb.Volume, bool)
 	uses         volumeUses
+	scopes       claims.Gate
 }
 
 // host is a node and what its tasks hold.
@@ -53,6 +55,7 @@ func survey(s *state.State, groups []*group, now time.Time) *cluster {
 		byID: make(map[string]*host), copies: make(map[string]map[*host]int), task: s.Task, service: s.Service, volume: s.Volume, failureLimit: failureLimit,
 	}
 	c.uses = volumeUses{state: s, hosts: c.byID, last: make(map[string]map[string]*clusterpb.Task)}
+	c.scopes = claims.NewGate(s)
 	if kept := int(spec.HistoryLimit(s.Cluster().GetSpec())); kept > 0 {
 		c.failureLimit = max(1, min(c.failureLimit, kept-1))
 	}

@@ -17,6 +17,9 @@ import (
 // anew, and those of a file server are everywhere: they bind no task to a node, unless
 // their scope says so.
 func (c *cluster) home(t *clusterpb.Task) (at *host, why string) {
+	if why := c.scopes.Blocked(t); why != "" {
+		return nil, why
+	}
 	node, global := c.uses.state.Node(t.GetSlotNodeId())
 	names := spec.VolumesOf(t, node)
 	if len(names) == 0 {

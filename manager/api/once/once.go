@@ -9,9 +9,11 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/manager/internal/claims"
 	"github.com/muster/muster/proto/audit"
 	"github.com/muster/muster/proto/call"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -84,14 +86,9 @@ func (w Write[T]) attempt(ctx context.Context, store Store, r state.Request) (ob
 		}
 		return done.GetObjectId(), errdefs.IsConflict(err), err
 	}
-	change, err := w.Decide(s)
+	change, err := decideChecked(ctx, s, w.Decide)
 	if err != nil || change == nil {
 		return "", false, err
-	}
-	if check, ok := ctx.Value(checkKey{}).(Check); ok {
-		if err := check(s, change); err != nil {
-			return "", false, err
-		}
 	}
 	if w.Before != nil {
 		if err := w.Before(ctx, s, change); err != nil {
@@ -100,6 +97,31 @@ func (w Write[T]) attempt(ctx context.Context, store Store, r state.Request) (ob
 	}
 	objectID, err = store.ProposeRequest(ctx, r, change)
 	return objectID, errdefs.IsConflict(err), err
+}
+
+// DryRun runs every check of a [Write] with the same Decide function, and writes nothing. It
+// returns the state that the write would lead to, or the error that it would fail with.
+func DryRun(ctx context.Context, s *state.State, decide func(*state.State) (*raftpb.Change, error)) (*state.State, error) {
+	change, err := decideChecked(ctx, s, decide)
+	if err != nil || change == nil {
+		return s, err
+	}
+	return raftstore.DryRun(s, change)
+}
+
+// decideChecked returns the change of a write if the caller may make it, and if it exposes
+// no object to another team's service. The latter applies to root too.
+func decideChecked(ctx context.Context, s *state.State, decide func(*state.State) (*raftpb.Change, error)) (*raftpb.Change, error) {
+	change, err := decide(s)
+	if err != nil || change == nil {
+		return nil, err
+	}
+	if check, ok := ctx.Value(checkKey{}).(Check); ok {
+		if err := check(s, change); err != nil {
+			return nil, err
+		}
+	}
+	return change, claims.Check(s, change)
 }
 
 // Check refuses a change that was decided on a state.

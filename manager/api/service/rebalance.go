@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -16,16 +17,20 @@ const maxMoves = 1000
 
 // RebalanceService begins to move tasks to less loaded nodes, or tells which would move.
 func (s *Server) RebalanceService(ctx context.Context, r *controlpb.RebalanceServiceRequest) (*controlpb.RebalanceServiceResponse, error) {
-	if r.GetPlan() {
-		return s.planRebalance(s.Store.State(), r.GetService())
-	}
-	svc, err := s.write(ctx, false, func(st *state.State) (*raftpb.Change, error) {
-		planned, err := s.planRebalance(st, r.GetService())
-		if err != nil {
+	var planned *controlpb.RebalanceServiceResponse
+	decide := func(st *state.State) (_ *raftpb.Change, err error) {
+		if planned, err = s.planRebalance(st, r.GetService()); err != nil {
 			return nil, err
 		}
 		return state.SetRebalanceStatus(planned.GetService(), &clusterpb.RebalanceStatus{Planned: uint32(len(planned.GetPlan()))}), nil
-	})
+	}
+	if r.GetPlan() {
+		if _, err := once.DryRun(ctx, s.Store.State(), decide); err != nil {
+			return nil, err
+		}
+		return planned, nil
+	}
+	svc, err := s.write(ctx, false, decide)
 	if err != nil {
 		return nil, err
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
@@ -31,13 +30,14 @@ func (s *Server) UpdateService(ctx context.Context, r *controlpb.UpdateServiceRe
 		unresolved []string
 		err        error
 	)
+	decide := func(st *state.State) (*raftpb.Change, error) {
+		_, put, err := s.next(ctx, st, r, &unresolved)
+		return state.PutService(put), err
+	}
 	if r.GetPlan() {
-		resp.Service, resp.Plan, err = s.plan(ctx, r, &unresolved)
+		resp.Service, resp.Plan, err = s.plan(ctx, r.GetService(), decide)
 	} else {
-		resp.Service, err = s.write(ctx, r.GetVersion() != 0, func(st *state.State) (*raftpb.Change, error) {
-			_, put, err := s.next(ctx, st, r, &unresolved)
-			return state.PutService(put), err
-		})
+		resp.Service, err = s.write(ctx, r.GetVersion() != 0, decide)
 	}
 	if err != nil {
 		return nil, err
@@ -48,18 +48,14 @@ func (s *Server) UpdateService(ctx context.Context, r *controlpb.UpdateServiceRe
 	return resp, nil
 }
 
-// plan tells what an update would do.
-func (s *Server) plan(ctx context.Context, r *controlpb.UpdateServiceRequest, unresolved *[]string) (*clusterpb.Service, []*controlpb.PlannedSlot, error) {
+// plan returns the service after an update, and the update's effect on each slot.
+func (s *Server) plan(ctx context.Context, ref string, decide func(*state.State) (*raftpb.Change, error)) (*clusterpb.Service, []*controlpb.PlannedSlot, error) {
 	st := s.Store.State()
-	svc, put, err := s.next(ctx, st, r, unresolved)
+	after, err := once.DryRun(ctx, st, decide)
 	if err != nil {
 		return nil, nil, err
 	}
-	// Only the state machine knows which ports it would give, and what it refuses.
-	after, outcome := st.Apply(st.Index+1, &raftpb.Command{ProposedAt: timestamppb.Now(), Changes: []*raftpb.Change{state.PutService(put)}})
-	if outcome.Err != nil {
-		return nil, nil, outcome.Err
-	}
+	svc, _ := lookup.Service(st, ref) // decide has found it
 	next, _ := after.Service(svc.GetId())
 	return credential.Redact(next), s.Preview(st, svc, next), nil
 }

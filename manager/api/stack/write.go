@@ -81,27 +81,27 @@ func (s *Server) RemoveStack(ctx context.Context, r *controlpb.RemoveStackReques
 
 // write makes a plan and, unless only that is asked for, carries it out once.
 func (s *Server) write(ctx context.Context, name string, onlyPlan bool, decide func(*state.State) (*plan.Plan, error)) (*controlpb.StackPlan, error) {
-	if onlyPlan {
-		st := s.Store.State()
-		p, err := decide(st)
-		if err != nil {
+	p := &plan.Plan{Report: &controlpb.StackPlan{}} // stays empty in a repetition
+	var ports []service.NewPort
+	change := func(st *state.State) (_ *raftpb.Change, err error) {
+		if p, err = decide(st); err != nil {
 			return nil, err
 		}
-		p.Report.Warnings = append(p.Report.GetWarnings(), s.Listeners.Warnings(ctx, st, newPorts(st, p, name))...)
+		ports = newPorts(st, p, name)
+		return p.Change, nil
+	}
+	if onlyPlan {
+		st := s.Store.State()
+		if _, err := once.DryRun(ctx, st, change); err != nil {
+			return nil, err
+		}
+		p.Report.Warnings = append(p.Report.GetWarnings(), s.Listeners.Warnings(ctx, st, ports)...)
 		return s.preview(st, p), nil
 	}
-	report := &controlpb.StackPlan{} // stays empty in a repetition
-	var ports []service.NewPort
 	return once.Write[*controlpb.StackPlan]{
-		Decide: func(st *state.State) (*raftpb.Change, error) {
-			p, err := decide(st)
-			if err != nil {
-				return nil, err
-			}
-			report, ports = p.Report, newPorts(st, p, name)
-			return p.Change, nil
-		},
+		Decide: change,
 		Answer: func(st *state.State, revision string) (_ *controlpb.StackPlan, err error) {
+			report := p.Report
 			if !report.GetUnchanged() {
 				report.Revision, err = strconv.ParseUint(revision, 10, 64)
 				record, _ := state.Stack(st, name)

@@ -1,0 +1,236 @@
+package integration_test
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/proto/call"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/worker/executor/executortest"
+)
+
+const needsAdmin = "^permission denied: .* needs the role admin"
+
+// connectUser creates a user and connects to the leader with its token.
+func connectUser(ctx context.Context, c *cluster.Cluster, name, role string) person {
+	return dialAs(c, c.Leader(), certificateOf(c.T(), addUser(ctx, c, name, role)))
+}
+
+// stackLabel returns the label of a stack's objects in protobuf text format.
+func stackLabel(name string) string {
+	return `labels{key:"com.docker.stack.namespace" value:"` + name + `"}`
+}
+
+// TestCollidingNamesAreRejected: stack a waits for objects with names that belong to stack a_b.
+func TestCollidingNamesAreRejected(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
+		ci, boss := connectUser(ctx, c, "ci-a", "deployer,stack=a"), connectUser(ctx, c, "boss", "admin")
+		defer ci.Close()
+		defer boss.Close()
+		a := stackLabel("a")
+		ci.expect(ctx, `CreateService spec{name:"a_v" `+a+` replicated{} task{containers{image:"nginx" mounts{target:"/x" volume{volume{name:"a_b_data" `+a+`}}}}}}`, succeeds)
+		boss.expect(ctx, `Apply stack:"a_b" objects{volumes{spec{name:"a_b_data"}}}`, "service a_v", "!"+succeeds)
+		for _, line := range []string{"volume create a_b_data", "service create -d --name db --mount source=a_b_data,target=/d nginx"} {
+			operator{c}.run(c.Leader(), line, 1, "service a_v")
+		}
+		runOnM1(ctx, c, "volume create --label com.docker.stack.namespace=a a_b_data", "service create -d --name dump --mount source=a_b_data,target=/d nginx")
+
+		c.T().Log("the spec that a failed update returns to still refers to its network and its volume")
+		ci.expect(ctx, `CreateNetwork spec{name:"a_b_net" `+a+`}`, succeeds)
+		ci.expect(ctx, `CreateVolume spec{name:"a_b_old" `+a+`}`, succeeds)
+		ci.expect(ctx, `CreateService spec{name:"a_w" `+a+` replicated{} task{networks{network:"a_b_net"} containers{image:"nginx" mounts{target:"/x" volume{volume{name:"a_b_old"}}}}}}`, succeeds)
+		ci.expect(ctx, `UpdateService service:"a_w" spec{name:"a_w" `+a+` replicated{} update{canary:1} task{containers{image:"nginx"}}}`, succeeds)
+		ci.expect(ctx, `RemoveNetwork network:"a_b_net"`, succeeds)
+		ci.expect(ctx, `RemoveVolume name:"a_b_old"`, succeeds)
+		operator{c}.run(c.Leader(), "network create a_b_net", 1, "service a_w")
+		operator{c}.run(c.Leader(), "volume create a_b_old", 1, "service a_w")
+	})
+}
+
+// TestTasksDoNotStartWithAVolumeOutOfScope: an admin gives a volume of stack a to stack b.
+func TestTasksDoNotStartWithAVolumeOutOfScope(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
+		t, a := c.T(), stackLabel("a")
+		ci := connectUser(ctx, c, "ci-a", "deployer,stack=a")
+		defer ci.Close()
+		c.Script("crash", executortest.Behaviour{ExitAfter: 20 * time.Second})
+		c.Script("tick", executortest.Behaviour{ExitAfter: time.Second})
+		create := func(name, mode, image string) {
+			ci.expect(ctx, fmt.Sprintf(`CreateService spec{name:%q %s %s task{containers{image:%q mounts{target:"/x" volume{volume{name:"a_data" %[2]s}}}}}}`, name, a, mode, image), succeeds)
+		}
+		create("a_crash", "replicated{replicas:1}", "crash")
+		create("a_idle", "replicated{}", "nginx")
+		create("a_paused", "replicated{replicas:1}", "nginx")
+		create("a_cron", `replicated_job{completions:1} job{schedule:"@every 10s"}`, "tick")
+		c.Eventually("the tasks", func() bool { return len(c.Serving("a_crash")) == 1 })
+		time.Sleep(3 * time.Second)
+		ci.expect(ctx, `ControlRollout service:"a_paused" action:ACTION_PAUSE_TO_ZERO`, succeeds)
+		runOnM1(ctx, c, "volume update --label-add com.docker.stack.namespace=b a_data")
+
+		for _, line := range []string{
+			`ScaleService service:"a_idle" replicas:1`, `ControlRollout service:"a_crash" action:ACTION_RESTART`, `RestartTask task:"a_crash.1"`,
+			`ControlRollout service:"a_paused" action:ACTION_RESUME`, `RestartStack stack:"a"`,
+		} {
+			ci.expect(ctx, line, `^permission denied: volume "a_data" .* covers it`)
+		}
+		time.Sleep(2 * time.Second)
+		before := started(c)
+		time.Sleep(time.Minute)
+		if n := started(c) - before; n > 0 {
+			t.Errorf("%d containers started with the volume of stack b", n)
+		}
+		ci.expect(ctx, `Why kind:KIND_SERVICE name:"a_crash"`, "volume a_data is outside the scope")
+		ci.expect(ctx, `ScaleService service:"a_crash" replicas:0`, succeeds)
+
+		runOnM1(ctx, c, "volume update --label-add com.docker.stack.namespace=a a_data")
+		c.Eventually("the job to run again", func() bool { return started(c) > before })
+	})
+}
+
+func TestClusterCredentialsAreForAdmins(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
+		withBackupKey(c)
+		dev, boss := connectUser(ctx, c, "dev", "deployer"), connectUser(ctx, c, "boss", "admin")
+		defer dev.Close()
+		defer boss.Close()
+		for _, secret := range []string{"s3", "nas"} {
+			fill := strings.NewReplacer("NAME", secret, "MOUNT", `files{kind:FILE_KIND_SECRET name:"`+secret+`"}`).Replace
+			boss.expect(ctx, fill(`CreateFile spec{kind:FILE_KIND_SECRET name:"NAME"} content:"AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=key"`), succeeds)
+			dev.expect(ctx, fill(`CreateService spec{name:"early-NAME" replicated{replicas:1} task{containers{image:"nginx" MOUNT}}}`), succeeds)
+			dev.expect(ctx, fill(`CreateService spec{name:"former-NAME" replicated{} task{containers{image:"nginx" MOUNT}}}`), succeeds)
+			dev.expect(ctx, fill(`UpdateService service:"former-NAME" spec{name:"former-NAME" replicated{} task{containers{image:"nginx"}}}`), succeeds)
+			c.Eventually("its task", func() bool { return len(c.Serving("early-"+secret)) == 1 })
+
+			operator{c}.run(c.Leader(), map[string]string{
+				"s3":  "swarm backup schedule set -d -R key.pub --s3-secret s3 --s3-endpoint http://127.0.0.1:9 s3://backups",
+				"nas": "volume create -o type=cifs -o device=//nas/scans --secret password=nas scans",
+			}[secret], 0, "early-"+secret)
+
+			for _, line := range []string{
+				`CreateService spec{name:"peek" replicated{} task{containers{image:"nginx" MOUNT}}}`,
+				`CreateService spec{name:"peek" replicated{} task{containers{image:"nginx"} containers{role:ROLE_SIDECAR name:"side" image:"nginx" MOUNT}}}`,
+				`Apply stack:"x" objects{services{spec{name:"x_peek" replicated{} task{containers{image:"nginx" MOUNT}}}}}`,
+				`RollbackService service:"former-NAME"`,
+				`ScaleService service:"early-NAME" replicas:2`,
+				`UpdateFile kind:FILE_KIND_SECRET file:"NAME" content:"mine"`,
+				`UpdateFile kind:FILE_KIND_SECRET file:"NAME" set_labels:true labels{key:"a" value:"b"}`,
+				`StatPath container_id:"` + c.Serving("early-" + secret)[0].GetId() + `" path:"/run/secrets/NAME"`,
+			} {
+				dev.expect(ctx, fill(line), needsAdmin)
+			}
+			dev.expect(ctx, fill(`CheckAccess verb:"use" kind:"secret" name:"NAME"`), "role admin")
+			dev.expect(ctx, fill(`RemoveService service:"early-NAME"`), succeeds)
+			boss.expect(ctx, fill(`CreateService spec{name:"tool-NAME" replicated{} task{containers{image:"nginx" MOUNT}}}`), succeeds)
+		}
+	})
+}
+
+// TestDryRunsFailLikeRealCalls needs a case for every method with a dry-run field.
+func TestDryRunsFailLikeRealCalls(t *testing.T) {
+	a := stackLabel("a")
+	web := func(task, container string) string {
+		return fmt.Sprintf(`spec{name:"a_web" %s replicated{} task{%s containers{image:"nginx" %s}}}`, a, task, container)
+	}
+	foreignSecret := `files{kind:FILE_KIND_SECRET name:"b_pw"}`
+	rejected := map[string][]string{
+		"Apply": {
+			`stack:"a" objects{services{` + web("", "privileged:true") + `}}`,
+			`stack:"a" objects{services{` + web("", foreignSecret) + `}}`,
+			`stack:"a" objects{volumes{spec{name:"b_data"}}}`,
+		},
+		"RollbackStack": {`stack:"a" to:1`, `stack:"a" to:99`},
+		"UpdateService": {
+			`service:"a_web" ` + web("", `cap_add:"CAP_SYS_ADMIN"`),
+			`service:"a_web" ` + web("", foreignSecret),
+			`service:"a_web" ` + web(`log{name:"syslog"}`, ""),
+			`service:"a_web" version:1 ` + web("", ""),
+		},
+		"RebalanceService": {`service:"a_lent"`, `service:"none"`},
+		"FinalizeUpgrade":  {""},
+	}
+	// Only root calls these, on a socket. Their dry run returns the rejection in its preview: see TestRecover and TestRestore.
+	local := []string{"Recover"}
+	dryRunField := make(map[string]string)
+	methods(func(name string, _ call.Rule) {
+		for _, field := range []protoreflect.Name{"plan", "dry_run"} {
+			if call.Describe(name).Input().Fields().ByName(field) != nil && !slices.Contains(local, path.Base(name)) {
+				dryRunField[path.Base(name)] = string(field)
+			}
+		}
+	})
+	if have, want := slices.Sorted(maps.Keys(rejected)), slices.Sorted(maps.Keys(dryRunField)); !slices.Equal(have, want) {
+		t.Fatalf("there are cases for %v, but the methods with a dry run are %v", have, want)
+	}
+
+	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
+		t := c.T()
+		ci, boss := connectUser(ctx, c, "ci-a", "deployer,stack=a"), connectUser(ctx, c, "boss", "admin")
+		defer ci.Close()
+		defer boss.Close()
+		boss.expect(ctx, `CreateFile spec{kind:FILE_KIND_SECRET name:"b_pw"} content:"x"`, succeeds)
+		boss.expect(ctx, `Apply stack:"a" objects{services{`+web("", "privileged:true")+`}}`, succeeds)
+		boss.expect(ctx, `Apply stack:"a" objects{services{`+web("", "")+`}}`, succeeds)
+		runOnM1(ctx, c, "volume create lent", "service create -d --name a_lent --label com.docker.stack.namespace=a --mount source=lent,target=/d nginx")
+		time.Sleep(10 * time.Second)
+		compare := func(p person, method, request string) {
+			dry := readToEnd(p.open(ctx, method+" "+dryRunField[method]+":true "+request))
+			actual := readToEnd(p.open(ctx, method+" "+request))
+			if dry != actual || strings.HasSuffix(actual, "EOF") {
+				t.Errorf("%s %.200s\ndry run: %.300s\nreal call: %.300s", method, request, dry, actual)
+			}
+		}
+		for method, requests := range rejected {
+			for _, request := range requests {
+				compare(ci, method, request)
+			}
+		}
+		var large strings.Builder
+		for i := range 16 {
+			fmt.Fprintf(&large, `env:"A%d=%s" `, i, strings.Repeat("x", 100<<10))
+		}
+		compare(boss, "UpdateService", `service:"a_web" `+web("", large.String()))
+	})
+}
+
+func TestScopedUsersDoNotSeeOtherTeams(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
+		const a, b = " --label com.docker.stack.namespace=a ", " --label com.docker.stack.namespace=b "
+		token := addUser(ctx, c, "ci-a", "deployer,stack=a")
+		ci, viewer := dialAs(c, c.Leader(), certificateOf(c.T(), token)), connectUser(ctx, c, "viewer", "viewer")
+		defer ci.Close()
+		defer viewer.Close()
+		runOnM1(ctx, c, "network create"+a+"a_net", "service create -d --name a_web --reserve-cpu 40"+a+"nginx")
+		c.Eventually("its task", func() bool { return len(c.Serving("a_web")) == 1 })
+		runOnM1(ctx, c, "service create -d --name billing --network a_net --priority 10 --reserve-cpu 40"+b+"nginx")
+		c.Eventually("the preemption", func() bool {
+			return len(c.Serving("billing")) == 1 && slices.ContainsFunc(c.Tasks("a_web"), lifecycle.Wanted)
+		})
+		warning := "service billing: dial tcp 198.51.100.7:514: connection refused"
+		c.Leader().Warning.Store(&warning)
+		time.Sleep(20 * time.Second)
+
+		for _, line := range []string{"ListNodes", `GetNode node:"m1"`, "GetHealth", "ListTasks", "WatchEvents no_follow:true"} {
+			viewer.expect(ctx, line, "billing")
+			ci.expect(ctx, line, succeeds, `!billing|198\.51`)
+		}
+		ci.expect(ctx, "ListNodes", "log drivers")
+		ci.expect(ctx, "ListTasks", "preempted by")
+		v := newVisitor(c).signIn("user-token=" + token.Secret())
+		for _, page := range []string{"/", "/nodes", "/nodes/m1", "/events", "/services/a_web"} {
+			v.expect("GET "+page, 200, `!billing|198\.51`)
+		}
+
+		runOnM1(ctx, c, "service rm billing")
+		time.Sleep(20 * time.Second)
+		ci.expect(ctx, "WatchEvents no_follow:true", succeeds, "preempted by", `!billing|198\.51`)
+	})
+}

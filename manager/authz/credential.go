@@ -1,0 +1,34 @@
+package authz
+
+import (
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// clusterCredential describes how the cluster itself uses a secret, or returns "". Such a
+// secret is for admins.
+func clusterCredential(st *state.State, f *clusterpb.File) string {
+	if state.IsBackupSecret(st.Cluster(), f) {
+		return "the access key of the backup schedule"
+	}
+	for v := range st.Volumes() {
+		if volume.HasSecret(v, f.GetId()) {
+			return "the mount options of a volume"
+		}
+	}
+	return ""
+}
+
+// mountedCredential describes a secret of the cluster that a task spec mounts, or returns "".
+func mountedCredential(st *state.State, t *clusterpb.TaskSpec) string {
+	for _, c := range t.GetContainers() {
+		for _, ref := range c.GetFiles() {
+			f, _ := st.FileByName(ref.GetKind(), ref.GetName())
+			if use := clusterCredential(st, f); use != "" {
+				return use + " (secret " + ref.GetName() + ")"
+			}
+		}
+	}
+	return ""
+}

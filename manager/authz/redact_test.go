@@ -1,0 +1,50 @@
+package authz
+
+import (
+	"testing"
+
+	"github.com/muster/muster/manager/api/apitest"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
+)
+
+func TestProseIsRedacted(t *testing.T) {
+	store := apitest.New(t)
+	for _, change := range []string{
+		`create_cluster{id:"c" format:2}`,
+		`create_network{id:"vault" spec{name:"vault"} subnets:"10.1.0.0/24" subnets:"fd00:1::/64"}`,
+		`create_network{id:"front" spec{name:"front" SHOP} subnets:"10.2.0.0/24"}`,
+		`create_volume{spec{name:"ledger"}}`, `create_volume{spec{name:"lent"}}`, putSecret("bank_pw", "", "1"),
+		service("web", "SHOP", "", mount(`name:"lent"`)), service("db", "", "", ""), service("node", "", "", ""), service("app", "", "", ""),
+	} {
+		store.Commit(parse(t, new(raftpb.Change), change))
+	}
+	s := NewScope(store.State(), parse(t, new(clusterpb.User), `name:"alice" grants{role:ROLE_VIEWER stack:"shop"}`))
+	const same = ""
+	for text, want := range map[string]string{
+		"port 80 is taken by db, not by web":                     "port 80 is taken by (hidden), not by web",
+		"waiting for task db.1.x7 to release volume ledger.":     "waiting for task (hidden) to release volume (hidden).",
+		`dial db:5432: no secret "bank_pw" in network vault`:     `dial (hidden):5432: no secret "(hidden)" in network (hidden)`,
+		"no route to 10.1.0.7:80 or [fd00:1::7]:80":              "no route to (hidden):80 or [(hidden)]:80",
+		"service node fills the node":                            "service (hidden) fills the node",
+		"preempted by removed (priority 1)":                      "preempted by (hidden) (priority 1)",
+		"m1 is unwell: data plane: cannot reach 198.51.100.7:53": "m1 is unwell: data plane: " + withheld,
+		"task web.1 at 10.2.0.7 in front: volume lent is paused": same,
+		"pull app:latest from 192.0.2.1: not found":              same,
+	} {
+		if want == same {
+			want = text
+		}
+		why := &whypb.WhyResponse{Chain: []*whypb.Step{{Text: text}}, Also: []string{text}, LastLines: []string{text}}
+		if err := s.Response(why); err != nil || why.GetChain()[0].GetText() != want || why.GetAlso()[0] != want || why.GetLastLines()[0] != text {
+			t.Errorf("%v, %v; want %q, and the log line unchanged", why, err, want)
+		}
+		stored := &clusterpb.Task{ServiceId: "web", Status: &clusterpb.TaskStatus{Err: text}}
+		list := &controlpb.ListTasksResponse{Tasks: []*clusterpb.Task{stored}}
+		if err := s.Response(list); err != nil || list.GetTasks()[0].GetStatus().GetErr() != want || stored.GetStatus().GetErr() != text {
+			t.Errorf("%v, %v; want %q, and the state's task unchanged: %v", list, err, want, stored)
+		}
+	}
+}

@@ -1,0 +1,68 @@
+// Package claims enforces scopes where no scoped user is the caller. A spec refers to
+// objects by name, and a name can resolve to another team's object after the spec was
+// authorized. [Check] rejects the writes that would cause this, and [Gate] keeps tasks from
+// starting if it has happened anyway. Both are pure. See manager/authz/DESIGN.md.
+package claims
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+
+	"github.com/muster/muster/proto/access"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/event"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// deployers are the users who may change some services, but not all.
+type deployers []*clusterpb.User
+
+// deployersOf includes one entry per OIDC group grant, because the record of a user who
+// logged in expires while the user's services keep running.
+func deployersOf(st *state.State) deployers {
+	all := slices.Collect(state.UsersOf(st).All())
+	for _, g := range st.Cluster().GetSpec().GetOidc().GetGroups() {
+		all = append(all, &clusterpb.User{Grants: []*clusterpb.Grant{g.GetGrant()}})
+	}
+	return slices.DeleteFunc(all, func(u *clusterpb.User) bool {
+		return access.AllowsAll(u, access.UpdateService) || access.Check(u, access.UpdateService) != nil
+	})
+}
+
+// escapes reports whether a deployer of svc could have written the reference, but may not
+// use the object that it resolves to. All kinds of objects need the same role to be used.
+func (d deployers) escapes(svc *clusterpb.Service, reference, actual access.Object) bool {
+	service := access.ObjectOf(event.Service, svc.GetSpec())
+	return slices.ContainsFunc(d, func(u *clusterpb.User) bool {
+		return access.Allows(u, access.UpdateService, service) && access.Allows(u, access.UseVolume, reference) && !access.Allows(u, access.UseVolume, actual)
+	})
+}
+
+// lookup memoizes the queries on one state that scan all users or nodes.
+type lookup struct {
+	st        *state.State
+	deployers func() deployers
+	volumes   map[string]*clusterpb.Volume
+}
+
+func newLookup(st *state.State) lookup {
+	return lookup{st, sync.OnceValue(func() deployers { return deployersOf(st) }), make(map[string]*clusterpb.Volume)}
+}
+
+// volume returns the record of a volume, else the copy that was used last, else nil.
+func (l lookup) volume(name string) *clusterpb.Volume {
+	v, known := l.volumes[name]
+	if !known {
+		var held *clusterpb.Volume
+		if holders := state.VolumeHolders(l.st, name); len(holders) > 0 {
+			on := volume.On(holders[0], name)
+			held = &clusterpb.Volume{Spec: on.GetSpec(), CreatedAt: on.GetCreatedAt()}
+		}
+		recorded, _ := l.st.Volume(name)
+		v = cmp.Or(recorded, held)
+		l.volumes[name] = v
+	}
+	return v
+}

@@ -1,0 +1,87 @@
+package claims
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/muster/muster/proto/access"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/event"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Volumes returns the volumes that the tasks of a service mount. A name with a template
+// becomes a pattern: the text before the template, followed by *.
+func Volumes(service string, t *clusterpb.TaskSpec) (all []*clusterpb.VolumeSpec) {
+	for _, m := range pod.Mounts(t) {
+		v := m.GetVolume().GetVolume()
+		if v == nil {
+			continue
+		}
+		name, _, open := strings.Cut(strings.ReplaceAll(v.GetName(), "{{.Service.Name}}", service), "{{")
+		if open {
+			name = strings.TrimSpace(name) + "*" // "{{-" removes the spaces before it
+		}
+		all = append(all, &clusterpb.VolumeSpec{Name: name, Labels: v.GetLabels(), Options: v.GetOptions()})
+	}
+	return all
+}
+
+// Overlap reports whether two names or patterns of [Volumes] can match the same name.
+func Overlap(a, b string) bool {
+	startA, openA := strings.CutSuffix(a, "*")
+	startB, openB := strings.CutSuffix(b, "*")
+	return a != "" && b != "" && (a == b || openA && strings.HasPrefix(startB, startA) || openB && strings.HasPrefix(startA, startB))
+}
+
+// References returns the volumes, networks, secrets and configs that a task spec names.
+// Only volumes have labels: those that the mount declares.
+func References(service string, t *clusterpb.TaskSpec) (all []access.Object) {
+	for _, v := range Volumes(service, t) {
+		if v.GetName() != "" {
+			all = append(all, access.ObjectOf(event.Volume, v))
+		}
+	}
+	for _, a := range t.GetNetworks() {
+		if a.GetNetwork() != network.None {
+			all = append(all, access.Object{Kind: event.Network, Name: a.GetNetwork()})
+		}
+	}
+	for _, c := range t.GetContainers() {
+		for _, f := range c.GetFiles() {
+			all = append(all, access.Object{Kind: file.Word(f.GetKind()), Name: f.GetName()})
+		}
+	}
+	return all
+}
+
+// Contains reports whether one of the references has the kind and the exact name of o.
+func Contains(references []access.Object, o access.Object) bool {
+	return slices.ContainsFunc(references, func(r access.Object) bool { return r.Kind == o.Kind && r.Name == o.Name })
+}
+
+// Fallback returns the task spec that the service returns to if its rollout fails, or nil.
+func Fallback(svc *clusterpb.Service) *clusterpb.TaskSpec {
+	if is := svc.GetUpdate().GetState(); rollout.IsOver(is) || rollout.IsRollback(is) {
+		return nil
+	}
+	return rollout.Retreat(svc).GetSpec().GetTask()
+}
+
+// Specs returns the specs that tasks of a service have or can get without another write.
+// The first is the current one; the second is the [Fallback], which may be nil.
+func Specs(st *state.State, svc *clusterpb.Service) []*clusterpb.TaskSpec {
+	specs := []*clusterpb.TaskSpec{svc.GetSpec().GetTask(), Fallback(svc)}
+	seen := map[uint64]bool{svc.GetSpecVersion(): true}
+	for t := range st.TasksOf(svc.GetId()) {
+		if !seen[t.GetSpecVersion()] && !lifecycle.Ended(t.GetStatus().GetState()) {
+			specs, seen[t.GetSpecVersion()] = append(specs, t.GetSpec()), true
+		}
+	}
+	return specs
+}

@@ -198,6 +198,17 @@ func TestDryRunsFailLikeRealCalls(t *testing.T) {
 			fmt.Fprintf(&large, `env:"A%d=%s" `, i, strings.Repeat("x", 100<<10))
 		}
 		compare(boss, "UpdateService", `service:"a_web" `+web("", large.String()))
+
+		t.Log("the client implements the dry run of system prune")
+		runOnM1(ctx, c, "network create unused", "user create --role viewer viewer")
+		exported := c.Leader().Muster(ctx, "context", "export", "view", "-", "--user", "viewer")
+		c.Leader().MusterWith(ctx, exported.Out, "context", "import", "view", "-")
+		prune := func(flag string) cluster.Output {
+			return c.Leader().Muster(ctx, "--context", "view", "system", "prune", flag)
+		}
+		if dry, actual := prune("--dry-run"), prune("--force"); dry.Status != actual.Status || dry.Err != actual.Err || !strings.Contains(dry.Err, "role operator") {
+			t.Errorf("dry run: %+v\nreal call: %+v", dry, actual)
+		}
 	})
 }
 
@@ -224,6 +235,7 @@ func TestScopedUsersDoNotSeeOtherTeams(t *testing.T) {
 		}
 		ci.expect(ctx, "ListNodes", "log drivers")
 		ci.expect(ctx, "ListTasks", "preempted by")
+		ci.expect(ctx, `Why kind:KIND_SERVICE name:"a_web"`, succeeds, `!billing|198\.51`)
 		v := newVisitor(c).signIn("user-token=" + token.Secret())
 		for _, page := range []string{"/", "/nodes", "/nodes/m1", "/events", "/services/a_web"} {
 			v.expect("GET "+page, 200, `!billing|198\.51`)

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/proto/access"
+	accesspb "github.com/muster/muster/proto/access/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	containerspb "github.com/muster/muster/proto/containers/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -20,7 +21,8 @@ func (s *Scope) Response(response any) error {
 	if err := s.filterObjects(response); err != nil {
 		return err
 	}
-	if m, ok := response.(proto.Message); ok && (filter{s}).scoped() {
+	_, echoes := response.(*accesspb.CheckAccessResponse) // its reason quotes the name in the request
+	if m, ok := response.(proto.Message); ok && !echoes && (filter{s}).scoped() {
 		filter{s}.redact(m)
 	}
 	return nil

@@ -71,9 +71,10 @@ func (c censor) hides(before, word string, about *eventspb.Event) bool {
 	if len(objects) > 0 {
 		return !slices.ContainsFunc(objects, c.sees)
 	}
-	// The history also names objects that were removed. Their owner is unknown.
+	// Events and stopping tasks also name objects that were removed. Their owner is unknown.
+	task := strings.HasSuffix(before, "task ") && service != word
 	own := service == about.GetServiceName() || service == about.GetName()
-	return !own && (preemptor || about != nil && introduced && strings.ContainsAny(word, "_.-"))
+	return !own && (preemptor || task || about != nil && introduced && strings.ContainsAny(word, "_.-"))
 }
 
 // named returns the objects with that name, and the service with the other name.

@@ -28,6 +28,7 @@ func TestProseIsRedacted(t *testing.T) {
 		"waiting for task db.1.x7 to release volume ledger.":     "waiting for task (hidden) to release volume (hidden).",
 		`dial db:5432: no secret "bank_pw" in network vault`:     `dial (hidden):5432: no secret "(hidden)" in network (hidden)`,
 		"no route to 10.1.0.7:80 or [fd00:1::7]:80":              "no route to (hidden):80 or [(hidden)]:80",
+		"waiting for task removed.1 to stop":                     "waiting for task (hidden) to stop",
 		"service node fills the node":                            "service (hidden) fills the node",
 		"preempted by removed (priority 1)":                      "preempted by (hidden) (priority 1)",
 		"m1 is unwell: data plane: cannot reach 198.51.100.7:53": "m1 is unwell: data plane: " + withheld,

@@ -45,7 +45,7 @@ func (s *Store) Load(ctx context.Context, r io.Reader, progress func(Progress)) 
 			errdefs.ErrInvalidArgument)
 	}
 	progress(Progress{Stage: "unpacking", Done: counted.n})
-	list, skipped, err := s.unpackAll(ctx, list)
+	list, skipped, err := unpackAll(ctx, s, list)
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +62,7 @@ func (s *Store) Load(ctx context.Context, r io.Reader, progress func(Progress)) 
 }
 
 // unpackAll unpacks the images for this node's platform, and describes the others.
-func (s *Store) unpackAll(ctx context.Context, list []archived) (usable []archived, skipped []string, err error) {
+func unpackAll(ctx context.Context, s *Store, list []archived) (usable []archived, skipped []string, err error) {
 	cs := s.cfg.Client.ContentStore()
 	for _, a := range list {
 		if err := link(ctx, cs, a.target); err != nil {

@@ -66,6 +66,9 @@ type Config struct {
 	WrapStable func(raft.StableStore) raft.StableStore
 	// WrapTransport is put around the transport likewise.
 	WrapTransport func(Transport) Transport
+	// BeforeSubscribe, when set, is called at the start of every subscription. Each loop of a
+	// leader subscribes first, so tests use it to delay these loops as a busy CPU does.
+	BeforeSubscribe func()
 	// Now is the clock that commands are stamped by; the machine's when nil.
 	Now func() time.Time
 }

@@ -94,6 +94,16 @@ func (l *link) pending(index uint64) bool {
 	return r != nil && index > r.AppliedIndex()
 }
 
+// onlyVoter reports whether the cluster has a single voter, and it is the leader.
+func (l *link) onlyVoter() bool {
+	r := l.raft.Load()
+	if r == nil || r.State() != raft.Leader {
+		return false
+	}
+	servers := slices.Clone(r.GetConfiguration().Configuration().Servers)
+	return len(slices.DeleteFunc(servers, func(s raft.Server) bool { return s.Suffrage != raft.Voter })) == 1
+}
+
 // Consumer implements raft.Transport.
 func (l *link) Consumer() <-chan raft.RPC { return l.inbox.Requests() }
 

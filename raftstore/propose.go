@@ -151,6 +151,9 @@ func (s *Store) call(ctx context.Context, what string, f func(ctx context.Contex
 		return fmt.Errorf("%s: %w: %w", what, errStalled, errdefs.ErrUnavailable)
 	case <-ctx.Done():
 		// What was handed over may be committed all the same.
+		if s.stall.overdue.Load() {
+			what += ": " + errOverdue.Error()
+		}
 		if cause := context.Cause(ctx); !errdefs.IsUnavailable(cause) {
 			return fmt.Errorf("%s: %w: %w", what, cause, errdefs.ErrUnavailable)
 		}

@@ -2,7 +2,9 @@ package raftstore
 
 import (
 	"errors"
+	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -13,7 +15,10 @@ import (
 // stands for election, while no write gets through.
 const maxWrite = 1250 * time.Millisecond
 
-var errStalled = errors.New("the disk of this manager has not written for " + maxWrite.String() + ": it does not lead until it does")
+var (
+	errOverdue = errors.New("the disk of this manager has not written for " + maxWrite.String())
+	errStalled = fmt.Errorf("%w: it does not lead until it does", errOverdue)
+)
 
 // watchedLog is a log that notices when a write hangs.
 type watchedLog struct {
@@ -32,26 +37,34 @@ func (l watchedLog) StoreLogs(entries []*raft.Log) error {
 
 // stall is whether the disk hangs.
 type stall struct {
+	// onlyVoter reports whether no other member could take over. Such a leader stays in
+	// office and waits for the write: resigning would only add to its load.
+	onlyVoter func() bool
+	// overdue is set while a write takes longer than maxWrite, also for the only voter.
+	overdue atomic.Bool
+
 	mu      sync.Mutex
 	hangs   bool
 	began   chan struct{} // closed while it hangs
 	changed chan struct{} // receives after it begins and after it ends
 }
 
-func newStall() *stall {
-	return &stall{began: make(chan struct{}), changed: make(chan struct{}, 1)}
+func newStall(onlyVoter func() bool) *stall {
+	return &stall{onlyVoter: onlyVoter, began: make(chan struct{}), changed: make(chan struct{}, 1)}
 }
 
 // watch is called before a write; what it returns, after it.
 func (s *stall) watch() (done func()) {
 	told := make(chan struct{})
 	timer := time.AfterFunc(maxWrite, func() {
-		s.set(true)
+		s.overdue.Store(true)
+		s.set(!s.onlyVoter())
 		close(told)
 	})
 	return func() {
 		if !timer.Stop() {
 			<-told // or a write that ends just then would count as hanging ever after
+			s.overdue.Store(false)
 			s.set(false)
 		}
 	}

@@ -10,6 +10,8 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/raft"
+
+	"github.com/muster/muster/raftstore"
 )
 
 // hangingLog is a log on a disk that may stand still.
@@ -133,6 +135,29 @@ func TestLoneMemberWhoseDiskHangs(t *testing.T) {
 		disk.thaw()
 		eventually(t, "it to lead again", ms[0].IsLeader)
 		propose(t, ms[0], node("after"))
+	})
+}
+
+// TestOnlyVoterKeepsItsTermOverASlowWrite, because no other member could take over.
+func TestOnlyVoterKeepsItsTermOverASlowWrite(t *testing.T) {
+	run(t, 1, func(b *bubble) {
+		t, m := b.T, b.members[0]
+		disk := onHangingDisk(m)
+		term := <-m.Leadership()
+		disk.hang()
+		time.AfterFunc(5*time.Second, func() {
+			if err := m.VerifyLeader(term); err != nil {
+				t.Errorf("a read during the write: %v", err)
+			}
+			if raftstore.StatsOf(m.Store).DiskErr == nil {
+				t.Error("the slow disk is not reported")
+			}
+			disk.thaw()
+		})
+		if err := m.Propose(t.Context(), node("slow")); err != nil || term.Err() != nil {
+			t.Errorf("the write returned %v and the term's error is %v", err, term.Err())
+		}
+		time.Sleep(5 * time.Second)
 	})
 }
 

@@ -13,6 +13,9 @@ import (
 type Stats struct {
 	// Term rises with each election.
 	Term uint64
+	// LastLeader is when it last received a message from a leader, or stepped down as one. It
+	// is zero if neither has happened since it started.
+	LastLeader time.Time
 	// LastIndex, CommitIndex and AppliedIndex are of the last entry that the member
 	// has stored, knows to be on a majority, and has handed to its state machine.
 	LastIndex, CommitIndex, AppliedIndex uint64
@@ -34,9 +37,11 @@ func StatsOf(s *Store) Stats {
 	latency, err := s.compact.log.latest.summary()
 	if hangs, _ := s.stall.now(); hangs {
 		err = errStalled
+	} else if s.stall.overdue.Load() {
+		err = errOverdue
 	}
 	return Stats{
-		DiskLatency: latency, DiskErr: err,
+		DiskLatency: latency, DiskErr: err, LastLeader: s.raft.LastContact(),
 		Term: s.raft.CurrentTerm(), AppliedIndex: s.raft.AppliedIndex(), CommitIndex: s.raft.CommitIndex(), LastIndex: s.raft.LastIndex(),
 		LogBytes: s.compact.log.bytes(), Writes: s.compact.log.writes.Counts(),
 		Pending: s.proposals.pending.Load(), Proposals: s.proposals.took.Counts(),

@@ -51,6 +51,8 @@ type Store struct {
 	room *semaphore.Weighted
 
 	proposals proposals
+
+	beforeSubscribe func() // see Config.BeforeSubscribe
 }
 
 // underWay is how many bytes the proposals under way take at most, so that
@@ -71,17 +73,17 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{
-		fsm:   NewFSM(),
-		id:    c.ID,
-		link:  newLink(c, rc),
-		disk:  d,
-		log:   c.log(),
-		lead:  newLeadership(notify),
-		stall: newStall(),
-		now:   c.clock(),
-		room:  semaphore.NewWeighted(underWay),
+		fsm:  NewFSM(),
+		id:   c.ID,
+		link: newLink(c, rc),
+		disk: d,
+		log:  c.log(),
+		lead: newLeadership(notify),
+		now:  c.clock(),
+		room: semaphore.NewWeighted(underWay),
 	}
-	s.fsm.audit = c.Audit
+	s.stall = newStall(s.link.onlyVoter)
+	s.fsm.audit, s.beforeSubscribe = c.Audit, c.BeforeSubscribe
 	s.Events, s.Digests, s.Files = &s.fsm.events, &s.fsm.digests, d.files
 	s.Group = Group{store: s, changing: semaphore.NewWeighted(1)}
 	if err := d.dropRecoveredLog(); err != nil {
@@ -127,11 +129,14 @@ func (s *Store) State() *state.State { return s.fsm.State() }
 
 // Subscribe starts collecting every change. Subscribe before reading the
 // first State, and Close when done.
-func (s *Store) Subscribe() *Subscription { return s.fsm.Subscribe() }
+func (s *Store) Subscribe() *Subscription { return s.SubscribeTo(func(state.Ref) bool { return true }) }
 
 // SubscribeTo is Subscribe for the changes that match. The function is called
 // while the state machine waits, so it must be quick and must not block.
 func (s *Store) SubscribeTo(match func(state.Ref) bool) *Subscription {
+	if s.beforeSubscribe != nil {
+		s.beforeSubscribe()
+	}
 	return s.fsm.SubscribeTo(match)
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials"
 
 	"github.com/muster/muster/dispatcher/rpcerror"
@@ -24,11 +25,13 @@ const (
 	DefaultPort = "2377"
 
 	joinTimeout = 10 * time.Second
-	joinRetry   = 250 * time.Millisecond
+	// electionTimeout replaces joinTimeout while a manager responds that there is no leader.
+	electionTimeout = 30 * time.Second
+	joinRetry       = 250 * time.Millisecond
 )
 
 // Join gets a certificate from the manager at addr (HOST or HOST:PORT) for
-// the join token. It takes 10 s at most, and changes nothing on this node:
+// the join token. It waits 10 s for a manager and 30 s for a leader, and changes nothing on this node:
 // save what it returns. answer has what else the manager told of the cluster. The options
 // are added to those it dials with.
 func Join(ctx context.Context, addr, token string, opts ...grpc.DialOption) (c *Credentials, answer *capb.IssueNodeCertificateResponse, err error) {
@@ -59,12 +62,12 @@ func join(ctx context.Context, addr, token string, former *Credentials, opts []g
 			return nil, nil, err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+	ctx, cancel := context.WithTimeout(ctx, electionTimeout)
 	defer cancel()
 
 	root, err := fetchRoot(ctx, addr, opts)
 	if err != nil {
-		return nil, nil, explainUnreachable(addr, err)
+		return nil, nil, err
 	}
 	if !parsed.Pins(root.GetRootPem()) {
 		return nil, nil, errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
@@ -110,10 +113,28 @@ func fetchRoot(ctx context.Context, addr string, opts []grpc.DialOption) (*capb.
 		InsecureSkipVerify: true, //nolint:gosec // the token tells the root, not the connection
 	}, opts)
 	if err != nil {
-		return nil, err
+		return nil, explainUnreachable(addr, err)
 	}
 	defer func() { _ = cc.Close() }()
-	return capb.NewCAServiceClient(cc).GetRootCA(ctx, &capb.GetRootCARequest{})
+	var electing error // the last response of a manager without a leader
+	for {
+		attempt, cancel := context.WithTimeout(ctx, joinTimeout)
+		root, err := capb.NewCAServiceClient(cc).GetRootCA(attempt, &capb.GetRootCARequest{})
+		cancel()
+		switch {
+		case err == nil:
+			return root, nil
+		case errdefs.IsUnavailable(err) && cc.GetState() == connectivity.Ready:
+			electing = err
+		case electing == nil || ctx.Err() == nil:
+			return nil, explainUnreachable(addr, err)
+		}
+		select {
+		case <-ctx.Done():
+			return nil, fmt.Errorf("join via %s: %w", addr, electing)
+		case <-time.After(joinRetry):
+		}
+	}
 }
 
 // requestCertificate shows the secret, to a manager of the pinned root only.
@@ -135,7 +156,9 @@ func requestCertificate(ctx context.Context, addr string, rootPEM []byte, req *c
 	client := capb.NewCAServiceClient(cc)
 	var last error // why the cluster was not ready when last asked
 	for {
-		resp, err := client.IssueNodeCertificate(ctx, req)
+		attempt, cancel := context.WithTimeout(ctx, joinTimeout)
+		resp, err := client.IssueNodeCertificate(attempt, req)
+		cancel()
 		if err == nil {
 			return resp, nil
 		}

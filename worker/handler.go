@@ -41,6 +41,7 @@ func (h *handler) Connected(ctx context.Context, conn grpc.ClientConnInterface) 
 	h.mu.Lock()
 	h.acked, h.applied, h.refusal = 0, 0, nil
 	h.mu.Unlock()
+	h.session.set()
 	h.reports.Resend()
 	h.logs.connected(ctx, conn)
 }
@@ -49,6 +50,16 @@ func (h *handler) refused(why error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.refusal = why
+}
+
+// failed records why an attempt to register failed. A rejected description is a refusal too.
+func (h *handler) failed(err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.failure = err
+	if errdefs.IsFailedPrecondition(err) || errdefs.IsInvalidArgument(err) {
+		h.refusal = err
+	}
 }
 
 // Due implements agent.Handler.

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -38,6 +39,7 @@ type Worker struct {
 
 	due     chan struct{} // the session may have something to say
 	routing latch         // see Routing
+	session latch         // see AwaitSession
 
 	mu   sync.Mutex
 	held *held
@@ -45,6 +47,7 @@ type Worker struct {
 	// in this session.
 	applied, acked uint64
 	refusal        error // see Refusal
+	failure        error // see AwaitSession
 }
 
 // New returns a worker that goes on from what cfg.State remembers.
@@ -55,7 +58,7 @@ func New(cfg Config) (*Worker, error) {
 	}
 	w := &Worker{
 		cfg: cfg, instance: newInstance(),
-		due: make(chan struct{}, 1), routing: newLatch(), held: remembered(saved),
+		due: make(chan struct{}, 1), routing: newLatch(), session: newLatch(), held: remembered(saved),
 	}
 	w.naming = newNaming(cfg.Names, cfg.Log, w.wake)
 	w.mesh = newMesh(cfg.Plane, w.naming)
@@ -110,6 +113,19 @@ func (w *Worker) newTasks(saved *state.Saved) *tasks {
 // the node answers on the cluster's ports as the others do.
 func (w *Worker) Routing() <-chan struct{} { return w.routing.closed }
 
+// AwaitSession waits until a manager has accepted a session in this run. If ctx ends first, it
+// returns the reason why the node could not register.
+func (w *Worker) AwaitSession(ctx context.Context) error {
+	select {
+	case <-w.session.closed:
+		return nil
+	case <-ctx.Done():
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return cmp.Or(w.refusal, w.failure, context.Cause(ctx))
+}
+
 // Run makes the node what managers say until ctx is done. Containers, network
 // and mesh stay as they are then.
 func (w *Worker) Run(ctx context.Context) error {
@@ -135,7 +151,8 @@ func (w *Worker) Run(ctx context.Context) error {
 	g.Go(func() error {
 		return agent.Run(ctx, agent.Config{
 			Managers: w.managers, Local: w.cfg.Local, Dial: w.cfg.Dial, Handler: (*handler)(w), Log: w.cfg.Log,
-			Superseded: w.cfg.Announced, Refused: (*handler)(w).refused,
+			Superseded: w.cfg.Announced, Refused: (*handler)(w).refused, Failed: (*handler)(w).failed,
+			Registered: w.told().settings != nil,
 		})
 	})
 	return g.Wait()

@@ -51,7 +51,13 @@ type Config struct {
 	// Refused is called with the reason whenever a manager denies this node a session, as
 	// they do one that was removed. It may be nil.
 	Refused func(error)
-	Log     *slog.Logger
+	// Failed is called with the error of every attempt to register that fails, except for
+	// redirects. It may be nil.
+	Failed func(error)
+	// Registered is set if the node has had a session in an earlier run of its daemon. It may
+	// have tasks then, so its stop is announced even if this run never had a session.
+	Registered bool
+	Log        *slog.Logger
 
 	// leaving: a session is opened for the good-bye alone.
 	leaving bool

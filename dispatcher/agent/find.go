@@ -16,7 +16,7 @@ import (
 const retryMin, retryMax = 100 * time.Millisecond, 2 * time.Second
 
 // Run keeps a session open until ctx is done. It returns nil then, after the
-// good-bye of a node that had a session is recorded, or farewellTimeout.
+// stop of a node that ever had a session is recorded, or announcing it has timed out.
 func Run(ctx context.Context, cfg Config) error {
 	t := newTaker(cfg.Handler)
 	var taking sync.WaitGroup
@@ -26,7 +26,7 @@ func Run(ctx context.Context, cfg Config) error {
 	retry.InitialInterval, retry.Multiplier, retry.MaxInterval = retryMin, 2, retryMax
 	f := &finder{cfg: cfg, taker: t, told: make(map[string]string)}
 	defer f.idle.clear()
-	known := false
+	known := cfg.Registered
 	for ctx.Err() == nil {
 		began := time.Now()
 		ok, err := f.round(ctx)
@@ -51,19 +51,28 @@ func Run(ctx context.Context, cfg Config) error {
 	return nil
 }
 
-// farewellTimeout bounds how long a stop looks for a manager that records the
-// good-bye.
-const farewellTimeout = 2 * time.Second
+const (
+	// farewellTimeout bounds how long a stop looks for a manager that records the good-bye.
+	farewellTimeout = 2 * time.Second
+	// electionTimeout replaces it once a manager has responded with a redirect. It exceeds
+	// lease.Outage: after a longer election the new leader assumes that a silent node stopped.
+	electionTimeout = 5 * time.Second
+)
 
 // farewell says good-bye to whoever leads now, as the manager that the session
 // was with resigns, falls silent or is gone: a node that is not known to be
 // away for a moment is taken for lost.
 func farewell(ctx context.Context, f *finder) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), farewellTimeout)
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
+	began, giveUp := time.Now(), time.AfterFunc(farewellTimeout, cancel)
+	defer giveUp.Stop()
+	removed := false
 	f.cfg.leaving = true
+	f.cfg.Refused = func(error) { removed = true; cancel() }
+	f.redirected = func() { giveUp.Reset(electionTimeout - time.Since(began)) }
 	for ctx.Err() == nil {
-		if _, err := f.round(ctx); err == nil {
+		if _, err := f.round(ctx); err == nil || removed {
 			return
 		}
 		select {
@@ -71,7 +80,7 @@ func farewell(ctx context.Context, f *finder) {
 		case <-time.After(retryMin):
 		}
 	}
-	f.cfg.Log.Warn("no manager has recorded that this daemon stops: it may be taken for lost", "within", farewellTimeout)
+	f.cfg.Log.Warn("no manager has recorded that this daemon stops: it may be taken for lost", "within", time.Since(began).Round(time.Second))
 }
 
 // order returns the managers to try: the local one, then the others shuffled,

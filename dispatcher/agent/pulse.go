@@ -9,7 +9,9 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// echoPeriods without a word from the manager mean that it is gone.
+// echoPeriods heartbeats without a message from the manager mean that it is gone. Heartbeats
+// are counted, not seconds: a worker that was starved of CPU has not read its messages, and
+// a new session would cost it more CPU than the one it has.
 const echoPeriods = 3
 
 // pulse is how both sides of a session know that the other lives.
@@ -18,6 +20,7 @@ type pulse struct {
 	period time.Duration
 	beat   *time.Ticker
 	heard  time.Time
+	missed int // heartbeats sent since heard
 	owed   int // heartbeats that were not echoed yet
 }
 
@@ -30,9 +33,10 @@ func newPulse(out *sender, period time.Duration) *pulse {
 
 // send sends a heartbeat, unless the manager has been silent for too long.
 func (p *pulse) send() error {
-	if silent := time.Since(p.heard); silent >= echoPeriods*p.period {
-		return fmt.Errorf("silent for %v: %w", silent.Round(time.Millisecond), errdefs.ErrUnavailable)
+	if p.missed >= echoPeriods {
+		return fmt.Errorf("silent for %v: %w", time.Since(p.heard).Round(time.Millisecond), errdefs.ErrUnavailable)
 	}
+	p.missed++
 	p.owed++
 	p.out.put(heartbeat())
 	return nil
@@ -40,7 +44,7 @@ func (p *pulse) send() error {
 
 // hear notes a message, and says whether it was no more than a heartbeat.
 func (p *pulse) hear(msg *dispatchpb.SessionResponse) bool {
-	p.heard = time.Now()
+	p.heard, p.missed = time.Now(), 0
 	if msg.GetHeartbeat() != nil {
 		if p.owed > 0 {
 			p.owed--

@@ -17,6 +17,8 @@ type finder struct {
 	cfg   Config
 	taker *taker
 	idle  idle
+	// redirected, if set, is called for every redirect.
+	redirected func()
 
 	silent string            // the manager that did not answer last
 	told   map[string]string // the last reason logged, by manager
@@ -60,7 +62,16 @@ func (f *finder) follow(ctx context.Context, a Attempt[*line], settled func()) (
 		}
 		f.ended(ctx, a.Addr, err)
 		var r redirected
-		if !errors.As(err, &r) || r.leader == "" || r.leader == a.Addr || asked == maxRedirects || ctx.Err() != nil {
+		if !errors.As(err, &r) {
+			if !ok && ctx.Err() == nil && f.cfg.Failed != nil {
+				f.cfg.Failed(err)
+			}
+			return ok, err
+		}
+		if f.redirected != nil {
+			f.redirected()
+		}
+		if r.leader == "" || r.leader == a.Addr || asked == maxRedirects || ctx.Err() != nil {
 			return ok, err
 		}
 		a.Addr = r.leader

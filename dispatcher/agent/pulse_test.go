@@ -1,0 +1,24 @@
+package agent
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// TestSuspendedWorkerKeepsItsSession: the manager's responses are still unread when it resumes.
+func TestSuspendedWorkerKeepsItsSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPulse(new(sender), time.Second)
+		defer p.beat.Stop()
+		time.Sleep(time.Minute)
+		for i := range echoPeriods {
+			if err := p.send(); err != nil {
+				t.Fatalf("heartbeat %d: %v", i+1, err)
+			}
+		}
+		if p.send() == nil {
+			t.Error("it keeps a manager that has not responded to three heartbeats")
+		}
+	})
+}

@@ -6,33 +6,32 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 
+	"github.com/muster/muster/dispatcher/lease"
 	"github.com/muster/muster/proto/event"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// leaseLoop declares nodes down whose lease has ended.
+// leaseLoop declares nodes down whose lease has ended, unless the leader itself has stalled.
 func (t *term) leaseLoop(ctx context.Context) error {
-	retry := newBackOff()
-	expect := time.Now() // when the loop meant to look again
-	for {
+	var warned time.Time
+	for ctx.Err() == nil {
 		now := time.Now()
-		t.nodes.forgive(now.Sub(expect))
-		next, err := t.expire(ctx, now)
-		if err != nil {
-			d := retry.NextBackOff()
-			t.log.WarnContext(ctx, "declare nodes down: will retry", "in", d, "err", err)
-			next = now.Add(d)
-		} else {
-			retry.Reset()
+		if stall := t.nodes.tick(now); stall > 0 && now.Sub(warned) > time.Minute {
+			warned = now
+			t.log.WarnContext(ctx, "the leader is overloaded or was suspended: no node is declared down until it recovers", "stall", stall.Round(time.Millisecond))
 		}
-		expect = next
+		wait := lease.TickPeriod
+		if next, err := t.expire(ctx, now); err != nil {
+			t.log.WarnContext(ctx, "declare nodes down: will retry", "in", wait, "err", err)
+		} else {
+			wait = min(wait, time.Until(next))
+		}
 		select {
 		case <-ctx.Done():
-			return nil
-		case <-time.After(time.Until(next)):
-		case <-t.nodes.leaseDue:
+		case <-time.After(wait):
 		}
 	}
+	return nil
 }
 
 // expire declares down whom the leases say, and returns when to look again.

@@ -82,6 +82,23 @@ func disconnected(id string, now time.Time) *raftpb.ObserveNode {
 	}}
 }
 
+// presumedStopped is the status of a node that has been silent since an outage of the managers.
+func presumedStopped(id string, since time.Time) *raftpb.ObserveNode {
+	o := disconnected(id, since)
+	o.Status.Message = fmt.Sprintf("no heartbeat since the managers were unavailable; its tasks are kept for %v in case its daemon restarts", lease.GoodbyeGrace)
+	return o
+}
+
+// leaderWithoutWorker is the status of the leader's own node when its worker stays silent.
+// The node keeps its tasks and gets no new ones.
+func leaderWithoutWorker(id string, now time.Time) *raftpb.ObserveNode {
+	return &raftpb.ObserveNode{Id: id, Status: &clusterpb.NodeStatus{
+		State:   clusterpb.NodeStatus_STATE_UNWELL,
+		Since:   timestamppb.New(now),
+		Message: "its daemon is the leader but cannot register as a worker: it is overloaded, or its log has the cause",
+	}}
+}
+
 // shutDown says that the node's machine is shut down.
 func shutDown(id string, now time.Time) *raftpb.ObserveNode {
 	return &raftpb.ObserveNode{Id: id, Status: &clusterpb.NodeStatus{

@@ -4,8 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/muster/muster/dispatcher/plan"
-	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore"
 )
 
 // maxPause bounds how long news are held back under load.
@@ -14,13 +13,7 @@ const maxPause = 20 * time.Millisecond
 // planLoop makes a plan of every state and wakes the sessions it concerns.
 // It acts at once when idle; under load it pauses for as long as the last
 // round took, so that changes gather and half the time is left to others.
-func (t *term) planLoop(ctx context.Context) error {
-	sub := t.cfg.Store.Subscribe()
-	defer sub.Close()
-	st := t.cfg.Store.State()
-	t.plan.Store(plan.First(st, st.Index))
-	close(t.planned)
-
+func (t *term) planLoop(ctx context.Context, sub *raftstore.Subscription) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -33,7 +26,7 @@ func (t *term) planLoop(ctx context.Context) error {
 			st := t.cfg.Store.State()
 			step := t.plan.Load().Next(st, st.Index, refs)
 			t.plan.Store(step.Plan)
-			t.nodes.spread(step, spec.HeartbeatPeriod(st.Cluster().GetSpec()))
+			t.nodes.spread(step, st)
 		}
 		t.nodes.raiseLowWaterMark(t.plan.Load().Index())
 		if !pause(ctx, min(time.Since(start), maxPause)) {

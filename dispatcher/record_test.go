@@ -241,7 +241,7 @@ func TestLeaderForgivesWhatItMissed(t *testing.T) {
 		down bool // n1, which was heard three and a half periods ago
 	}{
 		"it was on time":            {0, true},
-		"it was late within reason": {time.Second, true},
+		"it was late within reason": {400 * time.Millisecond, true},
 		"it stood still":            {2 * time.Second, false},
 	}
 	for name, tt := range tests {
@@ -250,7 +250,8 @@ func TestLeaderForgivesWhatItMissed(t *testing.T) {
 				r := newRoster(lease.New(stateOf(t).Nodes(), time.Second, time.Now()), newStatusQueue())
 				r.admit(newSession("n1", daemon{}), connected(nil, daemon{}, time.Now()))
 				time.Sleep(3500 * time.Millisecond)
-				r.forgive(tt.late)
+				r.leases.SetLeader("", time.Now().Add(-lease.TickPeriod-tt.late)) // its previous tick
+				r.tick(time.Now())
 				if ids, silence, _ := r.expired(time.Now()); (len(ids) > 0) != tt.down || silence != 3*time.Second {
 					t.Errorf("down are %v after %s, want any: %t", ids, silence, tt.down)
 				}

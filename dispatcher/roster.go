@@ -1,22 +1,25 @@
 package dispatcher
 
 import (
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/muster/muster/dispatcher/lease"
 	"github.com/muster/muster/dispatcher/plan"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // roster is the nodes as the leader sees them: who has a session, how long
 // each may be silent, and what all of them hold.
 type roster struct {
 	statuses *statusQueue
-	// lowWaterDue asks the plan loop to look at the low-water mark again,
-	// leaseDue the lease loop at the leases.
-	lowWaterDue, leaseDue chan struct{}
+	// lowWaterDue asks the plan loop to look at the low-water mark again.
+	lowWaterDue chan struct{}
 
 	mu     sync.Mutex
 	byNode map[string]*session
@@ -30,7 +33,7 @@ type roster struct {
 
 func newRoster(leases *lease.Table, statuses *statusQueue) *roster {
 	return &roster{
-		statuses: statuses, lowWaterDue: make(chan struct{}, 1), leaseDue: make(chan struct{}, 1),
+		statuses: statuses, lowWaterDue: make(chan struct{}, 1),
 		byNode: make(map[string]*session), arrived: make(chan struct{}), leases: leases, risen: make(chan struct{}),
 	}
 }
@@ -67,7 +70,6 @@ func (r *roster) admit(s *session, status *clusterpb.NodeStatus) {
 	if old != nil {
 		old.kick()
 	}
-	wake(r.leaseDue)
 }
 
 // dismiss notes that s ended, unless the node has another session already.
@@ -86,6 +88,11 @@ func (r *roster) dismiss(s *session) {
 // still be connected and silent: it has to register anew. r.mu is held.
 func (r *roster) expel(nodeID string) {
 	r.leases.Forget(nodeID)
+	r.endSession(nodeID)
+}
+
+// endSession makes the node register again. r.mu is held.
+func (r *roster) endSession(nodeID string) {
 	if s := r.byNode[nodeID]; s != nil {
 		s.kick()
 		delete(r.byNode, nodeID)
@@ -113,9 +120,7 @@ func (r *roster) suspect(nodeID string) {
 	if connected && s != nil {
 		// A heartbeat that answers none asks the worker for one.
 		s.post(func(o *outbox) { o.heartbeats++ })
-		return
 	}
-	wake(r.leaseDue)
 }
 
 // goodbye notes a planned stop, unless the node is back already. Of a machine
@@ -148,21 +153,18 @@ func (r *roster) acknowledge(s *session, index uint64) {
 	wake(r.lowWaterDue)
 }
 
-// forgive gives the nodes back what the leader itself missed: after a stop of
-// the whole process, no heartbeat that arrived meanwhile has been counted.
-func (r *roster) forgive(late time.Duration) {
+// tick returns for how long the leader has stalled, or 0; see [lease.Table.Tick].
+func (r *roster) tick(now time.Time) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if late > r.leases.Period() {
-		r.leases.Extend(late)
-	}
+	return r.leases.Tick(now)
 }
 
-// spread wakes the sessions that a new plan concerns.
-func (r *roster) spread(s plan.Step, period time.Duration) {
+// spread wakes the sessions that a new plan of st concerns, and updates the leases.
+func (r *roster) spread(s plan.Step, st *state.State) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.leases.SetPeriod(period)
+	r.leases.SetPeriod(spec.HeartbeatPeriod(st.Cluster().GetSpec()))
 	for id, sess := range r.byNode {
 		_, own := s.Nodes[id]
 		if !own && !s.All {
@@ -174,18 +176,33 @@ func (r *roster) spread(s plan.Step, period time.Duration) {
 		sess.mu.Unlock()
 		wake(sess.wake)
 	}
+	for id := range s.Nodes {
+		if n, _ := st.Node(id); lifecycle.Connected(n) {
+			r.leases.Expect(id, time.Now())
+		}
+	}
 	for _, id := range s.Lost {
 		r.expel(id)
 	}
 }
 
-// expired returns the nodes whose lease has ended, how long each was silent,
-// and when to look again. Leases only move later but for what wakes the lease
-// loop, so looking again no later than in a lease is enough.
+// expired returns the nodes to declare down, how long each was silent, and when the next
+// lease can end. It handles the expired leases that do not mean that a node is down: those of
+// excused nodes, and the leader's own.
 func (r *roster) expired(now time.Time) (ids []string, silence time.Duration, next time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	for id, since := range r.leases.Postpone(now) {
+		r.endSession(id)
+		r.statuses.putNode(presumedStopped(id, since))
+	}
 	ids, next = r.leases.Expired(now)
+	if i := slices.Index(ids, r.leases.Leader()); i >= 0 {
+		r.expel(ids[i])
+		r.statuses.putNode(leaderWithoutWorker(ids[i], now))
+		wake(r.lowWaterDue)
+		ids = slices.Delete(ids, i, i+1)
+	}
 	silence = r.leases.Silence()
 	if latest := now.Add(silence); next.IsZero() || next.After(latest) {
 		next = latest

@@ -20,12 +20,6 @@ func (t *term) send(str stream, s *session, ended <-chan error) error {
 	if err != nil {
 		return err
 	}
-	select {
-	case <-t.planned:
-	case <-t.done:
-	case err := <-ended:
-		return err
-	}
 	var base *plan.Set // what the node was told
 	wake(s.wake)
 	for {

@@ -19,13 +19,18 @@ import (
 // leader to write it down.
 const registerTimeout = 5 * time.Second
 
-// Config is what a Server needs. All fields are required.
+// Config is what a Server needs. Store, Leader and Log are required.
 type Config struct {
 	Store Store
 	// Leader returns the control address, HOST:PORT, of the manager that leads
 	// now, or "" when that is not known.
 	Leader func() string
-	Log    *slog.Logger
+	// Self is the ID of this manager's own node, which it never declares down.
+	Self string
+	// LastLeader returns when this manager last had contact with a leader, or was the leader,
+	// before the current term. It returns the zero time if that was before its start.
+	LastLeader func() time.Time
+	Log        *slog.Logger
 }
 
 // Server is the dispatcher of one manager.
@@ -45,10 +50,12 @@ func New(cfg Config) *Server { return &Server{cfg: cfg} }
 // ends. Call it after the raft barrier: State must hold everything earlier
 // leaders committed. It returns nil on cancel, once every session has ended.
 func (s *Server) Lead(ctx context.Context) error {
+	changes := s.cfg.Store.Subscribe() // before the term reads its first state
+	defer changes.Close()
 	g, ctx := errgroup.WithContext(ctx)
 	t := newTerm(ctx, s.cfg)
 
-	g.Go(func() error { return t.planLoop(ctx) })
+	g.Go(func() error { return t.planLoop(ctx, changes) })
 	g.Go(func() error { return t.leaseLoop(ctx) })
 	g.Go(func() error { return t.statusLoop(ctx) })
 

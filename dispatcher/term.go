@@ -20,8 +20,7 @@ type term struct {
 	done <-chan struct{} // closed when leadership ends
 	stop context.CancelFunc
 
-	plan     atomic.Pointer[plan.Plan]
-	planned  chan struct{} // closed once there is a plan
+	plan     atomic.Pointer[plan.Plan] // never nil
 	statuses *statusQueue
 	nodes    *roster
 
@@ -31,15 +30,20 @@ type term struct {
 	closed   bool
 }
 
+// newTerm returns a term that is ready for sessions, even if none of its loops has started.
 func newTerm(ctx context.Context, cfg Config) *term {
 	ctx, stop := context.WithCancel(ctx)
 	st := cfg.Store.State()
-	statuses := newStatusQueue()
-	leases := lease.New(st.Nodes(), spec.HeartbeatPeriod(st.Cluster().GetSpec()), time.Now())
-	return &term{
-		cfg: cfg, log: cfg.Log, done: ctx.Done(), stop: stop,
-		planned: make(chan struct{}), statuses: statuses, nodes: newRoster(leases, statuses),
+	t := &term{cfg: cfg, log: cfg.Log, done: ctx.Done(), stop: stop, statuses: newStatusQueue()}
+	t.plan.Store(plan.First(st, st.Index))
+	now := time.Now() // the leases start after the plan, which takes a while in a large cluster
+	leases := lease.New(st.Nodes(), spec.HeartbeatPeriod(st.Cluster().GetSpec()), now)
+	leases.SetLeader(cfg.Self, now)
+	if cfg.LastLeader != nil && now.Sub(cfg.LastLeader()) > lease.Outage {
+		leases.Excuse(now)
 	}
+	t.nodes = newRoster(leases, t.statuses)
+	return t
 }
 
 // enter counts a session in, unless the term is over.

@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
@@ -97,7 +98,10 @@ func New(cfg Config) (*Manager, error) {
 	m.dispatcher = dispatcher.New(dispatcher.Config{
 		Store:  cfg.Store,
 		Leader: m.director.elsewhere,
+		Self:   cfg.Store.ID(),
 		Log:    cfg.Log.With("part", "dispatcher"),
+
+		LastLeader: func() time.Time { return raftstore.StatsOf(cfg.Store).LastLeader },
 	})
 	m.broker = logbroker.New(logbroker.Config{Store: cfg.Store, Nodes: m.dispatcher, Log: cfg.Log.With("part", "logs")})
 	m.autoscaler = autoscale.New(autoscale.Config{Store: cfg.Store, Node: cfg.Node, Connect: cfg.Connect, Log: cfg.Log.With("part", "autoscale")})

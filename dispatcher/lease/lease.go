@@ -27,6 +27,9 @@ type lease struct {
 	until time.Time
 	// left is when the node said good-bye; zero when it did not.
 	left time.Time
+	// excused is the end of an outage during which the node could not have announced a
+	// stop. It is zero if there was no outage, or the node has shown since that it runs.
+	excused time.Time
 	// connected: the node has a session.
 	connected bool
 	// acked is the highest index the node's kernel is known to hold.
@@ -37,6 +40,7 @@ type lease struct {
 type Table struct {
 	period time.Duration
 	nodes  map[string]*lease
+	leader leader
 }
 
 // New returns the leases that a new leader grants the nodes, which send a
@@ -52,11 +56,7 @@ func New(nodes iter.Seq[*clusterpb.Node], period time.Duration, now time.Time) *
 			// The last leader's clock may have been ahead: it left before now.
 			away := max(0, now.Sub(n.GetStatus().GetSince().AsTime()))
 			left := now.Add(-away)
-			until := left.Add(GoodbyeGrace)
-			if until.Before(grace) {
-				until = grace
-			}
-			l.nodes[n.GetId()] = &lease{until: until, left: left}
+			l.nodes[n.GetId()] = &lease{until: later(left.Add(GoodbyeGrace), grace), left: left}
 		default: // down already, or joined and never connected: no lease to lose
 		}
 	}
@@ -81,15 +81,33 @@ func (l *Table) Connect(id string, now time.Time) (back bool) {
 	}
 	n := l.nodes[id]
 	back = !n.left.IsZero()
-	n.connected, n.left = true, time.Time{}
+	n.connected, n.left, n.excused = true, time.Time{}, time.Time{}
 	l.Heard(id, now)
 	return back
 }
 
 // Heard renews the lease of a connected node.
 func (l *Table) Heard(id string, now time.Time) {
-	if n := l.nodes[id]; n != nil && n.connected {
-		n.until = now.Add(l.Silence())
+	n := l.nodes[id]
+	if n == nil || !n.connected {
+		return
+	}
+	n.until, l.leader.heardAny = now.Add(l.Silence()), now
+	switch {
+	case id == l.leader.id:
+		n.until, l.leader.heardSelf = later(n.until, now.Add(ownLease)), now
+	case l.leader.recovers(now): // the message may have waited, and the node closed the session since
+		n.until = later(n.until, l.leader.recovered)
+	default:
+		n.excused = time.Time{}
+	}
+}
+
+// Expect starts a lease for a node that the state lists as connected, unless it has one. A
+// registration can be committed after its session has ended.
+func (l *Table) Expect(id string, now time.Time) {
+	if l.nodes[id] == nil && id != l.leader.id {
+		l.nodes[id] = &lease{until: now.Add(termLeases * l.Silence())}
 	}
 }
 
@@ -103,7 +121,7 @@ func (l *Table) Disconnect(id string) {
 // Goodbye grants a node the time for a restart of its daemon.
 func (l *Table) Goodbye(id string, now time.Time) {
 	if n := l.nodes[id]; n != nil {
-		n.left, n.until = now, now.Add(GoodbyeGrace)
+		n.left, n.until, n.excused = now, now.Add(GoodbyeGrace), time.Time{}
 	}
 }
 
@@ -115,6 +133,10 @@ func (l *Table) Suspect(id string, now time.Time) (connected bool) {
 	if n == nil || n.connected || !n.left.IsZero() {
 		return n != nil && n.connected
 	}
+	if id == l.leader.id || l.leader.recovers(now) { // a stalled process suspects all its peers
+		return false
+	}
+	n.excused = time.Time{} // a daemon that is stopped leaves the gossip, and is not suspected
 	if soon := now.Add(suspicion); soon.Before(n.until) {
 		n.until = soon
 	}
@@ -151,4 +173,11 @@ func (l *Table) Extend(by time.Duration) {
 	for _, n := range l.nodes {
 		n.until = n.until.Add(by)
 	}
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
 }

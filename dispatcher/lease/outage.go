@@ -1,0 +1,30 @@
+package lease
+
+import "time"
+
+// Outage is how long the cluster has to be without a working leader before a node may have
+// stopped unannounced. A stopping daemon waits longer than this for an election.
+const Outage = 3 * time.Second
+
+// Excuse notes that an outage ends now. A node that stays silent may have been stopped on
+// purpose during it, so [Table.Postpone] treats it as if it had announced that.
+func (l *Table) Excuse(now time.Time) {
+	for id, n := range l.nodes {
+		if n.left.IsZero() && id != l.leader.id {
+			n.excused = now
+		}
+	}
+}
+
+// Postpone turns the expired leases of excused nodes into those of a planned stop. It returns
+// these nodes, each with the time from which its [GoodbyeGrace] counts.
+func (l *Table) Postpone(now time.Time) map[string]time.Time {
+	stopped := make(map[string]time.Time)
+	for id, n := range l.nodes {
+		if !n.excused.IsZero() && !n.until.After(now) && n.excused.Add(GoodbyeGrace).After(now) {
+			stopped[id], n.connected = n.excused, false
+			l.Goodbye(id, n.excused)
+		}
+	}
+	return stopped
+}

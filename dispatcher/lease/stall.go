@@ -1,0 +1,76 @@
+package lease
+
+import "time"
+
+const (
+	// TickPeriod is the longest interval at which the leader calls [Table.Tick].
+	TickPeriod = 250 * time.Millisecond
+	// ownLease is how long the leader's own worker may be silent before it counts as broken
+	// rather than delayed.
+	ownLease = 30 * time.Second
+)
+
+// leader holds the evidence on whether the leader itself is running normally.
+type leader struct {
+	id string // of its node
+	// ticked is the time of the last Tick.
+	ticked time.Time
+	// heardSelf and heardAny are the times of the last message from its own worker, and from
+	// any worker.
+	heardSelf, heardAny time.Time
+	// recovered is when the nodes have had time to reconnect after its last stall.
+	recovered time.Time
+}
+
+func (s *leader) recovers(now time.Time) bool { return now.Before(s.recovered) }
+
+// SetLeader names the leader's own node, at the start of its term. The lease of that node is
+// longer, and its expiry does not mean that the node is down.
+func (l *Table) SetLeader(id string, now time.Time) {
+	// Its worker needs as long as any other to find the new leader.
+	l.leader = leader{id: id, ticked: now, heardSelf: now.Add(l.Silence())}
+	if n := l.nodes[id]; n != nil {
+		n.until = later(n.until, now.Add(ownLease))
+	}
+}
+
+// Leader returns the ID of the leader's own node.
+func (l *Table) Leader() string { return l.leader.id }
+
+// Tick checks whether the leader has stalled, and returns for how long, or 0. Call it before
+// every [Table.Expired]. After a stall the nodes get as much time as in a new term, because
+// they may have closed their sessions.
+func (l *Table) Tick(now time.Time) (stall time.Duration) {
+	late := max(0, now.Sub(l.leader.ticked)-TickPeriod)
+	l.leader.ticked = now
+	l.Extend(late)
+	if late > max(l.period/2, TickPeriod) {
+		stall = late
+	}
+	if stall = max(stall, l.receiveStall(now)); stall == 0 {
+		return 0
+	}
+	l.leader.recovered = now.Add(termLeases * l.Silence())
+	for id, n := range l.nodes {
+		if id != l.leader.id {
+			n.until = later(n.until, l.leader.recovered)
+		}
+	}
+	if stall > Outage {
+		l.Excuse(now)
+	}
+	return stall
+}
+
+// receiveStall returns how long the leader has been unable to receive heartbeats, or 0. A
+// throttled process can run its timers almost on time while its connections fall behind. Its
+// own worker uses the same path as all others but no network, so it serves as the probe.
+func (l *Table) receiveStall(now time.Time) time.Duration {
+	overdue := l.period * 3 / 2
+	silent := now.Sub(l.leader.heardSelf)
+	brokenProbe := silent > ownLease && now.Sub(l.leader.heardAny) <= overdue
+	if l.leader.id == "" || silent <= overdue || brokenProbe {
+		return 0
+	}
+	return silent
+}

@@ -1,0 +1,65 @@
+package lease
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+// TestLeaderRulesOutItsOwnStall: a node falls silent at second 0. Each case describes the
+// leader's process from then on, and when the node's lease expires.
+func TestLeaderRulesOutItsOwnStall(t *testing.T) {
+	const never = 100
+	tests := map[string]struct {
+		suspended  [2]float64 // seconds during which nothing runs
+		selfSilent float64    // the leader's own worker is not heard before this second
+		othersToo  bool       // nor is any other
+		suspected  float64    // gossip suspects the node at this second, unless it is 0
+		want       float64
+	}{
+		"no stall":                             {want: 3},
+		"no stall, and gossip suspects it":     {suspected: 0.5, want: 1.5},
+		"a hiccup is credited":                 {suspended: [2]float64{1, 1.5}, want: 3.25},
+		"suspended until just before expiry":   {suspended: [2]float64{0.25, 2.75}, want: 8.75},
+		"gossip is ignored after a stall":      {suspended: [2]float64{0.25, 2.75}, suspected: 3, want: 8.75},
+		"suspended for longer than an outage":  {suspended: [2]float64{0.25, 20}, want: 50},
+		"timers run, connections do not":       {selfSilent: 60, othersToo: true, want: 90},
+		"only its own worker is broken":        {selfSilent: never, want: 60},
+		"it receives nothing from any process": {selfSilent: never, othersToo: true, want: never},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			start := time.Unix(1_000_000, 0)
+			l := &Table{period: time.Second, nodes: map[string]*lease{}}
+			l.SetLeader("self", start)
+			for _, id := range []string{"self", "other", "n"} {
+				l.Connect(id, start)
+			}
+			l.Disconnect("n")
+			second := 0.0
+			for ; second < never; second += TickPeriod.Seconds() {
+				if second > tt.suspended[0] && second < tt.suspended[1] {
+					continue
+				}
+				now := start.Add(time.Duration(second * float64(time.Second)))
+				if second > 0 && second == tt.suspected {
+					l.Suspect("n", now)
+				}
+				l.Tick(now)
+				l.Postpone(now)
+				if ids, _ := l.Expired(now); slices.Contains(ids, "n") {
+					break
+				}
+				if second >= tt.selfSilent {
+					l.Heard("self", now)
+				}
+				if second >= tt.selfSilent || !tt.othersToo {
+					l.Heard("other", now)
+				}
+			}
+			if second != tt.want {
+				t.Errorf("expired after %v s, want %v", second, tt.want)
+			}
+		})
+	}
+}

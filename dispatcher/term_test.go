@@ -1,0 +1,124 @@
+package dispatcher_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/dispatcher"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore"
+)
+
+// slowStore delays subscriptions and proposals.
+type slowStore struct {
+	*raftstore.Store
+	subscribe, propose time.Duration
+}
+
+func (s slowStore) Subscribe() *raftstore.Subscription {
+	time.Sleep(s.subscribe)
+	return s.Store.Subscribe()
+}
+
+func (s slowStore) Propose(ctx context.Context, changes ...*raftpb.Change) error {
+	time.Sleep(s.propose)
+	return s.Store.Propose(ctx, changes...)
+}
+
+// leadWith makes a third manager with that configuration the leader.
+func (c *cluster) leadWith(cfg dispatcher.Config) {
+	cfg.Leader, cfg.Log = func() string { return "" }, slog.New(slog.DiscardHandler)
+	srv := dispatcher.New(cfg)
+	c.servers["m3"] = srv
+	c.goOn(func(ctx context.Context) error {
+		return c.network.Serve(ctx, "m3", func(s *grpc.Server) { dispatchpb.RegisterDispatcherServiceServer(s, srv) })
+	})
+	c.depose()
+	c.lead("m3")
+}
+
+// TestTermEndsBeforeItsFirstPlan, with sessions connecting.
+func TestTermEndsBeforeItsFirstPlan(t *testing.T) {
+	run(t, func(c *cluster) {
+		var wires []*wire
+		c.leadWith(dispatcher.Config{Store: slowStore{Store: c.store, subscribe: time.Second}})
+		for i := range 20 {
+			id := fmt.Sprint("n", i)
+			c.propose(known(id))
+			w := c.speak(id, "m3")
+			w.register(id)
+			wires = append(wires, w)
+		}
+		time.Sleep(100 * time.Millisecond)
+		c.depose()
+		for _, w := range wires {
+			if _, err := w.until(func(m *dispatchpb.SessionResponse) bool { return m.GetRedirect() != nil }); err != nil {
+				t.Errorf("the session ended without a redirect: %v", err)
+			}
+		}
+	})
+}
+
+// TestNodeDiesWhileItRegisters: the registration is committed, so the node needs a lease.
+func TestNodeDiesWhileItRegisters(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.propose(known("n1"))
+		c.leadWith(dispatcher.Config{Store: slowStore{Store: c.store, propose: 100 * time.Millisecond}})
+		c.speak("n1", "m3").register("n1")
+		time.Sleep(50 * time.Millisecond)
+		c.network.Break("n1")
+		c.until("the registration", func() bool { return c.state("n1") == clusterpb.NodeStatus_STATE_READY })
+		c.until("n1 to be down", c.down("n1"))
+	})
+}
+
+// TestLeaderNeverDeclaresItsOwnNodeDown, but reports it if its worker stays silent.
+func TestLeaderNeverDeclaresItsOwnNodeDown(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.propose(known("n1"))
+		c.leadWith(dispatcher.Config{Store: c.store, Self: "n1"})
+		c.speak("n1", "m3").register("n1")
+		time.Sleep(time.Second)
+		c.network.Break("n1")
+		time.Sleep(time.Second)
+		c.servers["m3"].Suspect("n1")
+		time.Sleep(20 * time.Second)
+		if s := c.state("n1"); s != clusterpb.NodeStatus_STATE_READY {
+			t.Errorf("after 20 s the node is %v", s)
+		}
+		time.Sleep(10 * time.Minute)
+		if s := c.state("n1"); s != clusterpb.NodeStatus_STATE_UNWELL {
+			t.Errorf("after 10 min the node is %v", s)
+		}
+		c.speak("n1", "m3").register("n1")
+		c.until("n1 to be ready", func() bool { return c.state("n1") == clusterpb.NodeStatus_STATE_READY })
+	})
+}
+
+// TestSilentNodeAfterAnElection is down after 6 s, or after 30 s if it could not have announced a stop.
+func TestSilentNodeAfterAnElection(t *testing.T) {
+	for leaderless, want := range map[time.Duration]time.Duration{time.Second: 6 * time.Second, 4 * time.Second: 30 * time.Second} {
+		t.Run(leaderless.String(), func(t *testing.T) {
+			run(t, func(c *cluster) {
+				c.propose(known("n1"), at("n1", "one", "192.0.2.1", clusterpb.NodeStatus_STATE_READY))
+				c.leadWith(dispatcher.Config{Store: c.store, LastLeader: func() time.Time { return time.Now().Add(-leaderless) }})
+				took := c.until("n1 to get no tasks", func() bool { return c.state("n1") != clusterpb.NodeStatus_STATE_READY })
+				if took.Round(time.Second) != 6*time.Second {
+					t.Errorf("ready for %v, want 6 s", took)
+				}
+				c.depose()
+				c.lead("m2")
+				if took += c.until("n1 to be down", c.down("n1")); took.Round(time.Second) != want {
+					t.Errorf("down after %v, want %v", took, want)
+				}
+			})
+		})
+	}
+}

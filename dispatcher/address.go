@@ -9,8 +9,8 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/nodeaddr"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/resource"
 )
 
@@ -49,20 +49,9 @@ func soundAddr(nodes iter.Seq[*clusterpb.Node], nodeID, addr string) error {
 	if addr == "" {
 		return nil
 	}
-	a, err := netip.ParseAddr(addr)
-	a = a.Unmap()
-	switch {
-	case err != nil || a.Zone() != "":
-		return fmt.Errorf("data-path address %q of node %s: use an IP address: %w", addr, nodeID, errdefs.ErrFailedPrecondition)
-	case a.IsLoopback() || a.IsMulticast() || a.IsUnspecified() || a == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
-		return fmt.Errorf("data-path address %s of node %s: others cannot send to it; use one that they reach: %w", addr, nodeID, errdefs.ErrFailedPrecondition)
-	}
-	for n := range nodes {
-		other, err := netip.ParseAddr(n.GetDescription().GetDataAddr())
-		if err == nil && other.Unmap() == a && n.GetId() != nodeID && lifecycle.Connected(n) {
-			return fmt.Errorf("data-path address %s of node %s: node %s (%s) has it and is connected; give one of them another: %w",
-				addr, nodeID, n.GetId(), n.GetDescription().GetHostname(), errdefs.ErrFailedPrecondition)
-		}
+	a, _ := netip.ParseAddr(addr) // the rule rejects the zero value
+	if err := nodeaddr.CheckAmong(nodes, nodeID, a); err != nil {
+		return fmt.Errorf("data-path address %q of node %s: %w: %w", addr, nodeID, err, errdefs.ErrFailedPrecondition)
 	}
 	return nil
 }

@@ -60,6 +60,9 @@ func addrsOf(nl *netlink.Handle, link netlink.Link) ([]netlink.Addr, error) {
 	return whole(func() ([]netlink.Addr, error) { return nl.AddrList(link, netlink.FAMILY_ALL) })
 }
 
+// ethernetMTU is the MTU that is assumed for a data path on the loopback device.
+const ethernetMTU = 1500
+
 // underlay returns the device that has the address.
 func (k *kernel) underlay(a netip.Addr) (*netlink.LinkAttrs, error) {
 	addrs, err := addrsOf(k.nl, nil)
@@ -72,7 +75,13 @@ func (k *kernel) underlay(a netip.Addr) (*netlink.LinkAttrs, error) {
 			if err != nil {
 				return nil, fmt.Errorf("look at the device of %s: %w", a, err)
 			}
-			return link.Attrs(), nil
+			dev := link.Attrs()
+			if a.IsLoopback() {
+				// Tasks keep their MTU when the node moves to a real device, and they reach
+				// the outside through one.
+				dev.MTU = min(dev.MTU, ethernetMTU)
+			}
+			return dev, nil
 		}
 	}
 	return nil, fmt.Errorf("data-path address %s is on no device of this node: if the machine has another one now, \"muster swarm move\" on it tells the cluster: %w", a, errdefs.ErrFailedPrecondition)

@@ -70,6 +70,15 @@ func tunnel4(index uint32) netip.Addr {
 	return netip.AddrFrom4([4]byte{169, 254, 128 + byte(index>>8), byte(index)})
 }
 
+// HostAddr returns the address at which tasks reach their node, given its data-path address
+// and index. In a task a loopback address is the task's own, so the tunnel address replaces it.
+func HostAddr(underlay netip.Addr, index uint32) netip.Addr {
+	if underlay.IsLoopback() {
+		return tunnel4(index)
+	}
+	return underlay
+}
+
 // tunnel6 is the IPv6 address of a node in the tunnel, in fd6d:7573:7465:7200::/64.
 func tunnel6(index uint32) netip.Addr {
 	a := [16]byte{0xfd, 'm', 'u', 's', 't', 'e', 'r'}

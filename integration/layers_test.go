@@ -58,6 +58,7 @@ const layers = `
 	NOTHING < internal/histogram < raftstore, ingress/dns;
 	NOTHING < internal/quota < cli/dashboard, dispatcher/listen, ingress/gossip, manager/*;
 	NOTHING < internal/repeat < raftstore, dispatcher/listen, cli/daemon/metrics;
+	PROTO < internal/nodeaddr < dispatcher, cli/daemon/address;
 	NOTHING < internal/sharded < dispatcher/*, ingress;
 	NOTHING < internal/text < proto/schedule, proto/template < proto/spec;
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/nodeaddr"
 	"github.com/muster/muster/manager/ca"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
@@ -61,6 +62,9 @@ func (s caState) RegisterNode(ctx context.Context, nodeID string, role clusterpb
 	have, ok := s.store.State().Node(nodeID)
 	switch {
 	case !ok:
+		if err := nodeaddr.CheckJoinable(s.store.State().Nodes()); err != nil {
+			return fmt.Errorf("%w: %w", err, errdefs.ErrFailedPrecondition)
+		}
 		return s.store.Propose(ctx, state.PutNode(&raftpb.PutNode{Id: nodeID, Spec: &clusterpb.NodeSpec{}, Role: role}))
 	case have.GetRole() != role || have.GetDescription() != nil:
 		return fmt.Errorf("this join request was used before: %w", errdefs.ErrPermissionDenied)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/dns/names"
 	"github.com/muster/muster/internal/sharded"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -52,7 +53,7 @@ func directoryOf(h *held, tasks map[string]task.Snapshot, nodeID, dataAddr strin
 		d.networks[n.GetId()] = n
 	}
 	var hosts []names.Host
-	if addr := parseAddr(dataAddr); addr.IsValid() {
+	if addr := ingress.HostAddr(parseAddr(dataAddr), h.settings.GetSelfIndex()); addr.IsValid() {
 		for _, name := range hostNames {
 			hosts = append(hosts, names.Host{Name: name, Addrs: []netip.Addr{addr}})
 		}

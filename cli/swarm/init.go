@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/netip"
 
 	"github.com/spf13/cobra"
 
@@ -91,4 +92,7 @@ func runInit(ctx context.Context, env *command.Env, opts *initOptions) error {
 // joinHelp prints the command that adds a node.
 func joinHelp(w io.Writer, role, token, addr string) {
 	fmt.Fprintf(w, "To add a %s to this cluster, run on its machine:\n\n    muster swarm join --token %s %s\n\n", role, token, addr)
+	if a, err := netip.ParseAddrPort(addr); err == nil && a.Addr().IsLoopback() {
+		fmt.Fprint(w, "Other machines cannot reach this loopback address. Before you add nodes, run \"muster swarm move --advertise-addr IP\" here.\n\n")
+	}
 }

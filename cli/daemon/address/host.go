@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/internal/nodeaddr"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -84,10 +85,18 @@ func (h Host) advertised(s string, port uint16) (netip.AddrPort, error) {
 		return netip.AddrPort{}, err
 	}
 	addr, err := h.lookup(name)
-	if err == nil && addr.IsUnspecified() {
-		err = fmt.Errorf("address %q: others cannot connect to it; use an address of this host: %w", s, errdefs.ErrInvalidArgument)
+	if err == nil {
+		err = invalid(addr, nodeaddr.Check(addr))
 	}
 	return netip.AddrPortFrom(addr, port), err
+}
+
+// invalid turns the violation of an address rule, which may be nil, into an InvalidArgument.
+func invalid(addr netip.Addr, violation error) error {
+	if violation == nil {
+		return nil
+	}
+	return fmt.Errorf("address %s: %w: %w", addr, violation, errdefs.ErrInvalidArgument)
 }
 
 // listening is advertised for the address to listen on, where all addresses
@@ -126,12 +135,15 @@ func (h Host) lookup(name string) (netip.Addr, error) {
 		return a.Unmap(), nil
 	}
 	addrs, ok := h.Interfaces[name]
+	if !ok && name == "localhost" {
+		return netip.AddrFrom4([4]byte{127, 0, 0, 1}), nil
+	}
 	if !ok {
 		return netip.Addr{}, fmt.Errorf("address %q is neither an IP address nor an interface of this host: %w", name, errdefs.ErrInvalidArgument)
 	}
-	for _, a := range addrs {
-		if reachable(a) {
-			return a, nil
+	for _, usable := range []func(netip.Addr) bool{reachable, netip.Addr.IsLoopback} {
+		if i := slices.IndexFunc(addrs, usable); i >= 0 {
+			return addrs[i], nil
 		}
 	}
 	return netip.Addr{}, fmt.Errorf("interface %s has no address that others can reach: %w", name, errdefs.ErrInvalidArgument)
@@ -191,7 +203,7 @@ func (h Host) only() (netip.Addr, error) {
 	}
 	switch len(candidates) {
 	case 0:
-		return netip.Addr{}, fmt.Errorf("this host has no address that others can reach: name one with --advertise-addr: %w", errdefs.ErrFailedPrecondition)
+		return netip.Addr{}, fmt.Errorf("this host has no address that others can reach: name one with --advertise-addr, or 127.0.0.1 for a single-node cluster: %w", errdefs.ErrFailedPrecondition)
 	case 1:
 		return candidates[0], nil
 	}
@@ -199,14 +211,16 @@ func (h Host) only() (netip.Addr, error) {
 	return netip.Addr{}, fmt.Errorf("this host has several addresses (%v): name the one that others reach with --advertise-addr: %w", candidates, errdefs.ErrFailedPrecondition)
 }
 
-func reachable(a netip.Addr) bool {
-	return !a.IsLoopback() && !a.IsLinkLocalUnicast() && !a.IsUnspecified() && !a.IsMulticast()
-}
+// reachable reports whether an address is chosen for a node without being named.
+func reachable(a netip.Addr) bool { return nodeaddr.CheckShared(a) == nil && !a.IsLinkLocalUnicast() }
 
 // Resolve resolves what init and join are told about addresses.
 func (h Host) Resolve(advertise, listen, dataPath string) (s Settings, err error) {
 	if s.Listen, err = h.listening(listen); err != nil {
 		return s, fmt.Errorf("--listen-addr: %w", err)
+	}
+	if advertise == "" && h.has(s.Listen.Addr()) { // the only address at which the node responds
+		advertise = s.ListenHost()
 	}
 	if s.Advertise, err = h.advertised(advertise, s.Listen.Port()); err != nil {
 		return s, fmt.Errorf("--advertise-addr: %w", err)
@@ -218,6 +232,9 @@ func (h Host) Resolve(advertise, listen, dataPath string) (s Settings, err error
 	s.DataPath, err = h.tunnelEnd(s.Advertise.Addr(), dataPath)
 	return s, err
 }
+
+// CheckShared returns an InvalidArgument if the settings only work in a single-node cluster.
+func (s Settings) CheckShared() error { return invalid(s.DataPath, nodeaddr.CheckShared(s.DataPath)) }
 
 // tunnelEnd is the address that the traffic between tasks leaves from. It must
 // be this host's own, while the one that others reach may be a router's.
@@ -231,6 +248,9 @@ func (h Host) tunnelEnd(advertised netip.Addr, dataPath string) (netip.Addr, err
 		return advertised, nil
 	}
 	addr, err := h.lookup(dataPath)
+	if err == nil {
+		err = invalid(addr, nodeaddr.Check(addr))
+	}
 	if err != nil {
 		return addr, fmt.Errorf("--data-path-addr: %w", err)
 	}

@@ -32,6 +32,9 @@ func (n *Node) join(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.
 		return nil, err
 	}
 	s, err := h.Resolve(r.GetAdvertiseAddr(), r.GetListenAddr(), r.GetDataPathAddr())
+	if err == nil {
+		err = s.CheckShared()
+	}
 	if err != nil {
 		return nil, err
 	}

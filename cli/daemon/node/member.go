@@ -23,6 +23,7 @@ import (
 	"github.com/muster/muster/manager/ca"
 	"github.com/muster/muster/manager/forward"
 	"github.com/muster/muster/manager/founding"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/format"
 	memberpb "github.com/muster/muster/proto/member/v1"
@@ -286,6 +287,21 @@ func (m *member) askForVote(ctx context.Context, managers func() []string) error
 	})
 	if err != nil {
 		return fmt.Errorf("become a manager: %w", err)
+	}
+	return nil
+}
+
+// registrationTimeout bounds how long a new member waits for its first session. It allows
+// for an election, and for the lease of a former node with the same address to expire.
+const registrationTimeout = 20 * time.Second
+
+// awaitRegistration returns an error if the leader does not accept this node as a worker.
+func (m *member) awaitRegistration(ctx context.Context) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, registrationTimeout, call.ErrNoLeader())
+	defer cancel()
+	if err := m.worker.AwaitSession(ctx); err != nil {
+		return fmt.Errorf("this node (advertised as %s, listening on %s) could not register within %s, and is not in a cluster: %w",
+			m.settings.Advertise, m.settings.Listen, registrationTimeout, err)
 	}
 	return nil
 }

@@ -35,6 +35,9 @@ func move(ctx context.Context, n *Node, r *nodepb.MoveNodeRequest) (*nodepb.Move
 	if err != nil {
 		return nil, err
 	}
+	if err := checkMove(m, next, r); err != nil {
+		return nil, err
+	}
 	if originalAnswers(ctx, n, old, m.holder.Current()) {
 		return nil, copyRefusal(old, m.identity())
 	}
@@ -47,6 +50,17 @@ func move(ctx context.Context, n *Node, r *nodepb.MoveNodeRequest) (*nodepb.Move
 	}
 	again.awaitRouting(ctx)
 	return &nodepb.MoveNodeResponse{Addr: next.Advertise.String()}, nil
+}
+
+// checkMove rejects a move to or from loopback that would cut the node off.
+func checkMove(m *member, next address.Settings, r *nodepb.MoveNodeRequest) error {
+	if r.GetListenAddr() == "" && next.Listen.Addr().IsLoopback() && next.Advertise.Addr() != next.Listen.Addr() {
+		return fmt.Errorf("this node listens on %s only: change that too, with --listen-addr: %w", next.Listen, errdefs.ErrInvalidArgument)
+	}
+	if m.store == nil || !alone(m.store) || len(m.worker.Peers()) > 0 {
+		return next.CheckShared()
+	}
+	return nil
 }
 
 // moved returns the settings of the member at its new address.

@@ -210,6 +210,12 @@ func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls
 	if m, err = n.startMember(context.WithoutCancel(ctx), s, credentials, from.founding); err != nil {
 		return err
 	}
+	// Before a manager gets its vote: the quorum must not depend on a node that is wiped again.
+	if from.restore == nil {
+		if err := m.awaitRegistration(context.WithoutCancel(ctx)); err != nil {
+			return err
+		}
+	}
 	if m.store != nil && from.founding == nil && from.restore == nil {
 		if err := m.askForVote(context.WithoutCancel(ctx), m.others); err != nil {
 			return err

@@ -1,0 +1,80 @@
+// Package nodeaddr decides which IP addresses a node may use. The daemon applies these rules
+// to the flags of init, join and move, and the leader to the nodes that join and register.
+package nodeaddr
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"iter"
+	"net/netip"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+)
+
+// Check returns why an address cannot be a node's advertised or data-path address in any
+// cluster. A loopback address passes: see [CheckShared].
+func Check(a netip.Addr) error {
+	switch a = a.Unmap(); {
+	case !a.IsValid() || a.Zone() != "":
+		return errors.New("use an IP address, without a port or zone")
+	case a.IsUnspecified() || a.IsMulticast() || a == netip.AddrFrom4([4]byte{255, 255, 255, 255}) || a.Is6() && a.IsLinkLocalUnicast():
+		return errors.New("others cannot send to it; use a unicast address of the node that they reach")
+	}
+	return nil
+}
+
+// CheckShared returns why an address cannot be the data-path address of a node in a cluster
+// that has other nodes.
+func CheckShared(a netip.Addr) error {
+	if a.IsLoopback() {
+		return errors.New("others cannot send to it: a loopback address only works in a single-node cluster")
+	}
+	return Check(a)
+}
+
+// CheckAmong returns why a node cannot register with a data-path address in a cluster of
+// these nodes. Nodes that are down do not count.
+func CheckAmong(nodes iter.Seq[*clusterpb.Node], nodeID string, a netip.Addr) error {
+	if err := Check(a); err != nil {
+		return err
+	}
+	for n := range nodes {
+		other, ok := dataAddr(n)
+		if !ok || n.GetId() == nodeID {
+			continue
+		}
+		if err := cmp.Or(CheckShared(a), admitsOthers(n)); err != nil {
+			return err
+		}
+		if other == a.Unmap() && lifecycle.Connected(n) {
+			return fmt.Errorf("node %s (%s) has it and is connected; give one of them another", n.GetId(), n.GetDescription().GetHostname())
+		}
+	}
+	return nil
+}
+
+// CheckJoinable returns why no node can join a cluster of these nodes, whatever its address.
+func CheckJoinable(nodes iter.Seq[*clusterpb.Node]) error {
+	for n := range nodes {
+		if err := admitsOthers(n); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func admitsOthers(n *clusterpb.Node) error {
+	if a, ok := dataAddr(n); ok && a.IsLoopback() {
+		return fmt.Errorf(`node %s uses the loopback address %s, which limits the cluster to one node: run "muster swarm move --advertise-addr IP" on it first`,
+			n.GetDescription().GetHostname(), a)
+	}
+	return nil
+}
+
+// dataAddr returns the data-path address of a node, unless the node has none or is down.
+func dataAddr(n *clusterpb.Node) (netip.Addr, bool) {
+	a, err := netip.ParseAddr(n.GetDescription().GetDataAddr())
+	return a.Unmap(), err == nil && !lifecycle.Down(n)
+}

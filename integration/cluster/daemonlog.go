@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"log/slog"
 	"strings"
 	"sync"
@@ -32,8 +33,32 @@ func (l *DaemonLog) Take() (lines []string) {
 func (l *life) logger() *slog.Logger {
 	n := l.of
 	log := n.cluster.log.With("on", n.Name)
+	if n.cluster.cfg.Faults {
+		// Go's HTTP servers report the panics that they recover from at the debug level here.
+		watch := slog.NewTextHandler(panicWatch{n}, &slog.HandlerOptions{Level: slog.LevelDebug})
+		log = slog.New(slog.NewMultiHandler(log.Handler(), watch))
+	}
 	if !n.cluster.cfg.KeepLogs {
 		return log
 	}
 	return slog.New(slog.NewMultiHandler(log.Handler(), slog.NewTextHandler(&n.Log, nil)))
+}
+
+// panicWatch reads a daemon's log, and records every recovered panic as a violated invariant.
+// A panic that is not recovered ends the test binary, and one in a controller ends the daemon.
+type panicWatch struct{ node *Node }
+
+// Write takes one line.
+func (w panicWatch) Write(line []byte) (int, error) {
+	// The signs of a recover in muster, net/http, fmt and log/slog, and of any runtime error.
+	for _, sign := range []string{"panicked", "panic serving", "(PANIC=", "!PANIC", "runtime error:", "runtime/panic.go"} {
+		if bytes.Contains(line, []byte(sign)) {
+			v := w.node.cluster.Invariants
+			v.mu.Lock()
+			defer v.mu.Unlock()
+			v.failf("%s recovered from a panic: %s", w.node.Name, line)
+			break
+		}
+	}
+	return len(line), nil
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"sync"
 	"time"
 )
@@ -21,6 +22,13 @@ type Condition struct {
 	// Loss and Duplication are the shares, from 0 to 1, of its raft requests that are lost,
 	// or whose answers are, and of those that arrive again up to a second later.
 	Loss, Duplication float64
+
+	// Timeslice starves the daemon of CPU: it only runs at multiples of this duration. Its
+	// disk writes, and all bytes that it sends or receives, also to and from itself, wait for
+	// the next one. Its timers still fire on time, since a test has only one clock.
+	Timeslice time.Duration
+	// StartDelay is the longest time that each loop of a leader takes to start in a new term.
+	StartDelay time.Duration
 
 	// ClockOffset moves the time that it stamps commands with. Its timers, controllers and
 	// certificates go by the fake clock, of which a test has only one.
@@ -46,7 +54,7 @@ func (f *Faults) Set(edit func(*Condition)) {
 	edit(&f.condition)
 	close(f.changed)
 	f.changed = make(chan struct{})
-	out := uplink{delay: f.condition.Delay}
+	out := uplink{delay: f.condition.Delay, timeslice: f.condition.Timeslice}
 	for _, n := range f.condition.Unreached {
 		out.unreached = append(out.unreached, n.Name)
 	}
@@ -58,6 +66,12 @@ func (f *Faults) Set(edit func(*Condition)) {
 func (f *Faults) Leads() bool {
 	s := f.node.store()
 	return s != nil && s.IsLeader()
+}
+
+// HandOver transfers leadership away from the machine, and reports whether that succeeded.
+func (f *Faults) HandOver(ctx context.Context) bool {
+	s := f.node.store()
+	return s != nil && s.TransferLeadership(ctx) == nil
 }
 
 // Clear makes the machine sound.
@@ -85,4 +99,19 @@ func (f *Faults) get() (Condition, <-chan struct{}) {
 func (f *Faults) now() time.Time {
 	c, _ := f.get()
 	return time.Now().Add(c.ClockOffset)
+}
+
+// delayStart waits for a random part of Condition.StartDelay.
+func (f *Faults) delayStart() {
+	if c, _ := f.get(); c.StartDelay > 0 {
+		time.Sleep(time.Duration(f.chance() * float64(c.StartDelay)))
+	}
+}
+
+// untilScheduled returns how long a daemon with that Condition.Timeslice waits for the CPU.
+func untilScheduled(timeslice time.Duration) time.Duration {
+	if timeslice == 0 {
+		return 0
+	}
+	return time.Until(time.Now().Truncate(timeslice).Add(timeslice))
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -55,8 +57,24 @@ func (v *Invariants) sent(m *raft.AppendEntriesRequest) {
 		if data, known := v.entries[at]; known && !bytes.Equal(data, e.Data) {
 			v.failf("there are two entries %d of term %d", e.Index, e.Term)
 		}
+		if _, known := v.entries[at]; !known && e.Term == m.Term && expires(e, string(m.ID)) {
+			v.failf("leader %s declares its own node down in entry %d", m.ID, e.Index)
+		}
 		v.entries[at] = e.Data
 	}
+}
+
+// expires reports whether a log entry declares the node down for missing its heartbeats.
+func expires(e *raft.Log, nodeID string) bool {
+	cmd := new(raftpb.Command)
+	if e.Type != raft.LogCommand || proto.Unmarshal(e.Data, cmd) != nil {
+		return false
+	}
+	return slices.ContainsFunc(cmd.GetChanges(), func(c *raftpb.Change) bool {
+		o := c.GetObserveNode()
+		return o.GetId() == nodeID && o.GetStatus().GetState() == clusterpb.NodeStatus_STATE_DOWN &&
+			strings.HasPrefix(o.GetStatus().GetMessage(), "no heartbeat")
+	})
 }
 
 func (v *Invariants) failf(format string, args ...any) {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,7 +70,7 @@ func (l *life) describeMachine(_ context.Context, g describe.Given) (*clusterpb.
 		Hostname: g.Hostname, Version: g.Version, Labels: g.Labels, Devices: l.of.cluster.cfg.Devices[g.Hostname],
 		Platform:    &clusterpb.Platform{Os: "linux", Architecture: "amd64"},
 		Resources:   &clusterpb.Resources{NanoCpus: 64e9, MemoryBytes: nodeMemory, Generic: g.Generic},
-		ControlAddr: g.ControlAddr, DataAddr: g.DataAddr, GossipAddr: g.GossipAddr,
+		ControlAddr: g.ControlAddr, DataAddr: cmp.Or(l.of.DataAddr, g.DataAddr), GossipAddr: g.GossipAddr,
 	}, nil
 }
 

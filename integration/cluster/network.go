@@ -41,6 +41,7 @@ type network struct {
 type uplink struct {
 	unreached []string
 	delay     time.Duration
+	timeslice time.Duration // also delays the bytes that it receives
 }
 
 func newNetwork() *network {
@@ -86,12 +87,13 @@ func (n *network) apartLocked(from, to string) bool {
 
 // transit is how long bytes take from one machine to another.
 func (n *network) transit(from, to string) time.Duration {
-	if from == to {
-		return latency
-	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return latency + n.uplinks[from].delay
+	d := latency + max(untilScheduled(n.uplinks[from].timeslice), untilScheduled(n.uplinks[to].timeslice))
+	if from == to {
+		return d
+	}
+	return d + n.uplinks[from].delay
 }
 
 // reset closes the connections of a machine to others.
@@ -175,19 +177,25 @@ func (n *network) near(name string) []ingress.Nearby {
 func (h *host) Host() (address.Host, error) {
 	prefix := netip.PrefixFrom(h.addr, 24)
 	return address.Host{
-		Interfaces: map[string][]netip.Addr{"eth0": {h.addr}},
+		Interfaces: map[string][]netip.Addr{"eth0": {h.addr}, "lo": {netip.MustParseAddr("127.0.0.1"), netip.IPv6Loopback()}},
 		Near:       append(h.network.near(h.name), ingress.Nearby{Prefix: prefix.Masked(), Device: "eth0", Own: true}),
 	}, nil
 }
 
 // Listen implements node.Network.
 func (h *host) Listen(addr string) (net.Listener, error) {
-	_, p, err := net.SplitHostPort(addr)
+	ip, p, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, err
 	}
+	if net.ParseIP(ip).IsLoopback() {
+		return h.network.listen(h, h.loopbackPort(addr))
+	}
 	return h.network.listen(h, net.JoinHostPort(h.addr.String(), p))
 }
+
+// loopbackPort is the key of a port that is open on a loopback address only.
+func (h *host) loopbackPort(addr string) string { return h.name + "/" + addr }
 
 // ListenLocal opens the socket that users on the machine ask.
 func (h *host) ListenLocal() (net.Listener, error) { return h.network.listen(h, socketOf(h.name)) }
@@ -264,8 +272,14 @@ func (h *host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		return nil, err
 	}
 	h.network.mu.Lock()
-	name := h.network.names[to.Addr()]
+	name, local := h.network.names[to.Addr()], h.network.ports[h.loopbackPort(addr)]
 	h.network.mu.Unlock()
+	switch {
+	case local != nil:
+		name, addr = h.name, h.loopbackPort(addr)
+	case to.Addr().IsLoopback():
+		name, addr = h.name, netip.AddrPortFrom(h.addr, to.Port()).String()
+	}
 	return h.dial(ctx, name, addr)
 }
 

@@ -39,6 +39,8 @@ type Node struct {
 	Log DaemonLog
 	// Program is the muster that is installed on it.
 	Program Program
+	// DataAddr, if set, replaces the data-path address that the node reports to the managers.
+	DataAddr string
 	// GossipPortTaken: another process has the gossip port.
 	GossipPortTaken atomic.Bool
 	// Warning is the problem that its log drivers report; nil for none.

@@ -18,7 +18,7 @@ func (l *life) raftConfig() raftstore.Config {
 	// History is read from the log, so all of it is kept unless a test says otherwise.
 	c := raftstore.Config{SnapshotThreshold: 1 << 30, TrailingLogs: 1 << 30, LogBytes: cfg.LogBytes}
 	if cfg.Faults {
-		c.Now = l.of.Faults.now
+		c.Now, c.BeforeSubscribe = l.of.Faults.now, l.of.Faults.delayStart
 		c.WrapLog = func(s raft.LogStore) raft.LogStore { return faultyLog{s, l} }
 		c.WrapStable = func(s raft.StableStore) raft.StableStore { return faultyStable{s, l} }
 		c.WrapTransport = func(t raftstore.Transport) raftstore.Transport { return faultyTransport{t, l} }
@@ -31,7 +31,7 @@ func (l *life) awaitDisk() Condition {
 	for {
 		c, changed := l.of.Faults.get()
 		if !c.DiskStalls {
-			time.Sleep(c.DiskDelay)
+			time.Sleep(c.DiskDelay + untilScheduled(c.Timeslice))
 			return c
 		}
 		select {
@@ -90,8 +90,8 @@ type faultyTransport struct {
 var errLost = errors.New("the message was lost")
 
 // chance returns a number from 0 to 1.
-func (t faultyTransport) chance() float64 {
-	c := t.life.of.cluster
+func (f *Faults) chance() float64 {
+	c := f.node.cluster
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.rand.Float64()
@@ -100,10 +100,11 @@ func (t faultyTransport) chance() float64 {
 // deliver sends a request unless it is lost, and perhaps its duplicate, which may be nil.
 func (t faultyTransport) deliver(send, duplicate func() error) error {
 	c, _ := t.life.of.Faults.get()
-	if duplicate != nil && t.chance() < c.Duplication {
-		time.AfterFunc(time.Duration(t.chance()*float64(time.Second)), func() { _ = duplicate() })
+	chance := t.life.of.Faults.chance
+	if duplicate != nil && chance() < c.Duplication {
+		time.AfterFunc(time.Duration(chance()*float64(time.Second)), func() { _ = duplicate() })
 	}
-	switch lot := t.chance(); {
+	switch lot := chance(); {
 	case lot < c.Loss/2:
 		return errLost
 	case lot < c.Loss:

@@ -45,6 +45,8 @@ var faults = []fault{
 		s.StopGracefully(s.node)
 		s.Restart(s.node)
 	}},
+	{"CPU starvation", condition(func(c *cluster.Condition, r *rand.Rand) { c.Timeslice = upTo(r, 5*time.Second) })},
+	{"very short terms", func(s step) { shortTerms(s) }},
 
 	{"isolation", func(s step) { s.Isolate(s.node) }},
 	{"nothing gets out", func(s step) { cut(s.node, s.nodes...) }},

@@ -59,7 +59,7 @@ func runCluster(t *testing.T, seed uint64, sum *totals) {
 			}
 			sum.schedules.Add(1)
 		}
-		if err := errors.Join(tr.await(tr.converged), tr.Invariants.CompareReplicas()); err != nil {
+		if err := errors.Join(tr.await(tr.converged), tr.Invariants.Check(), tr.Invariants.CompareReplicas()); err != nil {
 			tr.T().Error(err)
 		}
 	})

@@ -53,6 +53,9 @@ func Make(rack *nodes.Rack, t nodes.T, managers int) *Fleet {
 	return f
 }
 
+// Of returns the fleet of a rack whose cluster the caller creates.
+func Of(rack *nodes.Rack, t nodes.T) *Fleet { return &Fleet{Rack: rack, t: t} }
+
 // Join makes the node a member by a token of the first node.
 func (f *Fleet) Join(node *nodes.Node, role string) {
 	f.t.Helper()

@@ -1,0 +1,87 @@
+package integration_test
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/cluster"
+	nodepb "github.com/muster/muster/proto/node/v1"
+)
+
+// checkCommand runs a command line on a node and checks whether it succeeds and what it prints.
+func checkCommand(t *testing.T, n *cluster.Node, line string, succeeds bool, want string) string {
+	t.Helper()
+	got := n.Muster(t.Context(), strings.Fields(line)...)
+	if (got.Status == 0) != succeeds || !strings.Contains(got.Out+got.Err, want) {
+		t.Fatalf("%s: muster %s: %+v, want success %t and %q", n.Name, line, got, succeeds, want)
+	}
+	return strings.TrimSpace(got.Out)
+}
+
+// TestLoopbackCluster works on its one node, rejects other nodes, and accepts them after a move.
+func TestLoopbackCluster(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Idle: 2}, func(_ context.Context, c *cluster.Cluster) {
+		t, first, second := c.T(), c.Nodes["i1"], c.Nodes["i2"]
+		for flags, advertised := range map[string]string{
+			"--advertise-addr 127.0.0.1":                       "127.0.0.1:2377",
+			"--advertise-addr ::1":                             "[::1]:2377",
+			"--advertise-addr lo":                              "127.0.0.1:2377",
+			"--advertise-addr localhost:2400":                  "127.0.0.1:2400",
+			"--listen-addr 127.0.0.1":                          "127.0.0.1:2377",
+			"--advertise-addr eth0 --data-path-addr 127.0.0.1": first.ControlAddr(),
+		} {
+			checkCommand(t, first, "swarm init "+flags, true, " "+advertised+"\n")
+			checkCommand(t, first, "node ls --format {{.Hostname}}={{.Status}}", true, "i1=Ready")
+			checkCommand(t, first, "service create --name web v1", true, "")
+			checkCommand(t, first, "swarm leave --force", true, "")
+		}
+
+		checkCommand(t, first, "swarm init --advertise-addr 127.0.0.1", true, "muster swarm move")
+		join := "swarm join --token " + checkCommand(t, first, "swarm join-token -q worker", true, "") + " " + first.ControlAddr()
+		checkCommand(t, second, join, false, "loopback address 127.0.0.1")
+		checkCommand(t, first, "node ls --format {{.Hostname}},", true, "i1,")
+		checkCommand(t, first, "swarm move --advertise-addr eth0", true, "")
+		checkCommand(t, second, join+" --advertise-addr 127.0.0.1", false, "loopback")
+		checkCommand(t, second, join, true, "")
+		checkCommand(t, second, "swarm move --advertise-addr lo", false, "loopback")
+		if got := strings.Fields(checkCommand(t, first, "node ls --format {{.Status}}", true, "")); !slices.Equal(got, []string{"Ready", "Ready"}) {
+			t.Errorf("the nodes are %v", got)
+		}
+		checkCommand(t, second, "swarm leave", true, "")
+		checkCommand(t, first, "swarm leave --force", true, "")
+	})
+}
+
+// TestInitAndJoinFailWithoutRegistration: init and join fail with the cause, and leave nothing.
+func TestInitAndJoinFailWithoutRegistration(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Idle: 1}, func(_ context.Context, c *cluster.Cluster) {
+		t, i1, m1 := c.T(), c.Nodes["i1"], c.Nodes["m1"]
+		checkCommand(t, i1, "swarm init --advertise-addr eth0 --listen-addr 127.0.0.1", false, "connection refused")
+		checkCommand(t, i1, "info --format {{.Swarm.LocalNodeState}}", true, "inactive")
+
+		i1.DataAddr = m1.ControlAddr()[:strings.IndexByte(m1.ControlAddr(), ':')]
+		for _, token := range []string{c.Tokens.Worker, c.Tokens.Manager} {
+			checkCommand(t, i1, "swarm join --token "+token+" "+m1.ControlAddr(), false, "(m1) has it")
+			checkCommand(t, i1, "info --format {{.Swarm.LocalNodeState}}", true, "inactive")
+			if got := checkCommand(t, m1, "node ls -q", true, ""); got != m1.ID {
+				t.Errorf("the cluster has the nodes %q", got)
+			}
+		}
+	})
+}
+
+func TestJoinWaitsForAnElection(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		for _, n := range c.Others(c.Nodes["m1"]) {
+			c.Isolate(n)
+		}
+		time.Sleep(time.Second)
+		time.AfterFunc(12*time.Second, func() { c.Heal() })
+		if err := c.Nodes["i1"].Join(ctx, &nodepb.JoinClusterRequest{Token: c.Tokens.Worker}); err != nil {
+			c.T().Error(err)
+		}
+	})
+}

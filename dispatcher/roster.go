@@ -105,6 +105,12 @@ func (r *roster) heard(nodeID string) {
 	r.leases.Heard(nodeID, time.Now())
 }
 
+func (r *roster) reject(nodeID string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.leases.Reject(nodeID)
+}
+
 // period returns how often nodes should send a heartbeat now.
 func (r *roster) period() time.Duration {
 	r.mu.Lock()

@@ -98,6 +98,7 @@ func (t *term) serve(str stream, nodeID string) error {
 		return err
 	}
 	if err := t.maySay(nodeID, reg.GetDescription()); err != nil {
+		t.nodes.reject(nodeID)
 		return err
 	}
 	s := newSession(nodeID, by)

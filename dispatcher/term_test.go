@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/dispatcher"
@@ -121,4 +122,23 @@ func TestSilentNodeAfterAnElection(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestLeaderTakesTheAddressOfADeadNode: its own worker is rejected until that node is down,
+// which must not count as a stall.
+func TestLeaderTakesTheAddressOfADeadNode(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.propose(known("n1"), known("n2"), at("n2", "two", "192.0.2.2", clusterpb.NodeStatus_STATE_READY))
+		c.leadWith(dispatcher.Config{Store: c.store, Self: "n1"})
+		w := c.speak("n1", "m3")
+		w.say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: &dispatchpb.Register{
+			Description: &clusterpb.NodeDescription{Hostname: "n1", DataAddr: "192.0.2.2"},
+		}}})
+		if err := w.ended(); !errdefs.IsFailedPrecondition(err) {
+			t.Fatalf("the session ended with %v", err)
+		}
+		if took := c.until("n2 to be down", c.down("n2")); took > 7*time.Second {
+			t.Errorf("down after %v, want two leases", took)
+		}
+	})
 }

@@ -95,7 +95,7 @@ func (l *Table) Heard(id string, now time.Time) {
 	n.until, l.leader.heardAny = now.Add(l.Silence()), now
 	switch {
 	case id == l.leader.id:
-		n.until, l.leader.heardSelf = later(n.until, now.Add(ownLease)), now
+		n.until, l.leader.heardSelf, l.leader.rejected = later(n.until, now.Add(ownLease)), now, false
 	case l.leader.recovers(now): // the message may have waited, and the node closed the session since
 		n.until = later(n.until, l.leader.recovered)
 	default:

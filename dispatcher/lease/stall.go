@@ -18,6 +18,8 @@ type leader struct {
 	// heardSelf and heardAny are the times of the last message from its own worker, and from
 	// any worker.
 	heardSelf, heardAny time.Time
+	// rejected is set from a rejected registration of its own worker until the next message.
+	rejected bool
 	// recovered is when the nodes have had time to reconnect after its last stall.
 	recovered time.Time
 }
@@ -36,6 +38,10 @@ func (l *Table) SetLeader(id string, now time.Time) {
 
 // Leader returns the ID of the leader's own node.
 func (l *Table) Leader() string { return l.leader.id }
+
+// Reject notes that a node's registration was rejected. If it is the leader's own, its silence
+// is not a sign of a stall: it may be waiting for another node to be declared down.
+func (l *Table) Reject(id string) { l.leader.rejected = l.leader.rejected || id == l.leader.id }
 
 // Tick checks whether the leader has stalled, and returns for how long, or 0. Call it before
 // every [Table.Expired]. After a stall the nodes get as much time as in a new term, because
@@ -68,7 +74,7 @@ func (l *Table) Tick(now time.Time) (stall time.Duration) {
 func (l *Table) receiveStall(now time.Time) time.Duration {
 	overdue := l.period * 3 / 2
 	silent := now.Sub(l.leader.heardSelf)
-	brokenProbe := silent > ownLease && now.Sub(l.leader.heardAny) <= overdue
+	brokenProbe := l.leader.rejected || silent > ownLease && now.Sub(l.leader.heardAny) <= overdue
 	if l.leader.id == "" || silent <= overdue || brokenProbe {
 		return 0
 	}

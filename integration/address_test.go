@@ -2,10 +2,14 @@ package integration_test
 
 import (
 	"context"
+	"net"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/muster/muster/integration/cluster"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -52,6 +56,29 @@ func TestLoopbackCluster(t *testing.T) {
 		}
 		checkCommand(t, second, "swarm leave", true, "")
 		checkCommand(t, first, "swarm leave --force", true, "")
+	})
+}
+
+// TestLoopbackClusterThroughTheEngineAPI, with the request that Docker's client sends.
+func TestLoopbackClusterThroughTheEngineAPI(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		t, i1 := c.T(), c.Nodes["i1"]
+		client := http.Client{Transport: &http.Transport{
+			DisableKeepAlives: true,
+			DialContext:       func(context.Context, string, string) (net.Conn, error) { return cluster.DialDocker(ctx, i1) },
+		}}
+		r, err := client.Post("http://docker/swarm/init", "application/json", strings.NewReader(`{"AdvertiseAddr": "127.0.0.1", "ListenAddr": "0.0.0.0:2377"}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.Body.Close()
+		var nodes []swarm.Node
+		dockerGet(ctx, t, i1, "/nodes")(&nodes)
+		// Docker's client prints the join command with the manager's address.
+		if len(nodes) != 1 || nodes[0].Status.State != swarm.NodeStateReady || nodes[0].ManagerStatus.Addr != "127.0.0.1:2377" {
+			t.Errorf("init returned %s, and the nodes are %+v", r.Status, nodes)
+		}
+		checkCommand(t, i1, "swarm leave --force", true, "")
 	})
 }
 

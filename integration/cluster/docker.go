@@ -21,7 +21,7 @@ func (l *life) dockerAPI() (dockerapi.Server, error) {
 	n := l.of
 	socket, err := l.host.network.listen(l.host, dockerSocketOf(n.Name))
 	return dockerapi.Server{
-		Socket: socket, Log: n.cluster.log.With("on", n.Name),
+		Socket: socket, Log: l.logger(),
 		Dial: func(ctx context.Context) (net.Conn, error) { return l.host.dial(ctx, n.Name, socketOf(n.Name)) },
 	}, err
 }

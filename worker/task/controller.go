@@ -200,7 +200,7 @@ func (c *Controller) Run(ctx context.Context) {
 		case prepare:
 			c.advance(ctx, next, nil, c.prepare(ctx, t))
 		case start:
-			edit, err := c.startFirstContainer(ctx, t)
+			edit, err := startFirstContainer(ctx, c, t)
 			c.advance(ctx, next, edit, err)
 		case watch:
 			c.watch(ctx, t)

@@ -105,7 +105,7 @@ func (c *Controller) progress(message string) {
 }
 
 // startFirstContainer waits until the node admits the task, and starts its first container.
-func (c *Controller) startFirstContainer(ctx context.Context, t *clusterpb.Task) (edit func(*clusterpb.TaskStatus), err error) {
+func startFirstContainer(ctx context.Context, c *Controller, t *clusterpb.Task) (edit func(*clusterpb.TaskStatus), err error) {
 	if c.cfg.Admit != nil {
 		wanted, cancel := while(ctx, c.unwanted)
 		defer cancel()

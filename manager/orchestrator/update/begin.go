@@ -71,7 +71,7 @@ func (p *planner) replace(s slot.Slot) []*raftpb.Change {
 		kept = old[i] // it may serve again long before the new one does
 	}
 	t := next.Successor(p.id(), s, s.Newest(), p.now)
-	t.DesiredReason = p.priorObstacle(s)
+	t.DesiredReason = priorObstacle(p.svc, s, p.nodes.Node)
 	if p.canarying() || kept != nil && p.startFirst() {
 		t.Canary = p.canarying()
 		return append(shutDown(without(old, kept)), state.CreateTask(t))

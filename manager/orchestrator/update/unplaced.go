@@ -7,6 +7,7 @@ import (
 
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/rollout"
 )
 
@@ -16,13 +17,13 @@ import (
 //
 // A slot that lost its node to an unfinished rollout does not qualify. Otherwise each
 // further attempt with a spec that fits nowhere would stop one more serving task.
-func (p *planner) priorObstacle(s slot.Slot) string {
+func priorObstacle(svc *clusterpb.Service, s slot.Slot, nodes slot.Nodes) string {
 	// The task of a down node stays wanted next to its standby, but serves nothing.
-	old := slices.DeleteFunc(s.WithoutCanaries().Wanted(), func(t *clusterpb.Task) bool { return slot.Lost(t, p.nodes.Node) != "" })
+	old := slices.DeleteFunc(s.WithoutCanaries().Wanted(), func(t *clusterpb.Task) bool { return slot.Lost(t, nodes) != "" })
 	if len(old) != 1 || !slot.Unplaceable(old[0]) {
 		return ""
 	}
-	if t := old[0]; stillUnplaced(t) || !rollout.FellShort(p.svc, t.GetSpecVersion()) {
+	if t := old[0]; stillUnplaced(t) || !rollout.FellShort(svc, t.GetSpecVersion()) {
 		return t.GetStatus().GetErr()
 	}
 	return ""
@@ -54,6 +55,6 @@ func causes(reason string) []string {
 func withoutUnwell(slots []slot.Slot, u *clusterpb.UpdateStatus, nodes slot.Nodes) []slot.Slot {
 	return slices.DeleteFunc(slices.Clone(slots), func(s slot.Slot) bool {
 		n, _ := nodes(s.Node)
-		return n.GetStatus().GetState() == clusterpb.NodeStatus_STATE_UNWELL && rollout.Progress(u, s.Number) == nil
+		return lifecycle.Connected(n) && !lifecycle.Well(n) && rollout.Progress(u, s.Number) == nil
 	})
 }

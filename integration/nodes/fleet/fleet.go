@@ -31,7 +31,7 @@ func Start(t nodes.T, n, managers int, flags ...string) *Fleet {
 	return Make(nodes.Build(t, nodes.Config{Nodes: n, Clients: 2, Flags: flags}), t, managers)
 }
 
-// Of returns the fleet of a rack whose nodes are already members of one cluster.
+// Of returns the fleet of a rack whose cluster already exists or is created by the caller.
 func Of(rack *nodes.Rack, t nodes.T) *Fleet { return &Fleet{Rack: rack, t: t} }
 
 // Make starts the nodes of a rack and makes them a cluster, the first of which
@@ -52,9 +52,6 @@ func Make(rack *nodes.Rack, t nodes.T, managers int) *Fleet {
 	f.AwaitReady(len(f.Nodes))
 	return f
 }
-
-// Of returns the fleet of a rack whose cluster the caller creates.
-func Of(rack *nodes.Rack, t nodes.T) *Fleet { return &Fleet{Rack: rack, t: t} }
 
 // Join makes the node a member by a token of the first node.
 func (f *Fleet) Join(node *nodes.Node, role string) {

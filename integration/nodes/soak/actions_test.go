@@ -29,7 +29,7 @@ type action struct {
 }
 
 func actions() []action {
-	return append(plannedActions(), faults()...)
+	return slices.Concat(databaseActions(), plannedActions(), faults())
 }
 
 func plannedActions() []action {
@@ -120,6 +120,8 @@ func faults() []action {
 		{name: "kill a task of", do: func(s *soak, n *nodes.Node) { s.signal(n, unix.SIGKILL, "nginx: master") }},
 		{name: "kill a shim of", do: func(s *soak, n *nodes.Node) { s.signal(n, unix.SIGKILL, "containerd-shim") }},
 		{name: "freeze the daemon of", do: func(s *soak, n *nodes.Node) { s.freeze(n, "muster daemon") }},
+		{name: "starve the daemon of", do: starve},
+		{name: "starve the daemon of the leader,", on: (*soak).leader, do: starve},
 		{name: "freeze containerd of", do: func(s *soak, n *nodes.Node) { s.freeze(n, "containerd ") }},
 		{name: "cut off", do: func(s *soak, n *nodes.Node) {
 			n.Isolate()
@@ -158,14 +160,31 @@ func faults() []action {
 // wipe takes a node's state away; it joins again as another one.
 func wipe(s *soak, n *nodes.Node) {
 	by := s.manager(n)
-	role, id := s.role(n), strings.TrimSpace(by.MustMuster("node", "inspect", "--format", "{{.ID}}", n.Name))
+	id := strings.TrimSpace(by.MustMuster("node", "inspect", "--format", "{{.ID}}", n.Name))
 	n.Kill()
 	if err := n.Disk.Wipe(); err != nil {
 		s.t.Fatal(err)
 	}
 	n.Start()
-	by.MustMuster("node", "rm", "--force", id)
-	token := strings.TrimSpace(by.MustMuster("swarm", "join-token", "-q", role))
+	if n == s.db.node {
+		s.db.mustNameVolume(by, "node", "rm", "--force", id)
+	} else {
+		by.MustMuster("node", "rm", "--force", id)
+	}
+	s.join(n)
+	if n == s.Nodes[0] { // only a manager resolves the name of a loaded image
+		s.Load(checkedPostgres(), n)
+	}
+	if n == s.db.node {
+		s.db.startEmpty(by)
+	}
+}
+
+// join adds a node that is not a member to the cluster, in its usual role.
+func (s *soak) join(n *nodes.Node) {
+	s.t.Helper()
+	by := s.manager(n)
+	token := strings.TrimSpace(by.MustMuster("swarm", "join-token", "-q", s.role(n)))
 	n.MustMuster("swarm", "join", "--token", token, "--advertise-addr", n.Addr.String(), by.Addr.String()+":2377")
 }
 
@@ -276,6 +295,16 @@ func (s *soak) signal(n *nodes.Node, sig unix.Signal, command string) {
 			}
 			return
 		}
+	}
+}
+
+// starve lets the daemon run only in short bursts, as on a host that is out of CPU credit.
+func starve(s *soak, n *nodes.Node) {
+	for range 8 {
+		s.signal(n, unix.SIGSTOP, "muster daemon")
+		s.pause(200*time.Millisecond, 2*time.Second)
+		s.signal(n, unix.SIGCONT, "muster daemon")
+		s.pause(0, 50*time.Millisecond)
 	}
 }
 

@@ -1,5 +1,9 @@
-// Package soak harms a cluster of five real nodes at random, and changes it
-// on purpose in between. After each time the cluster has to be whole again:
-// every node ready, every replica answering through every node, nothing that
-// runs twice, and no acknowledged write lost.
+// Package soak applies random faults and planned changes to a cluster of five real
+// nodes. After each one the cluster has to recover completely: every node is ready,
+// every replica responds through every node, no task runs twice, and no acknowledged
+// write is lost.
+//
+// The workload includes Postgres on a named volume, with clients that record every
+// acknowledged commit. Two servers never run on the volume, no server starts on an
+// empty volume without an explicit command, and no acknowledged row is missing.
 package soak

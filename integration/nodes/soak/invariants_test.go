@@ -3,6 +3,8 @@ package soak
 import (
 	"errors"
 	"fmt"
+	"os"
+	"regexp"
 	"strings"
 
 	"github.com/muster/muster/integration/nodes"
@@ -19,6 +21,7 @@ func (s *soak) whole() {
 		"the scheduled job to run once a time":     jobs{s}.ticks,
 		"each task to run once":                    s.once,
 		"the replicas to be found by name":         s.found,
+		"the database to run once":                 s.db.settled,
 		"every node to find nothing wrong":         s.well,
 	} {
 		s.Eventually(what, whole, holds)
@@ -94,6 +97,19 @@ func (s *soak) once() error {
 		}
 	}
 	return nil
+}
+
+// noPanic fails the test if any run of a daemon has crashed.
+func (s *soak) noPanic() {
+	s.t.Helper()
+	crash := regexp.MustCompile(`(?m)^(panic|fatal error): .*(\n.*){0,20}`)
+	for _, n := range s.Nodes {
+		log, err := os.ReadFile(n.LogFile())
+		s.must(err)
+		if found := crash.Find(log); found != nil {
+			s.t.Errorf("the daemon of %s crashed:\n%s", n.Name, found)
+		}
+	}
 }
 
 // well holds when no node finds a fault of its own.

@@ -39,14 +39,15 @@ type soak struct {
 	version  int
 	networks int // how many there were
 	writes   []*writer
+	db       *database
 	memory   memory
 }
 
-// TestSoak lasts MUSTER_SOAK, by default 5 minutes, and repeats the random
+// TestSoak lasts MUSTER_SOAK, by default 6 minutes, and repeats the random
 // choices of an earlier run by its MUSTER_SEED.
 // MUSTER_HARM is a regular expression that limits it to actions of such names.
 func TestSoak(t *testing.T) {
-	length, err := time.ParseDuration(cmp.Or(os.Getenv("MUSTER_SOAK"), "5m"))
+	length, err := time.ParseDuration(cmp.Or(os.Getenv("MUSTER_SOAK"), "6m"))
 	if err != nil {
 		t.Fatalf("MUSTER_SOAK: %v", err)
 	}
@@ -61,20 +62,27 @@ func TestSoak(t *testing.T) {
 	t.Logf("to repeat it: MUSTER_SEED=%d MUSTER_SOAK=%s", seed, length)
 	s := start(t, rand.New(rand.NewPCG(seed, 0)))
 	s.serve()
-	var left []action
+	// Even a short run applies each database action once.
+	left := s.shuffled(databaseActions(), harm)
 	for end := time.Now().Add(length); time.Now().Before(end) && !t.Failed(); {
 		if len(left) == 0 { // each kind comes before one comes again
-			left = slices.DeleteFunc(actions(), func(a action) bool { return !harm.MatchString(a.name) })
-			if len(left) == 0 {
+			if left = s.shuffled(actions(), harm); len(left) == 0 {
 				t.Fatalf("MUSTER_HARM: no action is called like %q", harm)
 			}
-			s.rand.Shuffle(len(left), func(i, j int) { left[i], left[j] = left[j], left[i] })
 		}
 		s.try(left[0])
 		left = left[1:]
 	}
 	s.leaveNothing()
+	s.noPanic()
 	s.memory.flat(t, length)
+}
+
+// shuffled returns the actions whose names match, in random order.
+func (s *soak) shuffled(all []action, names *regexp.Regexp) []action {
+	all = slices.DeleteFunc(all, func(a action) bool { return !names.MatchString(a.name) })
+	s.rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	return all
 }
 
 // start makes the cluster. Each node has a disk of its own, which can stand still or be filled.
@@ -83,7 +91,9 @@ func start(t *testing.T, random *rand.Rand) *soak {
 	f := fleet.Make(nodes.Build(t, nodes.Config{Nodes: members, Spare: 1, Clients: 2, Disk: 1 << 30}), t, managers)
 	f.Load(pack.Nginx("nginx:latest"), f.Nodes[0])
 	f.Load(pack.Busybox("busybox:latest"), f.Nodes[0])
+	f.Load(checkedPostgres(), f.Nodes[0])
 	s := &soak{Fleet: f, t: t, rand: random, bare: make(map[*nodes.Node]nodes.Inventory), replicas: 6, spare: f.Spare[0]}
+	s.db = &database{s: s}
 	for _, n := range f.Nodes {
 		s.bare[n] = n.Inventory()
 	}
@@ -99,6 +109,7 @@ func (s *soak) serve() {
 		"--restart-delay", "0s", "--update-monitor", "0s", "--drain-timeout", "2s", "nginx:latest")
 	first.MustMuster("service", "create", "-q", "--name", "ledger", "--network", "back", "--update-monitor", "0s", "--stop-grace-period", "1s", "--restart-delay", "0s", "busybox:latest", "sleep", "1000000")
 	jobs{s}.create()
+	s.db.create()
 	for i := range 2 {
 		s.writes = append(s.writes, &writer{key: fmt.Sprintf("writer%d", i)})
 	}
@@ -113,7 +124,9 @@ func (s *soak) try(a action) {
 		n = a.on(s)
 	}
 	began := time.Now()
-	stop := s.write(n)
+	stop, stopCommits := s.write(n), s.db.write()
+	defer stopCommits()
+	committed := s.db.commits.count()
 	var traffic *fleet.Traffic
 	if a.planned {
 		gently := load.Config{Clients: 2, Pause: time.Millisecond}
@@ -127,7 +140,16 @@ func (s *soak) try(a action) {
 		traffic.None()
 	}
 	s.kept()
-	s.t.Logf("%s %s: %s, whole after %s; %s", a.name, n.Name, did.Round(10*time.Millisecond), time.Since(began).Round(10*time.Millisecond), s.written())
+	s.Eventually("the database to acknowledge a commit", whole, func() error {
+		if s.db.commits.count() == committed {
+			return errors.New("none since the action started")
+		}
+		return nil
+	})
+	stopCommits()
+	s.db.verify()
+	s.t.Logf("%s %s: %s, whole after %s; %s; %d rows committed", a.name, n.Name, did.Round(10*time.Millisecond),
+		time.Since(began).Round(10*time.Millisecond), s.written(), s.db.commits.count())
 	s.memory.sample(s.t, s.Nodes)
 }
 
@@ -135,6 +157,7 @@ func (s *soak) try(a action) {
 func (s *soak) leaveNothing() {
 	s.t.Helper()
 	s.Nodes[0].MustMuster("service", "rm", "web", "ledger", "agent", "tick")
+	s.Nodes[0].MustMuster("stack", "rm", "--volumes", databaseStack)
 	s.Eventually("the network to be free", whole, func() error {
 		if r := s.Nodes[0].Muster("network", "rm", "back"); r.Exit != 0 {
 			return errors.New(r.Stderr)

@@ -1,0 +1,126 @@
+package soak
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/muster/muster/integration/nodes"
+)
+
+// databaseActions are the faults and commands that can give a database a second writer
+// or an empty volume. Each applies to the node that has the data.
+func databaseActions() []action {
+	actions := []action{
+		{name: "kill the daemon", do: func(s *soak, n *nodes.Node) {
+			n.KillDaemon()
+			s.pause(6*time.Second, 12*time.Second)
+			n.Start()
+		}},
+		{name: "partition", do: func(s *soak, n *nodes.Node) {
+			n.Isolate()
+			s.pause(6*time.Second, 12*time.Second)
+			n.Heal()
+		}},
+		{name: "drain", do: func(s *soak, n *nodes.Node) {
+			s.manager(n).MustMuster("node", "update", "--availability", "drain", n.Name)
+			s.pause(0, 6*time.Second)
+			s.manager(n).MustMuster("node", "update", "--availability", "active", n.Name)
+		}},
+		{name: "update", do: func(s *soak, n *nodes.Node) {
+			s.db.version++
+			s.db.deploy(s.manager(n))
+		}},
+		{name: "remove and redeploy the stack", do: func(s *soak, n *nodes.Node) {
+			s.manager(n).MustMuster("stack", "rm", "--detach", databaseStack)
+			s.db.deploy(s.manager(n))
+		}},
+		{name: "rename the service", do: func(s *soak, n *nodes.Node) {
+			s.db.version++
+			s.db.name = fmt.Sprint("db", s.db.version)
+			s.db.deploy(s.manager(n))
+		}},
+		{name: "scale to zero and back", do: func(s *soak, n *nodes.Node) {
+			s.manager(n).MustMuster("service", "scale", "-d", s.db.service()+"=0")
+			s.manager(n).MustMuster("service", "scale", "-d", s.db.service()+"=1")
+		}},
+		{name: "move the volume", do: moveDatabase},
+		{name: "remove the node and rejoin", do: removeDatabaseNode},
+		{name: "leave and rejoin", do: leaveWithDatabase},
+		{name: "destroy the disk", do: wipe},
+	}
+	for i, a := range actions {
+		actions[i].name = "database: " + a.name + " on"
+		actions[i].on = func(s *soak) *nodes.Node { return s.db.node }
+	}
+	return actions
+}
+
+func moveDatabase(s *soak, n *nodes.Node) {
+	to := s.other(n)
+	s.manager(n).MustMuster("volume", "move", databaseVolume, "--to", to.Name)
+	s.Eventually("the old copy to be removed", whole, func() error {
+		if copies := s.db.copies(); len(copies) != 1 {
+			return fmt.Errorf("%d nodes have a copy", len(copies))
+		}
+		return nil
+	})
+	s.db.node = to
+}
+
+// removeDatabaseNode removes the node while its daemon is away and its server still runs.
+func removeDatabaseNode(s *soak, n *nodes.Node) {
+	by := s.manager(n)
+	n.KillDaemon()
+	s.db.mustNameVolume(by, "node", "rm", "--force", n.Name)
+	s.db.mustWait(by)
+	n.Start()
+	n.MustMuster("swarm", "leave", "--force")
+	s.join(n)
+}
+
+func leaveWithDatabase(s *soak, n *nodes.Node) {
+	by := s.manager(n)
+	s.db.mustNameVolume(n, "swarm", "leave", "--force")
+	s.db.mustWait(by)
+	s.join(n)
+}
+
+// mustNameVolume runs a command that takes the data out of the cluster. The command has
+// to succeed and to name the volume.
+func (d *database) mustNameVolume(on *nodes.Node, args ...string) {
+	d.s.t.Helper()
+	if r := on.Muster(args...); r.Exit != 0 || !strings.Contains(r.Stderr, databaseVolume) {
+		d.s.t.Fatalf("muster %s: exit %d, want 0 and a warning about %s:\n%s%s", strings.Join(args, " "), r.Exit, databaseVolume, r.Stdout, r.Stderr)
+	}
+}
+
+// mustWait checks that the service waits for its data and that "service why" names the
+// volume and its node.
+func (d *database) mustWait(by *nodes.Node) {
+	d.s.t.Helper()
+	d.s.Eventually("the database to wait for its volume", whole, func() error {
+		d.checkDisks()
+		r := by.Muster("service", "why", d.service())
+		if !strings.Contains(r.Stdout, databaseVolume) || !strings.Contains(r.Stdout, d.node.Name) || len(d.s.Running(by, d.service())) > 0 {
+			return errors.New(r.Stdout + r.Stderr)
+		}
+		return nil
+	})
+	d.s.pause(time.Second, 3*time.Second)
+	d.checkDisks()
+}
+
+// startEmpty replaces a database whose disk was destroyed. The new machine has the
+// hostname and address of the old one, but the service still needs an explicit command.
+func (d *database) startEmpty(by *nodes.Node) {
+	d.s.t.Helper()
+	d.mustWait(by)
+	if copies := d.copies(); len(copies) > 0 {
+		d.s.t.Fatalf("Postgres started on an empty volume on %s without a command", copies[0].Name)
+	}
+	d.commits.discard()
+	by.MustMuster("volume", "choose", "--empty", databaseVolume)
+	d.initialize()
+}

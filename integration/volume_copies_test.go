@@ -2,6 +2,8 @@ package integration_test
 
 import (
 	"context"
+	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -79,7 +81,10 @@ func (o dataOwner) waits(service, reason string) {
 	o.T().Helper()
 	time.Sleep(30 * time.Second)
 	for _, t := range o.Serving(service) {
-		o.T().Fatalf("%s runs: %s", service, cluster.Line(t))
+		// The task of a node that is down keeps its last status until it is replaced.
+		if n, _ := o.State().Node(t.GetNodeId()); !lifecycle.Down(n) {
+			o.T().Fatalf("%s runs: %s", service, cluster.Line(t))
+		}
 	}
 	o.enter(o.Leader().Name, "", "service ps --no-trunc "+service, 0, reason)
 }
@@ -121,7 +126,7 @@ func TestLeaveAndRejoinKeepsData(t *testing.T) {
 
 // The cluster still lists the old node, as down, when the machine joins again.
 func TestRejoinAfterLeavingUnnoticed(t *testing.T) {
-	withData(t, 1, func(o dataOwner) {
+	withData(t, 3, func(o dataOwner) {
 		o.createDB()
 		old := o.Nodes["w1"].ID
 		o.Isolate(o.Nodes["w1"])
@@ -131,6 +136,9 @@ func TestRejoinAfterLeavingUnnoticed(t *testing.T) {
 		o.Heal(o.Nodes["w1"])
 		o.join("w1")
 		o.runsOn("db", "w1")
+		time.Sleep(2 * time.Minute)
+		o.TransferLeadership(o.T().Context())
+		time.Sleep(time.Minute)
 		if r := o.Nodes["m1"].Muster(o.T().Context(), "node", "rm", old); r.Status != 0 || r.Err != "" {
 			o.T().Errorf("removing the former node: %+v", r)
 		}
@@ -217,6 +225,45 @@ func TestRestoreOnNodeWithData(t *testing.T) {
 		time.Sleep(time.Minute)
 		o.runsOn("db", "w1")
 	})
+}
+
+// The backup places the volume on a node that it has left since.
+func TestRestoreAfterVolumeMove(t *testing.T) {
+	withData(t, 1, func(o dataOwner) {
+		o.createDB()
+		archive := o.archive()
+		o.do("volume move data --to w2")
+		o.Destroy(o.Nodes["m1"])
+		o.restore("i1", archive, "", "")
+		o.waits("db", `nodes w1 \(missing\), w2 each have a copy`)
+		o.enter("i1", "", "volume choose --node w2 data", 0, "")
+		o.runsOn("db", "w2")
+	})
+}
+
+func TestDockerAPIKeepsDataOfRemovedNode(t *testing.T) {
+	for name, call := range map[string][3]string{
+		"node rm":     {"m1", http.MethodDelete, "/nodes/w1?force=1"},
+		"swarm leave": {"w1", http.MethodPost, "/swarm/leave?force=1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withData(t, 1, func(o dataOwner) {
+				o.createDB()
+				transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+					return cluster.DialDocker(ctx, o.Nodes[call[0]])
+				}}
+				request, err := http.NewRequestWithContext(o.T().Context(), call[1], "http://docker"+call[2], nil)
+				o.must(err)
+				response, err := transport.RoundTrip(request)
+				o.must(err)
+				o.must(response.Body.Close())
+				if response.StatusCode != http.StatusOK {
+					o.T().Fatal(response.Status)
+				}
+				o.waits("db", "which was removed")
+			})
+		})
+	}
 }
 
 func TestVolumeRestoreReplacesMissingCopy(t *testing.T) {
@@ -364,6 +411,8 @@ func TestNodeRemovalInFormatTwo(t *testing.T) {
 				o.waits("db", "its volume data is paused, and no node has its data")
 				o.enter("m1", "", "volume choose --empty data", 1, "needs state format 3")
 				if name == "rm" {
+					o.do("swarm upgrade --finalize")
+					o.waits("db", "its volume data is paused, and no node has its data")
 					o.enter("w1", "", "swarm leave --force", 0, "")
 				}
 				o.join("w1")

@@ -131,11 +131,11 @@ func (c *cluster) denial(t *clusterpb.Task, on *clusterpb.Node, v *clusterpb.Vol
 	return ""
 }
 
-// mayBeLost reports whether a paused volume may have left with its node, in a state format that
-// cannot record this. See state.PauseVolumesOn.
+// mayBeLost reports whether a paused volume may have left with its node while the state
+// format could not record this. See state.PauseVolumesOn.
 func (c *cluster) mayBeLost(v *clusterpb.Volume) bool {
 	s := c.uses.state
-	return !state.RecordsCopies(s) && !volume.IsExternal(v.GetSpec()) && len(state.VolumeCopies(s, v.GetId())) == 0
+	return len(s.Cluster().GetRemovedNodes()) > 0 && !volume.IsExternal(v.GetSpec()) && len(state.VolumeCopies(s, v.GetId())) == 0
 }
 
 // Objections returns why a node could not take one more task of a service even if it had

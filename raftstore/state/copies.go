@@ -3,6 +3,7 @@ package state
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -20,6 +21,9 @@ const (
 	// maxVolumeRecords is the number of volume records beyond which the loss of a volume that
 	// no service mounts is not recorded. Every record is sent to every node.
 	maxVolumeRecords = 2000
+	// rejoinOverlap is how long the old entry of a machine that has joined again may still be
+	// listed as connected.
+	rejoinOverlap = time.Minute
 )
 
 // RecordsCopies reports whether the cluster's state format has Volume.copies.
@@ -45,7 +49,8 @@ func volumeCopies(o *objects, name string) (copies []*clusterpb.VolumeCopy) {
 }
 
 // hasRejoined reports whether a later node has brought n's copy of a volume. That happens
-// when a machine leaves without reaching a manager, and joins again.
+// when a machine leaves without reaching a manager, and joins again. If n stayed connected after
+// that node joined, the later node is a clone, whose copy is out of date.
 func hasRejoined(n *clusterpb.Node, name string, holders []*clusterpb.Node) bool {
 	if lifecycle.Connected(n) {
 		return false
@@ -53,7 +58,8 @@ func hasRejoined(n *clusterpb.Node, name string, holders []*clusterpb.Node) bool
 	c := volume.CopyOn(n, name)
 	return slices.ContainsFunc(holders, func(other *clusterpb.Node) bool {
 		joined := other.GetCreatedAt().AsTime()
-		return joined.After(n.GetCreatedAt().AsTime()) && joined.After(c.GetCreatedAt().AsTime()) && volume.IsCopy(volume.On(other, name), c)
+		return joined.After(n.GetCreatedAt().AsTime()) && joined.After(c.GetCreatedAt().AsTime()) &&
+			n.GetStatus().GetSince().AsTime().Before(joined.Add(rejoinOverlap)) && volume.IsCopy(volume.On(other, name), c)
 	})
 }
 

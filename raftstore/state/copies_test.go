@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -109,5 +110,19 @@ func TestVolumeCopiesGolden(t *testing.T) {
 	}))
 	if got := dataCopies(s); got != "n1 missing" {
 		t.Errorf("restored copies on %q", got)
+	}
+}
+
+// A cloned machine brings the same copy as one that joins again, but the original goes on writing.
+func TestCloneDoesNotReplaceOriginal(t *testing.T) {
+	status := func(to clusterpb.NodeStatus_State) *raftpb.Change {
+		return state.ObserveNode(&raftpb.ObserveNode{Id: "n1", Status: &clusterpb.NodeStatus{State: to}})
+	}
+	s := storetest.State(t, append(threeNodes(format.Third), status(clusterpb.NodeStatus_STATE_READY), reportsCopy("n1", 10, 20))...)
+	s = storetest.Apply(t, s, node("n4"), reportsCopy("n4", 10, 20))
+	for downAfter, want := range map[time.Duration]string{5 * time.Second: "n4", time.Hour: "n1, n4"} {
+		if got := dataCopies(storetest.ApplyAt(t, s, s.Time.Add(downAfter), status(clusterpb.NodeStatus_STATE_DOWN))); got != want {
+			t.Errorf("n1 is down %s after n4 has joined: copies on %q, want %q", downAfter, got, want)
+		}
 	}
 }

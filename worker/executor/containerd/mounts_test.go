@@ -13,6 +13,8 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/worker/volumes"
 )
 
 func mounting(mounts ...*clusterpb.Mount) func(*clusterpb.TaskSpec) {
@@ -51,7 +53,7 @@ func TestMounts(t *testing.T) {
 	n.busybox(t, box)
 	for name, test := range map[string]func(*testing.T, *node){
 		"seen": testSeenMounts, "rejected": testRejectedMounts, "after a reboot": testMountsAfterReboot,
-		"above a declared volume": testMountAboveADeclaredVolume, "propagation": testPropagation,
+		"above a declared volume": testMountAboveADeclaredVolume, "propagation": testPropagation, "read-only use": testReadOnlyUse,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, n) })
 	}
@@ -157,6 +159,18 @@ func testMountAboveADeclaredVolume(t *testing.T, n *node) {
 		one := task("db:1", "mkdir -p /var/lib/db/data; echo >> /var/lib/db/data/x; grep -c '' /var/lib/db/data/x", mounting(volumeAt("/var/lib/db", "db")))
 		if got := n.output(t, one); got != want {
 			t.Errorf("printed %q, want %q", got, want)
+		}
+	}
+}
+
+// testReadOnlyUse: a reader's copy is reported as never written, also if it is filled from the image.
+func testReadOnlyUse(t *testing.T, n *node) {
+	t.Helper()
+	for _, m := range []*clusterpb.Mount{readOnly(volumeAt("/bin", "copied")), volumeAt("/bin", "copied")} {
+		n.output(t, task(box, "echo", mounting(m)))
+		held, err := volumes.New(filepath.Join(n.dir, "state", "volumes")).Held()
+		if got := volume.On(&clusterpb.Node{Volumes: held}, "copied"); err != nil || got == nil || volume.Unwritten(got) != m.GetReadOnly() {
+			t.Errorf("after a mount with readonly=%v: %v, %v", m.GetReadOnly(), got, err)
 		}
 	}
 }

@@ -47,9 +47,8 @@ func (s *Store) Leadership() <-chan context.Context { return s.lead.terms }
 // IsLeader reports whether this member leads and its State holds all that
 // earlier leaders committed.
 func (s *Store) IsLeader() bool {
-	hangs, _ := s.stall.now()
 	term, _ := s.lead.get()
-	return term != 0 && !hangs
+	return term != 0 && !s.stall.resigns()
 }
 
 // AwaitLeadership waits until this member leads.
@@ -74,7 +73,7 @@ func (s *Store) Leader() (id, addr string) {
 		return id, addr // raft does not get to that term until it is on the disk
 	}
 	a, i := s.raft.LeaderWithID()
-	if hangs, _ := s.stall.now(); hangs && string(i) == s.id {
+	if s.stall.resigns() && string(i) == s.id {
 		return "", ""
 	}
 	return string(i), string(a)
@@ -101,7 +100,7 @@ func (s *Store) watchLeadership(ctx context.Context) (err error) {
 			}
 		case <-s.stall.changed:
 			resign()
-			if hangs, _ := s.stall.now(); hangs {
+			if s.stall.resigns() {
 				s.log.ErrorContext(ctx, "a write to the disk hangs: this manager leaves the lead to others", "for", maxWrite)
 			} else if s.raft.State() == raft.Leader { // nobody else has taken it
 				end, err = s.begin(ctx)

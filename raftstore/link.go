@@ -115,7 +115,7 @@ func (l *link) Close() error {
 
 // AppendEntries implements raft.Transport.
 func (l *link) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if hangs, _ := l.stall.now(); hangs {
+	if l.stall.resigns() {
 		return errStalled
 	}
 	if fit := fitting(args.Entries, maxAppend); len(fit) < len(args.Entries) {

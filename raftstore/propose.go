@@ -134,10 +134,15 @@ func (s *Store) call(ctx context.Context, what string, f func(ctx context.Contex
 	ctx, cancel := context.WithTimeoutCause(ctx, callTimeout,
 		fmt.Errorf("no answer from raft within %s: %w", callTimeout, errdefs.ErrUnavailable))
 	defer cancel()
-	hangs, stalled := s.stall.now()
-	if hangs {
+	stalled, hangs := s.stall.now()
+	switch {
+	case errors.Is(hangs, errStalled):
 		s.calls.leave()
-		return fmt.Errorf("%s: %w: %w", what, errStalled, errdefs.ErrUnavailable)
+		return fmt.Errorf("%s: %w: %w", what, hangs, errdefs.ErrUnavailable)
+	case hangs != nil: // no other manager could take the call, so it gets as long as any write
+		ctx, cancel = context.WithTimeoutCause(ctx, maxWrite, hangs)
+		defer cancel()
+		stalled = nil
 	}
 	done := make(chan error, 1)
 	go func() {
@@ -148,12 +153,9 @@ func (s *Store) call(ctx context.Context, what string, f func(ctx context.Contex
 	case err := <-done:
 		return s.raftError(what, err)
 	case <-stalled:
-		return fmt.Errorf("%s: %w: %w", what, errStalled, errdefs.ErrUnavailable)
+		return fmt.Errorf("%s: %w: %w", what, errOverdue, errdefs.ErrUnavailable)
 	case <-ctx.Done():
 		// What was handed over may be committed all the same.
-		if s.stall.overdue.Load() {
-			what += ": " + errOverdue.Error()
-		}
 		if cause := context.Cause(ctx); !errdefs.IsUnavailable(cause) {
 			return fmt.Errorf("%s: %w: %w", what, cause, errdefs.ErrUnavailable)
 		}

@@ -17,6 +17,9 @@ import (
 func (s *Store) VerifyLeader(ctx context.Context) error {
 	term, _ := s.lead.get()
 	read := s.link.acks.reads.Add(1)
+	if s.raft.State() == raft.Leader && s.raft.CurrentTerm() == term && s.link.acks.quorum(s.Members(), s.id, ack{term, read}) {
+		return nil // the only voter needs neither a round trip nor its disk
+	}
 	return s.call(ctx, "verify leadership", func(ctx context.Context) error {
 		for ctx.Err() == nil {
 			if s.raft.State() != raft.Leader || s.raft.CurrentTerm() != term {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -38,15 +37,13 @@ func (l watchedLog) StoreLogs(entries []*raft.Log) error {
 // stall is whether the disk hangs.
 type stall struct {
 	// onlyVoter reports whether no other member could take over. Such a leader stays in
-	// office and waits for the write: resigning would only add to its load.
+	// office: resigning would only add to its load.
 	onlyVoter func() bool
-	// overdue is set while a write takes longer than maxWrite, also for the only voter.
-	overdue atomic.Bool
 
 	mu      sync.Mutex
-	hangs   bool
-	began   chan struct{} // closed while it hangs
-	changed chan struct{} // receives after it begins and after it ends
+	err     error         // nil, errStalled, or errOverdue for the only voter
+	began   chan struct{} // closed while err is set
+	changed chan struct{} // receives after errStalled begins and after it ends
 }
 
 func newStall(onlyVoter func() bool) *stall {
@@ -57,39 +54,49 @@ func newStall(onlyVoter func() bool) *stall {
 func (s *stall) watch() (done func()) {
 	told := make(chan struct{})
 	timer := time.AfterFunc(maxWrite, func() {
-		s.overdue.Store(true)
-		s.set(!s.onlyVoter())
+		if s.onlyVoter() {
+			s.set(errOverdue)
+		} else {
+			s.set(errStalled)
+		}
 		close(told)
 	})
 	return func() {
 		if !timer.Stop() {
 			<-told // or a write that ends just then would count as hanging ever after
-			s.overdue.Store(false)
-			s.set(false)
+			s.set(nil)
 		}
 	}
 }
 
-func (s *stall) set(hangs bool) {
+func (s *stall) set(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.hangs == hangs {
-		return
-	}
-	if s.hangs = hangs; hangs {
+	old := s.err
+	s.err = err
+	switch {
+	case old == nil && err != nil:
 		close(s.began)
-	} else {
+	case old != nil && err == nil:
 		s.began = make(chan struct{})
 	}
-	select {
-	case s.changed <- struct{}{}:
-	default:
+	if errors.Is(old, errStalled) != errors.Is(err, errStalled) {
+		select {
+		case s.changed <- struct{}{}:
+		default:
+		}
 	}
 }
 
-// now reports whether the disk hangs, and returns what is closed when it does.
-func (s *stall) now() (hangs bool, began <-chan struct{}) {
+// now returns a channel that is closed when a write hangs, and an error while one does.
+func (s *stall) now() (began <-chan struct{}, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.hangs, s.began
+	return s.began, s.err
+}
+
+// resigns reports whether a write hangs, and this member must leave the leadership to another.
+func (s *stall) resigns() bool {
+	_, err := s.now()
+	return errors.Is(err, errStalled)
 }

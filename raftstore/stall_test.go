@@ -154,10 +154,13 @@ func TestOnlyVoterKeepsItsTermOverASlowWrite(t *testing.T) {
 			}
 			disk.thaw()
 		})
-		if err := m.Propose(t.Context(), node("slow")); err != nil || term.Err() != nil {
-			t.Errorf("the write returned %v and the term's error is %v", err, term.Err())
+		if err := m.Propose(t.Context(), node("slow")); !errdefs.IsUnavailable(err) {
+			t.Errorf("the write returned %v, want an unknown outcome", err)
 		}
 		time.Sleep(5 * time.Second)
+		if term.Err() != nil || !has(m, "slow") {
+			t.Errorf("the term's error is %v, and the write is applied: %t", term.Err(), has(m, "slow"))
+		}
 	})
 }
 

@@ -35,10 +35,8 @@ type Stats struct {
 // StatsOf returns the figures of a member. It waits neither for raft nor for the disk.
 func StatsOf(s *Store) Stats {
 	latency, err := s.compact.log.latest.summary()
-	if hangs, _ := s.stall.now(); hangs {
-		err = errStalled
-	} else if s.stall.overdue.Load() {
-		err = errOverdue
+	if _, hangs := s.stall.now(); hangs != nil {
+		err = hangs
 	}
 	return Stats{
 		DiskLatency: latency, DiskErr: err, LastLeader: s.raft.LastContact(),

@@ -29,6 +29,8 @@ type roster struct {
 	lowWater uint64
 	// risen is closed, and made anew, whenever lowWater rises.
 	risen chan struct{}
+	// ownExpired is set once the lease of the leader's own node has expired in this term.
+	ownExpired bool
 }
 
 func newRoster(leases *lease.Table, statuses *statusQueue) *roster {
@@ -61,9 +63,9 @@ func (r *roster) admit(s *session, status *clusterpb.NodeStatus) {
 	r.byNode[s.nodeID] = s
 	close(r.arrived)
 	r.arrived = make(chan struct{})
-	if r.leases.Connect(s.nodeID, status.GetSince().AsTime()) {
-		// Its good-bye may still be on its way to the state, which said at
-		// registration that the node is connected: the state has to say so again.
+	if r.leases.Connect(s.nodeID, status.GetSince().AsTime()) || r.ownExpired && s.nodeID == r.leases.Leader() {
+		// A write that marks the node as disconnected or unwell may still be pending. The
+		// registration then found nothing to change, so the status is written again.
 		r.statuses.putNode(&raftpb.ObserveNode{Id: s.nodeID, Status: status})
 	}
 	r.mu.Unlock()
@@ -204,6 +206,7 @@ func (r *roster) expired(now time.Time) (ids []string, silence time.Duration, ne
 	}
 	ids, next = r.leases.Expired(now)
 	if i := slices.Index(ids, r.leases.Leader()); i >= 0 {
+		r.ownExpired = true
 		r.expel(ids[i])
 		r.statuses.putNode(leaderWithoutWorker(ids[i], now))
 		wake(r.lowWaterDue)

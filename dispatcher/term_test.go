@@ -142,3 +142,19 @@ func TestLeaderTakesTheAddressOfADeadNode(t *testing.T) {
 		}
 	})
 }
+
+// TestLeadersWorkerReturnsWhileItIsMarkedUnwell: the state still lists it as ready then.
+func TestLeadersWorkerReturnsWhileItIsMarkedUnwell(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.propose(known("n1"))
+		c.leadWith(dispatcher.Config{Store: slowStore{Store: c.store, propose: 2 * time.Second}, Self: "n1"})
+		c.speak("n1", "m3").register("n1")
+		c.until("a session", func() bool { return c.servers["m3"].Connected("n1") })
+		c.until("its lease to expire", func() bool { return !c.servers["m3"].Connected("n1") })
+		c.speak("n1", "m3").register("n1")
+		time.Sleep(10 * time.Second)
+		if s := c.state("n1"); s != clusterpb.NodeStatus_STATE_READY {
+			t.Errorf("the node is %v", s)
+		}
+	})
+}

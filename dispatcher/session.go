@@ -110,6 +110,11 @@ func (t *term) serve(str stream, nodeID string) error {
 	t.nodes.admit(s, connected(reg.GetDescription(), by, time.Now()))
 	defer t.nodes.dismiss(s)
 	t.log.DebugContext(ctx, "node connected", "node", nodeID)
+	return t.exchange(str, s, in, ended)
+}
+
+// exchange handles the messages of an admitted session and sends its assignments until it ends.
+func (t *term) exchange(str stream, s *session, in <-chan *dispatchpb.SessionRequest, ended <-chan error) error {
 	// The reader must not wait for the sender: heartbeats go on arriving while
 	// a slow node takes its time to read.
 	stop, handled := make(chan struct{}), make(chan struct{})
@@ -126,13 +131,13 @@ func (t *term) serve(str stream, nodeID string) error {
 	})
 	sent := make(chan error, 1)
 	t.sessions.Go(func() { sent <- t.send(str, s, ended) })
-	err = t.awaitSender(s, sent)
+	err := t.awaitSender(s, sent)
 	close(stop)
 	<-handled // what was received is dealt with before the node is told
 	if err != nil {
 		return err
 	}
-	return t.awaitGoodbye(ctx, s)
+	return t.awaitGoodbye(str.Context(), s)
 }
 
 // awaitGoodbye waits until the good-bye is recorded, if there was one: the end

@@ -24,7 +24,7 @@ type writerCluster struct {
 	w1  *cluster.Node
 }
 
-func withWriterCluster(t *testing.T, f func(t *testing.T, c *writerCluster)) {
+func withWriterCluster(t *testing.T, f func(c *writerCluster)) {
 	t.Helper()
 	t.Parallel()
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(ctx context.Context, all *cluster.Cluster) {
@@ -32,7 +32,7 @@ func withWriterCluster(t *testing.T, f func(t *testing.T, c *writerCluster)) {
 		c.WorkDir = t.TempDir()
 		c.Script("redis", executortest.Behaviour{StopDelay: slowStop})
 		c.run("node update --availability pause w2")
-		f(c.T(), c)
+		f(c)
 	})
 }
 
@@ -117,12 +117,12 @@ func TestReplacementNeverOverlapsWriter(t *testing.T) {
 	}
 	for name, replace := range tests {
 		t.Run(name, func(t *testing.T) {
-			withWriterCluster(t, func(t *testing.T, c *writerCluster) {
+			withWriterCluster(t, func(c *writerCluster) {
 				c.deploy("--detach=false", "db", "")
 				old := c.watch(time.Second)
 				replace(c)
 				if now := c.watch(3 * slowStop); now == old || now == "" {
-					t.Errorf("task %q runs, want a successor of %s", now, old)
+					c.T().Errorf("task %q runs, want a successor of %s", now, old)
 				}
 			})
 		})
@@ -130,7 +130,7 @@ func TestReplacementNeverOverlapsWriter(t *testing.T) {
 }
 
 func TestWaitForWriterIsExplained(t *testing.T) {
-	withWriterCluster(t, func(t *testing.T, c *writerCluster) {
+	withWriterCluster(t, func(c *writerCluster) {
 		c.run(createWriter + "redis")
 		old := c.watch(0)
 		c.run("service rm db")
@@ -139,7 +139,7 @@ func TestWaitForWriterIsExplained(t *testing.T) {
 		want := "waiting for task db.1." + old + " to stop: it can still write to volume data"
 		for _, got := range []string{c.run("service ps --no-trunc db").Out, c.why("db")} {
 			if !strings.Contains(strings.Join(strings.Fields(got), " "), want) {
-				t.Errorf("want %q in:\n%s", want, got)
+				c.T().Errorf("want %q in:\n%s", want, got)
 			}
 		}
 	})
@@ -152,16 +152,16 @@ func TestDrainStopsSingleWriterFirst(t *testing.T) {
 		"file server": "source=data,target=/d,volume-opt=type=nfs,volume-opt=device=nas:/db",
 	} {
 		t.Run(name, func(t *testing.T) {
-			withWriterCluster(t, func(t *testing.T, c *writerCluster) {
+			withWriterCluster(t, func(c *writerCluster) {
 				c.run("service create -q --name db --mount " + mount + " redis")
 				old := c.watch(0)
 				c.run("node update --availability drain w1")
 				if now := c.watch(2 * slowStop); now != old {
-					t.Fatalf("task %q runs, want %s while no other node is available", now, old)
+					c.T().Fatalf("task %q runs, want %s while no other node is available", now, old)
 				}
 				c.run("node update --availability active w2")
 				if now := c.watch(2 * slowStop); now == "" || len(c.w1.Runtime.Running()) > 0 {
-					t.Errorf("task %q runs, want one on w2", now)
+					c.T().Errorf("task %q runs, want one on w2", now)
 				}
 			})
 		})
@@ -177,7 +177,7 @@ func TestReturningNodeKeepsTask(t *testing.T) {
 		"job":              createWriter + "-d --mode replicated-job redis",
 	} {
 		t.Run(name, func(t *testing.T) {
-			withWriterCluster(t, func(t *testing.T, c *writerCluster) {
+			withWriterCluster(t, func(c *writerCluster) {
 				c.run("volume create --sharing none alone")
 				c.run(create)
 				old := c.watch(time.Second)
@@ -185,11 +185,11 @@ func TestReturningNodeKeepsTask(t *testing.T) {
 					c.loseW1()
 					c.run("service update -d --label-add a=b db")
 					if why := c.why("db"); strings.HasPrefix(why, "ok") || name != "global" && strings.Contains(why, "1/1") {
-						t.Errorf("while the node is down: %s", why)
+						c.T().Errorf("while the node is down: %s", why)
 					}
 					c.Restart(c.w1)
 					if now := c.watch(2 * slowStop); now != old || len(c.Tasks("db")) != 1 || len(c.Serving("db")) != 1 {
-						t.Fatalf("task %q runs and the service has %d, want only %s", now, len(c.Tasks("db")), old)
+						c.T().Fatalf("task %q runs and the service has %d, want only %s", now, len(c.Tasks("db")), old)
 					}
 				}
 			})
@@ -198,7 +198,7 @@ func TestReturningNodeKeepsTask(t *testing.T) {
 }
 
 func TestTaskOfDownNodeIsReplacedOnceAnotherNodeFits(t *testing.T) {
-	withWriterCluster(t, func(t *testing.T, c *writerCluster) {
+	withWriterCluster(t, func(c *writerCluster) {
 		c.run("service create -q --name web redis")
 		c.loseW1()
 		c.run("node update --availability active w2")
@@ -206,32 +206,32 @@ func TestTaskOfDownNodeIsReplacedOnceAnotherNodeFits(t *testing.T) {
 		c.Restart(c.w1)
 		c.Within(2*slowStop, "the old task to stop", func() bool { return len(c.w1.Runtime.Running()) == 0 })
 		if n := len(c.Serving("web")); n != 1 {
-			t.Errorf("%d tasks serve, want 1", n)
+			c.T().Errorf("%d tasks serve, want 1", n)
 		}
 	})
 }
 
 // A task that died with its node is replaced whatever its restart policy is.
 func TestRebootedNodeGetsReplacement(t *testing.T) {
-	withWriterCluster(t, func(t *testing.T, c *writerCluster) {
+	withWriterCluster(t, func(c *writerCluster) {
 		c.run(createWriter + "--restart-condition none redis")
 		old := c.watch(0)
 		c.loseW1()
 		c.w1.Runtime.Reboot()
 		c.Restart(c.w1)
 		if now := c.watch(2 * time.Second); now == old || now == "" {
-			t.Errorf("task %q runs, want a successor of %s", now, old)
+			c.T().Errorf("task %q runs, want a successor of %s", now, old)
 		}
 	})
 }
 
 func TestOverlappingUpdateWarns(t *testing.T) {
-	withWriterCluster(t, func(t *testing.T, c *writerCluster) {
+	withWriterCluster(t, func(c *writerCluster) {
 		warns := func(out cluster.Output, want ...string) {
-			t.Helper()
+			c.T().Helper()
 			for _, text := range want {
 				if !strings.Contains(out.Err, text) {
-					t.Errorf("want %q in the warnings: %s", text, out.Err)
+					c.T().Errorf("want %q in the warnings: %s", text, out.Err)
 				}
 			}
 		}

@@ -27,10 +27,7 @@ import (
 
 // machine takes this machine into a member's service.
 func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, error) {
-	plane := ingress.New(ingress.Config{
-		TaskDir: r.cfg.netnsDir(), Applied: applied, Wake: r.wake, Log: r.log.With("part", "ingress"),
-		Encryption: wireguard.Config{Key: r.key, Name: wireguardName(r.cfg), Serve: r.encryption.serve},
-	})
+	plane := r.newPlane(applied)
 	names, logs := newNames(r.cfg, named, r.log.With("part", "names")), newShipper(r.cfg, r.log)
 	first, err := initProgram(r.cfg)
 	if err != nil {
@@ -84,6 +81,14 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		MeshSyncs: func() histogram.Counts { return ingress.SyncTimes(plane) },
 		DNSStats:  names.Stats,
 	}, nil
+}
+
+// newPlane creates the node's data plane, which calls applied after each reconciliation.
+func (r *runtime) newPlane(applied func(index uint64)) *ingress.Plane {
+	return ingress.New(ingress.Config{
+		TaskDir: r.cfg.netnsDir(), Applied: applied, Wake: r.wake, Log: r.log.With("part", "ingress"),
+		Encryption: wireguard.Config{Key: r.key, Name: wireguardName(r.cfg), Serve: r.encryption.serve},
+	})
 }
 
 func (r *runtime) describe(ctx context.Context, given describe.Given) (*clusterpb.NodeDescription, error) {

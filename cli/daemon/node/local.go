@@ -43,7 +43,7 @@ func (n *Node) ServeLocal(ctx context.Context, l net.Listener, s Answers) error 
 	}
 	gate := mtls.Gate{Peer: socket{n}.principal, Users: authz.Guard{Store: n.Store, Forwards: true}, Auditor: n.audit, Version: n.cfg.Version}
 	opts := append(rpcerror.ServerOptions(), gate.ServerOptions()...)
-	server := legacy.NewServer(listen.ServerCredentials(), append(opts,
+	server := legacy.NewServer(listen.ServerCredentials(), append(opts, //nolint:contextcheck // each call has the context of its stream
 		grpc.ForceServerCodecV2(forward.Codec()),
 		grpc.UnknownServiceHandler(socket{n}.toCluster),
 		grpc.MaxRecvMsgSize(call.MaxMessage),

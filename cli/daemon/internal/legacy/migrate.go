@@ -67,7 +67,7 @@ func (m migration) run(runDir string) error {
 func checkStopped(lock string) error {
 	f, err := os.Open(lock)
 	if err != nil {
-		return nil //nolint:nilerr // no old daemon has run here
+		return nil // no old daemon has run here
 	}
 	defer f.Close()
 	if errors.Is(unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK) {

@@ -34,7 +34,7 @@ type oldRaft struct {
 func readRaft(dir string) (write func(dir string) error, err error) {
 	path := filepath.Join(dir, "raft.db")
 	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
-		return nil, nil
+		return nil, nil //nolint:nilnil // nothing to migrate
 	}
 	if info, err := os.Stat(path); err != nil || info.Size() == 0 {
 		return nil, fmt.Errorf("%s is missing or empty", path)
@@ -66,8 +66,8 @@ func replayRaft(log raft.LogStore, snapshots raft.SnapshotStore) (found *oldRaft
 	if len(metas) > 0 {
 		last = max(last, metas[0].Index)
 	}
-	if last >= baseIndex { // migrated already
-		return nil, nil
+	if last >= baseIndex {
+		return nil, nil //nolint:nilnil // migrated already
 	}
 	for _, meta := range append(metas, &raft.SnapshotMeta{}) {
 		old := &oldRaft{replica: newReplica(), members: meta.Configuration, lastIndex: meta.Index, lastTerm: meta.Term}

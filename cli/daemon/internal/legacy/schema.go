@@ -18,7 +18,7 @@ var descriptorSet string
 
 // schema is the old release's protobuf schema. It is parsed on first use, and never
 // registered globally: its names are those of the current schema.
-var schema = sync.OnceValue(func() *protoregistry.Files { //nolint:gochecknoglobals // immutable
+var schema = sync.OnceValue(func() *protoregistry.Files {
 	var set descriptorpb.FileDescriptorSet
 	if err := proto.Unmarshal([]byte(descriptorSet), &set); err != nil {
 		panic(err) // the set is embedded

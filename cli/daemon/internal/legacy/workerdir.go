@@ -26,7 +26,7 @@ type oldWorker struct {
 func readWorker(dir string) (write func(dir string) error, err error) {
 	path := filepath.Join(dir, workerFile)
 	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
-		return nil, nil
+		return nil, nil //nolint:nilnil // nothing to migrate
 	}
 	db, err := sealdb.Open(path, nil)
 	if err != nil {

@@ -63,6 +63,7 @@ var optional = map[string]string{
 	"ListServicesRequest.name_prefixes":     "any name",
 	"ListServicesRequest.labels":            "any labels",
 	"ExamineRequest.container_id":           "no last lines",
+	"ExamineRequest.published":              "no check for port conflicts",
 	"ExplainServiceRequest.node":            "every node",
 	"FindImageRequest.registry_auth":        "no login",
 	"ResolveImageRequest.registry_auth":     "no login",

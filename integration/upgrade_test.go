@@ -2,6 +2,7 @@ package integration_test
 
 import (
 	"context"
+	"fmt"
 	"errors"
 	"slices"
 	"strings"
@@ -130,7 +131,7 @@ func TestNodesSealOnlyOnceTheFormatAllows(t *testing.T) {
 		}
 		o.restartsAs("i1", "active")
 		o.run(m1, "swarm update --autolock", 1, "finalize")
-		o.run(m1, "swarm upgrade --finalize", 0, "from state format 1 to 2")
+		o.run(m1, "swarm upgrade --finalize", 0, fmt.Sprint("from state format 1 to ", format.Newest))
 		c.Eventually("both to seal their disks", func() bool { return cluster.HasDataKey(i1) && cluster.HasDataKey(i2) })
 		o.run(m1, "swarm update --autolock", 0, "SWMKEY")
 		o.restartsAs("i1", "active")

@@ -66,9 +66,10 @@ func (p *planner) replace(s slot.Slot) []*raftpb.Change {
 		return nil // it has one already
 	}
 	next := slot.Current(p.svc)
-	kept := longestServing(old)
-	if i := slices.IndexFunc(old, lifecycle.Unready); kept == nil && i >= 0 {
-		kept = old[i] // it may serve again long before the new one does
+	live := withoutLost(old, p.nodes.Node)
+	kept := longestServing(live)
+	if i := slices.IndexFunc(live, lifecycle.Unready); kept == nil && i >= 0 {
+		kept = live[i] // it may serve again long before the new one does
 	}
 	t := next.Successor(p.id(), s, s.Newest(), p.now)
 	t.DesiredReason = priorObstacle(p.svc, s, p.nodes.Node)

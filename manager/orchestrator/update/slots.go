@@ -68,7 +68,7 @@ func (p *planner) waiting() (out []slot.Slot) {
 	for _, s := range p.slots {
 		switch {
 		case rollout.Progress(p.status, s.Number) != nil || !p.dirty(s) && !p.unproven(s):
-		case s.Serving() != nil:
+		case slices.ContainsFunc(withoutLost(s.Tasks, p.nodes.Node), lifecycle.Serving):
 			serving = append(serving, s)
 		case slices.ContainsFunc(s.Wanted(), slot.Unplaceable) && p.canarying():
 			unplaced = append(unplaced, s)

@@ -18,8 +18,7 @@ import (
 // A slot that lost its node to an unfinished rollout does not qualify. Otherwise each
 // further attempt with a spec that fits nowhere would stop one more serving task.
 func priorObstacle(svc *clusterpb.Service, s slot.Slot, nodes slot.Nodes) string {
-	// The task of a down node stays wanted next to its standby, but serves nothing.
-	old := slices.DeleteFunc(s.WithoutCanaries().Wanted(), func(t *clusterpb.Task) bool { return slot.Lost(t, nodes) != "" })
+	old := withoutLost(s.WithoutCanaries().Wanted(), nodes)
 	if len(old) != 1 || !slot.Unplaceable(old[0]) {
 		return ""
 	}
@@ -27,6 +26,12 @@ func priorObstacle(svc *clusterpb.Service, s slot.Slot, nodes slot.Nodes) string
 		return t.GetStatus().GetErr()
 	}
 	return ""
+}
+
+// withoutLost drops the tasks of down and removed nodes. Such a task can stay wanted next to
+// its standby, but serves nothing.
+func withoutLost(tasks []*clusterpb.Task, nodes slot.Nodes) []*clusterpb.Task {
+	return slices.DeleteFunc(slices.Clone(tasks), func(t *clusterpb.Task) bool { return slot.Lost(t, nodes) != "" })
 }
 
 // stillUnplaced reports whether t has no node for reasons that its slot had before.

@@ -1,6 +1,7 @@
 package update_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -8,6 +9,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/state"
 )
 
 func reserve(cores int64) func(*clusterpb.ServiceSpec) {
@@ -139,4 +142,42 @@ func TestUnwellNodeKeepsItsGlobalTask(t *testing.T) {
 	s.SetNode("a", clusterpb.NodeStatus_STATE_READY)
 	s.run()
 	s.expect(completed, "3 v2", "")
+}
+
+// withDownSlot returns a service with a volume for each slot, whose first slot waits for a
+// node that is down, and that node.
+func withDownSlot(t *testing.T, cfg *clusterpb.UpdateConfig) (s *story, node string) {
+	t.Helper()
+	s = start(t, 3, cfg, func(spec *clusterpb.ServiceSpec) {
+		pod.Main(spec.GetTask()).Mounts = []*clusterpb.Mount{{Target: "/data", Source: &clusterpb.Mount_Volume{
+			Volume: &clusterpb.VolumeMount{Volume: &clusterpb.VolumeSpec{Name: "data-{{.Task.Slot}}"}},
+		}}}
+	})
+	for task := range s.State.TasksOf("web") {
+		held := &clusterpb.NodeVolume{Spec: &clusterpb.VolumeSpec{Name: fmt.Sprint("data-", task.GetSlot())}}
+		s.Apply(state.ObserveNode(&raftpb.ObserveNode{Id: task.GetNodeId(), Volumes: &raftpb.NodeVolumes{Volumes: []*clusterpb.NodeVolume{held}}}))
+		if task.GetSlot() == 1 {
+			node = task.GetNodeId()
+		}
+	}
+	s.SetNode(node, clusterpb.NodeStatus_STATE_DOWN)
+	s.run()
+	return s, node
+}
+
+func TestStartFirstDoesNotKeepTaskOfDownNode(t *testing.T) {
+	s, node := withDownSlot(t, &clusterpb.UpdateConfig{Order: startFirst})
+	s.image("v2")
+	s.run()
+	s.expect(completed, "2 v2", "")
+	s.SetNode(node, clusterpb.NodeStatus_STATE_READY)
+	s.run()
+	s.expect(completed, "3 v2", "")
+}
+
+func TestCanarySkipsSlotOfDownNode(t *testing.T) {
+	s, _ := withDownSlot(t, &clusterpb.UpdateConfig{Canary: 1})
+	s.image("v2")
+	s.run()
+	s.expect(canaryWaits, "3 v1, 1 v2", "") // the task of the down node is still recorded as running
 }

@@ -300,6 +300,16 @@ volumes: {data: {}}`
 	})
 }
 
+// No copy of a volume that is written on each node is the right one, and a reader changes none.
+func TestReaderOfPerNodeVolumeDoesNotWait(t *testing.T) {
+	withData(t, 1, func(o dataOwner) {
+		o.do("service create -q --name agent --mode global --mount source=logs,target=/d redis")
+		time.Sleep(time.Minute)
+		o.do("service create -d --name reader --constraint node.role==worker --mount source=logs,target=/d,readonly redis")
+		o.Eventually("the reader to run", func() bool { return len(o.Serving("reader")) == 1 })
+	})
+}
+
 func TestSeveralWrittenCopies(t *testing.T) {
 	withData(t, 1, func(o dataOwner) {
 		o.do(createDB, "service scale db=2", "service scale db=1")

@@ -51,6 +51,11 @@ func (c *cluster) currentCopy(t *clusterpb.Task, name string, copies []*clusterp
 		return cp.GetCreatedAt().AsTime().Before(t.GetCreatedAt().AsTime())
 	})
 	perNode := len(writtenBy(func(*clusterpb.Task) bool { return true })) > 1
+	if perNode && !writes(t, nil, name) {
+		if usable := keep(copies, func(cp *clusterpb.VolumeCopy) bool { return g.refuses(c.byID[cp.GetNodeId()]) == "" }); len(usable) > 0 {
+			return usable[0]
+		}
+	}
 	if len(eligible) > 0 && len(older) == 0 || len(eligible) == 1 && (perNode || !state.RecordsCopies(c.uses.state)) {
 		return eligible[0]
 	}

@@ -78,8 +78,28 @@ func TestGolden(t *testing.T) {
 			spare.Start()
 			spare.MustMuster("swarm", "restore", "--yes", "--advertise-addr", spare.Addr.String(),
 				"--identity-file", release.Golden("backup.key"), release.Golden("backup.age"))
+			awaitNewBackup(t, c, spare, contents.State)
 			replay(t, "backup", spare, contents.State)
 		})
+	}
+}
+
+// awaitNewBackup waits for the scheduled backup that a restore triggers. That backup replaces
+// the recorded last success, which is therefore removed from the queries.
+func awaitNewBackup(t *testing.T, c *fleet.Fleet, n *nodes.Node, queries []goldenQuery) {
+	t.Helper()
+	q := queries[slices.IndexFunc(queries, func(q goldenQuery) bool { return slices.Contains(q.Args, "backup") })]
+	recorded := q.Output[0].(map[string]any)
+	c.Eventually("a backup after the restore", fleet.Converge, func() error {
+		now := parseOutput(n.MustMuster(q.Args...))[0].(map[string]any)
+		if now["LastSuccess"] == nil || contains(now["LastSuccess"], recorded["LastSuccess"], nil) == nil {
+			return fmt.Errorf("the schedule is %v", now)
+		}
+		return nil
+	})
+	delete(recorded, "LastSuccess")
+	if err := os.RemoveAll(recorded["Destination"].(string)); err != nil {
+		t.Error(err)
 	}
 }
 

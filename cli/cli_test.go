@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/cli/command"
 )
 
-// everything visits a command and all below it.
+// everything visits a command and all its subcommands.
 func everything(cmd *cobra.Command, visit func(*cobra.Command)) {
 	visit(cmd)
 	for _, c := range cmd.Commands() {
@@ -94,7 +94,7 @@ type full struct{}
 
 func (full) Write([]byte) (int, error) { return 0, syscall.ENOSPC }
 
-// A command whose result is lost has failed, whatever else it did.
+// A command fails if its output cannot be written, even if everything else succeeded.
 func TestOutputThatCannotBeWritten(t *testing.T) {
 	for _, args := range [][]string{{"help"}, {"--version"}, {"service", "create", "--help"}, {"completion", "bash"}} {
 		var stderr bytes.Buffer

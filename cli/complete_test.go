@@ -13,8 +13,8 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// TestCompletionOfWords asks as the scripts of shells do, on a machine whose
-// daemon does not run.
+// TestCompletionOfWords requests completions as shell scripts do, on a host where the daemon is not
+// running.
 func TestCompletionOfWords(t *testing.T) {
 	const noFiles, files = ":4", ":0"
 	tests := map[string]string{
@@ -33,17 +33,17 @@ func TestCompletionOfWords(t *testing.T) {
 	}
 }
 
-// leaderless are managers that cannot answer.
+// leaderless simulates managers without a leader.
 type leaderless struct {
 	controlpb.UnimplementedNodeServiceServer
 }
 
-// ListNodes cannot be answered.
+// ListNodes always fails as unavailable.
 func (leaderless) ListNodes(context.Context, *controlpb.ListNodesRequest) (*controlpb.ListNodesResponse, error) {
 	return nil, errdefs.ErrUnavailable.WithMessage("no leader")
 }
 
-// TestCompletionDoesNotWait asks managers that cannot answer.
+// TestCompletionDoesNotWait requests completions from unavailable managers.
 func TestCompletionDoesNotWait(t *testing.T) {
 	c := clitest.Serve(t, func(r grpc.ServiceRegistrar) { controlpb.RegisterNodeServiceServer(r, leaderless{}) })
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)

@@ -1,3 +1,3 @@
-// Package cli is muster's command line: the root command with its groups, and
-// what is true for all of them. A group is a package, a verb a file in it.
+// Package cli implements muster's command line: the root command, its command groups and the
+// behavior they share. Each group is a package, with one file per verb.
 package cli

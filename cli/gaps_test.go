@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/cli/command"
 )
 
-// TestGaps: what is said not to be there yet is not there, and is told apart
-// from a typing error.
+// TestGaps checks that commands and flags listed as unimplemented are absent, and that their error
+// differs from the error for a typo.
 func TestGaps(t *testing.T) {
 	commands, flags := command.Gaps()
 	for _, c := range commands {

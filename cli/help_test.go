@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/internal/goldentest"
 )
 
-// helpAt is what a command line prints at a width.
+// helpAt returns the output of a command line at the given terminal width.
 func helpAt(t *testing.T, width int, args ...string) string {
 	t.Helper()
 	var out, stderr bytes.Buffer
@@ -52,7 +52,8 @@ func within(cmd *cobra.Command, name string) bool {
 	return cmd != nil && (cmd.Name() == name || within(cmd.Parent(), name))
 }
 
-// TestHelpTellsDefaultsInOneStyle: as "(default X)" at the end of the text.
+// TestHelpTellsDefaultsInOneStyle checks that defaults appear as "(default X)" at the end of the
+// text.
 func TestHelpTellsDefaultsInOneStyle(t *testing.T) {
 	everything(cli.Root(testEnv(new(bytes.Buffer), new(bytes.Buffer))), func(cmd *cobra.Command) {
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
@@ -64,8 +65,8 @@ func TestHelpTellsDefaultsInOneStyle(t *testing.T) {
 	})
 }
 
-// TestHelpOfWhoWaits: a wait can end in more than one way, so a command that
-// limits it says by which status.
+// TestHelpOfWhoWaits checks that a command with a timeout documents its exit statuses, because a
+// wait has several possible outcomes.
 func TestHelpOfWhoWaits(t *testing.T) {
 	waits := 0
 	everything(cli.Root(testEnv(new(bytes.Buffer), new(bytes.Buffer))), func(cmd *cobra.Command) {
@@ -83,8 +84,8 @@ func TestHelpOfWhoWaits(t *testing.T) {
 	}
 }
 
-// Only commands that wait for a rollout have the statuses of one, and those
-// that take options say so.
+// Only commands that wait for a rollout document the rollout exit statuses. Commands that take
+// options show [OPTIONS] in their usage.
 func TestHelpOfRolloutVerbs(t *testing.T) {
 	for verb, waits := range map[string]bool{"pause": false, "resume": true, "promote": true, "restart": true} {
 		r := clitest.Nobody().Run(t, "service", verb, "--help")

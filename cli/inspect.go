@@ -53,7 +53,7 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 	}.Command(env, cmd)
 }
 
-// search looks for a name among all kinds.
+// search looks up a name across all object kinds.
 type search struct {
 	env     *command.Env
 	cluster []noun.Kind
@@ -65,11 +65,11 @@ type match struct {
 	kind string
 }
 
-// find prefers any name to the beginning of an id: "db" must not mean a task whose id
-// happens to begin so.
+// find prefers any name match to an ID prefix match: "db" must not resolve to a task whose ID
+// happens to start with "db".
 func (s search) find(ctx context.Context, name string) (noun.Object, error) {
 	found, err := s.inCluster(ctx, name)
-	// Images are the node's own: a worker knows them too, and a remote host does not tell.
+	// Images are local to the node: the lookup also works on a worker, but not through a remote host.
 	if o, err := s.images.Find(ctx, name); err == nil {
 		found = append(found, match{o, s.images.Name})
 	}
@@ -90,8 +90,8 @@ func (s search) find(ctx context.Context, name string) (noun.Object, error) {
 	return noun.Object{}, cmp.Or(err, fmt.Errorf("no such object: %s: %w", text.Quote(name), errdefs.ErrNotFound))
 }
 
-// inCluster returns what the managers know by a name. Beside it there may be the error
-// that the name is ambiguous within one kind.
+// inCluster returns the cluster objects that match name. It may return matches together with an
+// error if the name is ambiguous within one kind.
 func (s search) inCluster(ctx context.Context, name string) (found []match, ambiguous error) {
 	for _, k := range s.cluster {
 		switch o, err := k.Find(ctx, name); {

@@ -8,11 +8,11 @@ import (
 	"github.com/muster/muster/cli/command"
 )
 
-// token is one of the right form.
+// token is a well-formed join token.
 var token = "MSTR-1-" + strings.Repeat("a", 50) + "-" + strings.Repeat("b", 25)
 
-// misuses are command lines, and what they are told. All of it must be found
-// before any call: nobody is there to take one.
+// misuses maps command lines to their usage errors. Each must be detected before any RPC, because
+// no daemon is running.
 var misuses = map[string]string{
 	"service create":                                       `"muster service create" needs at least 1 argument`,
 	"service create --replicas -1 nginx":                   `--replicas "-1": must be a whole number`,

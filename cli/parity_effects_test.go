@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// effects has, for flags of "service create" and "service update", a link to the test
-// of what the setting does. The tests of service/edit only show that it reaches the spec.
+// effects maps flags of "service create" and "service update" to a link to the test of the
+// setting's effect. The tests in service/edit only show that it reaches the spec.
 type effects map[string]string
 
 // readEffects reads effects.tsv: a file, a test in it, and flags without -add and -rm.
@@ -28,7 +28,7 @@ func readEffects(t *testing.T) effects {
 	return e
 }
 
-// add returns the link to where a flag is used, followed by that to its effect.
+// add returns the link to a flag's use, followed by the link to the test of its effect.
 func (e effects) add(t *testing.T, command, flag, used string) string {
 	t.Helper()
 	if command != "service create" && command != "service update" {

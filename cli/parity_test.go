@@ -16,10 +16,10 @@ import (
 	"github.com/muster/muster/internal/goldentest"
 )
 
-// TestParity writes docs/parity.md: what muster has of Docker's commands and flags, and
-// which test shows it. testdata/parity has what Docker has (docker.txt: its help, a
-// command or a flag a line) and what no flag tells (notes.tsv). Another group of
-// commands is more lines there.
+// TestParity writes docs/parity.md, which lists the Docker commands and flags that muster supports
+// and a test for each. testdata/parity holds Docker's help (docker.txt, one command or flag per
+// line) and the facts that cannot be derived from flags (notes.tsv). To cover another group of
+// commands, add lines there.
 func TestParity(t *testing.T) {
 	p := parity{t: t, notes: readNotes(t), tests: readTests(t), effects: readEffects(t)}
 	p.root = cli.Root(testEnv(new(bytes.Buffer), new(bytes.Buffer)))
@@ -55,7 +55,7 @@ type parity struct {
 	effects effects
 }
 
-// note is a verdict that no flag tells, and why.
+// note is a status that cannot be derived from the flags, and its reason.
 type note struct{ verdict, why string }
 
 func (p *parity) command(name string) {
@@ -107,7 +107,7 @@ func (p *parity) note(what string) note {
 	return n
 }
 
-// find returns muster's command of that name, nil when there is none.
+// find returns the muster command with that name, or nil.
 func (p *parity) find(name string) *cobra.Command {
 	cmd, _, err := p.root.Find(strings.Fields(name))
 	if err != nil || cmd.CommandPath() != "muster "+name {
@@ -122,7 +122,7 @@ type source struct {
 	lines []string
 }
 
-// readTests returns them: first those that read like what people type.
+// readTests returns the sources, starting with those closest to real command lines.
 func readTests(t *testing.T) (all []source) {
 	t.Helper()
 	for _, pattern := range []string{
@@ -135,7 +135,7 @@ func readTests(t *testing.T) (all []source) {
 		for _, path := range paths {
 			switch filepath.Base(path) {
 			case "parity.md", "parity_test.go", "misuse_test.go", "gaps_test.go":
-				continue // they use what there is not, too
+				continue // these also use unsupported flags
 			}
 			all = append(all, source{path, executed(path, readText(t, path))})
 		}
@@ -145,7 +145,7 @@ func readTests(t *testing.T) (all []source) {
 
 var (
 	pageCommand   = regexp.MustCompile(`^[#$] `)
-	scriptCommand = regexp.MustCompile(`^muster (@\w+ )?[^2@]`) // status 2 is a refusal
+	scriptCommand = regexp.MustCompile(`^muster (@\w+ )?[^2@]`) // status 2 is a usage error
 )
 
 // executed returns the lines of a file that a test runs. Prose, comments of scripts and
@@ -191,8 +191,8 @@ func (p *parity) shownBy(command, name, short string) string {
 	return ""
 }
 
-// runs reports whether a line that has a flag is about the command. The tests of
-// service/edit are about the flags of two commands and name neither.
+// runs reports whether a line that contains a flag runs the command. The tests in service/edit
+// cover the flags of two commands without naming either.
 func (p *parity) runs(s source, line string, words []string) bool {
 	if strings.HasPrefix(s.path, "service/edit/") {
 		return words[0] == "service" && (words[1] == "create" || words[1] == "update")

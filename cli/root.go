@@ -31,8 +31,8 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// Root returns the muster command. More are commands that live elsewhere,
-// such as the daemon.
+// Root returns the muster command. The more argument adds commands that are defined elsewhere, such
+// as the daemon.
 func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	root := command.Group("muster", "Run containers on a cluster",
 		swarm.New(env), node.New(env), service.New(env), network.New(env), file.NewSecret(env), file.NewConfig(env), volume.New(env), image.New(env),
@@ -58,7 +58,8 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return makeRepeatable(cmd, env) }
 	root.SetFlagErrorFunc(command.BadFlag)
 	fs := root.PersistentFlags()
-	// These are empty unless given, since the environment comes before the default.
+	// These flags default to empty because environment variables take precedence over the real
+	// defaults.
 	fs.StringVarP(&env.Host, "host", "H", env.Host, "daemon to connect to: unix:///PATH, tcp://HOST[:PORT] or ssh://[USER@]HOST [$MUSTER_HOST]")
 	flags.Default(fs.Lookup("host"), command.DefaultHost)
 	fs.StringVar(&env.Context, "context", env.Context, "context to use instead of the current one [$MUSTER_CONTEXT]")
@@ -69,7 +70,8 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	return root
 }
 
-// makeRepeatable lets a command be run again after an unknown outcome, unless it is a server.
+// makeRepeatable makes a command safe to rerun after an unknown outcome. Server commands are
+// exempt.
 func makeRepeatable(cmd *cobra.Command, env *command.Env) error {
 	if name := cmd.Name(); name == "daemon" || name == "dashboard" {
 		return nil
@@ -81,14 +83,13 @@ func makeRepeatable(cmd *cobra.Command, env *command.Env) error {
 	return err
 }
 
-// addCompletion adds cobra's commands for the scripts of shells, without that of a
-// shell whose users are elsewhere, as a group like others: a word that it does
-// not know is refused. They write to the output that root has now.
+// addCompletion adds cobra's shell completion commands, except PowerShell, as a regular group that
+// rejects unknown subcommands. They write to root's output as set at the time of this call.
 func addCompletion(root *cobra.Command) {
 	root.InitDefaultCompletionCmd()
 	theirs, _, err := root.Find([]string{"completion", "bash"})
 	if err != nil {
-		return // cobra has none
+		return // cobra added no completion command
 	}
 	shells := theirs.Parent().Commands()
 	root.RemoveCommand(theirs.Parent())
@@ -97,8 +98,8 @@ func addCompletion(root *cobra.Command) {
 	root.AddCommand(command.Group("completion", "Write the script that completes words in a shell", shells...))
 }
 
-// plainUse keeps cobra from adding "[flags]" to usage lines: those that take
-// options say so. Nor does a shell offer files to commands that take none.
+// plainUse stops cobra from adding "[flags]" to usage lines, which already show their options. It
+// also disables file completion for commands that take no files.
 func plainUse(cmd *cobra.Command) {
 	cmd.DisableFlagsInUseLine = true
 	if cmd.Runnable() && cmd.ValidArgsFunction == nil && !cmd.HasSubCommands() {
@@ -109,7 +110,8 @@ func plainUse(cmd *cobra.Command) {
 	}
 }
 
-// checkArgs refuses words that no message can hold, before anything is done.
+// checkArgs rejects arguments that are not valid UTF-8 before anything runs, because API messages
+// cannot carry them.
 func checkArgs(args []string) error {
 	for i, a := range args {
 		if !utf8.ValidString(a) {
@@ -119,8 +121,7 @@ func checkArgs(args []string) error {
 	return nil
 }
 
-// Run runs the command line args and returns the exit status. What went wrong
-// is told on env.Err.
+// Run runs the command line args and returns the exit status. It writes errors to env.Err.
 func Run(ctx context.Context, env *command.Env, args []string, more ...*cobra.Command) int {
 	out := &command.Output{Writer: env.Out}
 	env.Out = out

@@ -9,7 +9,7 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// staleReads are the commands that only show the cluster's state, by their parent.
+// staleReads lists the commands that only read cluster state, keyed by parent command.
 var staleReads = map[string][]string{
 	"muster":         {"inspect"},
 	"muster config":  {"ls", "inspect"},
@@ -22,7 +22,7 @@ var staleReads = map[string][]string{
 	"muster volume":  {"ls", "inspect"},
 }
 
-// addStale gives those commands below parent the flag --stale.
+// addStale adds the --stale flag to the staleReads commands under parent.
 func addStale(parent *cobra.Command) {
 	for _, cmd := range parent.Commands() {
 		if !slices.Contains(staleReads[parent.CommandPath()], cmd.Name()) {

@@ -27,17 +27,17 @@ func newVersionCommand(env *command.Env) *cobra.Command {
 	return cmd
 }
 
-// versions is what "version" shows, under Docker's names.
+// versions is the output of "version", with Docker's field names.
 type versions struct {
 	Client clientVersion
-	Server *serverVersion // nil when the daemon does not answer
+	Server *serverVersion // nil if the daemon does not respond
 }
 
 type clientVersion struct{ Version, GoVersion, Os, Arch string }
 
 type serverVersion struct{ Version, ContainerdVersion string }
 
-// runVersion shows what is known although the daemon may not answer.
+// runVersion prints the client version even if the daemon does not respond.
 func runVersion(ctx context.Context, env *command.Env, format string) error {
 	v := versions{Client: clientVersion{env.Version, runtime.Version(), runtime.GOOS, runtime.GOARCH}}
 	var errDaemon error

@@ -13,21 +13,22 @@ import (
 )
 
 const (
-	// listPeriod is how often a follower asks who the managers are.
+	// listPeriod is how often --follow refreshes the list of managers.
 	listPeriod = 10 * time.Second
-	// lateness is how long after --until a record of that time may still arrive.
+	// lateness is how long to wait after --until for records that are still in flight.
 	lateness = time.Second
 )
 
-// news is what one call of a follower brought.
+// news is the result of one request in follow mode.
 type news struct {
 	records  []*auditpb.Record
 	warnings []string
 	denied   error
 }
 
-// follow shows records as they arrive, after those of past, until the time of --until has
-// come or the user may read no more. A node that is lost is asked on where it stopped.
+// follow prints new records as they arrive, starting where past stopped. It returns when --until is
+// reached or the user loses read permission. After a node is disconnected, reading resumes from its
+// last position.
 func (m *merger) follow(ctx context.Context) error {
 	var end <-chan time.Time
 	if until := m.request.GetUntil(); until != nil {
@@ -76,11 +77,11 @@ func (m *merger) take(n news) error {
 	return n.denied
 }
 
-// relist follows the managers that are new, and no longer those that are gone.
+// relist starts following new managers and stops following removed ones.
 func (m *merger) relist(ctx context.Context, stops map[string]context.CancelFunc, start func(*source)) {
 	nodes, err := m.nodes(ctx)
 	if err != nil {
-		return // the sources tell of it
+		return // the sources report the failure
 	}
 	for nodeID, stop := range stops {
 		if _, listed := nodes.GetNames()[nodeID]; !listed {
@@ -95,7 +96,7 @@ func (m *merger) relist(ctx context.Context, stops map[string]context.CancelFunc
 	}
 }
 
-// follow sends what the node records until ctx is done. It warns once of each trouble.
+// follow sends the node's new records until ctx is done. It warns once per problem.
 func (s *source) follow(ctx context.Context, client auditpb.AuditServiceClient, to chan<- news) {
 	delays := backoff.NewExponentialBackOff()
 	delays.MaxInterval = 5 * time.Second

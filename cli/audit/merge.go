@@ -19,13 +19,13 @@ import (
 )
 
 const (
-	// answerTimeout bounds one call: a node whose disk hangs still answers pings.
+	// answerTimeout limits one request, because a node with a hung disk still responds to pings.
 	answerTimeout = 30 * time.Second
-	// remembered is how many records back a repetition is recognised at least.
+	// remembered is the minimum size of the deduplication window, in records.
 	remembered = 200_000
 )
 
-// merger shows each record of several logs once.
+// merger merges several audit logs and removes duplicate records.
 type merger struct {
 	client  auditpb.AuditServiceClient
 	request *auditpb.ReadAuditRequest
@@ -39,16 +39,16 @@ type merger struct {
 // source is the log of one node.
 type source struct {
 	id, name string
-	request  *auditpb.ReadAuditRequest // asks for the next page
+	request  *auditpb.ReadAuditRequest // request for the next page
 	page     *auditpb.ReadAuditResponse
-	err      error // of the last call
+	err      error // error from the last request
 }
 
 func (m *merger) newSource(nodeID, name string) *source {
 	return &source{id: nodeID, name: command.Printable(name), request: proto.CloneOf(m.request)}
 }
 
-// fetch replaces the page by the next one.
+// fetch replaces the current page with the next page.
 func (s *source) fetch(ctx context.Context, client auditpb.AuditServiceClient) {
 	ctx, cancel := context.WithTimeout(call.To(ctx, s.id), answerTimeout)
 	defer cancel()
@@ -62,7 +62,7 @@ func (s *source) fetch(ctx context.Context, client auditpb.AuditServiceClient) {
 	}
 }
 
-// warnings returns what a user should know of the last call.
+// warnings returns the user-facing warnings from the last request.
 func (s *source) warnings() (all []string) {
 	if s.err != nil {
 		return []string{fmt.Sprintf("the audit log of %s is left out: %s", s.name, command.Text(s.err))}
@@ -79,7 +79,7 @@ func (m *merger) nodes(ctx context.Context) (*auditpb.ListAuditNodesResponse, er
 	return m.client.ListAuditNodes(ctx, new(auditpb.ListAuditNodesRequest))
 }
 
-// past shows the records that there are, by time. It fails if no log can be read.
+// past prints the existing records in time order. It fails if no log can be read.
 func (m *merger) past(ctx context.Context) error {
 	nodes, err := m.nodes(ctx)
 	if err != nil {
@@ -88,7 +88,7 @@ func (m *merger) past(ctx context.Context) error {
 	if nodes.GetAlone() {
 		m.warn("this node is no manager and shows only the calls that it took: run the command on a manager for the whole cluster")
 	}
-	var first sync.WaitGroup // so that the time-outs of several nodes do not add up
+	var first sync.WaitGroup // concurrent, so per-node timeouts do not add up
 	for _, nodeID := range slices.Sorted(maps.Keys(nodes.GetNames())) {
 		s := m.newSource(nodeID, nodes.GetNames()[nodeID])
 		m.sources = append(m.sources, s)
@@ -114,7 +114,8 @@ func (m *merger) warnOf(s *source) {
 	}
 }
 
-// showLast cuts down what the nodes send: the last n records of each of their series.
+// showLast prints the last n merged records. The nodes send more: the last n records of each of
+// their series.
 func (m *merger) showLast(ctx context.Context, n int) error {
 	var last []*auditpb.Record
 	err := m.each(ctx, func(r *auditpb.Record) error {
@@ -127,7 +128,7 @@ func (m *merger) showLast(ctx context.Context, n int) error {
 	return err
 }
 
-// each calls f with the records of all sources, up to their ends.
+// each calls f for every record until all sources are exhausted.
 func (m *merger) each(ctx context.Context, f func(*auditpb.Record) error) error {
 	for {
 		var next *auditpb.ReadAuditResponse
@@ -154,7 +155,7 @@ func (m *merger) each(ctx context.Context, f func(*auditpb.Record) error) error 
 	}
 }
 
-// isNew reports whether a record comes for the first time.
+// isNew reports whether r has not been seen before.
 func (m *merger) isNew(r *auditpb.Record) bool {
 	if m.seen[r.GetId()] || m.former[r.GetId()] {
 		return false

@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-// record is what --format shows of an [auditpb.Record].
+// record is the view of an [auditpb.Record] for --format.
 type record struct {
 	Time                             time.Time
 	ID, Result                       string
@@ -35,7 +35,8 @@ type object struct {
 
 type change struct{ Field, From, To string }
 
-// recordOf cleans every text: whoever can write to a node's disk has written them.
+// recordOf sanitizes every string, because anyone with write access to a node's disk could have
+// written it.
 func recordOf(r *auditpb.Record) record {
 	audit.Bound(r)
 	c := r.GetCall()
@@ -58,7 +59,7 @@ func recordOf(r *auditpb.Record) record {
 	return v
 }
 
-// formatter returns what makes the text of a record.
+// formatter returns a function that formats a record.
 func formatter(format string) (func(*auditpb.Record) (string, error), error) {
 	if format == "" {
 		return func(r *auditpb.Record) (string, error) { return recordOf(r).text(), nil }, nil
@@ -67,7 +68,8 @@ func formatter(format string) (func(*auditpb.Record) (string, error), error) {
 	return func(r *auditpb.Record) (string, error) { return line(recordOf(r)) }, err
 }
 
-// text is a line TIME RESULT METHOD (WHO) REQUEST, and an indented one for each object and change.
+// text returns the line TIME RESULT METHOD (WHO) REQUEST, followed by an indented line for each
+// object and change.
 func (r record) text() string {
 	about := map[string]string{"user": r.User, "credential": id.Short(r.Credential), "source": r.Source, "node": r.Node, "error": r.Error}
 	if r.ExitCode != nil {
@@ -106,7 +108,7 @@ func (c change) text() string {
 	return fmt.Sprintf("%s: %s -> %s", c.Field, c.From, cmp.Or(c.To, "(unset)"))
 }
 
-// word quotes a text that could pass for several, so that it cannot pose as other details.
+// word quotes a string that contains separators, so that it cannot spoof other fields.
 func word(s string) string {
 	if strings.ContainsAny(s, ` ,()="`) {
 		return strconv.Quote(s)

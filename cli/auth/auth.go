@@ -1,5 +1,5 @@
-// Package auth implements the commands about the caller's own access, and about logins
-// through an identity provider.
+// Package auth implements the commands that check the caller's own access and manage logins through
+// an identity provider.
 package auth
 
 import (

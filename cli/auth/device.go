@@ -18,17 +18,17 @@ import (
 )
 
 const (
-	// requestTimeout bounds each request to the provider.
+	// requestTimeout limits each request to the provider.
 	requestTimeout = 30 * time.Second
-	// maxWait bounds the wait for a person, if the provider's code lasts longer.
+	// maxWait limits the wait for the user if the provider's device code is valid for longer.
 	maxWait = 15 * time.Minute
-	// maxSaid bounds what is shown of the provider's words, in bytes.
+	// maxSaid limits the displayed length of a provider's error message, in bytes.
 	maxSaid = 300
 )
 
 var errNotConfirmed = errors.New("the login was not confirmed before its code expired: run the command again")
 
-// deviceFlow has a person confirm the login in a browser (RFC 8628), and returns the ID token.
+// deviceFlow has the user confirm the login in a browser (RFC 8628) and returns the ID token.
 func deviceFlow(ctx context.Context, env *command.Env, p *oidcpb.GetProviderResponse, credentialID string) (string, error) {
 	ctx = gooidc.ClientContext(ctx, https.NewClient(p.GetCa(), env.Dial, requestTimeout))
 	provider, err := gooidc.NewProvider(ctx, p.GetIssuer())
@@ -66,7 +66,7 @@ func deviceFlow(ctx context.Context, env *command.Env, p *oidcpb.GetProviderResp
 	return idToken, nil
 }
 
-// providerError makes one line of what went wrong with the provider.
+// providerError converts a provider failure to a one-line error.
 func providerError(ctx context.Context, p *oidcpb.GetProviderResponse, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()

@@ -18,13 +18,13 @@ import (
 	"github.com/muster/muster/proto/oidc"
 )
 
-// providerView is the settings of the provider, with their defaults.
+// providerView holds the provider's settings with defaults applied.
 type providerView struct {
 	Issuer, ClientID, CA       string
 	Scopes                     []string
 	UsernameClaim, GroupsClaim string
 	TTL                        string
-	// Groups has the roles of each group.
+	// Groups maps each group to its roles.
 	Groups map[string][]string
 }
 

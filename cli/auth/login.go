@@ -98,7 +98,7 @@ func logout(ctx context.Context, env *command.Env, force bool) error {
 	return nil
 }
 
-// storedContext returns the selected context, if it can hold a login.
+// storedContext returns the selected context if a login can be stored in it.
 func storedContext(env *command.Env) (contexts.Context, error) {
 	c, err := env.Selected()
 	switch {
@@ -112,7 +112,7 @@ func storedContext(env *command.Env) (contexts.Context, error) {
 	return c, nil
 }
 
-// revoke ends the login of a context, unless there is none or it is over anyway.
+// revoke revokes the context's login. It does nothing if the login is missing or expired.
 func revoke(ctx context.Context, env *command.Env, c contexts.Context) error {
 	if !c.HasCredential() || env.Now().After(c.Expires) {
 		return nil

@@ -64,7 +64,7 @@ func readCA(path string) ([]byte, error) {
 	if path == "" {
 		return nil, nil
 	}
-	return command.ReadFile(path, oidc.MaxCA) // oidc.Validate refuses a longer one
+	return command.ReadFile(path, oidc.MaxCA) // oidc.Validate rejects a longer file
 }
 
 func set(o, given *clusterpb.OIDC, fs *pflag.FlagSet) (*clusterpb.OIDC, error) {
@@ -72,7 +72,7 @@ func set(o, given *clusterpb.OIDC, fs *pflag.FlagSet) (*clusterpb.OIDC, error) {
 		return nil, command.Misusef("the cluster has no identity provider yet: --issuer and --client-id are required")
 	}
 	o = cmp.Or(o, new(clusterpb.OIDC))
-	// Merge would add to these, or leave them.
+	// Clear these first: Merge would combine them with the old values or leave them unchanged.
 	if fs.Changed("ca") {
 		o.Ca = nil
 	}
@@ -150,7 +150,8 @@ func index(o *clusterpb.OIDC, g *clusterpb.GroupGrant) int {
 	return slices.IndexFunc(o.GetGroups(), func(other *clusterpb.GroupGrant) bool { return proto.Equal(other, g) })
 }
 
-// update replaces the cluster's provider, which may be nil, by what edit makes of it, and prints done.
+// update replaces the cluster's provider, which may be nil, with the result of edit, and prints
+// done.
 func update(ctx context.Context, env *command.Env, done string, edit func(*clusterpb.OIDC) (*clusterpb.OIDC, error)) error {
 	cluster, err := command.Client(env, controlpb.NewClusterServiceClient)()
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package backup has "swarm backup" and the commands below it.
+// Package backup implements "swarm backup" and its subcommands.
 package backup
 
 import (
@@ -39,7 +39,7 @@ func New(env *command.Env) *cobra.Command {
 }
 
 func (o *options) run(ctx context.Context, env *command.Env, name string) error {
-	// All that can be refused is, before anybody types a passphrase.
+	// Validate as much as possible before prompting for a passphrase.
 	out, err := newOutput(env, name, o.force)
 	if err != nil {
 		return err

@@ -57,7 +57,8 @@ func (c client) run(ctx context.Context, line string) (string, error) {
 	return out.String(), err
 }
 
-// breaking sends half an archive and ends as it is told to; from then on, whole ones.
+// breaking sends half an archive on the first call and returns the result of end. Later calls get a
+// complete archive.
 type breaking struct {
 	backuppb.UnimplementedBackupServiceServer
 	end   func(context.Context) error
@@ -89,7 +90,7 @@ func TestBrokenStream(t *testing.T) {
 				t.Fatal(err)
 			}
 			_, err := c.run(t.Context(), "--force -R key.pub file")
-			if want == "" { // it asks again
+			if want == "" { // the client retries
 				if out, damage := c.run(t.Context(), "inspect -i key -f {{.ClusterID}} file"); err != nil || out != "c1\n" {
 					t.Errorf("got %v, and then %q, %v", err, out, damage)
 				}

@@ -28,8 +28,8 @@ type fixed struct {
 
 func (f fixed) State() *state.State { return f.state }
 
-// large returns 1,000 services of 100 running tasks on 1,000 nodes. Ids are random, as real
-// ones are, so it compresses no better.
+// large returns 1,000 services of 100 running tasks on 1,000 nodes. IDs are random, so the state
+// compresses no better than a real one.
 func large(b *testing.B) *state.State {
 	b.Helper()
 	nodes := make([]string, 1000)

@@ -18,10 +18,11 @@ import (
 	backuppb "github.com/muster/muster/proto/backup/v1"
 )
 
-// silenceLimit is how long a manager may send nothing, as when its disk hangs.
+// silenceLimit is the idle timeout for a manager that stops sending, for example because its disk
+// hangs.
 const silenceLimit = time.Minute
 
-// source is a manager that is asked for an archive.
+// source is the manager from which an archive is requested.
 type source struct {
 	conn  grpc.ClientConnInterface
 	stale bool
@@ -29,7 +30,7 @@ type source struct {
 
 func connect(env *command.Env, stale bool) (source, error) {
 	if stale {
-		if _, err := env.Local(); err != nil { // it says that a socket is needed
+		if _, err := env.Local(); err != nil { // the error explains that a socket is required
 			return source{}, err
 		}
 	}
@@ -37,8 +38,8 @@ func connect(env *command.Env, stale bool) (source, error) {
 	return source{conn, stale}, err
 }
 
-// encrypted is fetch for the file. It fetches while the header is made, which takes scrypt
-// about a second for a passphrase.
+// encrypted fetches the archive and returns it encrypted. The fetch runs concurrently with building
+// the header, because scrypt takes about a second for a passphrase.
 func (s source) encrypted(ctx context.Context, recipients []age.Recipient, notices io.Writer) (_ []byte, m backup.Manifest, _ error) {
 	var (
 		archive  []byte
@@ -58,12 +59,12 @@ func (s source) encrypted(ctx context.Context, recipients []age.Recipient, notic
 		return err
 	})
 	cancel()
-	_ = fetching.Wait() // it has ended, unless the header failed
+	_ = fetching.Wait() // already finished unless the header failed
 	return file.Bytes(), m, err
 }
 
-// fetch returns an archive that has been checked. It is held in memory, compressed, so that
-// it can be asked for again after a change of leader, and nothing is written before it is whole.
+// fetch returns a verified archive. The archive is buffered in memory, compressed, so that the
+// request can be retried after a leader change and nothing is written until it is complete.
 func (s source) fetch(ctx context.Context, notices io.Writer) (archive []byte, m backup.Manifest, err error) {
 	ask := func() (err error) {
 		archive, m, err = s.receive(ctx)

@@ -41,12 +41,12 @@ func runKeygen(env *command.Env, name string) error {
 			return err
 		}))
 	}
-	// The layout is that of age-keygen.
+	// The file format matches age-keygen's.
 	if err := create(name, "# created: %s\n# public key: %s\n%s\n", env.Now().UTC().Format(time.RFC3339), key.Recipient(), key); err != nil {
 		return err
 	}
 	if err := create(name+".pub", "%s\n", key.Recipient()); err != nil {
-		// It would be taken for the pair of another public key.
+		// Remove the private key, or it could be mistaken for the pair of another public key.
 		return errors.Join(err, os.Remove(backupfile.Path(env, name)))
 	}
 	fmt.Fprintln(env.Out, key.Recipient())

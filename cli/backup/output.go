@@ -15,14 +15,14 @@ import (
 	"github.com/muster/muster/internal/atomicfile"
 )
 
-// output is where a backup goes.
+// output is the destination of a backup.
 type output struct {
 	env     *command.Env
 	name    string
 	replace bool
 }
 
-// newOutput refuses what is sure to fail, or to destroy something.
+// newOutput rejects a destination that is certain to fail or to destroy data.
 func newOutput(env *command.Env, name string, replace bool) (output, error) {
 	o, path := output{env, name, replace}, backupfile.Path(env, name)
 	switch info, err := os.Lstat(path); {
@@ -48,7 +48,7 @@ func (o output) exists() error {
 	return fmt.Errorf("%s exists: name another file, or replace it with --force: %w", o.name, errdefs.ErrAlreadyExists)
 }
 
-// write makes a file that only its owner can read, wholly or not at all.
+// write atomically creates a file that only its owner can read.
 func (o output) write(content func(io.Writer) error) error {
 	if o.name == backupfile.Stdio {
 		return content(o.env.Out)
@@ -64,7 +64,8 @@ func (o output) write(content func(io.Writer) error) error {
 	return writeError(o.name, err)
 }
 
-// writeError names the user's file in place of its draft. It is nil if err is.
+// writeError returns err with the user's file name in place of the temporary file's. It returns nil
+// if err is nil.
 func writeError(name string, err error) error {
 	if err == nil {
 		return nil

@@ -20,9 +20,10 @@ import (
 )
 
 const (
-	// firstLimit bounds the wait for the first backup. It outlasts a destination that hangs.
+	// firstLimit limits the wait for the first backup. It is longer than the timeout for a hung
+	// destination.
 	firstLimit = 5 * time.Minute
-	// pollPeriod is how often the outcome is asked for.
+	// pollPeriod is how often the result is polled.
 	pollPeriod = 200 * time.Millisecond
 )
 
@@ -76,7 +77,7 @@ func newSetCommand(env *command.Env) *cobra.Command {
 }
 
 func runSet(ctx context.Context, env *command.Env, spec *clusterpb.BackupSpec, detach bool) error {
-	// Also here, so that a private key given by mistake does not leave this machine.
+	// Also validate on the client, so that a private key passed by mistake does not leave this host.
 	if err := backup.ValidateSpec(spec); err != nil {
 		return err
 	}
@@ -99,7 +100,7 @@ func runSet(ctx context.Context, env *command.Env, spec *clusterpb.BackupSpec, d
 	return nil
 }
 
-// awaitFirst returns the schedule once it has an outcome.
+// awaitFirst returns the schedule once its first backup has succeeded or failed.
 func awaitFirst(ctx context.Context, env *command.Env, b *clusterpb.BackupSchedule) (_ *clusterpb.BackupSchedule, err error) {
 	version, limit := b.GetVersion(), time.After(firstLimit)
 	for b != nil && b.GetVersion() == version {
@@ -129,7 +130,7 @@ func putSchedule(ctx context.Context, env *command.Env, spec *clusterpb.BackupSp
 	return r.GetSchedule(), err
 }
 
-// getSchedule returns nil if there is none.
+// getSchedule returns the backup schedule, or nil if none is set.
 func getSchedule(ctx context.Context, env *command.Env) (*clusterpb.BackupSchedule, error) {
 	c, err := getCluster(ctx, env)
 	return c.GetBackups(), err

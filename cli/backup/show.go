@@ -46,7 +46,7 @@ func runShow(ctx context.Context, env *command.Env, format string) error {
 	return nil
 }
 
-// report is what "schedule show" shows to programs.
+// report is the machine-readable output of "schedule show".
 type report struct {
 	Schedule, TimeZone, Destination string
 	Recipients                      []string
@@ -98,7 +98,7 @@ func writeSchedule(w io.Writer, c *clusterpb.Cluster, now time.Time) {
 		field("Keep", "all")
 	}
 	for _, key := range s.GetRecipients() {
-		field("Recipient", render.Ellipsis(key, 70)) // a post-quantum one would fill the screen
+		field("Recipient", render.Ellipsis(key, 70)) // a post-quantum key would fill the screen
 	}
 	when := func(a *clusterpb.BackupAttempt) string {
 		return render.Ago(a.GetAt(), now) + " on " + command.Printable(a.GetHostname())

@@ -20,28 +20,29 @@ import (
 
 const (
 	ageMagic = "age-encryption.org/"
-	// maxWorkFactor keeps a file from asking more than 1 GiB of scrypt. age writes 18.
+	// maxWorkFactor limits the scrypt memory that a file can require to 1 GiB. age writes a factor of
+	// 18.
 	maxWorkFactor = 20
 )
 
-// Decryption are the flags that say what a backup is opened with.
+// Decryption holds the flags that specify how to decrypt a backup.
 type Decryption struct {
 	identityFiles  []string
 	passphraseFile string
 }
 
-// AddFlags defines --identity-file and --passphrase-file. age's name for the first,
-// --identity, is a global flag here.
+// AddFlags defines --identity-file and --passphrase-file. age calls the first --identity, but that
+// is a global flag in muster.
 func (d *Decryption) AddFlags(set *pflag.FlagSet) {
 	flags.Repeatable(flags.Var(set, "identity-file", "i", "file with the private key of age that opens the backup", fileName, flags.Append(&d.identityFiles)))
 	flags.Var(set, "passphrase-file", "", "file with the passphrase of the backup, or - for standard input", fileName, flags.Into(&d.passphraseFile))
 }
 
-// Open returns the archive in the backup file of that name, which may be [Stdio]. If the
-// file needs a passphrase and no flag gives one, it asks at the terminal. Without flags it
-// also takes an archive that age has decrypted already.
+// Open returns the archive in the named backup file, which may be [Stdio]. If the file needs a
+// passphrase and no flag provides one, Open prompts on the terminal. Without flags it also accepts
+// an archive that age has already decrypted.
 //
-// Damage shows only when the archive is read, as an error of the reader.
+// Corruption is detected only while reading the archive and is returned as a read error.
 func (d *Decryption) Open(ctx context.Context, env *command.Env, name string) (io.ReadCloser, error) {
 	if name == Stdio && (d.passphraseFile == Stdio || slices.Contains(d.identityFiles, Stdio)) {
 		return nil, command.Misusef("standard input cannot hold both the backup and what opens it: name a file for one of them")
@@ -70,7 +71,7 @@ func (d *Decryption) decrypt(ctx context.Context, env *command.Env, file *bufio.
 	case err != nil && !errors.Is(err, io.EOF):
 		return nil, err
 	case plain && (len(d.identityFiles) > 0 || d.passphraseFile != ""):
-		// Who gives a passphrase relies on it to prove where the file is from.
+		// A user who provides a passphrase relies on it to authenticate the file.
 		return nil, command.Misusef("the backup is not encrypted: if you decrypted it yourself, give no key or passphrase")
 	case plain:
 		return file, nil
@@ -95,7 +96,7 @@ func (d *Decryption) decrypt(ctx context.Context, env *command.Env, file *bufio.
 	return explained{archive}, nil
 }
 
-// identityFunc lets the file's header decide what is asked for.
+// identityFunc lets the file's header determine whether a key or a passphrase is required.
 type identityFunc func([]*age.Stanza) (fileKey []byte, err error)
 
 // Unwrap implements age.Identity.
@@ -143,12 +144,12 @@ func (d *Decryption) unwrapWithKeys(env *command.Env, stanzas []*age.Stanza) ([]
 	return nil, fmt.Errorf("no key in %s opens the backup", strings.Join(d.identityFiles, ", "))
 }
 
-// explain says what an error of age means. Those of the file system stay as they are.
+// explain converts an age error to a user-facing error. File system errors are returned unchanged.
 func explain(err error) error {
 	if _, system := errors.AsType[*fs.PathError](err); err == nil || system {
 		return err
 	}
-	// Not wrapped: age's errors may wrap io.EOF, which a reader would take for the end.
+	// Not wrapped: age's errors may wrap io.EOF, which a reader would treat as the end of the stream.
 	return errors.New("the backup is damaged or cut short: " + err.Error())
 }
 
@@ -157,7 +158,7 @@ type explained struct{ io.Reader }
 // Read implements io.Reader.
 func (e explained) Read(p []byte) (int, error) {
 	n, err := e.Reader.Read(p)
-	if err == io.EOF { // only io.EOF itself is the end
+	if err == io.EOF { // only an unwrapped io.EOF ends the stream
 		return n, err
 	}
 	return n, explain(err)

@@ -1,3 +1,3 @@
-// Package backupfile is the client's side of a backup's encryption: the flags that name
-// keys and passphrases, and opening a file with them. Neither ever leaves the client.
+// Package backupfile implements client-side backup encryption: the flags for keys and passphrases,
+// and file decryption. Private keys and passphrases never leave the client.
 package backupfile

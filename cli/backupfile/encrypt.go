@@ -13,21 +13,21 @@ import (
 	"github.com/muster/muster/proto/backup"
 )
 
-// Recipients are the flags that name public keys.
+// Recipients holds the flags that specify public keys.
 type Recipients struct{ keys, files []string }
 
-// AddFlags defines --recipient and --recipients-file, as age has them.
+// AddFlags defines --recipient and --recipients-file, as in age.
 func (r *Recipients) AddFlags(fs *pflag.FlagSet) {
-	// Keys are parsed later: the error of a flag shows its value, which may be a private key.
+	// Keys are parsed later, because a flag error prints the value, which may be a private key.
 	key := flags.Kind[string]{Name: "key", Parse: flags.Name.Parse}
 	flags.Repeatable(flags.Var(fs, "recipient", "r", "public key of age to encrypt to", key, flags.Append(&r.keys)))
 	flags.Repeatable(flags.Var(fs, "recipients-file", "R", "file with such keys, one a line", fileName, flags.Append(&r.files)))
 }
 
-// Given reports whether one of the flags was.
+// Given reports whether either flag was set.
 func (r *Recipients) Given() bool { return len(r.keys)+len(r.files) > 0 }
 
-// Keys returns the keys that the flags name, unchecked.
+// Keys returns the keys specified by the flags, without validating them.
 func (r *Recipients) Keys(env *command.Env) ([]string, error) {
 	if i := slices.IndexFunc(r.keys, func(key string) bool { return strings.HasSuffix(key, ".pub") }); i >= 0 {
 		return nil, command.Misusef("--recipient takes a key, not a file: use --recipients-file (-R) for %q", r.keys[i])
@@ -51,7 +51,7 @@ func (r *Recipients) Keys(env *command.Env) ([]string, error) {
 	return keys, nil
 }
 
-// Encryption are the flags that say what a new backup is encrypted with.
+// Encryption holds the flags that specify how to encrypt a new backup.
 type Encryption struct {
 	recipients     Recipients
 	passphraseFile string
@@ -63,7 +63,8 @@ func (e *Encryption) AddFlags(fs *pflag.FlagSet) {
 	flags.Var(fs, "passphrase-file", "", "file with the passphrase to encrypt with, or - for standard input", fileName, flags.Into(&e.passphraseFile))
 }
 
-// Check refuses flags that do not say how to encrypt, without reading or asking anything.
+// Check returns an error unless the flags select one encryption method. It does not read files or
+// prompt.
 func (e *Encryption) Check(env *command.Env) error {
 	switch {
 	case e.recipients.Given() && e.passphraseFile != "":
@@ -74,7 +75,8 @@ func (e *Encryption) Check(env *command.Env) error {
 	return nil
 }
 
-// Recipients returns what to encrypt to. Without flags it asks for a passphrase, twice.
+// Recipients returns the age recipients to encrypt to. Without flags it prompts twice for a
+// passphrase.
 func (e *Encryption) Recipients(ctx context.Context, env *command.Env) ([]age.Recipient, error) {
 	if err := e.Check(env); err != nil {
 		return nil, err

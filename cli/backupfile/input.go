@@ -12,16 +12,16 @@ import (
 	"github.com/muster/muster/cli/flags"
 )
 
-// Stdio is the file name that stands for standard input or output.
+// Stdio is the file name that means standard input or output.
 const Stdio = "-"
 
-// maxKeyFile bounds a file of keys or with a passphrase, in bytes.
+// maxKeyFile is the maximum size of a key or passphrase file, in bytes.
 const maxKeyFile = 1 << 20
 
-// fileName is the kind of the flags that name a file.
+// fileName is the kind for flags that take a file name.
 var fileName = flags.Kind[string]{Name: "file", Parse: flags.Name.Parse}
 
-// Path is where the file is that the user calls name.
+// Path resolves a user-supplied file name against env.Dir.
 func Path(env *command.Env, name string) string {
 	if env.Dir == "" || filepath.IsAbs(name) {
 		return name
@@ -41,7 +41,7 @@ func open(env *command.Env, name string) (io.ReadCloser, error) {
 	return f, nil
 }
 
-// readKeyFile returns the content of the file that a flag names.
+// readKeyFile returns the contents of the file specified by a flag.
 func readKeyFile(env *command.Env, flag, name string) (string, error) {
 	f, err := open(env, name)
 	if err != nil {
@@ -58,12 +58,13 @@ func readKeyFile(env *command.Env, flag, name string) (string, error) {
 	return string(data), nil
 }
 
-// typed reports whether the passphrase comes from the terminal, given --passphrase-file.
+// typed reports whether the passphrase is read from the terminal. file is the value of
+// --passphrase-file.
 func typed(env *command.Env, file string) bool {
 	return file == "" || file == Stdio && env.AtTerminal()
 }
 
-// readPassphrase returns the one line of a file, or asks at the terminal if file is empty.
+// readPassphrase returns the single line in file, or prompts on the terminal if file is "".
 func readPassphrase(ctx context.Context, env *command.Env, file string) (passphrase string, err error) {
 	if typed(env, file) {
 		passphrase, err = command.ReadSecret(ctx, env, "Enter passphrase: ")
@@ -77,7 +78,7 @@ func readPassphrase(ctx context.Context, env *command.Env, file string) (passphr
 	case passphrase == "":
 		return "", command.Misusef("the passphrase is empty")
 	case strings.ContainsAny(passphrase, "\r\n"):
-		// It could not be typed, here or for age.
+		// A multi-line passphrase could not be typed at muster's or age's prompt.
 		return "", command.Misusef("--passphrase-file %s has several lines: a passphrase is one line", file)
 	}
 	return passphrase, nil

@@ -1,5 +1,5 @@
-// Package clitest runs commands in tests of single commands, against services
-// that the test makes. Stories with a cluster are in integration/scripts.
+// Package clitest runs single commands in tests against fake gRPC services. Scenario tests that use
+// a cluster are in integration/scripts.
 package clitest
 
 import (
@@ -19,17 +19,16 @@ import (
 	"github.com/muster/muster/dispatcher/rpcerror"
 )
 
-// Now is the time that commands see.
+// Now returns the fixed time that commands use.
 func Now() time.Time { return time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC) }
 
-// Daemon is where commands find what answers them.
+// Daemon is the daemon socket that commands connect to.
 type Daemon struct{ socket string }
 
-// Nobody is a daemon that does not run.
+// Nobody returns a daemon that is not running.
 func Nobody() Daemon { return Daemon{"/no/such/muster.sock"} }
 
-// Serve runs a daemon that has the services which register adds, until the
-// test ends.
+// Serve runs a daemon with the services that register adds, until the test ends.
 func Serve(t *testing.T, register func(grpc.ServiceRegistrar)) Daemon {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "muster-cli-") //nolint:usetesting // a socket's path must be short
@@ -59,10 +58,10 @@ func Serve(t *testing.T, register func(grpc.ServiceRegistrar)) Daemon {
 	return d
 }
 
-// Host is where the daemon listens, as --host takes it.
+// Host returns the daemon's address in --host format.
 func (d Daemon) Host() string { return "unix://" + d.socket }
 
-// Result is what a command left behind.
+// Result holds a command's output and exit status.
 type Result struct {
 	Out, Err string
 	Status   int

@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// typos is in how many letters a word may differ from the command that is suggested for it.
+// typos is the maximum edit distance between a word and a suggested command.
 const typos = 2
 
-// NoArgs refuses arguments.
+// NoArgs rejects all arguments.
 func NoArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		return Misusef("%q takes no argument, got %q%s; usage: %s", cmd.CommandPath(), args[0], asOption(cmd, args[0]), cmd.UseLine())
@@ -22,7 +22,8 @@ func NoArgs(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// asOption is a hint for an argument that was meant as an option, or as the value of a switch.
+// asOption returns a hint for an argument that was meant as a flag or as the value of a boolean
+// flag.
 func asOption(cmd *cobra.Command, arg string) (hint string) {
 	if f := cmd.Flags().Lookup(arg); f != nil && !f.Hidden {
 		return fmt.Sprintf(" (did you mean --%s?)", arg)
@@ -37,8 +38,8 @@ func asOption(cmd *cobra.Command, arg string) (hint string) {
 	return hint
 }
 
-// FileOrCommand wants the one argument of a command that also holds others. A word that is
-// like one of those, or is among the verbs that people guess, is not taken for a file.
+// FileOrCommand requires one file argument for a command that also has subcommands. A word that
+// resembles a subcommand, or is one of the commonly guessed verbs, is not treated as a file name.
 func FileOrCommand(guessed ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 || strings.ContainsAny(args[0], "./") {
@@ -55,7 +56,7 @@ func FileOrCommand(guessed ...string) cobra.PositionalArgs {
 	}
 }
 
-// ExactArgs wants n arguments.
+// ExactArgs requires exactly n arguments.
 func ExactArgs(n int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) != n {
@@ -65,7 +66,7 @@ func ExactArgs(n int) cobra.PositionalArgs {
 	}
 }
 
-// MinArgs wants n arguments or more.
+// MinArgs requires at least n arguments.
 func MinArgs(n int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) < n {
@@ -75,7 +76,7 @@ func MinArgs(n int) cobra.PositionalArgs {
 	}
 }
 
-// MaxArgs wants at most n arguments.
+// MaxArgs accepts at most n arguments.
 func MaxArgs(n int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) > n {
@@ -92,13 +93,13 @@ func count(n int) string {
 	return strconv.Itoa(n) + " arguments"
 }
 
-// Group returns a command that only holds others.
+// Group returns a command that only contains subcommands.
 func Group(use, short string, commands ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   use,
 		Short: short,
-		// Without a RunE cobra would print the help of a group for a misspelt
-		// command and report success.
+		// Without a RunE, cobra would print the group's help for a misspelled subcommand and report
+		// success.
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return cmd.Help()
@@ -112,7 +113,8 @@ func Group(use, short string, commands ...*cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// IsGroup reports whether a command only holds others. "swarm backup FILE" also runs itself.
+// IsGroup reports whether a command only contains subcommands. "swarm backup FILE" does not
+// qualify, because it is also runnable.
 func IsGroup(cmd *cobra.Command) bool { return cmd.HasSubCommands() && cmd.Use == cmd.Name() }
 
 func unknown(cmd *cobra.Command, name string) error {
@@ -125,7 +127,8 @@ func unknown(cmd *cobra.Command, name string) error {
 	return Misusef("unknown command %q%s; see %q", cmd.CommandPath()+" "+name, hint, cmd.CommandPath()+" --help")
 }
 
-// suggestions are what may be meant: nothing like a word that Docker has.
+// suggestions returns the commands that name may have meant. Known Docker commands get no fuzzy
+// matches.
 func suggestions(cmd *cobra.Command, name string) []string {
 	if path, ok := short[name]; ok && !cmd.HasParent() {
 		return []string{path}
@@ -133,15 +136,15 @@ func suggestions(cmd *cobra.Command, name string) []string {
 	if _, ok := gap(cmd, name); ok {
 		return nil
 	}
-	near := cmd.SuggestionsFor(name) // first: listing the commands sorts them
+	near := cmd.SuggestionsFor(name) // must come first: listing the commands sorts them
 	if same := elsewhere(cmd, name); len(same) > 0 {
 		return same
 	}
-	// Any two words of two letters are that close, but "ls" does not mean "rm".
+	// Any two two-letter words are within the edit distance, but "ls" is not a typo for "rm".
 	return slices.DeleteFunc(near, func(c string) bool { return len(c) <= typos && !strings.ContainsAny(c, strings.ToLower(name)) })
 }
 
-// elsewhere finds name one level below: Docker has short forms such as "ps".
+// elsewhere looks for name one level down, because Docker has short forms such as "ps".
 func elsewhere(cmd *cobra.Command, name string) (paths []string) {
 	for _, group := range cmd.Commands() {
 		for _, c := range group.Commands() {
@@ -153,8 +156,8 @@ func elsewhere(cmd *cobra.Command, name string) (paths []string) {
 	return paths
 }
 
-// BadFlag is FlagError, but where the word before the flag names no command of
-// a group, that is what is wrong.
+// BadFlag is like FlagError, but reports an unknown command instead if the word before the flag is
+// not a subcommand of the group.
 func BadFlag(cmd *cobra.Command, err error) error {
 	if words := cmd.Flags().Args(); IsGroup(cmd) && len(words) > 0 {
 		return unknown(cmd, words[0])
@@ -165,7 +168,8 @@ func BadFlag(cmd *cobra.Command, err error) error {
 	return FlagError(cmd.CommandPath(), err)
 }
 
-// respelled returns the flag that an unknown one is but for hyphens, underscores and case, or "".
+// respelled returns the flag that matches an unknown flag when hyphens, underscores and case are
+// ignored, or "".
 func respelled(cmd *cobra.Command, err error) (name string) {
 	unknown, ok := errors.AsType[*pflag.NotExistError](err)
 	if !ok {

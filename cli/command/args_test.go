@@ -16,8 +16,8 @@ import (
 func TestNumberOfArguments(t *testing.T) {
 	tests := map[string]struct {
 		args cobra.PositionalArgs
-		most int    // given with success
-		few  string // what is said of too few, and of too many
+		most int    // an accepted argument count
+		few  string // errors for too few and too many
 		many string
 	}{
 		"none":        {NoArgs, 0, "", `"thing" takes no argument, got "a1"; usage: thing ARG...`},
@@ -43,13 +43,13 @@ func TestNumberOfArguments(t *testing.T) {
 	}
 }
 
-// A misspelt command is a failure that says what was meant, not a page of help.
+// A misspelled command fails with a suggestion instead of printing help.
 func TestGroup(t *testing.T) {
 	noop := func(*cobra.Command, []string) error { return nil }
 	tests := map[string]struct {
 		args   []string
 		err    string
-		output string // part of it
+		output string // a substring
 	}{
 		"alone it helps":     {nil, "", "Manage things"},
 		"a command":          {[]string{"create"}, "", ""},
@@ -107,7 +107,7 @@ func TestCompletion(t *testing.T) {
 	}
 }
 
-// Whoever presses Tab does not wait for a daemon that hangs.
+// Tab completion times out if the daemon hangs.
 func TestCompletionIsGivenUpSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		env, cmd, start := &Env{}, &cobra.Command{}, time.Now()
@@ -125,7 +125,7 @@ func TestCompletionIsGivenUpSoon(t *testing.T) {
 	})
 }
 
-// Words given to two completions are theirs: sorting one changes no other.
+// Each completion gets its own copy of the words, so sorting one does not affect another.
 func TestWordsAreCopied(t *testing.T) {
 	list := Words("b", "a")
 	first, _ := list(t.Context(), nil)

@@ -15,13 +15,13 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// completeTimeout bounds how long a shell waits for names.
+// completeTimeout limits how long a shell waits for completions.
 const completeTimeout = time.Second
 
-// Complete returns the completion of a command's arguments from what list
-// finds. At most most arguments are completed, any number when it is 0, and
-// none is offered twice. A shell can show no errors: what cannot be listed in
-// a second is not offered.
+// Complete returns a function that completes a command's arguments with the names from list. The
+// most parameter limits the number of completed arguments; 0 means no limit. No name is offered
+// twice. A shell cannot show errors, so nothing is offered if list fails or takes more than a
+// second.
 func Complete(env *Env, most int, list func(context.Context, *Env) ([]string, error)) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if most > 0 && len(args) >= most {
@@ -49,7 +49,7 @@ func CompleteFlag(cmd *cobra.Command, flag string, words ...string) {
 	}
 }
 
-// CompleteFlagFrom offers what list finds as the values of a flag.
+// CompleteFlagFrom offers the names from list as the values of a flag.
 func CompleteFlagFrom(env *Env, cmd *cobra.Command, flag string, list func(context.Context, *Env) ([]string, error)) {
 	complete := Complete(env, 0, list)
 	err := cmd.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
@@ -60,7 +60,7 @@ func CompleteFlagFrom(env *Env, cmd *cobra.Command, flag string, list func(conte
 	}
 }
 
-// Words is a list for Complete that is always the same.
+// Words returns a constant list for Complete.
 func Words(words ...string) func(context.Context, *Env) ([]string, error) {
 	return func(context.Context, *Env) ([]string, error) { return slices.Clone(words), nil }
 }
@@ -103,7 +103,7 @@ func ServiceNames(ctx context.Context, env *Env) ([]string, error) {
 	return names, err
 }
 
-// NetworkNames lists the names of the networks that services can be in.
+// NetworkNames lists the names of the networks that services can attach to.
 func NetworkNames(ctx context.Context, env *Env) ([]string, error) {
 	conn, err := env.Control()
 	if err != nil {

@@ -22,11 +22,12 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// dialTimeout bounds how long a command waits to reach its daemon, unless the
-// environment says otherwise.
+// dialTimeout limits how long a command waits to connect to its daemon, unless the Env overrides
+// it.
 const dialTimeout = 5 * time.Second
 
-// timeoutOf is longer for ssh, where somebody may have to type a password.
+// timeoutOf returns the dial timeout. It is longer for ssh, where the user may have to type a
+// password.
 func timeoutOf(to endpoint.Endpoint) time.Duration {
 	if to.Scheme == endpoint.SSH {
 		return time.Minute
@@ -34,7 +35,7 @@ func timeoutOf(to endpoint.Endpoint) time.Duration {
 	return dialTimeout
 }
 
-// link is the one connection a command makes, on first use.
+// link is a command's only connection. It is dialed on first use.
 type link struct {
 	env *Env
 
@@ -42,7 +43,7 @@ type link struct {
 	conn *grpc.ClientConn
 }
 
-// dial returns the connection, making it unless an earlier call has succeeded.
+// dial returns the connection, creating it unless an earlier call succeeded.
 func (l *link) dial() (*grpc.ClientConn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -60,7 +61,7 @@ func (l *link) dial() (*grpc.ClientConn, error) {
 	return l.conn, err
 }
 
-// dialLocal is dial for what a daemon answers on its socket only.
+// dialLocal is like dial, for the APIs that a daemon serves only on its socket.
 func (l *link) dialLocal() (*grpc.ClientConn, error) {
 	c, err := l.env.Selected()
 	if err != nil {
@@ -81,8 +82,8 @@ func (l *link) close() error {
 	return l.conn.Close()
 }
 
-// Connect reaches a daemon of a context or says why it cannot. gRPC by itself would dial
-// later, and report no more than "unavailable". Most commands want [Env.Control].
+// Connect connects to one of a context's daemons or returns the reason that it cannot. gRPC alone
+// would dial lazily and report only "unavailable". Most commands should use [Env.Control].
 func Connect(ctx context.Context, env *Env, c contexts.Context) (*grpc.ClientConn, error) {
 	to := c.Hosts[0]
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(env.Patience, timeoutOf(to)))
@@ -110,12 +111,12 @@ func connectTCP(ctx context.Context, env *Env, c contexts.Context) (*grpc.Client
 	}
 	return newClient(env.Err, append(withFailover(env, c.Hosts, first),
 		grpc.WithTransportCredentials(creds), userAgent(env),
-		// A manager that lost its power does not close its connections.
+		// A manager that loses power does not close its connections.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: dialTimeout}),
 	)...)
 }
 
-// connectSSH hands its first connection to gRPC, so that ssh asks for a password once.
+// connectSSH passes its first connection to gRPC, so that ssh prompts for a password only once.
 func connectSSH(ctx context.Context, env *Env, to endpoint.Endpoint) (*grpc.ClientConn, error) {
 	first, err := endpoint.DialSSH(ctx, to.Addr)
 	if err != nil {
@@ -135,33 +136,34 @@ func connectSSH(ctx context.Context, env *Env, to endpoint.Endpoint) (*grpc.Clie
 	return conn, nil
 }
 
-// NewConn returns a connection to a daemon's socket for a client that runs for long. Like
-// a command's, it gives writes an id, waits for a leader, and returns errors of errdefs'
-// kinds. It dials on first use.
+// NewConn returns a connection to a daemon's socket for a long-running client. Like a command's
+// connection, it assigns request IDs to writes, waits for a leader and returns errdefs errors. It
+// dials on first use.
 func NewConn(dial func(context.Context) (net.Conn, error)) (*grpc.ClientConn, error) {
 	return socketClient(io.Discard, dial)
 }
 
 func socketClient(notices io.Writer, dial func(context.Context) (net.Conn, error), more ...grpc.DialOption) (*grpc.ClientConn, error) {
 	return newClient(notices, append(more,
-		grpc.WithTransportCredentials(insecure.NewCredentials()), // the socket's file mode is the guard
+		grpc.WithTransportCredentials(insecure.NewCredentials()), // the socket's file mode controls access
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return dial(ctx) }),
 	)...)
 }
 
-// userAgent sends the client's version, which a daemon names if it does not have a method.
+// userAgent sends the client's version, which the daemon includes in its error for an unknown
+// method.
 func userAgent(env *Env) grpc.DialOption { return grpc.WithUserAgent(call.UserAgent(env.Version)) }
 
-// targetScheme makes gRPC leave addresses to the dialer.
+// targetScheme makes gRPC pass addresses to the dialer unresolved.
 const targetScheme = "passthrough"
 
-// newClient prepares a connection, which tells on notices when it waits for a leader.
+// newClient creates a connection that writes a message to notices when it waits for a leader.
 func newClient(notices io.Writer, transport ...grpc.DialOption) (*grpc.ClientConn, error) {
 	options := []grpc.DialOption{
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(call.MaxMessage)),
 		grpc.WithChainUnaryInterceptor(identify(), retryUnavailable(notices)),
 	}
-	// Translation is innermost: the interceptors above see kinds of errors.
+	// Error translation is innermost, so that the interceptors above receive errdefs errors.
 	conn, err := grpc.NewClient(targetScheme+":///localhost", slices.Concat(options, transport, rpcerror.DialOptions())...)
 	if err != nil {
 		return nil, fmt.Errorf("prepare a connection: %w", err)
@@ -169,7 +171,7 @@ func newClient(notices io.Writer, transport ...grpc.DialOption) (*grpc.ClientCon
 	return conn, nil
 }
 
-// reach makes a connection to a unix or tcp endpoint.
+// reach dials a unix or tcp endpoint.
 func reach(ctx context.Context, env *Env, to endpoint.Endpoint) (net.Conn, error) {
 	dial := env.Dial
 	if dial == nil {
@@ -178,7 +180,7 @@ func reach(ctx context.Context, env *Env, to endpoint.Endpoint) (net.Conn, error
 	return dial(ctx, to.Scheme, to.Addr)
 }
 
-// DialSocket returns a bare connection to the daemon of this machine.
+// DialSocket returns a raw connection to the local daemon.
 func DialSocket(ctx context.Context, env *Env) (net.Conn, error) {
 	c, err := env.Selected()
 	if err != nil {

@@ -25,7 +25,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// shortDir returns a directory whose path a socket's name still fits into.
+// shortDir returns a directory whose path is short enough for a Unix socket.
 func shortDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "muster-cli-") //nolint:usetesting // a socket's path must be short
@@ -117,7 +117,7 @@ func TestDaemonThatCannotBeReached(t *testing.T) {
 		t.Fatal(err)
 	}
 	hung := filepath.Join(dir, "hung")
-	listen(t, "unix", hung) // takes connections and never answers
+	listen(t, "unix", hung) // accepts connections, never responds
 	closed := listen(t, "tcp", "127.0.0.1:0")
 	if err := closed.Close(); err != nil {
 		t.Fatal(err)
@@ -215,8 +215,8 @@ func TestTCPHost(t *testing.T) {
 	}
 }
 
-// TestLongAnswer asks for more than gRPC takes by default, as the tasks of a
-// large cluster are.
+// TestLongAnswer requests a response above gRPC's default size limit, like the task list of a large
+// cluster.
 func TestLongAnswer(t *testing.T) {
 	path := filepath.Join(shortDir(t), "s")
 	serve(t, listen(t, "unix", path), grpc.Creds(insecure.NewCredentials()))

@@ -5,10 +5,10 @@ import (
 	"github.com/muster/muster/cli/endpoint"
 )
 
-// DefaultHost is the socket of the daemon on this machine.
+// DefaultHost is the local daemon's socket.
 const DefaultHost = endpoint.Unix + "://" + endpoint.DefaultSocket
 
-// The variables that select a cluster, in the order of their precedence.
+// The environment variables that select a cluster, in order of precedence.
 const (
 	contextDataVar = "MUSTER_CONTEXT_DATA"
 	contextVar     = "MUSTER_CONTEXT"
@@ -18,7 +18,7 @@ const (
 // Contexts returns the user's stored contexts.
 func (e *Env) Contexts() contexts.Store { return contexts.Open(e.Getenv) }
 
-// Override names the flag or variable that takes precedence over "context use", or "".
+// Override returns the name of the flag or variable that overrides "context use", or "".
 func (e *Env) Override() string {
 	switch {
 	case e.Host != "":
@@ -34,9 +34,9 @@ func (e *Env) Override() string {
 	return ""
 }
 
-// Selected returns the context that commands use. One that is not stored is named after
-// its flag or variable, in parentheses. A selection that is broken is an error: falling
-// back to the next would send the command to another cluster.
+// Selected returns the context that commands use. A context that is not stored is named after its
+// flag or variable, in parentheses. An invalid selection is an error, because falling back to the
+// next source would send the command to another cluster.
 func (e *Env) Selected() (contexts.Context, error) {
 	switch source := e.Override(); source {
 	case "--host":

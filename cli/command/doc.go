@@ -1,4 +1,4 @@
-// Package command holds what every command needs and nothing more: the world
-// as a command sees it (Env), the connection to the cluster, checks of
-// arguments, and the one place where errors become text and exit statuses.
+// Package command provides only the code that every command needs: the command's environment (Env),
+// the cluster connection, argument validation, and the single mapping from errors to messages and
+// exit statuses.
 package command

@@ -19,64 +19,64 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// Env is the world as a command sees it; a test makes its own.
+// Env is the environment that a command runs in. Tests build their own.
 type Env struct {
 	In       io.Reader
 	Out, Err io.Writer
-	// Width is the columns of the terminal that Out is; 0 when it is none.
+	// Width is the number of columns if Out is a terminal, and 0 otherwise.
 	Width int
-	// Screen returns the columns and rows of the terminal that Err is, on which
-	// progress is redrawn in place; nil when it is none, or cannot be redrawn.
-	// Progress is never written to Out, which scripts read.
+	// Screen returns the size of the terminal behind Err, where progress is redrawn in place. It is
+	// nil if Err is not a terminal or cannot be redrawn. Progress is never written to Out, which
+	// scripts read.
 	Screen func() (columns, rows int)
 
-	// Notify relays signals of the process to c until stop is called; nil where a
-	// command has no process of its own.
+	// Notify relays the process's signals to c until stop is called. It is nil if the command does
+	// not run in its own process.
 	Notify func(c chan<- os.Signal, signals ...os.Signal) (stop func())
 
 	// LookupEnv reads a variable of the process's environment.
 	LookupEnv func(string) (string, bool)
-	// Environ has all of its variables, as NAME=VALUE.
+	// Environ holds all environment variables, as NAME=VALUE.
 	Environ []string
-	// Dir is where relative paths of compose files and backups start; the process's
-	// working directory when empty.
+	// Dir is the base for relative paths of compose files and backups. Empty means the process's
+	// working directory.
 	Dir string
-	// Now is the clock ages are counted from.
+	// Now is the clock used to compute ages.
 	Now func() time.Time
-	// Version of this program.
+	// Version is the version of this binary.
 	Version string
 
-	// Patience bounds how long the daemon may take to answer a new connection;
-	// 5 s when 0.
+	// Patience is the timeout for the daemon to respond on a new connection. Zero means 5 s.
 	Patience time.Duration
 
-	// Control, Images and Local dial on first use. Control is the connection
-	// that the managers answer on; see Client for a noun of theirs. Images and
-	// Local are of one daemon's socket, and are not there with a tcp host.
+	// Control, Images and Local dial on first use. Control is the connection to the managers' API;
+	// see Client for typed clients. Images and Local use a single daemon's socket and are not
+	// available with a tcp host.
 	Control func() (grpc.ClientConnInterface, error)
 	Images  func() (controlpb.ImageServiceClient, error)
 	Local   func() (nodepb.LocalServiceClient, error)
 
-	// Dial connects to a daemon's socket or port; nil is the machine's network.
+	// Dial connects to a daemon's socket or port. If nil, the host's network is used.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 
-	// Host and Context are the flags of those names; see [Env.Selected].
+	// Host and Context hold the --host and --context flags; see [Env.Selected].
 	Host, Context string
-	// Identity is the directory of the node certificate shown to a tcp Host; empty is
+	// Identity is the directory of the node certificate presented to a tcp Host. Empty means
 	// DefaultIdentity.
 	Identity string
 }
 
-// Warn tells about something that does not stop the command.
+// Warn prints a warning about a nonfatal problem.
 func (e *Env) Warn(text string) { fmt.Fprintf(e.Err, "muster: warning: %s\n", text) }
 
-// AtTerminal reports whether In is a terminal, so that somebody can be asked.
+// AtTerminal reports whether In is a terminal, so that the user can be prompted.
 func (e *Env) AtTerminal() bool {
 	f, ok := e.In.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// Agreed names what a command is about, asks, and reports whether the answer is yes.
+// Agreed lists the objects that a command affects, prompts for confirmation and reports whether the
+// user answered yes.
 func (e *Env) Agreed(ctx context.Context, what string, names []string, question string) bool {
 	fmt.Fprintln(e.Err, what)
 	for _, name := range names {
@@ -85,12 +85,13 @@ func (e *Env) Agreed(ctx context.Context, what string, names []string, question 
 	return e.Confirmed(ctx, question)
 }
 
-// Confirmed asks, and reports whether the answer is yes. An interrupt, which ends ctx, is a no.
+// Confirmed prompts for confirmation and reports whether the user answered yes. An interrupt, which
+// cancels ctx, counts as no.
 func (e *Env) Confirmed(ctx context.Context, question string) bool {
 	fmt.Fprintf(e.Err, "%s [y/N] ", question)
 	typed := make(chan string, 1)
-	go func() { // a read of a terminal cannot be called off
-		answer, _ := bufio.NewReader(e.In).ReadString('\n') // whatever was read before an error
+	go func() { // a terminal read cannot be canceled
+		answer, _ := bufio.NewReader(e.In).ReadString('\n') // on error, use the partial input
 		typed <- answer
 	}()
 	select {
@@ -102,11 +103,11 @@ func (e *Env) Confirmed(ctx context.Context, question string) bool {
 	}
 }
 
-// usualWidth is taken for a terminal that tells no size, such as a serial console.
+// usualWidth is the fallback for a terminal that reports no size, such as a serial console.
 const usualWidth = 80
 
-// NewEnv returns the environment of a process with these streams. Close the
-// returned function's connection when the command is done.
+// NewEnv returns the environment of a process with the given streams. Call closeConn when the
+// command is done.
 func NewEnv(in io.Reader, out, err *os.File, version string) (env *Env, closeConn func() error) {
 	env = &Env{In: in, Out: out, Err: err, LookupEnv: os.LookupEnv, Environ: os.Environ(), Now: time.Now, Version: version}
 	if fd := int(out.Fd()); term.IsTerminal(fd) {
@@ -115,7 +116,7 @@ func NewEnv(in io.Reader, out, err *os.File, version string) (env *Env, closeCon
 	}
 	if fd := int(err.Fd()); term.IsTerminal(fd) && redraws(env.Getenv("TERM")) {
 		env.Screen = func() (columns, rows int) {
-			columns, rows, _ = term.GetSize(fd) // 0 when it does not say
+			columns, rows, _ = term.GetSize(fd) // 0 if the size is unknown
 			return columns, rows
 		}
 	}
@@ -132,11 +133,11 @@ func NewEnv(in io.Reader, out, err *os.File, version string) (env *Env, closeCon
 	return env, link.close
 }
 
-// redraws reports whether a kind of terminal moves its cursor.
+// redraws reports whether a terminal type supports cursor movement.
 func redraws(kind string) bool { return kind != "" && kind != "dumb" }
 
-// Client returns a function that connects to the managers' service of a noun,
-// whose client newClient makes.
+// Client returns a function that connects to the managers and creates a typed gRPC client with
+// newClient.
 func Client[C any](env *Env, newClient func(grpc.ClientConnInterface) C) (connect func() (C, error)) {
 	return func() (client C, err error) {
 		conn, err := env.Control()

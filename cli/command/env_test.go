@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestTerminalWithoutASize: it is a terminal all the same, which no archive is written to.
+// TestTerminalWithoutASize checks that a terminal without a size still counts as a terminal, so no
+// archive is written to it.
 func TestTerminalWithoutASize(t *testing.T) {
 	pty, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
 	if err != nil {

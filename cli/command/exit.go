@@ -15,10 +15,10 @@ const (
 	ExitMisuse      = 2   // a flag, an argument or a value is wrong
 	ExitRolledBack  = 3   // the update failed and was rolled back
 	ExitPaused      = 4   // the update or rollback failed and is paused
-	ExitTimeout     = 5   // not converged in the time given
-	ExitBroken      = 6   // "why" found something wrong
+	ExitTimeout     = 5   // not converged before the timeout
+	ExitBroken      = 6   // "why" found a problem
 	ExitDiffers     = 7   // "stack diff --exit-code" found a difference
-	ExitInterrupted = 130 // 128 + SIGINT, as shells have it
+	ExitInterrupted = 130 // 128 + SIGINT, as in shells
 )
 
 // ExitHelp documents the statuses of commands that wait for a rollout.
@@ -39,13 +39,13 @@ const DrainExitHelp = `Exit status:
     5  with --wait, not drained in time; the node keeps draining
   130  with --wait, interrupted; the node keeps draining`
 
-// StatusError is an error with an exit status of its own.
+// StatusError is an error with a specific exit status.
 type StatusError struct {
 	Status int
 	Err    error
 }
 
-// Error is the text of the cause.
+// Error returns the message of the cause.
 func (e *StatusError) Error() string { return e.Err.Error() }
 
 // Unwrap returns the cause.
@@ -54,19 +54,19 @@ func (e *StatusError) Unwrap() error { return e.Err }
 // Exit returns an error that only sets the exit status: [Report] prints nothing for it.
 func Exit(status int) error { return &StatusError{Status: status, Err: errors.New("")} }
 
-// misuse is an invalid argument whose text is the whole sentence.
+// misuse is a usage error: an invalid argument error whose message has no kind suffix.
 type misuse struct{ error }
 
-// Is makes a misuse an errdefs.ErrInvalidArgument.
+// Is makes a misuse match errdefs.ErrInvalidArgument.
 func (misuse) Is(target error) bool { return target == errdefs.ErrInvalidArgument }
 
 // Unwrap returns the cause.
 func (m misuse) Unwrap() error { return m.error }
 
-// Misusef returns an error for a wrong flag, argument or value.
+// Misusef returns a usage error for an invalid flag, argument or value.
 func Misusef(format string, args ...any) error { return misuse{fmt.Errorf(format, args...)} }
 
-// ExitStatus is the process status for err.
+// ExitStatus returns the process exit status for err.
 func ExitStatus(err error) int {
 	var status *StatusError
 	switch {

@@ -15,14 +15,14 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// failover chooses among the managers of a context. gRPC moves on from one that it cannot
-// reach. This also moves on from one that answers but is cut off from the leader.
+// failover selects among the managers of a context. gRPC already skips unreachable managers.
+// failover also skips a manager that responds but is partitioned from the leader.
 type failover struct {
 	hosts    []endpoint.Endpoint
 	resolver *manual.Resolver
 }
 
-// withFailover returns the options of a connection to any of the tcp hosts, beginning with
+// withFailover returns the dial options for a connection to any of the tcp hosts, starting with
 // hosts[first].
 func withFailover(env *Env, hosts []endpoint.Endpoint, first int) []grpc.DialOption {
 	f := failover{hosts, manual.NewBuilderWithScheme(targetScheme)}
@@ -49,8 +49,8 @@ func stateOf(hosts ...[]endpoint.Endpoint) (s resolver.State) {
 	return s
 }
 
-// observe takes a host that had no leader out of the list until the next one fails. Calls
-// under way on its connection go on. from is nil if no host was reached.
+// observe removes a host that had no leader from the address list until the next host fails.
+// In-flight calls on its connection continue. from is nil if no host was reached.
 func (f failover) observe(method string, from net.Addr, err error) {
 	if !errdefs.IsUnavailable(err) || len(f.hosts) == 1 {
 		return
@@ -94,7 +94,7 @@ func (s observedStream) RecvMsg(m any) error {
 	return err
 }
 
-// hostConn has the host as its remote address, rather than what the name resolved to.
+// hostConn reports the configured host as its remote address instead of the resolved IP.
 type hostConn struct {
 	net.Conn
 	host endpoint.Endpoint

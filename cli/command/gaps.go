@@ -9,12 +9,12 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// notYet is said of what Docker has and muster has not so far: it is no typing
-// error.
+// notYet is the message for a Docker command or flag that muster does not implement yet, as opposed
+// to a typo.
 const notYet = "it is Docker's, and muster does not have it yet"
 
-// gaps are such commands, without the first word, and what to do instead, ""
-// where nothing stands for it.
+// gaps maps unimplemented Docker commands, without the binary name, to an alternative, or to "" if
+// there is none.
 var gaps = map[string]string{
 	"build":         loadIt,
 	"builder":       loadIt,
@@ -48,10 +48,10 @@ const (
 	loginIt = `"docker login" writes what "muster service create --with-registry-auth" and "muster image pull" read`
 )
 
-// short are Docker's short forms that are no verb here.
+// short maps Docker's short forms that are not muster commands to their equivalents.
 var short = map[string]string{"images": "muster image ls", "rmi": "muster image rm"}
 
-// flagGaps are such flags, by the command without the first word.
+// flagGaps lists unimplemented Docker flags by command path, without the binary name.
 var flagGaps = map[string][]string{
 	"": {"config", "debug", "log-level", "tls", "tlscacert", "tlscert", "tlskey", "tlsverify"},
 
@@ -73,11 +73,11 @@ var flagGaps = map[string][]string{
 	"image rm":        {"no-prune", "platform"},
 }
 
-// shortGaps are the letters of such flags.
+// shortGaps lists the one-letter forms of unimplemented Docker flags.
 var shortGaps = map[string]string{"": "cDl", "image ls": "a", "image pull": "a", "restart": "st"}
 
-// flagReasons say more of such flags, by the command and the flag, where people
-// would look for another way to get the same.
+// flagReasons holds additional explanations, keyed by command and flag, for unimplemented flags for
+// which users would look for an alternative.
 var flagReasons = map[string]string{
 	" -c":                           "write --context",
 	"network connect --driver-opt":  "no driver has an option for one task",
@@ -91,19 +91,20 @@ var flagReasons = map[string]string{
 
 const oneForAll = "a network is the same on all nodes"
 
-// below is a command's path without the first word.
+// below returns a command path without the binary name.
 func below(path string) string {
 	_, rest, _ := strings.Cut(path, " ")
 	return rest
 }
 
-// gap tells what is missing under the name, and what there is instead.
+// gap reports whether name is an unimplemented Docker command and returns a message with the
+// alternative.
 func gap(cmd *cobra.Command, name string) (text string, known bool) {
 	instead, known := gaps[strings.TrimSpace(below(cmd.CommandPath())+" "+name)]
 	return because(instead), known
 }
 
-// flagGap is gap for a flag that err does not know.
+// flagGap is like gap, for the unknown flag in err.
 func flagGap(path string, err error) (text string, known bool) {
 	unknown, ok := errors.AsType[*pflag.NotExistError](err)
 	if !ok {
@@ -124,16 +125,16 @@ func flagGap(path string, err error) (text string, known bool) {
 	return because(flagReasons[below(path)+" "+dashes+name]), known
 }
 
-// ofRun are flags of "docker run" that services have by another name, as Docker's do.
+// ofRun maps "docker run" flags to their names on services, which match Docker's.
 var ofRun = map[string]string{
 	"add-host": "host", "cpus": "limit-cpu", "group-add": "group", "memory": "limit-memory", "memory-reservation": "reserve-memory",
 	"net": "network", "pids-limit": "limit-pids", "restart": "restart-condition", "stop-timeout": "stop-grace-period",
 }
 
-// ofWindows are flags of Docker's that mean something for containers of Windows alone.
+// ofWindows lists the Docker flags that apply only to Windows containers.
 var ofWindows = []string{"credential-spec", "isolation"}
 
-// because says that something is not there yet, and more where there is more to say.
+// because returns the notYet message, followed by more if it is not empty.
 func because(more string) string {
 	if more == "" {
 		return notYet
@@ -141,8 +142,8 @@ func because(more string) string {
 	return notYet + "; " + more
 }
 
-// Gaps returns the commands and the flags, by command, that Docker has and
-// muster does not have yet, without the first word.
+// Gaps returns the Docker commands, and the flags by command, that muster does not implement yet.
+// Command paths omit the binary name.
 func Gaps() (commands []string, flags map[string][]string) {
 	for c := range gaps {
 		commands = append(commands, c)

@@ -16,7 +16,7 @@ import (
 // DefaultIdentity is where the daemon keeps its node certificate.
 const DefaultIdentity = "/var/lib/muster/identity"
 
-// checkCredential refuses a context that the managers would take for a stranger's.
+// checkCredential rejects a context that the managers would treat as unauthenticated.
 func checkCredential(env *Env, c contexts.Context) error {
 	switch {
 	case c.CA == "":
@@ -33,7 +33,7 @@ func checkCredential(env *Env, c contexts.Context) error {
 	return nil
 }
 
-// credentialsOf returns the TLS for the tcp hosts of a context.
+// credentialsOf returns the TLS credentials for the tcp hosts of a context.
 func credentialsOf(env *Env, c contexts.Context) (credentials.TransportCredentials, error) {
 	if c.CA == "" { // a bare --host
 		return nodeIdentity(env)
@@ -45,7 +45,7 @@ func credentialsOf(env *Env, c contexts.Context) (credentials.TransportCredentia
 	return credentials.NewTLS(config), nil
 }
 
-// nodeIdentity loads the node certificate that this command shows to a tcp host.
+// nodeIdentity loads the node certificate that this command presents to a tcp host.
 func nodeIdentity(env *Env) (credentials.TransportCredentials, error) {
 	dir := env.Identity
 	if dir == "" {

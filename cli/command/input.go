@@ -5,8 +5,8 @@ import (
 	"os"
 )
 
-// ReadFile returns the content of a file that should have at most limit bytes. Of a longer
-// one it returns one byte more, for the caller to refuse it in its own words.
+// ReadFile returns the contents of a file that should be at most limit bytes long. For a longer
+// file it returns limit+1 bytes, so that the caller can reject it with its own error.
 func ReadFile(path string, limit int) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -16,7 +16,7 @@ func ReadFile(path string, limit int) ([]byte, error) {
 	return readBounded(f, limit)
 }
 
-// ReadInput is [ReadFile] that reads standard input for "-".
+// ReadInput is like [ReadFile], but reads standard input for "-".
 func ReadInput(env *Env, path string, limit int) ([]byte, error) {
 	if path == "-" {
 		return readBounded(env.In, limit)

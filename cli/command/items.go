@@ -9,8 +9,8 @@ import (
 	systempb "github.com/muster/muster/proto/system/v1"
 )
 
-// Items lists what the cluster keeps, and warns of the nodes that did not answer. It
-// starts over when the leader changes meanwhile.
+// Items lists the items that the cluster stores and warns about nodes that did not respond. It
+// restarts the listing if the leader changes.
 func Items(ctx context.Context, env *Env, request *systempb.ListItemsRequest) (items []*systempb.Item, err error) {
 	client, err := Client(env, systempb.NewSystemServiceClient)()
 	if err != nil {

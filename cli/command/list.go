@@ -25,7 +25,7 @@ func Services(ctx context.Context, client controlpb.ServiceServiceClient) ([]*co
 	return page.Collect(EachService(ctx, client, &controlpb.ListServicesRequest{}))
 }
 
-// EachService yields the services that request, which names no page, asks for.
+// EachService yields the services that match request, which must not specify a page.
 func EachService(ctx context.Context, client controlpb.ServiceServiceClient, request *controlpb.ListServicesRequest) iter.Seq2[*controlpb.ServiceView, error] {
 	return page.Each(func(token string) ([]*controlpb.ServiceView, string, error) {
 		next := proto.CloneOf(request)
@@ -35,7 +35,7 @@ func EachService(ctx context.Context, client controlpb.ServiceServiceClient, req
 	})
 }
 
-// StateETag returns a text that changes whenever any object of the cluster does.
+// StateETag returns a tag that changes whenever any cluster object changes.
 func StateETag(ctx context.Context, client controlpb.ServiceServiceClient) (string, error) {
 	r, err := client.ListServices(ctx, &controlpb.ListServicesRequest{PageSize: 1, ShortHistory: true})
 	return r.GetStateEtag(), err
@@ -49,12 +49,12 @@ func Stacks(ctx context.Context, client controlpb.StackServiceClient) ([]*contro
 	})
 }
 
-// Tasks lists all tasks that request, which names no page, asks for.
+// Tasks lists all tasks that match request, which must not specify a page.
 func Tasks(ctx context.Context, client controlpb.TaskServiceClient, request *controlpb.ListTasksRequest) ([]*clusterpb.Task, error) {
 	return page.Collect(EachTask(ctx, client, request))
 }
 
-// EachTask is [Tasks] for lists that may be too long to hold.
+// EachTask is like [Tasks], for lists that may be too long to keep in memory.
 func EachTask(ctx context.Context, client controlpb.TaskServiceClient, request *controlpb.ListTasksRequest) iter.Seq2[*clusterpb.Task, error] {
 	return page.Each(func(token string) ([]*clusterpb.Task, string, error) {
 		next := proto.CloneOf(request)
@@ -88,7 +88,7 @@ func Volumes(ctx context.Context, client controlpb.VolumeServiceClient) ([]*cont
 	})
 }
 
-// Images lists all images of the node that answers.
+// Images lists all images on the connected node.
 func Images(ctx context.Context, client controlpb.ImageServiceClient) ([]*controlpb.LocalImage, error) {
 	return page.All(func(token string) ([]*controlpb.LocalImage, string, error) {
 		r, err := client.ListImages(ctx, &controlpb.ListImagesRequest{PageToken: token})
@@ -96,7 +96,7 @@ func Images(ctx context.Context, client controlpb.ImageServiceClient) ([]*contro
 	})
 }
 
-// Containers lists the containers of the node that answers, with their sizes if asked to.
+// Containers lists the containers on the connected node, including their sizes if size is set.
 func Containers(ctx context.Context, client containerspb.ContainerServiceClient, size bool) ([]*containerspb.Container, error) {
 	return page.All(func(token string) ([]*containerspb.Container, string, error) {
 		r, err := client.ListContainers(ctx, &containerspb.ListContainersRequest{Size: size, PageToken: token})

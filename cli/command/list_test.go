@@ -12,7 +12,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// paged answers every list with two pages of one object.
+// paged returns two pages of one object each for every list request.
 type paged struct {
 	controlpb.NodeServiceClient
 	controlpb.ServiceServiceClient
@@ -47,7 +47,7 @@ func (paged) ListImages(_ context.Context, r *controlpb.ListImagesRequest, _ ...
 	return &controlpb.ListImagesResponse{Images: []*controlpb.LocalImage{{Name: id}}, NextPageToken: next}, nil
 }
 
-// TestListsAreWhole: a list is all of its pages.
+// TestListsAreWhole checks that a list includes all pages.
 func TestListsAreWhole(t *testing.T) {
 	var got []string
 	check := func(err error) {

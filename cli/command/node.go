@@ -10,7 +10,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// Self is what users write for the node of this machine.
+// Self is the name that refers to the local node.
 const Self = "self"
 
 // NodeID returns the id of a node named by id, unique prefix, host name or
@@ -26,7 +26,7 @@ func NodeID(ctx context.Context, env *Env, name string) (string, error) {
 	nodes := controlpb.NewNodeServiceClient(conn)
 	r, err := nodes.GetNode(ctx, &controlpb.GetNodeRequest{Node: name})
 	if err != nil {
-		return "", err // it names the node
+		return "", err // the error already names the node
 	}
 	return r.GetNode().GetNode().GetId(), nil
 }

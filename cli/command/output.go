@@ -9,14 +9,14 @@ import (
 	"path/filepath"
 )
 
-// Output is standard output that remembers that it could not be written, so
-// that a command whose result is lost does not end as if nothing were wrong.
+// Output wraps standard output and records write errors, so that a command whose output is lost
+// does not exit successfully.
 type Output struct {
 	io.Writer
 	err error
 }
 
-// Write writes p. Its first error is kept.
+// Write writes p and records the first error.
 func (o *Output) Write(p []byte) (int, error) {
 	n, err := o.Writer.Write(p)
 	if err != nil && o.err == nil {
@@ -25,7 +25,7 @@ func (o *Output) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Err is why something was not written; nil when all was.
+// Err returns the first write error, or nil.
 func (o *Output) Err() error {
 	if o.err == nil {
 		return nil
@@ -33,8 +33,7 @@ func (o *Output) Err() error {
 	return fmt.Errorf("write the result: %w", o.err)
 }
 
-// WriteArchive calls write with the file that --output names, or with standard output if
-// that is "-".
+// WriteArchive calls write with the --output file, or with standard output if output is "-".
 func WriteArchive(env *Env, output string, write func(io.Writer) error) error {
 	switch {
 	case output != "-":
@@ -45,7 +44,7 @@ func WriteArchive(env *Env, output string, write func(io.Writer) error) error {
 	return write(env.Out)
 }
 
-// writeFile replaces a file only by a complete one, so a command that fails leaves the last.
+// writeFile replaces a file atomically, so a failed command leaves the previous file intact.
 func writeFile(name string, write func(io.Writer) error) error {
 	if info, err := os.Lstat(name); err == nil && !info.Mode().IsRegular() {
 		return Misusef("--output %s is not a regular file: name one, or redirect standard output", name)

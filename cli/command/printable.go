@@ -6,9 +6,9 @@ import (
 	"unicode"
 )
 
-// Printable returns s with what is no visible text written as Go writes it in
-// strings: \n, \x1b. What nodes and containers tell of themselves is shown on
-// the terminals of users, which it must not steer.
+// Printable returns s with nonprintable characters escaped as in Go strings: \n, \x1b. Text
+// reported by nodes and containers is displayed on users' terminals and must not be able to control
+// them.
 func Printable(s string) string {
 	if !strings.ContainsFunc(s, hidden) {
 		return s
@@ -25,6 +25,5 @@ func Printable(s string) string {
 	return b.String()
 }
 
-// hidden reports whether a terminal shows no sign for r. Spaces of other
-// alphabets it does.
+// hidden reports whether r is nonprintable. Unicode spaces count as printable.
 func hidden(r rune) bool { return !unicode.IsPrint(r) && !unicode.Is(unicode.Zs, r) }

@@ -20,10 +20,10 @@ import (
 	"github.com/muster/muster/dispatcher/rpcerror"
 )
 
-// headStart is how long a host is tried alone before the next is tried too, as in RFC 8305.
+// headStart is the delay before the next host is tried in parallel, as in RFC 8305.
 const headStart = 250 * time.Millisecond
 
-// firstToAnswer returns the index of a host that answers, or an error for each of them.
+// firstToAnswer returns the index of the first host to respond, or the errors from all hosts.
 func firstToAnswer(ctx context.Context, env *Env, hosts []endpoint.Endpoint, creds credentials.TransportCredentials) (int, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -48,12 +48,11 @@ func firstToAnswer(ctx context.Context, env *Env, hosts []endpoint.Endpoint, cre
 	return 0, errors.Join(errs...)
 }
 
-// preface is how an HTTP/2 client begins: the magic line and empty settings.
+// preface is the HTTP/2 client preface: the magic line and an empty SETTINGS frame.
 const preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00"
 
-// probe makes one connection by hand, to learn the error that gRPC hides. It
-// waits for the first byte of an answer: only that shows that the other side
-// took our certificate.
+// probe opens a connection manually to get the error that gRPC hides. It waits for the first
+// response byte, which is the only proof that the peer accepted our certificate.
 func probe(ctx context.Context, env *Env, to endpoint.Endpoint, creds credentials.TransportCredentials) error {
 	conn, err := reach(ctx, env, to)
 	if err != nil {
@@ -72,7 +71,7 @@ func probe(ctx context.Context, env *Env, to endpoint.Endpoint, creds credential
 	return err
 }
 
-// unreachable says what to do about a daemon that cannot be reached.
+// unreachable returns an error for an unreachable daemon, with a suggested remedy.
 func unreachable(to endpoint.Endpoint, err error) error {
 	switch {
 	case errors.Is(err, fs.ErrPermission):

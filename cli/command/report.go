@@ -12,9 +12,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Report prints err for a person: one line for each thing that went wrong.
-// Who interrupts a command knows and is told nothing. An error without text is
-// only an exit status.
+// Report prints err for the user, one line per error. It prints nothing for an interrupt, which the
+// user caused, or for an error with an empty message, which only carries an exit status.
 func Report(w io.Writer, err error) {
 	for _, e := range flatten(err) {
 		if e.Error() == "" || e.Error() == context.Canceled.Error() {
@@ -24,8 +23,8 @@ func Report(w io.Writer, err error) {
 	}
 }
 
-// flatten opens errors.Join, which stands for several targets. Only the
-// outermost error may be one.
+// flatten splits an errors.Join, which holds the errors of several targets. Only the outermost
+// error may be a join.
 func flatten(err error) []error {
 	joined, ok := err.(interface{ Unwrap() []error })
 	if !ok || strings.Count(err.Error(), "\n") == 0 {
@@ -38,8 +37,8 @@ func flatten(err error) []error {
 	return all
 }
 
-// Text is what err says on one line that can be printed, without the names of kinds that only
-// repeat what the sentence before them said.
+// Text returns the message of err as one printable line, without error kind names that only repeat
+// the rest of the message.
 func Text(err error) string {
 	s := Printable(strings.Join(strings.Fields(err.Error()), " "))
 	for _, kind := range []error{
@@ -57,11 +56,11 @@ func Text(err error) string {
 	return s
 }
 
-// missing is a sentence that tells that something is not there.
+// missing matches a message that already states that something was not found.
 var missing = regexp.MustCompile(`((^|: )no [a-z ]+ ("[^"]*"|\S+)| has no .+): not found$`)
 
-// FlagError turns an error of the flag parser into a misuse that names the
-// flag, the value and what is allowed.
+// FlagError converts a flag parser error to a usage error that names the flag, the value and the
+// allowed values.
 func FlagError(path string, err error) error {
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 		return Misusef("--%s %q: %w", invalid.GetFlag().Name, invalid.GetValue(), invalid.Unwrap())
@@ -72,8 +71,8 @@ func FlagError(path string, err error) error {
 	return Misusef("%w; see %q", err, path+" --help")
 }
 
-// Misused makes a misuse of errors that the parser returns for flags before
-// the command's name, which pass no FlagErrorFunc.
+// Misused converts parser errors for flags before the command name to usage errors. Those errors
+// bypass FlagErrorFunc.
 func Misused(path string, err error) error {
 	var (
 		invalid  *pflag.InvalidValueError

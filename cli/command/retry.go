@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// retryLimit bounds how long a command waits for a manager that leads. An
-	// election takes about a second; more than this needs a person.
+	// retryLimit limits how long a command waits for a leader. An election takes about a second; an
+	// outage longer than this limit needs an operator.
 	retryLimit = 30 * time.Second
-	// retryQuiet is how long it waits without saying so.
+	// retryQuiet is how long a command waits before it prints a notice.
 	retryQuiet = 2 * time.Second
 )
 
-// identify gives every write that the leader answers an id, so that one
-// repeated after a lost answer is applied once.
+// identify assigns a request ID to every write that the leader handles, so that a retry after a
+// lost response is applied only once.
 func identify() grpc.UnaryClientInterceptor {
 	return func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 		if rule, _ := call.Lookup(method); rule.Leader && rule.Write {
@@ -32,8 +32,8 @@ func identify() grpc.UnaryClientInterceptor {
 	}
 }
 
-// retryUnavailable asks again what the leader answers while no manager can, as
-// during a change of leader, and tells on w what it waits for.
+// retryUnavailable retries calls to the leader while no manager can serve them, for example during
+// a leader change. It writes a waiting notice to w.
 func retryUnavailable(w io.Writer) grpc.UnaryClientInterceptor {
 	return func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 		ask := func() error { return invoke(ctx, method, req, reply, cc, opts...) }
@@ -48,11 +48,11 @@ func retryUnavailable(w io.Writer) grpc.UnaryClientInterceptor {
 	}
 }
 
-// AwaitLeader repeats ask for as long as it is Unavailable, up to 30 s, and tells on w what
-// it waits for. Only streams need it: the connection does it for other calls.
+// AwaitLeader retries ask while it returns Unavailable, for up to 30 s, and writes a waiting notice
+// to w. Only streams need it: the connection retries other calls automatically.
 func AwaitLeader(ctx context.Context, w io.Writer, ask func() error) error {
 	delays := backoff.NewExponentialBackOff()
-	// The pauses are short, because the manager that is asked waits for a leader itself.
+	// The backoff is short because the receiving manager also waits for a leader.
 	delays.InitialInterval, delays.Multiplier, delays.MaxInterval = 100*time.Millisecond, 1.2, 500*time.Millisecond
 	start, told := time.Now(), false
 	for {

@@ -12,11 +12,10 @@ import (
 	"golang.org/x/term"
 )
 
-// maxSecret is how many bytes [ReadSecret] reads at most.
+// maxSecret is the maximum number of bytes that [ReadSecret] reads.
 const maxSecret = 4 << 10
 
-// ReadSecret reads a line from standard input. At a terminal it shows the prompt, and not
-// what is typed.
+// ReadSecret reads a line from standard input. On a terminal it shows the prompt and disables echo.
 func ReadSecret(ctx context.Context, env *Env, prompt string) (string, error) {
 	read := func() ([]byte, error) { return bufio.NewReader(io.LimitReader(env.In, maxSecret)).ReadBytes('\n') }
 	if f, ok := env.In.(*os.File); ok {

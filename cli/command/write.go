@@ -14,11 +14,12 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-// retryVariable names an earlier command whose writes this one repeats.
+// retryVariable is the environment variable with the ID of an earlier command whose writes this
+// command retries.
 const retryVariable = "MUSTER_RETRY"
 
-// series gives request ids to the writes of one command: its own id and a number. A
-// command that is run again with that id repeats the same requests.
+// series generates the request IDs for one command's writes: the command's ID plus a sequence
+// number. A command that is rerun with the same ID repeats the same requests.
 type series struct {
 	id     string
 	writes atomic.Uint64
@@ -26,8 +27,8 @@ type series struct {
 
 type seriesKey struct{}
 
-// Repeatable returns the context of a command that can be run again without making any of
-// its changes twice. It is not for servers, whose writes have nothing to do with each other.
+// Repeatable returns a context that makes a command idempotent: a retry applies none of its changes
+// twice. Do not use it for servers, whose writes are unrelated to each other.
 func Repeatable(ctx context.Context, env *Env) (context.Context, error) {
 	s := &series{id: cmp.Or(env.Getenv(retryVariable), id.New())}
 	if !id.Valid(s.id) {
@@ -44,32 +45,33 @@ func requestID(ctx context.Context) string {
 	return id.New()
 }
 
-// unanswered reports whether a call ended without the leader's verdict.
+// unanswered reports whether a call ended without a result from the leader.
 func unanswered(err error) bool {
 	return errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err) || errdefs.IsCanceled(err)
 }
 
-// outcome is what is known of a write after some attempts.
+// outcome tracks the state of a write across attempts.
 type outcome struct {
-	// unknown: an attempt may have reached the log.
+	// unknown is set if an attempt may have reached the raft log.
 	unknown bool
 }
 
-// note takes in the result of an attempt, and returns it.
+// note records the result of an attempt and returns it.
 func (o *outcome) note(err error) error {
 	o.unknown = o.unknown || unanswered(err) && !call.IsNoLeader(err)
 	return err
 }
 
-// explain adds what became of the write to the error that it was given up with.
+// explain adds the outcome of the write to the final error.
 func (o *outcome) explain(ctx context.Context, err error) error {
 	s, repeatable := ctx.Value(seriesKey{}).(*series)
 	switch {
 	case repeatable && errdefs.IsInvalidArgument(err) && strings.Contains(err.Error(), s.id):
-		// An update is made from the object as it is now, so it differs once it was applied.
+		// An update is built from the object's current state, so the request differs after it has been
+		// applied.
 		return fmt.Errorf("nothing was repeated: the cluster has already handled the command that %s=%s names: %w", retryVariable, s.id, errdefs.ErrAlreadyExists)
 	case o.unknown && (errdefs.IsPermissionDenied(err) || call.IsOnWorker(err)):
-		// The caller has lost its rights or its role since, perhaps by this very write.
+		// The caller has since lost its permissions or its role, possibly through this write.
 	case !unanswered(err):
 		return err
 	case !o.unknown:

@@ -19,14 +19,14 @@ import (
 
 const bindRemedy = "use a named volume for data, or --bind host to mount this path of each node"
 
-// isRelativeBind reports whether a mount is of a path beside the compose file.
+// isRelativeBind reports whether a mount is a bind of a path relative to the compose file.
 func isRelativeBind(mount value) bool {
 	source := mount.Get("source").Text()
 	return mount.Get("type").Text() == "bind" && source != "" && !filepath.IsAbs(source) && !strings.HasPrefix(source, "~")
 }
 
-// shipBind turns a relative bind into a config tree. The copies on the nodes are read-only,
-// so that nothing is written that would be lost; a bind that is plainly for data is refused.
+// shipBind converts a relative bind to a config tree. The copies on the nodes are read-only,
+// because writes to them would be lost. A bind that is clearly meant for data is rejected.
 func shipBind(p *project, v value) *clusterpb.FileReference {
 	source, target, readOnly := v.Get("source").Text(), v.Get("target"), v.Get("read_only")
 	ref := &clusterpb.FileReference{Kind: file.Config, Name: treeName(p.name, source), Target: parse(target, flags.MountTarget, target.Text())}
@@ -65,7 +65,7 @@ func isPlaceholder(path string) bool {
 	return err == nil && info.Size() == 0
 }
 
-// holdsData reports whether the target is a usual place for data, or path has a database.
+// holdsData reports whether target is a common data directory or path contains a database.
 func holdsData(path, target string) bool {
 	isDatabase := func(info fs.FileInfo) bool {
 		return slices.Contains([]string{".db", ".sqlite", ".sqlite3"}, filepath.Ext(info.Name()))
@@ -73,7 +73,8 @@ func holdsData(path, target string) bool {
 	return target == "/data" || strings.HasPrefix(target, "/var/lib/") || findInTree(path, isDatabase) != ""
 }
 
-// checkConfidential looks for what should not become part of a config, which is no secret.
+// checkConfidential checks for confidential files that should not be stored in a config, which is
+// not protected like a secret.
 func checkConfidential(p *project, v value, source string) {
 	root := p.Abs(source)
 	for _, secret := range p.Root().Get("secrets").Entries() {
@@ -91,8 +92,8 @@ func checkConfidential(p *project, v value, source string) {
 	}
 }
 
-// findInTree returns the relative path of the first match in a tree that has been packed,
-// and so is small and readable. It is empty if there is none.
+// findInTree returns the relative path of the first match in a tree, or "". The tree has already
+// been packed, so it is small and readable.
 func findInTree(root string, matches func(info fs.FileInfo) bool) (found string) {
 	root, _ = filepath.EvalSymlinks(root)
 	_ = filepath.Walk(root, func(path string, info fs.FileInfo, err error) error {
@@ -104,15 +105,15 @@ func findInTree(root string, matches func(info fs.FileInfo) bool) (found string)
 	return found
 }
 
-// treeName names the config for a relative path, in at most 64 bytes. It depends neither on
-// the content, whose changes are revisions, nor on where the project is checked out.
+// treeName returns the config name for a relative path, at most 64 bytes long. The name does not
+// depend on the content, whose changes become revisions, or on where the project is checked out.
 func treeName(stackName, source string) string {
 	source = filepath.Clean(source)
 	sum := sha256.Sum256([]byte(stackName + "/" + source))
 	return fmt.Sprintf("%.55s-%x", stackName+"_"+slug(source), sum[:4])
 }
 
-// slug keeps of s what names and keys may consist of.
+// slug reduces s to the characters that are valid in names and keys.
 func slug(s string) string {
 	parts := strings.FieldsFunc(s, func(r rune) bool {
 		return r > unicode.MaxASCII || !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_.", r)

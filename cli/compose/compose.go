@@ -1,5 +1,5 @@
-// Package compose translates compose files into the objects of a stack, and back. It
-// reads the client's files and asks no cluster. See DESIGN.md and docs/compose.md.
+// Package compose translates compose files into the objects of a stack, and back. It reads files on
+// the client and never contacts a cluster. See DESIGN.md and docs/compose.md.
 package compose
 
 import (
@@ -12,45 +12,45 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// Options say which files to load, and how.
+// Options specifies which files to load, and how.
 type Options struct {
-	// Name is the stack's. [Config] needs none.
+	// Name is the stack name. [Config] does not require it.
 	Name string
 	// Files are merged in order; "-" is Stdin. The default is $COMPOSE_FILE, or else
 	// compose.yaml or docker-compose.yml in Dir or a parent, with its override file.
 	Files []string
 	Stdin io.Reader
-	// Dir is what Files and EnvFiles are relative to; the working directory if empty.
+	// Dir is the base directory for Files and EnvFiles. Empty means the working directory.
 	Dir string
-	// Environ has the client's variables as KEY=VALUE. They override those of EnvFiles,
-	// whose default is $COMPOSE_ENV_FILES, or else .env.
+	// Environ holds the client's variables as KEY=VALUE. They override the variables from EnvFiles,
+	// which defaults to $COMPOSE_ENV_FILES, or else .env.
 	Environ, EnvFiles []string
-	// Profiles are the active ones; "*" is all. The default is $COMPOSE_PROFILES.
+	// Profiles lists the active profiles; "*" activates all. The default is $COMPOSE_PROFILES.
 	Profiles []string
-	// BindHost makes relative binds paths of the nodes, and not config trees.
+	// BindHost mounts relative binds as host paths on the nodes instead of config trees.
 	BindHost bool
-	// SkipInterpolation leaves variables as they are written. It is for [Config].
+	// SkipInterpolation leaves variables unexpanded. It is intended for [Config].
 	SkipInterpolation bool
 }
 
-// Stack is what compose files declare.
+// Stack is the result of translating compose files.
 type Stack struct {
 	Objects *clusterpb.ObjectSet
-	// Built has the images of the services with a build section, by the services' full
-	// names. Nothing builds them, so the caller has to check that they exist.
+	// Built maps the full name of each service with a build section to its image. The images are not
+	// built, so the caller must check that they exist.
 	Built map[string]string
-	// LiteralEnv has the KEY=VALUE lines of env files whose parsed value is not VALUE.
+	// LiteralEnv holds the KEY=VALUE lines of env files whose parsed value differs from VALUE.
 	// "docker stack deploy" takes these lines literally. They can contain passwords.
 	LiteralEnv map[string]bool
-	// Warnings begin with a file and a line.
+	// Warnings each start with a file name and line number.
 	Warnings []string
-	// UnmountedExternal are the names of the external volumes that no service mounts, of
-	// which Objects has no trace.
+	// UnmountedExternal lists the external volumes that no service mounts. They do not appear in
+	// Objects.
 	UnmountedExternal []string
 }
 
-// Load translates compose files. Equal input gives equal objects. The error joins one
-// invalid argument for each problem, which begins with its file and line.
+// Load translates compose files. The result is deterministic. The error joins one invalid argument
+// error per problem, each starting with its file and line.
 func Load(ctx context.Context, o Options) (*Stack, error) {
 	if err := stack.ValidateName(o.Name); err != nil {
 		return nil, err
@@ -66,9 +66,9 @@ func Load(ctx context.Context, o Options) (*Stack, error) {
 	return s, nil
 }
 
-// Config merges compose files into one that can stand in the place of the first. It
-// checks their keys as [Load] does, but requires none of the files that services need.
-// It returns the warnings for the env files that exist.
+// Config merges compose files into a single file that can replace the first. It validates their
+// keys like [Load], but does not require the files that services refer to. It returns warnings for
+// the env files that exist.
 func Config(ctx context.Context, o Options) (merged []byte, warnings []string, err error) {
 	m, err := load(ctx, o)
 	if err != nil {

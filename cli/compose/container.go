@@ -11,13 +11,13 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// setContainer applies the keys that services, jobs and pre_start steps have in common.
-// What c has already stays unless v overrides it.
+// setContainer applies the keys that services, jobs and pre_start steps have in common. Existing
+// values in c are kept unless v overrides them.
 func setContainer(p *project, c *clusterpb.ContainerSpec, v value) {
 	set(&c.Image, v.Get("image"), flags.Image)
 	if entrypoint := v.Get("entrypoint"); entrypoint.IsSet() {
 		if c.Command = readWords(entrypoint); len(c.GetCommand()) == 0 {
-			c.Command = []string{""} // removes the image's
+			c.Command = []string{""} // clears the image's entrypoint
 		}
 	}
 	if args := v.Get("command"); args.IsSet() {
@@ -66,7 +66,7 @@ func setSecurity(p *project, c *clusterpb.ContainerSpec, v value) {
 	set(&c.Privileged, v.Get("privileged"), flags.Bool)
 	include(&c.CapAdd, v.Get("cap_add"), flags.Capability)
 	include(&c.CapDrop, v.Get("cap_drop"), flags.Capability)
-	// As in Docker, adding wins.
+	// As in Docker, cap_add takes precedence.
 	c.CapDrop = slices.DeleteFunc(c.GetCapDrop(), func(name string) bool { return slices.Contains(c.GetCapAdd(), name) })
 	for _, item := range v.Get("security_opt").Items() {
 		flags.SetSecurityOpt(c, parse(item, flags.SecurityOpt, withProfilePath(p, item.Text())))

@@ -21,7 +21,7 @@ func conditionOf(entry value) clusterpb.Dependency_Condition {
 	return get(entry.Get("condition"), flags.OneOf(slices.Sorted(maps.Keys(conditions)), conditions))
 }
 
-// noteAwaited notes the services that v expects to complete. They become jobs.
+// noteAwaited records the services whose completion v waits for. They become jobs.
 func noteAwaited(p *project, v value) {
 	for _, entry := range v.Get("depends_on").Entries() {
 		if conditionOf(entry) == dependency.Completed {
@@ -57,8 +57,8 @@ func readDependencies(p *project, v value) []*clusterpb.Dependency {
 	return sortedValues(byName)
 }
 
-// relate does what needs all services: it gives those that v links to their aliases, and
-// refuses dependencies that could never be met.
+// relate performs the steps that need all services: it adds aliases to the services that v links
+// to, and rejects dependencies that can never be met.
 func relate(p *project, v value, byName map[string]*clusterpb.ServiceSpec) {
 	s := byName[p.serviceName(v.Key())]
 	for _, link := range v.Get("links").Items() {

@@ -51,7 +51,7 @@ func readEnvFile(p *project, v value, earlier types.Mapping) (map[string]string,
 	path := v.Get("path").Text()
 	if get(v.Get("format"), oneOf("raw")) != "" {
 		entries, err := flags.EnvFile(p.LookupEnv).Parse(p.Abs(path))
-		if err != nil && strings.HasPrefix(err.Error(), "line ") && strings.Contains(err.Error(), `"`) { // it quotes the line
+		if err != nil && strings.HasPrefix(err.Error(), "line ") && strings.Contains(err.Error(), `"`) { // the error quotes the line
 			err = model.EnvFileError(path, err)
 		}
 		return types.NewMapping(entries), err

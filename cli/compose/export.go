@@ -12,9 +12,9 @@ import (
 	"github.com/muster/muster/proto/file"
 )
 
-// Export writes the objects of a stack as a compose file from which [Load] makes the same
-// objects, except that it has no credentials and that secrets with a content are external.
-// trees are the archives (proto/configtree) to unpack beside the file, by file name.
+// Export returns a compose file from which [Load] recreates the same stack objects, except that
+// credentials are omitted and secrets with content become external. trees maps file names to the
+// archives (proto/configtree) to unpack next to the file.
 func Export(name string, objects *clusterpb.ObjectSet) (yaml []byte, trees map[string][]byte, err error) {
 	e := &exporter{
 		prefix: name + "_", name: name, sections: make(map[string]mapping), keys: make(map[[2]string]string),
@@ -47,19 +47,19 @@ func Export(name string, objects *clusterpb.ObjectSet) (yaml []byte, trees map[s
 type exporter struct {
 	name, prefix string
 	sections     map[string]mapping
-	// keys has the key of each object by its section and full name.
+	// keys maps each object's section and full name to its key.
 	keys map[[2]string]string
-	// volumes are those of the stack, by name.
+	// volumes holds the stack's volumes by name.
 	volumes map[string]*clusterpb.VolumeSpec
 	trees   map[string][]byte
 }
 
 func (e *exporter) key(section, name string) string { return e.keys[[2]string{section, name}] }
 
-// serviceKey returns the key of a service, or the name of one outside the stack.
+// serviceKey returns the key of a service, or its name if it is outside the stack.
 func (e *exporter) serviceKey(name string) string { return cmp.Or(e.key("services", name), name) }
 
-// reserve gives an object a key of its own: if possible, its name without the stack's.
+// reserve assigns a unique key to an object: its name without the stack prefix, if possible.
 func (e *exporter) reserve(section, name string) string {
 	if e.sections[section] == nil {
 		e.sections[section] = make(mapping)
@@ -78,7 +78,7 @@ func (e *exporter) declare(section, name string, body mapping) {
 	e.sections[section][key] = explicit{body}
 }
 
-// refer returns the key of an object, which it declares as external if it is not known.
+// refer returns the key of an object. It declares an unknown object as external.
 func (e *exporter) refer(section, name string) string {
 	if e.key(section, name) == "" {
 		key := e.reserve(section, name)

@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// container writes the keys that a service and a pre_start step have in common. x is the
-// extension in out.
+// container returns the keys that a service and a pre_start step have in common. x is the extension
+// mapping inside out.
 func (e *exporter) container(c *clusterpb.ContainerSpec, limits *clusterpb.Resources) (out, x mapping) {
 	x = mapping{"readiness": encode(c.GetReadiness()), "cpuset_mems": limits.GetCpusetMems()}
 	out = mapping{
@@ -46,7 +46,8 @@ func (e *exporter) hook(c *clusterpb.ContainerSpec) mapping {
 	return out
 }
 
-// exportSecurity writes what a container may do to its node. A seccomp profile goes into x.
+// exportSecurity returns the keys for a container's privileges on its node. A seccomp profile goes
+// into x.
 func exportSecurity(c *clusterpb.ContainerSpec, x mapping) mapping {
 	var options []string
 	if c.GetNoNewPrivileges() {
@@ -76,7 +77,7 @@ func exportSecurity(c *clusterpb.ContainerSpec, x mapping) mapping {
 	}
 }
 
-// exportShares writes the limits that deploy.resources has no keys for.
+// exportShares returns the limits for which deploy.resources has no keys.
 func exportShares(r *clusterpb.Resources) mapping {
 	if r == nil {
 		return nil
@@ -142,7 +143,7 @@ func (e *exporter) volumeMount(m *clusterpb.VolumeMount) mapping {
 	v := m.GetVolume()
 	out := mapping{"type": "volume"}
 	if name := v.GetName(); name != "" {
-		// Only their mounts describe volumes with templates, and those of docker stack deploy.
+		// Templated volumes and volumes from docker stack deploy are described only by their mounts.
 		if stack.Of(v) == e.name && e.key("volumes", name) == "" {
 			e.declareVolume(v, nil)
 		}
@@ -154,7 +155,7 @@ func (e *exporter) volumeMount(m *clusterpb.VolumeMount) mapping {
 	return out
 }
 
-// beyond returns the entries of all that base lacks.
+// beyond returns the entries of all that are missing or different in base.
 func beyond(all, base map[string]string) map[string]string {
 	all = maps.Clone(all)
 	maps.DeleteFunc(all, func(key, s string) bool {

@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// service writes a service. Jobs are written as services too, as the section "jobs" has
-// neither deploy nor pre_start.
+// service exports a service. Jobs are also exported as services, because the "jobs" section
+// supports neither deploy nor pre_start.
 func (e *exporter) service(declared *clusterpb.DeclaredService) mapping {
 	s := declared.GetSpec()
 	t, key := s.GetTask(), e.serviceKey(s.GetName())
@@ -49,7 +49,7 @@ func (e *exporter) service(declared *clusterpb.DeclaredService) mapping {
 	return out
 }
 
-// deploy writes the section "deploy", and adds to x what that has no keys for.
+// deploy returns the "deploy" section and adds the settings that have no key there to x.
 func (e *exporter) deploy(s *clusterpb.ServiceSpec, x mapping) mapping {
 	t := s.GetTask()
 	limits, reserved, placement := t.GetLimits(), t.GetReservations(), t.GetPlacement()
@@ -130,7 +130,7 @@ func (e *exporter) caller(s *clusterpb.ServiceSpec, c *clusterpb.Caller) string 
 	return spec.CallerText(c)
 }
 
-// dependencies returns those on services of the stack, and the others.
+// dependencies returns the dependencies on services inside and outside the stack.
 func (e *exporter) dependencies(s *clusterpb.ServiceSpec) (inside mapping, outside []string) {
 	inside = make(mapping)
 	for _, d := range s.GetDependsOn() {

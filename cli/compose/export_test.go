@@ -34,7 +34,7 @@ func roundTrip(t *testing.T, objects *clusterpb.ObjectSet) string {
 	return string(text)
 }
 
-// exportable returns objects in one order, and without what is confidential.
+// exportable returns objects in a canonical order, without confidential data.
 func exportable(objects *clusterpb.ObjectSet) *clusterpb.ObjectSet {
 	o := proto.CloneOf(objects)
 	o.Files = slices.DeleteFunc(o.GetFiles(), func(f *clusterpb.DeclaredFile) bool {

@@ -47,7 +47,7 @@ func readContent(p *project, v value, isTree bool) (content []byte, ok bool) {
 		}
 		return content, check(path, err)
 	}
-	// compose-go has put the value of a variable into one of these.
+	// compose-go has stored the variable's value under one of these keys.
 	s := cmp.Or(v.Get("content").Text(), v.Get(types.SecretConfigXValue).Text())
 	if variable := v.Get("environment"); variable.IsSet() && s == "" {
 		variable.Errorf("variable %s has no value: export it, or add it to .env", variable.Text())
@@ -56,7 +56,7 @@ func readContent(p *project, v value, isTree bool) (content []byte, ok bool) {
 	return []byte(s), true
 }
 
-// addFiles gives a container its secrets or configs.
+// addFiles adds secret or config references to a container.
 func addFiles(p *project, c *clusterpb.ContainerSpec, container value, kind clusterpb.FileKind) {
 	for _, v := range container.Get(sectionOf(kind)).Items() {
 		key := v.Get("source").Text()
@@ -67,7 +67,7 @@ func addFiles(p *project, c *clusterpb.ContainerSpec, container value, kind clus
 			Uid:    get(v.Get("uid"), flags.Count),
 			Gid:    get(v.Get("gid"), flags.Count),
 		}
-		if kind == file.Secret { // undo the default of compose-go, to match docker stack deploy
+		if kind == file.Secret { // undo compose-go's default, to match docker stack deploy
 			ref.Target = strings.TrimPrefix(ref.GetTarget(), "/run/secrets/")
 		}
 		setOptional(&ref.Mode, v.Get("mode"), modeKind(v.Get("mode")))

@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// FuzzLoad: any text is either refused as an invalid argument, or gives valid services.
+// FuzzLoad checks that any text is either rejected as an invalid argument or yields valid services.
 func FuzzLoad(f *testing.F) {
 	for _, seed := range []string{
 		"", "[]", "services: 1", "services: {a: }", "a: &a {<<: *a}", "services: {a: {extends: {service: a, file: 1}}}",

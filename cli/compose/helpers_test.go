@@ -26,7 +26,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// fromText are the options that load a file as if it were in dir.
+// fromText returns options that load text as if it were a file in dir.
 func fromText(dir, text string) compose.Options {
 	return compose.Options{Name: "s", Dir: dir, Files: []string{"-"}, Stdin: strings.NewReader(text), Environ: []string{"TOKEN=abc", "TOKEN1=def"}}
 }

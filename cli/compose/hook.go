@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// readHooks turns the steps of pre_start into init containers and sidecars. several says
-// whether the service can have more than one task.
+// readHooks converts pre_start steps to init containers and sidecars. several indicates whether the
+// service can have more than one task.
 func readHooks(p *project, steps value, main *clusterpb.ContainerSpec, several bool) (containers []*clusterpb.ContainerSpec) {
 	for i, v := range steps.Items() {
 		x := v.Get(extension)
@@ -38,7 +38,8 @@ func readHooks(p *project, steps value, main *clusterpb.ContainerSpec, several b
 	return containers
 }
 
-// inherit returns the main container without its mounts and what only it can have.
+// inherit returns a copy of the main container without its mounts and without the settings that
+// only a main container can have.
 func inherit(main *clusterpb.ContainerSpec) *clusterpb.ContainerSpec {
 	c := proto.CloneOf(main)
 	c.Mounts, c.Files, c.DrainTimeout = nil, nil, nil
@@ -48,7 +49,8 @@ func inherit(main *clusterpb.ContainerSpec) *clusterpb.ContainerSpec {
 	return c
 }
 
-// inheritMounts gives c the mounts and files of main at the paths where it has none.
+// inheritMounts copies the mounts, secrets and configs of main to c, except at paths that c already
+// uses.
 func inheritMounts(c, main *clusterpb.ContainerSpec, step value) {
 	taken := make(map[string]bool)
 	for _, m := range c.GetMounts() {

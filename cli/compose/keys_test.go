@@ -20,7 +20,7 @@ import (
 
 func TestTableHasExactlyTheKeysOfTheSchema(t *testing.T) {
 	var rows []string
-	covered := make(map[string]bool) // the keys of the table, and those above them
+	covered := make(map[string]bool) // the table's keys and their ancestors
 	for _, section := range keys.Table() {
 		for _, under := range section.Under {
 			for _, row := range section.Rows {
@@ -69,16 +69,16 @@ func TestExamples(t *testing.T) {
 	goldentest.Compare(t, "keys/examples.golden", got.String())
 }
 
-// decisive are the keys that can be neither removed nor altered in a valid file. For these
-// an error is the proof that they are read; examples.golden shows what they do.
+// decisive lists the keys that cannot be removed or altered without making the file invalid. For
+// these, an error proves that they are read. examples.golden shows their effect.
 var decisive = []string{
 	"env_file.[].required", "gpus.[].capabilities", "deploy.resources.reservations.devices.[].capabilities", "volumes.[].type",
 	"depends_on.*.condition", "depends_on.*.required", "per_replica", "ipam.config.[].subnet",
 	"networks.*.driver", "secrets.*.external", "configs.*.external",
 }
 
-// TestKeysHaveTheirEffect removes or alters each key in the examples. The objects must
-// change if the table says that it works, and must not if it is only accepted.
+// TestKeysHaveTheirEffect removes or alters each key in the examples. The objects must change if
+// the table lists the key as working, and must not change if it is only accepted.
 func TestKeysHaveTheirEffect(t *testing.T) {
 	all := examples()
 	names, loaded := slices.Sorted(maps.Keys(all)), make(map[string]*compose.Stack)
@@ -111,8 +111,8 @@ func TestKeysHaveTheirEffect(t *testing.T) {
 	}
 }
 
-// variations changes the tree for the time of each iteration: wherever it has the key, that
-// is first removed and then given another value.
+// variations modifies the tree for the duration of each iteration. Each occurrence of the key is
+// first removed and then set to another value.
 func variations(tree any, path []string) func(yield func() bool) {
 	return func(yield func() bool) {
 		key := path[len(path)-1]

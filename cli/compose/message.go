@@ -12,11 +12,11 @@ import (
 	"github.com/muster/muster/cli/flags"
 )
 
-// Many mappings (update_config, restart_policy, healthcheck, most of x-muster) have the
-// field names of a message as their keys. These are converted by reflection, both ways.
-// Which of the fields a file may set is up to package keys.
+// Many mappings (update_config, restart_policy, healthcheck, most of x-muster) use the field names
+// of a protobuf message as their keys. These are converted by reflection in both directions.
+// Package keys determines which fields a file may set.
 
-// decode sets the fields of m that the mappings name, and returns m.
+// decode sets the fields of m that appear in the mappings, and returns m.
 func decode[M proto.Message](m M, mappings ...value) M {
 	for _, v := range mappings {
 		decodeMessage(m.ProtoReflect(), v)
@@ -43,7 +43,7 @@ func decodeMessage(m protoreflect.Message, v value) {
 	}
 }
 
-// decodeField reads a value of the type of empty.
+// decodeField parses v into a value of the same type as empty.
 func decodeField(f protoreflect.FieldDescriptor, empty protoreflect.Value, v value) protoreflect.Value {
 	switch m := empty.Interface().(type) {
 	case protoreflect.Message:
@@ -111,7 +111,7 @@ func encodeField(f protoreflect.FieldDescriptor, field protoreflect.Value) any {
 	return explicit{field.Interface()}
 }
 
-// enumWord writes ORDER_START_FIRST as start-first. It is empty for UNSPECIFIED.
+// enumWord formats ORDER_START_FIRST as start-first. It returns "" for UNSPECIFIED.
 func enumWord(enum protoreflect.EnumDescriptor, n protoreflect.EnumNumber) string {
 	v := enum.Values().ByNumber(n)
 	if n == 0 || v == nil {
@@ -132,7 +132,7 @@ func enumKind(enum protoreflect.EnumDescriptor) flags.Kind[protoreflect.EnumNumb
 	return flags.OneOf(words, numbers)
 }
 
-// setEnum is set for an enum, by its words.
+// setEnum is like set, for an enum that is specified by name.
 func setEnum[E interface {
 	~int32
 	protoreflect.Enum

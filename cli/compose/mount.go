@@ -8,7 +8,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// addMounts adds what v mounts.
+// addMounts adds the mounts of v to c.
 func addMounts(p *project, c *clusterpb.ContainerSpec, v value) {
 	for _, item := range v.Get("volumes").Items() {
 		if isRelativeBind(item) && !p.bindHost {
@@ -35,7 +35,7 @@ func mountPoint(v value) *clusterpb.Mount {
 func readMount(p *project, v value) *clusterpb.Mount {
 	m, source := mountPoint(v), v.Get("source")
 	switch get(v.Get("type"), oneOf("volume", "bind", "tmpfs", "image", "cluster")) {
-	case "volume", "cluster": // every named volume is known to the cluster
+	case "volume", "cluster": // all named volumes are cluster objects
 		refuseOptions(v, "a volume", "bind", "tmpfs", "image")
 		m.Source = &clusterpb.Mount_Volume{Volume: readVolumeMount(p, v)}
 	case "bind":
@@ -61,11 +61,11 @@ func readMount(p *project, v value) *clusterpb.Mount {
 	return m
 }
 
-// refuseOptions refuses the options of other types of mounts.
+// refuseOptions rejects options that belong to other mount types.
 func refuseOptions(mount value, what string, groups ...string) {
 	for _, group := range groups {
 		for _, option := range mount.Get(group).Entries() {
-			if option.Key() != "selinux" { // ":z" stands behind volumes too
+			if option.Key() != "selinux" { // volumes accept ":z" too
 				option.Errorf("does not apply to %s: remove it", what)
 			}
 		}
@@ -92,7 +92,7 @@ func readTmpfs(v value) *clusterpb.Mount {
 	m := &clusterpb.Mount{Target: path.Clean(target), Source: &clusterpb.Mount_Tmpfs{Tmpfs: t}}
 	for option := range strings.SplitSeq(options, ",") {
 		switch key, s, _ := strings.Cut(option, "="); key {
-		case "", "noexec", "nosuid", "nodev": // these always hold
+		case "", "noexec", "nosuid", "nodev": // always in effect
 		case "ro", "rw":
 			m.ReadOnly = key == "ro"
 		case "size":

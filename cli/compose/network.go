@@ -12,10 +12,10 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// defaultNetwork is the key of the network that services are in unless they name others.
+// defaultNetwork is the key of the network that services attach to unless they list others.
 const defaultNetwork = "default"
 
-// declareNetworks translates the networks. The services have been translated before.
+// declareNetworks translates the networks. The services must be translated first.
 func declareNetworks(p *project) (networks []*clusterpb.NetworkSpec) {
 	section := p.Root().Get("networks")
 	all := section.Entries()
@@ -29,7 +29,7 @@ func declareNetworks(p *project) (networks []*clusterpb.NetworkSpec) {
 }
 
 func readNetwork(p *project, v value) *clusterpb.NetworkSpec {
-	// A file that says bridge wants its services to reach each other, wherever they run.
+	// Accept bridge too: the intent is that services reach each other, wherever they run.
 	get(v.Get("driver"), oneOf(docker.DriverOverlay, docker.DriverBridge))
 	n := &clusterpb.NetworkSpec{
 		Name:       p.objectName(v),
@@ -56,7 +56,7 @@ func readNetwork(p *project, v value) *clusterpb.NetworkSpec {
 	return n
 }
 
-// readAttachments reads which networks a service is in.
+// readAttachments reads a service's network attachments.
 func readAttachments(p *project, service value) (attachments []*clusterpb.AttachmentSpec) {
 	entries := service.Get("networks").Entries()
 	if mode := service.Get("network_mode"); mode.Text() != "" {
@@ -94,7 +94,7 @@ func readNetworkMode(v value) []*clusterpb.AttachmentSpec {
 	return nil
 }
 
-// addAlias adds a name that the file implies, if the network has names.
+// addAlias adds an implicit alias, unless the network is predefined and so has no name resolution.
 func addAlias(a *clusterpb.AttachmentSpec, alias string) {
 	known := slices.ContainsFunc(a.GetAliases(), func(old string) bool { return strings.EqualFold(old, alias) })
 	if alias != "" && !known && !network.IsPredefined(a.GetNetwork()) {
@@ -118,7 +118,8 @@ func readPorts(list value) (ports []*clusterpb.Port) {
 	return ports
 }
 
-// readCallers reads who may call a service. Networks and services of the stack go by their keys.
+// readCallers reads a service's allow list. The stack's networks and services are referenced by
+// their keys.
 func readCallers(p *project, service value) (callers []*clusterpb.Caller) {
 	for _, item := range service.Get(extension, "allow_from").Items() {
 		c := parse(item, flags.Caller, item.Text())

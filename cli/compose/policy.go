@@ -10,7 +10,7 @@ import (
 	"github.com/muster/muster/proto/schedule"
 )
 
-// restartKind is the key "restart".
+// restartKind parses the "restart" key.
 var restartKind = flags.Kind[*clusterpb.RestartPolicy]{Parse: func(s string) (r *clusterpb.RestartPolicy, err error) {
 	r = &clusterpb.RestartPolicy{}
 	switch name, attempts, limited := strings.Cut(s, ":"); {
@@ -32,7 +32,7 @@ var restartKind = flags.Kind[*clusterpb.RestartPolicy]{Parse: func(s string) (r 
 func readRestart(v value) *clusterpb.RestartPolicy {
 	r := &clusterpb.RestartPolicy{}
 	switch short, long := v.Get("restart"), v.Get("deploy", "restart_policy"); {
-	case v.Has("triggers"): // a run that is retried forever would keep all later ones from starting
+	case v.Has("triggers"): // endless retries of one run would block all later runs
 		r.Condition = clusterpb.RestartPolicy_CONDITION_NONE
 	case long.IsSet():
 		decode(r, long)
@@ -45,7 +45,7 @@ func readRestart(v value) *clusterpb.RestartPolicy {
 	return orNil(decode(r, v.Get(extension, "restart_policy")))
 }
 
-// readTriggers reads when a job runs.
+// readTriggers reads a job's schedule.
 func readTriggers(v value) *clusterpb.JobPolicy {
 	policy := &clusterpb.JobPolicy{}
 	if v.IsSet() {
@@ -94,7 +94,7 @@ var platformKind = flags.Kind[[]string]{Parse: func(s string) ([]string, error) 
 	return nil, nil
 }}
 
-// renameAffinity renames the service that an affinity is about, if there is one.
+// renameAffinity renames the service that an affinity refers to, if any.
 func renameAffinity(affinity string, rename func(string) string) string {
 	a, err := constraint.ParseAffinity(affinity)
 	if err != nil || a.Service() == "" {

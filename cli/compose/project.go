@@ -12,19 +12,19 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// project is one translation of a model. The functions that take it report what is wrong
-// to the model and go on, so that one run finds all mistakes.
+// project holds the state of one translation of a model. Functions that take it record errors in
+// the model and continue, so that one run reports all errors.
 type project struct {
 	*model.Model
 	name     string
 	bindHost bool
-	// workloads are the services and jobs by their keys.
+	// workloads holds the services and jobs by key.
 	workloads map[string]value
-	// awaited has the keys of the services whose completion another one waits for.
+	// awaited holds the keys of the services whose completion another service waits for.
 	awaited map[string]bool
-	// needsDefault is set once a service is in the default network.
+	// needsDefault is set once a service attaches to the default network.
 	needsDefault bool
-	// trees are the configs that relative binds have become, by name.
+	// trees holds the configs created from relative binds, by name.
 	trees map[string]*clusterpb.DeclaredFile
 	// literalEnv becomes [Stack.LiteralEnv].
 	literalEnv map[string]bool
@@ -51,8 +51,8 @@ func (p *project) objectName(v value) string {
 	return cmp.Or(v.Get("name").Text(), p.name+"_"+v.Key())
 }
 
-// serviceName returns the full name of the service with that key. Anything else is taken
-// for the name of a service outside the stack.
+// serviceName returns the full name of the service with the given key. An unknown key is treated as
+// the name of a service outside the stack.
 func (p *project) serviceName(key string) string {
 	if v, ok := p.workloads[key]; ok {
 		return cmp.Or(v.Get(extension, "name").Text(), p.name+"_"+strings.ReplaceAll(key, ".", "-"))
@@ -69,7 +69,7 @@ func (p *project) declaration(section, key string, ref value) value {
 	return all.Get(key)
 }
 
-// labels reads labels and adds that of the stack.
+// labels reads labels and adds the stack label.
 func (p *project) labels(v value) map[string]string {
 	labels := make(map[string]string)
 	putPairs(&labels, v)
@@ -80,7 +80,7 @@ func (p *project) labels(v value) map[string]string {
 	return labels
 }
 
-// own returns the declarations that are not external, and checks that their names differ.
+// own returns the declarations that are not external, and checks that their names are unique.
 func (p *project) own(declarations []value) (own []value) {
 	taken := make(map[string]value)
 	for _, v := range declarations {
@@ -103,8 +103,8 @@ func (p *project) own(declarations []value) (own []value) {
 
 func isExternal(v value) bool { return get(v.Get("external"), flags.Bool) }
 
-// validated translates v and, unless that reports errors itself, checks the result by the
-// cluster's own rules. What they refuse is reported at the key that causes it.
+// validated translates v and, if that reports no errors, validates the result with the cluster's
+// own rules. A validation error is reported at the key that causes it.
 func validated[T any](p *project, v value, read func(*project, value) T, validate func(T) error) T {
 	before := p.Failures()
 	result := read(p, v)

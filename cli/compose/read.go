@@ -16,13 +16,13 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// Values are parsed by the kinds of cli/flags, so that a file and a flag accept the same.
+// Values are parsed by the kinds in cli/flags, so that files and flags accept the same syntax.
 
 type value = model.Value
 
 const extension = keys.Extension
 
-// check reports err at v, and whether there is none.
+// check records err at v and reports whether err is nil.
 func check(v value, err error) bool {
 	if err != nil {
 		v.Errorf("%v", err)
@@ -30,7 +30,7 @@ func check(v value, err error) bool {
 	return err == nil
 }
 
-// parse reads s, which is made from v.
+// parse parses s, which is derived from v.
 func parse[T any](v value, kind flags.Kind[T], s string) T {
 	parsed, err := kind.Parse(s)
 	if err != nil {
@@ -39,27 +39,28 @@ func parse[T any](v value, kind flags.Kind[T], s string) T {
 	return parsed
 }
 
-// set parses v into a field, unless v is unset or empty, as after an empty variable.
+// set parses v into a field, unless v is unset or empty, for example after interpolating an empty
+// variable.
 func set[T any](field *T, v value, kind flags.Kind[T]) {
 	if s := v.Text(); s != "" {
 		*field = parse(v, kind, s)
 	}
 }
 
-// get is set for a new variable.
+// get is like set, but returns the value.
 func get[T any](v value, kind flags.Kind[T]) (parsed T) {
 	set(&parsed, v, kind)
 	return parsed
 }
 
-// setOptional is set for a field that tells unset from zero.
+// setOptional is like set, for a field that distinguishes unset from zero.
 func setOptional[T any](field **T, v value, kind flags.Kind[T]) {
 	if v.Text() != "" {
 		*field = new(get(v, kind))
 	}
 }
 
-// setEither sets a field that two keys stand for, and refuses a contradiction.
+// setEither sets a field that two keys map to, and rejects conflicting values.
 func setEither[T comparable](field *T, a, b value, kind flags.Kind[T]) {
 	set(field, a, kind)
 	set(field, b, kind)
@@ -68,7 +69,7 @@ func setEither[T comparable](field *T, a, b value, kind flags.Kind[T]) {
 	}
 }
 
-// include adds the items of v that a list does not have yet.
+// include appends the items of v that are not already in list.
 func include(list *[]string, v value, kind flags.Kind[string]) {
 	for _, item := range v.Items() {
 		if s := get(item, kind); s != "" && !slices.Contains(*list, s) {
@@ -77,7 +78,7 @@ func include(list *[]string, v value, kind flags.Kind[string]) {
 	}
 }
 
-// replace appends item to a list from which it removes those with the same key.
+// replace appends item to list after removing the items with the same key.
 func replace[T any](list *[]T, item T, key func(T) string) {
 	*list = append(slices.DeleteFunc(*list, func(old T) bool { return key(old) == key(item) }), item)
 }
@@ -103,7 +104,8 @@ func sortedValues[T any](m map[string]T) (values []T) {
 	return values
 }
 
-// orNil returns nil for an empty message, which means the same but would count as a change.
+// orNil returns nil for an empty message. The two are equivalent, but the difference would count as
+// a change.
 func orNil[M proto.Message](m M) (none M) {
 	if proto.Size(m) == 0 {
 		return none
@@ -111,7 +113,7 @@ func orNil[M proto.Message](m M) (none M) {
 	return m
 }
 
-// oneOf is the kind of some words.
+// oneOf returns a kind that accepts only the given words.
 func oneOf(words ...string) flags.Kind[string] {
 	values := make(map[string]string)
 	for _, w := range words {
@@ -131,7 +133,8 @@ var (
 	}}
 )
 
-// modeKind is the kind of a file mode. YAML has converted it already unless it is in quotes.
+// modeKind returns the kind for a file mode. YAML has already converted an unquoted mode to a
+// number.
 func modeKind(v value) flags.Kind[uint32] {
 	if v.IsString() {
 		return octal

@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// setResources sets what a container may have of its node.
+// setResources sets a container's limits, reservations and devices.
 func setResources(c *clusterpb.ContainerSpec, v value) {
 	c.Limits, c.Reservations = cmp.Or(c.GetLimits(), &clusterpb.Resources{}), cmp.Or(c.GetReservations(), &clusterpb.Resources{})
 	setLimits(c.GetLimits(), v)
@@ -35,7 +35,7 @@ func setLimits(r *clusterpb.Resources, v value) {
 	setEither(&r.NanoCpus, v.Get("cpus"), deploy.Get("cpus"), flags.CPUs)
 	setEither(&r.MemoryBytes, v.Get("mem_limit"), deploy.Get("memory"), flags.Bytes)
 	setEither(&r.Pids, v.Get("pids_limit"), deploy.Get("pids"), flags.Int(-1, math.MaxInt64))
-	r.Pids = max(r.GetPids(), 0) // -1 is no limit too
+	r.Pids = max(r.GetPids(), 0) // -1 also means no limit
 	set(&r.CpuShares, v.Get("cpu_shares"), flags.Count)
 	set(&r.CpusetCpus, v.Get("cpuset"), flags.Text)
 	set(&r.CpusetMems, v.Get(extension, "cpuset_mems"), flags.Text)
@@ -86,7 +86,7 @@ func setReservations(r *clusterpb.Resources, v value) {
 	}
 }
 
-// readDevice leaves out the defaults that compose-go adds, which a CDI device must not have.
+// readDevice omits the defaults that compose-go adds, which a CDI device must not have.
 func readDevice(v value) *clusterpb.Device {
 	d := &clusterpb.Device{Path: v.Get("source").Text()}
 	if target := v.Get("target").Text(); target != spec.DeviceTarget(d) {
@@ -98,12 +98,12 @@ func readDevice(v value) *clusterpb.Device {
 	return d
 }
 
-// addRequest adds devices that are asked for by driver, and by number or name.
+// addRequest adds the devices that are requested by driver and by count or name.
 func addRequest(c *clusterpb.ContainerSpec, v value) {
 	request := flags.GPURequest{Devices: v.Get("device_ids").Texts()}
 	if driver := cmp.Or(v.Get("driver").Text(), "nvidia"); driver != "cdi" {
 		for _, capability := range v.Get("capabilities").Items() {
-			// All but the first are parts of NVIDIA's driver, which CDI provides as a whole.
+			// All but "gpu" are components of NVIDIA's driver, which CDI always provides in full.
 			get(capability, oneOf("gpu", "compute", "utility", "video", "graphics", "display"))
 		}
 		which := "device=" + strings.Join(request.Devices, ",")

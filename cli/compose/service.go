@@ -10,7 +10,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// imageLabel is where docker stack deploy notes the image as the file names it.
+// imageLabel is the label in which docker stack deploy records the image as written in the file.
 const imageLabel = "com.docker.stack.image"
 
 // declareServices translates services and jobs, and lists the images that are to be built.
@@ -84,13 +84,13 @@ func readMain(p *project, v value) *clusterpb.ContainerSpec {
 		DrainTimeout: get(v.Get(extension, "drain_timeout"), flags.Duration),
 	}
 	if v.Get("build").IsSet() {
-		c.Image = strings.ToLower(p.name + "-" + v.Key()) // as docker compose build names it
+		c.Image = strings.ToLower(p.name + "-" + v.Key()) // the name that docker compose build uses
 	}
 	setContainer(p, c, v)
 	return c
 }
 
-// setMode sets the kind of the service and its number of tasks. isJob chooses the default.
+// setMode sets the service's mode and number of tasks. isJob selects the default mode.
 func setMode(s *clusterpb.ServiceSpec, v value, isJob bool) {
 	mode, replicas := "replicated", uint32(1)
 	if isJob {

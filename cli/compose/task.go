@@ -8,7 +8,7 @@ import (
 	"github.com/muster/muster/proto/logdriver"
 )
 
-// readTask reads what the containers of a task share.
+// readTask reads the settings shared by all containers of a task.
 func readTask(p *project, v value) *clusterpb.TaskSpec {
 	t := &clusterpb.TaskSpec{
 		Restart:   readRestart(v),
@@ -37,7 +37,7 @@ func readNamespace(v value, kind flags.Kind[clusterpb.NamespaceMode]) (mode clus
 	return get(v, kind)
 }
 
-// namesContainer reports whether v asks for a namespace of another container.
+// namesContainer reports whether v requests another container's namespace.
 func namesContainer(v value) bool {
 	return strings.HasPrefix(v.Text(), "service:") || strings.HasPrefix(v.Text(), "container:")
 }

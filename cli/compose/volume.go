@@ -13,7 +13,7 @@ import (
 
 func declareVolumes(p *project) (volumes []*clusterpb.DeclaredVolume) {
 	for _, v := range p.own(p.Root().Get("volumes").Entries()) {
-		// A template stands for many volumes, which the tasks that mount them create.
+		// A templated name expands to many volumes, which are created by the tasks that mount them.
 		if !template.Has(p.objectName(v)) {
 			volumes = append(volumes, validated(p, v, readVolume, validateVolume))
 		} else if v.Has(extension) {

@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// mapping is a part of a file that is being written. Its keys with zero values are left out.
+// mapping is a YAML mapping in an exported file. Keys with zero values are omitted.
 type mapping map[string]any
 
 // explicit is a value that is written even if it is zero.
@@ -29,7 +29,8 @@ func (m mapping) cut(keys ...string) mapping {
 	return out
 }
 
-// plain converts v into the types of model.Marshal, and reports whether it is to be written.
+// plain converts v to the types that model.Marshal accepts, and reports whether it should be
+// written.
 func plain(v any) (out any, written bool) {
 	switch v := v.(type) {
 	case nil:
@@ -75,7 +76,7 @@ func each[T, U any](list []T, convert func(T) U) (items []any) {
 	return items
 }
 
-// when returns v if the condition holds, and otherwise what is not written.
+// when returns v if condition is true, and otherwise nil, which is omitted from the file.
 func when(condition bool, v any) any {
 	if condition {
 		return explicit{v}
@@ -83,7 +84,7 @@ func when(condition bool, v any) any {
 	return nil
 }
 
-// userLabels returns labels without those that a deploy adds.
+// userLabels returns labels without the ones that a deploy adds.
 func userLabels(labels map[string]string) map[string]string {
 	labels = maps.Clone(labels)
 	delete(labels, stack.Label)
@@ -91,7 +92,7 @@ func userLabels(labels map[string]string) map[string]string {
 	return labels
 }
 
-// size writes bytes in the largest unit that loses nothing.
+// size formats bytes in the largest unit that represents it exactly.
 func size(bytes int64) any {
 	for i, unit := range "gmk" {
 		if factor := int64(1) << (30 - 10*i); bytes > 0 && bytes%factor == 0 {

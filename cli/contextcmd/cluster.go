@@ -14,7 +14,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// clusterParts selects the parts of a context that are asked of the cluster.
+// clusterParts selects the parts of a context to fetch from the cluster.
 type clusterParts struct{ ca, hosts bool }
 
 func (p clusterParts) fetch(ctx context.Context, conn grpc.ClientConnInterface, c *contexts.Context) (err error) {

@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/cli/flags"
 )
 
-// edits are the flags that set parts of a context.
+// edits holds the flags that set parts of a context.
 type edits struct {
 	description *string
 	hosts       []endpoint.Endpoint
@@ -125,7 +125,8 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 	return cmd
 }
 
-// refresh asks the cluster over a connection that the old context verifies.
+// refresh fetches the selected parts from the cluster over a connection that is verified with the
+// old context.
 func refresh(ctx context.Context, env *command.Env, c *contexts.Context, parts clusterParts) error {
 	if !parts.ca && !parts.hosts {
 		return nil

@@ -26,7 +26,8 @@ type view struct {
 	User, Expires string
 }
 
-// viewOf shows a stored context, or the selected one, which may come from the environment.
+// viewOf returns the view of a stored context or of the selected context, which may come from the
+// environment.
 func viewOf(env *command.Env, name string) (view, error) {
 	c, err := env.Selected()
 	current := err == nil && c.Name == name
@@ -108,7 +109,7 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 	return cmd
 }
 
-// orSelected gives a command without arguments the name of the selected context.
+// orSelected passes the name of the selected context to a command that was given no arguments.
 func orSelected(env *command.Env, run func(*cobra.Command, []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {

@@ -1,5 +1,5 @@
-// Package contexts keeps what a client needs to reach a cluster: addresses, the root
-// certificate and a credential. docs/contexts.md describes the file.
+// Package contexts stores the settings that a client needs to connect to a cluster: addresses, the
+// root certificate and a credential. docs/contexts.md describes the file.
 package contexts
 
 import (
@@ -19,21 +19,21 @@ import (
 )
 
 const (
-	// MaxSize bounds an encoded context, in bytes.
+	// MaxSize is the maximum size of an encoded context, in bytes.
 	MaxSize  = 256 << 10
 	maxHosts = 32
 )
 
-// Context is how a client reaches one cluster.
+// Context holds the settings for connecting to one cluster.
 type Context struct {
-	// Name is not part of the file: whoever imports it chooses one.
+	// Name is not stored in the file. The user chooses it on import.
 	Name        string `json:"-"`
 	Description string `json:"description,omitempty"`
 	// Hosts are the tcp addresses of managers, or one unix or ssh address.
 	Hosts []endpoint.Endpoint `json:"hosts"`
 	// CA holds the PEM roots that verify tcp hosts.
 	CA string `json:"ca,omitempty"`
-	// Cluster is the id that managers must have, if set. Clusters may share a root.
+	// Cluster, if set, is the cluster ID that managers must have. Clusters may share a root CA.
 	Cluster string `json:"cluster,omitempty"`
 	Credential
 }
@@ -43,7 +43,8 @@ type Credential struct {
 	Token       string `json:"token,omitempty"`
 	Certificate string `json:"certificate,omitempty"`
 	Key         string `json:"key,omitempty"`
-	// User and Expires are what the cluster said when it took the credential, if known.
+	// User and Expires are the values that the cluster returned when it accepted the credential, if
+	// known.
 	User    string    `json:"user,omitempty"`
 	Expires time.Time `json:"expires,omitzero"`
 }
@@ -66,7 +67,7 @@ func Parse(data []byte) (c Context, _ error) {
 	return c, c.Validate()
 }
 
-// Marshal returns the file of a context, with its credential.
+// Marshal encodes a context as a file, including its credential.
 func (c Context) Marshal() ([]byte, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
@@ -75,7 +76,7 @@ func (c Context) Marshal() ([]byte, error) {
 	return append(data, '\n'), err
 }
 
-// Validate refuses a context that no connection could be made with.
+// Validate rejects a context that cannot be used to connect.
 func (c Context) Validate() error {
 	if err := cmp.Or(text.CheckLine("description", c.Description), text.CheckLine("user", c.User), text.CheckLine("cluster", c.Cluster)); err != nil {
 		return err
@@ -96,7 +97,7 @@ func (c Context) Validate() error {
 	return nil
 }
 
-// IsTCP reports whether the context leads to managers' ports rather than a daemon's socket.
+// IsTCP reports whether the context connects to managers' ports rather than a daemon's socket.
 func (c Context) IsTCP() bool {
 	return !slices.ContainsFunc(c.Hosts, func(e endpoint.Endpoint) bool { return e.Scheme != endpoint.TCP })
 }

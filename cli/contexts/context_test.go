@@ -15,7 +15,8 @@ import (
 	"github.com/muster/muster/proto/userkey"
 )
 
-// files returns context files with a part of the error of each, and the token in them.
+// files returns context files, each mapped to a substring of its expected error, and the token they
+// contain.
 func files(t testing.TB) (_ map[string]string, token string) {
 	t.Helper()
 	cert, key, _, err := userkey.NewCertificate("alice", time.Now().Add(time.Hour))

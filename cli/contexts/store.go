@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// Default is the name of the built-in context: the daemon of this machine.
+// Default is the name of the built-in context for the local daemon.
 const Default = "default"
 
 const (
@@ -31,11 +31,11 @@ var (
 	errNoDir  = errors.New("there is no directory for contexts: set HOME or MUSTER_CONTEXT_DIR")
 )
 
-// Store is a directory with a file for each context, and one that names the current one.
+// Store is a directory with one file per context, plus a file that names the current context.
 type Store struct{ dir string }
 
-// Open returns the store that the environment names. Without one, the store has only
-// Default and cannot be written.
+// Open returns the store in the directory that the environment specifies. Without a directory, the
+// store contains only Default and is read-only.
 func Open(getenv func(string) string) Store {
 	switch own, config, home := getenv("MUSTER_CONTEXT_DIR"), getenv("XDG_CONFIG_HOME"), getenv("HOME"); {
 	case own != "":
@@ -48,7 +48,7 @@ func Open(getenv func(string) string) Store {
 	return Store{}
 }
 
-// CheckName refuses, as InvalidArgument, a name under which no context can be stored.
+// CheckName returns InvalidArgument if name is not valid for a stored context.
 func CheckName(name string) error {
 	switch {
 	case name == Default:
@@ -67,8 +67,8 @@ func (s Store) path(name string) (string, error) {
 	return filepath.Join(s.dir, name+extension), err
 }
 
-// Get returns a context; NotFound if there is none of that name. Like ssh, it refuses a
-// credential that other users can read.
+// Get returns the named context, or NotFound. Like ssh, it rejects a credential that other users
+// can read.
 func (s Store) Get(name string) (Context, error) {
 	if name == Default {
 		local := endpoint.Endpoint{Scheme: endpoint.Unix, Addr: endpoint.DefaultSocket}
@@ -115,7 +115,7 @@ func (s Store) Names() ([]string, error) {
 	return names, nil
 }
 
-// Create is Put for a name that must be free; AlreadyExists otherwise.
+// Create is like Put, but returns AlreadyExists if the name is taken.
 func (s Store) Create(c Context) error {
 	path, err := s.path(c.Name)
 	if err != nil {
@@ -161,7 +161,7 @@ func (s Store) Remove(name string) error {
 
 // Current returns the name that was last given to Use, else Default.
 func (s Store) Current() (string, error) {
-	// A service account's HOME is often somebody else's, or no directory.
+	// A service account's HOME often belongs to another user or is not a directory.
 	if _, err := os.Stat(s.dir); err != nil {
 		return Default, nil //nolint:nilerr // no store that this user could have written
 	}

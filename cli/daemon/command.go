@@ -29,7 +29,7 @@ Every option can also be set in the environment (MUSTER_STATE_DIR for --state-di
 SIGTERM stops the daemon. Containers keep running, and the next daemon takes them over.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			// The client's --host flag does not concern the daemon.
+			// The client's --host flag does not apply to the daemon.
 			if err := Fill(cmd.LocalNonPersistentFlags(), os.Getenv); err != nil {
 				return err
 			}
@@ -87,8 +87,8 @@ func NewLoggerCommand() *cobra.Command {
 	return cmd
 }
 
-// NewResolverCommand returns the command that answers what tasks look up. The
-// daemon runs it; it outlives the daemon.
+// NewResolverCommand returns the command that serves DNS for tasks. The daemon runs it; it outlives
+// the daemon.
 func NewResolverCommand() *cobra.Command {
 	var cfg Config
 	cmd := &cobra.Command{
@@ -107,8 +107,8 @@ func NewResolverCommand() *cobra.Command {
 	return cmd
 }
 
-// NewWireguardCommand returns the command that encrypts what this node sends others
-// where the kernel cannot. The daemon runs it; it outlives the daemon.
+// NewWireguardCommand returns the command that encrypts traffic to other nodes if the kernel has no
+// WireGuard support. The daemon runs it; it outlives the daemon.
 func NewWireguardCommand() *cobra.Command {
 	var cfg Config
 	cmd := &cobra.Command{

@@ -25,20 +25,20 @@ import (
 	"github.com/muster/muster/worker/devices"
 )
 
-// Config is how a daemon is set up. Every field is a flag; a flag that is not
-// given is taken from the environment (MUSTER_STATE_DIR for --state-dir), then
-// from the configuration file (state-dir: …), then from the default.
+// Config is the daemon's configuration. Every field is a flag. An unset flag is taken from the
+// environment (MUSTER_STATE_DIR for --state-dir), then from the configuration file (state-dir: …),
+// then from the default.
 type Config struct {
-	// StateDir keeps what must survive a reboot.
+	// StateDir holds the state that must survive a reboot.
 	StateDir string
-	// RunDir keeps sockets and pipes; lost on a reboot.
+	// RunDir holds sockets and pipes. Its contents are lost on reboot.
 	RunDir string
-	// Name of the node; the host's name when empty.
+	// Name is the node name. Empty means the host name.
 	Name string
-	// Containerd is the socket of a containerd to use; empty runs our own.
+	// Containerd is the socket of an external containerd. If empty, the daemon runs its own.
 	Containerd string
-	// BinDir holds containerd, its shim and runc; when empty they are looked
-	// for beside muster, in ../lib/muster and in PATH.
+	// BinDir holds containerd, its shim and runc. If empty, they are searched for next to muster, in
+	// ../lib/muster and in PATH.
 	BinDir string
 	// CgroupParent is the cgroup that containers are put under.
 	CgroupParent string
@@ -48,11 +48,11 @@ type Config struct {
 	PluginDir string
 	// GossipPort is the membership port, tcp and udp.
 	GossipPort uint16
-	// Metrics says where /metrics is served, and to whom.
+	// Metrics configures the address and authentication of /metrics.
 	Metrics metrics.Config
-	// Dashboard says where the web dashboard is served.
+	// Dashboard configures where the web dashboard is served.
 	Dashboard DashboardConfig
-	// Docker says where Docker's Engine API is served.
+	// Docker configures where Docker's Engine API is served.
 	Docker DockerConfig
 	// LogLevel is debug, info, warn or error; LogFormat is text or json.
 	LogLevel, LogFormat string
@@ -60,17 +60,17 @@ type Config struct {
 	// LogMaxFiles is how many are kept.
 	LogMaxSize  uint64
 	LogMaxFiles uint
-	// AuditMaxSize bounds the audit log on disk, in bytes.
+	// AuditMaxSize is the maximum size of the audit log on disk, in bytes.
 	AuditMaxSize int64
 	// Labels are NAME=VALUE, matched by engine.labels.NAME constraints.
 	Labels []string
-	// GenericResources are KIND=AMOUNT, or KIND=NAME for each one that has a name.
+	// GenericResources are KIND=AMOUNT, or one KIND=NAME per named resource.
 	GenericResources []string
 	// CDIDirs hold the CDI specs that describe devices such as GPUs.
 	CDIDirs []string
 }
 
-// DefaultConfigFile is read when it exists and no other is named.
+// DefaultConfigFile is read if it exists and no other file is specified.
 const DefaultConfigFile = "/etc/muster/daemon.yaml"
 
 // AddFlags declares the daemon's flags.
@@ -112,8 +112,8 @@ func AddFileFlag(set *pflag.FlagSet) {
 	set.String(fileFlag, DefaultConfigFile, "configuration file")
 }
 
-// Fill sets the flags that were not given from the environment and the file.
-// A missing file is an error only when it was asked for.
+// Fill sets the unset flags from the environment and the file. A missing file is an error only if
+// it was specified explicitly.
 func Fill(set *pflag.FlagSet, getenv func(string) string) error {
 	file, asked := configFile(set, getenv)
 	settings, err := readFile(file, asked)
@@ -143,7 +143,7 @@ func Fill(set *pflag.FlagSet, getenv func(string) string) error {
 	return errors.Join(errs...)
 }
 
-// configFile returns which file to read, and whether it was named.
+// configFile returns the file to read and whether it was specified explicitly.
 func configFile(set *pflag.FlagSet, getenv func(string) string) (path string, asked bool) {
 	f := set.Lookup(fileFlag)
 	if v := getenv(EnvName(fileFlag)); v != "" && !f.Changed {
@@ -152,12 +152,12 @@ func configFile(set *pflag.FlagSet, getenv func(string) string) (path string, as
 	return f.Value.String(), f.Changed
 }
 
-// isSetting reports whether the flag says how the daemon is set up.
+// isSetting reports whether the flag is a daemon configuration setting.
 func isSetting(f *pflag.Flag) bool {
 	return f != nil && f.Name != fileFlag && f.Name != program.ValidateFlag && f.Name != "help"
 }
 
-// EnvName returns the environment variable that stands for a flag.
+// EnvName returns the environment variable that corresponds to a flag.
 func EnvName(flag string) string {
 	return "MUSTER_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
@@ -186,7 +186,7 @@ func readFile(path string, asked bool) (map[string][]string, error) {
 	return settings, nil
 }
 
-// scalars returns a value or those of a list. Not ok for what is neither.
+// scalars returns a single value or the values of a list. ok is false for anything else.
 func scalars(node *yaml.Node) (values []string, ok bool) {
 	if node.Kind == yaml.AliasNode {
 		node = node.Alias
@@ -208,8 +208,8 @@ func scalars(node *yaml.Node) (values []string, ok bool) {
 	return values, true
 }
 
-// scalar returns a value as it is written: YAML would make another number of
-// 0100, and a time of 2026-01-02.
+// scalar returns a value exactly as written. YAML would otherwise parse 0100 as a different number
+// and 2026-01-02 as a timestamp.
 func scalar(node *yaml.Node) (value string, ok bool) {
 	if node.Kind == yaml.AliasNode {
 		node = node.Alias
@@ -221,14 +221,14 @@ func isNull(node *yaml.Node) bool { return node.Kind == yaml.ScalarNode && node.
 
 var hostname = regexp.MustCompile(`^[a-zA-Z0-9]([-a-zA-Z0-9._]{0,252}[a-zA-Z0-9])?$`)
 
-// How a task's log may be kept. Rotation renames every file.
+// Limits for task log retention. Rotation renames every file.
 const (
 	maxLogFiles = 1000
 	minLogSize  = 64 << 10
 	maxLogSize  = 1 << 40
 )
 
-// Complete fills in what depends on the host and refuses what cannot work.
+// Complete fills in host-dependent defaults and rejects invalid settings.
 func (c *Config) Complete() (err error) {
 	if c.Name == "" {
 		if c.Name, err = os.Hostname(); err != nil {
@@ -282,7 +282,7 @@ func (c *Config) Complete() (err error) {
 	return nil
 }
 
-// checkLogs refuses bounds that the logs of tasks and the audit log cannot keep.
+// checkLogs rejects out-of-range limits for task logs and the audit log.
 func (c *Config) checkLogs() error {
 	if c.LogMaxFiles < 1 || c.LogMaxFiles > maxLogFiles {
 		return fmt.Errorf("--task-log-max-files %d: use 1 to %d: %w", c.LogMaxFiles, maxLogFiles, errdefs.ErrInvalidArgument)
@@ -304,7 +304,7 @@ func (c *Config) level() (slog.Level, error) {
 	return l, nil
 }
 
-// Logger returns the daemon's log, to standard error.
+// Logger returns the daemon's logger, which writes to standard error.
 func (c *Config) Logger() *slog.Logger {
 	level, _ := c.level() // checked by Complete
 	opts := &slog.HandlerOptions{Level: level}
@@ -314,14 +314,14 @@ func (c *Config) Logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(os.Stderr, opts))
 }
 
-// Socket is where the daemon answers the client.
+// Socket returns the path of the daemon's API socket.
 func (c *Config) Socket() string { return filepath.Join(c.RunDir, "muster.sock") }
 
-// listenAddress reads the [IP]:PORT of a flag. The error suggests the usual port.
+// listenAddress parses the [IP]:PORT value of a flag. The error suggests the usual port.
 func listenAddress(flag, value string, usual int) (netip.AddrPort, error) {
 	written := value
 	if strings.HasPrefix(written, ":") {
-		written = "0.0.0.0" + written // on which Go listens for IPv6 too
+		written = "0.0.0.0" + written // Go then listens on IPv6 too
 	}
 	addr, err := netip.ParseAddrPort(written)
 	if err != nil || addr.Port() == 0 {
@@ -330,7 +330,7 @@ func listenAddress(flag, value string, usual int) (netip.AddrPort, error) {
 	return addr, nil
 }
 
-// httpPorts are the ports on which the daemon serves HTTP.
+// httpPorts returns the ports on which the daemon serves HTTP.
 func (c *Config) httpPorts() (ports []uint32) {
 	if addr, err := c.Dashboard.address(); err == nil && addr.IsValid() {
 		ports = append(ports, uint32(addr.Port()))
@@ -344,7 +344,7 @@ func (c *Config) httpPorts() (ports []uint32) {
 	return ports
 }
 
-// netnsDir is where the network namespaces of tasks are.
+// netnsDir returns the directory of the tasks' network namespaces.
 func (c *Config) netnsDir() string { return filepath.Join(c.RunDir, "netns") }
 
 func (c *Config) generic() []*clusterpb.GenericResource {
@@ -361,5 +361,5 @@ func (c *Config) labels() map[string]string {
 	return labels
 }
 
-// catalog is where the node finds its CDI devices.
+// catalog returns the node's CDI device catalog.
 func (c *Config) catalog() devices.Catalog { return devices.Catalog{Dirs: c.CDIDirs} }

@@ -30,7 +30,7 @@ func parse(t *testing.T, args []string, env map[string]string, file string) (*Co
 	return c, c.Complete()
 }
 
-// write makes a configuration file and returns its path.
+// write creates a configuration file and returns its path.
 func write(t *testing.T, content string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "daemon.yaml")
@@ -100,7 +100,7 @@ func TestBadConfig(t *testing.T) {
 func TestMissingFileMattersOnlyWhenAsked(t *testing.T) {
 	none := filepath.Join(t.TempDir(), "none.yaml")
 	for _, tt := range []struct {
-		def    string // what is read when no file is named
+		def    string // the default file
 		args   []string
 		env    string
 		failed bool
@@ -135,12 +135,12 @@ func TestFileIsNamedByFlagThenByEnvironment(t *testing.T) {
 	}
 }
 
-// A file says what it means as an option would: what is written counts, not
-// what YAML makes of it.
+// Values in the file are parsed like flag values: the literal text counts, not its YAML
+// interpretation.
 func TestValuesOfTheFile(t *testing.T) {
 	tests := map[string]struct {
 		file string
-		want Config // what differs from the default
+		want Config // differences from the default
 	}{
 		"text":                      {"name: web-1", Config{Name: "web-1"}},
 		"in quotes":                 {`name: "web-1"`, Config{Name: "web-1"}},
@@ -177,7 +177,7 @@ func TestValuesOfTheFile(t *testing.T) {
 	}
 }
 
-// Each flag has a variable and a setting, and each of them does what the flag does.
+// Each flag has an equivalent environment variable and file setting.
 func TestEveryFlagIsAlsoAVariableAndASetting(t *testing.T) {
 	value := map[string]string{
 		"state-dir": "/s", "run-dir": "/r", "name": "n", "containerd": "/c", "bin-dir": "/b", "cgroup-parent": "/g", "registry-dir": "/h",
@@ -229,7 +229,7 @@ func TestHold(t *testing.T) {
 	if _, err := hold("state", dir, 0o700); err == nil || !strings.Contains(err.Error(), "in use by another daemon (process") {
 		t.Errorf("a second daemon got: %v", err)
 	}
-	// One that was killed holds the lock until the kernel has ended it.
+	// A killed daemon holds the lock until its process has exited.
 	time.AfterFunc(100*time.Millisecond, func() { _ = f.Close() })
 	again, err := hold("state", dir, 0o700)
 	if err != nil {

@@ -23,8 +23,7 @@ import (
 	"github.com/muster/muster/worker/images"
 )
 
-// Run runs the daemon until ctx is done or something it cannot do without
-// fails. Containers keep running.
+// Run runs the daemon until ctx is done or an essential component fails. Containers keep running.
 func Run(ctx context.Context, cfg Config, version string, installed program.Installed) (err error) {
 	state, err := hold("state", cfg.StateDir, 0o700)
 	if err != nil {
@@ -35,7 +34,7 @@ func Run(ctx context.Context, cfg Config, version string, installed program.Inst
 	if err := legacy.Migrate(cfg.StateDir, cfg.RunDir, log); err != nil {
 		return err
 	}
-	// Sockets say nothing of the state directory they belong to.
+	// The run directory is locked too, because sockets do not identify their state directory.
 	sock, err := listen(cfg.Socket(), log)
 	if err != nil {
 		return err
@@ -47,14 +46,15 @@ func Run(ctx context.Context, cfg Config, version string, installed program.Inst
 	}
 	defer func() { err = errors.Join(err, dockerSock.Close()) }()
 	log.InfoContext(ctx, "muster starts", "version", version, "state", cfg.StateDir, "pid", os.Getpid())
-	// Commands are accepted from here on. The variable is unset, or runc would hand it to containers.
+	// The daemon accepts commands from here on. NOTIFY_SOCKET is unset, or runc would pass it to
+	// containers.
 	if _, err := systemd.SdNotify(true, systemd.SdNotifyReady); err != nil {
 		log.WarnContext(ctx, "cannot tell systemd that the daemon is ready", "err", err)
 	}
 	return runParts(ctx, cfg, version, installed, sock, dockerSock, log)
 }
 
-// runParts composes the daemon, which holds its directories by now, and runs it.
+// runParts assembles and runs the daemon's components. The directories are already locked.
 func runParts(ctx context.Context, cfg Config, version string, installed program.Installed, sock, dockerSock *socket, log *slog.Logger) error {
 	var n *node.Node
 	r, err := newRuntime(cfg, sock, dockerSock, images.PeerClient{
@@ -113,7 +113,7 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 	return err
 }
 
-// tcp is the network that the daemon is in.
+// tcp implements node.Network with the host's network.
 type tcp struct{}
 
 var _ node.Network = tcp{}

@@ -20,7 +20,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// DashboardConfig says where the daemon serves the web dashboard.
+// DashboardConfig configures where the daemon serves the web dashboard.
 type DashboardConfig struct {
 	// Addr is [IP]:PORT; empty for no dashboard.
 	Addr string
@@ -34,7 +34,7 @@ func (c *DashboardConfig) addFlags(set *pflag.FlagSet) {
 	set.StringVar(&c.KeyFile, "dashboard-key", "", "PEM `file` with the key of --dashboard-cert")
 }
 
-// address checks the flags. The address is not valid if there is to be no dashboard.
+// address validates the flags. The returned address is invalid if the dashboard is disabled.
 func (c *DashboardConfig) address() (addr netip.AddrPort, err error) {
 	if *c == (DashboardConfig{}) {
 		return addr, nil
@@ -45,7 +45,7 @@ func (c *DashboardConfig) address() (addr netip.AddrPort, err error) {
 	return listenAddress("--dashboard-addr", c.Addr, 2378)
 }
 
-// webDashboard is the daemon's dashboard. The zero value is none.
+// webDashboard is the daemon's dashboard. The zero value is a disabled dashboard.
 type webDashboard struct {
 	server    *dashboard.Server
 	listener  net.Listener

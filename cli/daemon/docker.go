@@ -14,12 +14,12 @@ import (
 	"github.com/muster/muster/cli/dockerapi"
 )
 
-// DockerConfig says where the daemon serves Docker's Engine API, beside docker.sock in
+// DockerConfig configures where the daemon serves Docker's Engine API in addition to docker.sock in
 // its run directory.
 type DockerConfig struct {
-	// Link is a second path of that socket; may be empty.
+	// Link is an optional second path for that socket.
 	Link string
-	// Addr is [IP]:PORT; empty serves no TCP. It needs the certificate of TLS.
+	// Addr is [IP]:PORT; empty disables TCP. It requires a certificate in TLS.
 	Addr string
 	TLS  dockerapi.TLS
 }
@@ -32,7 +32,7 @@ func (c *DockerConfig) addFlags(set *pflag.FlagSet) {
 	set.StringVar(&c.TLS.ClientCA, "docker-client-ca", "", "PEM `file` with the CAs whose client certificates have root's rights at --docker-addr")
 }
 
-// address checks the flags. The address is not valid if TCP is not to be served.
+// address validates the flags. The returned address is invalid if TCP is disabled.
 func (c *DockerConfig) address() (addr netip.AddrPort, err error) {
 	if c.Addr == "" && c.TLS.CertFile+c.TLS.KeyFile+c.TLS.ClientCA == "" {
 		return addr, nil

@@ -18,7 +18,7 @@ import (
 // bound to an old inode. So the listener must outlive the daemon, as the container does: the
 // logger keeps it open, and the next daemon takes it back. See cli/dockerapi/DESIGN.md.
 
-// listenDocker opens the socket of the Engine API. The run directory is held.
+// listenDocker opens the socket of the Engine API. The run directory must be locked.
 func listenDocker(ctx context.Context, cfg Config, log *slog.Logger) (*socket, error) {
 	logger, err := newLogger(cfg, nil, log)
 	if err != nil {
@@ -43,13 +43,13 @@ func listenDocker(ctx context.Context, cfg Config, log *slog.Logger) (*socket, e
 	return s, nil
 }
 
-// resume listens on held, if that is the listener which an earlier daemon had at the path.
+// resume reuses held if it is an earlier daemon's listener for the same path.
 func (s *socket) resume(ctx context.Context, held *os.File) error {
-	name, _ := unix.Getsockname(int(held.Fd())) // nil for what is no socket
+	name, _ := unix.Getsockname(int(held.Fd())) // nil if it is not a socket
 	if addr, ok := name.(*unix.SockaddrUnix); !ok || addr.Name != s.path {
 		return errors.New("the file that was kept is not this socket")
 	}
-	if err := os.Rename(s.parked, s.path); err != nil && !errors.Is(err, fs.ErrNotExist) { // a crash parks nothing
+	if err := os.Rename(s.parked, s.path); err != nil && !errors.Is(err, fs.ErrNotExist) { // not parked after a crash
 		return err
 	}
 	if dead(ctx, s.path) {
@@ -65,8 +65,8 @@ func (s *socket) resume(ctx context.Context, held *os.File) error {
 	return err
 }
 
-// file returns a copy of the listener for a child to hold. Unlike UnixListener.File, it does
-// not make the listener blocking when the child starts.
+// file returns a duplicate of the listener for a child process to keep open. Unlike
+// UnixListener.File, it does not make the listener blocking when the child starts.
 func (s *socket) file() (*os.File, error) {
 	raw, err := s.current().SyscallConn()
 	if err != nil {
@@ -80,8 +80,8 @@ func (s *socket) file() (*os.File, error) {
 	return os.NewFile(uintptr(copied), s.path), nil
 }
 
-// linkSocket makes link a symbolic link to the socket at path. It replaces only a socket on
-// which nobody listens, or a link to nothing.
+// linkSocket creates link as a symbolic link to the socket at path. It replaces only a socket
+// without a listener or a dangling link.
 func linkSocket(ctx context.Context, path, link string) error {
 	switch there, err := os.Stat(link); {
 	case errors.Is(err, fs.ErrNotExist):
@@ -101,7 +101,7 @@ func linkSocket(ctx context.Context, path, link string) error {
 	return os.Symlink(path, link)
 }
 
-// dead reports whether it is certain that nobody listens at a path.
+// dead reports whether path definitely has no listener.
 func dead(ctx context.Context, path string) bool {
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", path) // does not wait for Accept
 	if err == nil {

@@ -20,26 +20,25 @@ import (
 	"github.com/muster/muster/worker/images"
 )
 
-// local implements LocalService and ImageService: a node, and the images it
-// holds.
+// local implements LocalService and ImageService for a node and its images.
 type local struct {
 	controlpb.UnimplementedImageServiceServer
 	node.Local
 	version   string
 	runtime   *runtime
-	dashboard *dashboard.Server // nil if the daemon serves none
+	dashboard *dashboard.Server // nil if the dashboard is disabled
 }
 
 var _ nodepb.LocalServiceServer = (*local)(nil)
 
-// GetStatus tells about the daemon and its place in a cluster.
+// GetStatus returns the status of the daemon and its cluster membership.
 func (l *local) GetStatus(ctx context.Context, r *nodepb.GetStatusRequest) (*nodepb.GetStatusResponse, error) {
 	resp, err := l.Local.GetStatus(ctx, r)
 	resp.ContainerdVersion, resp.ContainerdPid = l.runtime.version(ctx), int32(l.runtime.pid())
 	return resp, err
 }
 
-// DescribeMachine tells about the machine, also while it is in no cluster.
+// DescribeMachine describes the host, even if it is not in a cluster.
 func (l *local) DescribeMachine(ctx context.Context, _ *nodepb.DescribeMachineRequest) (*nodepb.DescribeMachineResponse, error) {
 	cfg := l.runtime.cfg
 	d, err := describe.Node(describe.Given{
@@ -50,13 +49,13 @@ func (l *local) DescribeMachine(ctx context.Context, _ *nodepb.DescribeMachineRe
 	}, err
 }
 
-// CheckLogin tries a login at its registry.
+// CheckLogin verifies credentials against their registry.
 func (l *local) CheckLogin(ctx context.Context, r *nodepb.CheckLoginRequest) (*nodepb.CheckLoginResponse, error) {
 	registries := resolver.Resolver{HostsDir: l.runtime.cfg.HostsDir}
 	return &nodepb.CheckLoginResponse{}, registries.CheckLogin(ctx, r.GetRegistryAuth())
 }
 
-// ListImages lists what this node holds, a page at a time.
+// ListImages returns one page of this node's images.
 func (l *local) ListImages(ctx context.Context, r *controlpb.ListImagesRequest) (*controlpb.ListImagesResponse, error) {
 	p, err := page.Of("images", r)
 	if err != nil {
@@ -88,7 +87,7 @@ func (l *local) PullImage(r *controlpb.PullImageRequest, stream controlpb.ImageS
 	return p.end(err, image)
 }
 
-// LoadImage takes a docker-archive or OCI layout tar.
+// LoadImage imports a docker-archive or OCI layout tar.
 func (l *local) LoadImage(stream controlpb.ImageService_LoadImageServer) error {
 	p := newProgress(func(p *controlpb.ImageProgress) error {
 		return stream.Send(&controlpb.LoadImageResponse{Progress: p})
@@ -102,7 +101,7 @@ func (l *local) GetImage(ctx context.Context, r *controlpb.GetImageRequest) (*co
 	return images.Inspect(ctx, l.runtime.images, r.GetImage())
 }
 
-// TagImage gives an image a further name.
+// TagImage adds a name to an image.
 func (l *local) TagImage(ctx context.Context, r *controlpb.TagImageRequest) (*controlpb.TagImageResponse, error) {
 	return &controlpb.TagImageResponse{}, images.Tag(ctx, l.runtime.images, r.GetImage(), r.GetName())
 }
@@ -122,17 +121,17 @@ func (l *local) PushImage(r *controlpb.PushImageRequest, stream controlpb.ImageS
 	return p.end(err, pushed...)
 }
 
-// progress tells a client how far an image is.
+// progress reports the progress of an image transfer to a client.
 type progress struct {
 	updates chan images.Progress
 	sent    chan error
 	send    func(*controlpb.ImageProgress) error
-	// warnings are sent with the outcome, because updates can be dropped.
+	// warnings are sent with the final result, because updates can be dropped.
 	warnings []string
 }
 
-// newProgress sends from one goroutine, since streams allow no more, and
-// keeps only the latest news: who transfers must not wait for who watches.
+// newProgress sends from a single goroutine, because a stream does not allow concurrent sends. It
+// buffers only one update and drops the rest, so that a slow client never blocks the transfer.
 func newProgress(send func(*controlpb.ImageProgress) error) *progress {
 	p := &progress{updates: make(chan images.Progress, 1), sent: make(chan error, 1), send: send}
 	go func() {
@@ -157,7 +156,7 @@ func (p *progress) tell(u images.Progress) {
 	}
 }
 
-// end sends the outcome.
+// end sends the final result.
 func (p *progress) end(err error, loaded ...*clusterpb.NodeImage) error {
 	close(p.updates)
 	if sendErr := <-p.sent; err == nil {

@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lockTimeout is how long a daemon that was just killed may take to be gone.
+// lockTimeout is how long a daemon that was just killed may take to exit.
 const lockTimeout = time.Second
 
-// lock takes the lock of f, at once or when its holder ends in time.
+// lock locks f, waiting up to lockTimeout for the current holder to exit.
 func lock(f *os.File) error {
 	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
 		err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
@@ -24,10 +24,9 @@ func lock(f *os.File) error {
 	}
 }
 
-// hold makes the directory of --kind-dir and keeps every other daemon out of it
-// until the returned file is closed, or this process ends however it ends. The
-// lock is the directory's own, since whatever is in it may be removed. It
-// returns ErrFailedPrecondition if another daemon holds it.
+// hold creates the directory for --kind-dir and locks it against other daemons until the returned
+// file is closed or this process exits for any reason. The lock is on the directory itself, because
+// any file in it may be removed. It returns ErrFailedPrecondition if another daemon holds the lock.
 func hold(kind, dir string, mode os.FileMode) (*os.File, error) {
 	if err := os.MkdirAll(dir, mode); err != nil {
 		return nil, fmt.Errorf("make %s directory: %w", kind, err)

@@ -25,7 +25,7 @@ import (
 	"github.com/muster/muster/worker/volumes"
 )
 
-// machine takes this machine into a member's service.
+// machine creates the host components that the node uses as a cluster member.
 func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, error) {
 	plane := r.newPlane(applied)
 	names, logs := newNames(r.cfg, named, r.log.With("part", "names")), newShipper(r.cfg, r.log)
@@ -94,7 +94,7 @@ func (r *runtime) newPlane(applied func(index uint64)) *ingress.Plane {
 func (r *runtime) describe(ctx context.Context, given describe.Given) (*clusterpb.NodeDescription, error) {
 	given.ContainerdVersion = r.version(ctx)
 	given.Devices, given.Generic = r.cfg.catalog().Describe(given.Generic)
-	underlay, _ := netip.ParseAddr(given.DataAddr) // one that is not valid is no device's
+	underlay, _ := netip.ParseAddr(given.DataAddr) // an invalid address matches no device
 	addrs, networks, err := ingress.NodeAddrs(underlay)
 	if err != nil {
 		return nil, err
@@ -107,21 +107,21 @@ func (r *runtime) describe(ctx context.Context, given describe.Given) (*clusterp
 	for _, n := range networks {
 		given.Networks = append(given.Networks, n.String())
 	}
-	if plain, encrypted, err := ingress.TaskMTU(underlay); err == nil { // else the node says that it is unwell
+	if plain, encrypted, err := ingress.TaskMTU(underlay); err == nil { // on error, a node condition reports it
 		given.MTU, given.EncryptedMTU = uint32(max(0, plain)), uint32(max(0, encrypted))
 	}
 	return describe.Node(given)
 }
 
-// release frees what only containers need. containerd stays: it also keeps the
-// images.
+// release frees the resources that only containers need. containerd keeps running because it also
+// stores the images.
 func (r *runtime) release(ctx context.Context, x *containerd.Executor, logs *logship.Shipper) error {
 	logs.Drain(ctx)
 	return errors.Join(x.RemoveCgroups(), r.stopIdleChildren(ctx), r.encryption.stop(ctx))
 }
 
-// volumeStore makes its directory before there is a volume, because global services
-// such as Portainer's agent bind it on every node.
+// volumeStore creates the volume directory before any volume exists, because global services such
+// as Portainer's agent bind-mount it on every node.
 func (r *runtime) volumeStore() (*volumes.Store, error) {
 	dir := filepath.Join(r.cfg.StateDir, "volumes")
 	if err := os.MkdirAll(dir, 0o700); err != nil {

@@ -25,8 +25,8 @@ func binDir(cfg Config) (string, error) {
 		places[0], places[1], errdefs.ErrNotFound)
 }
 
-// initProgram finds the init for containers that ask for one, in BinDir before
-// all; "" when there is none, and such containers are rejected.
+// initProgram returns the init binary for containers that request one, searching BinDir first. It
+// returns "" if there is none; such containers are then rejected.
 func initProgram(cfg Config) (string, error) {
 	places, err := programDirs()
 	if err != nil {
@@ -42,8 +42,8 @@ func initProgram(cfg Config) (string, error) {
 	return filepath.Abs(path)
 }
 
-// programDirs are where the programs are that are built with muster: beside it,
-// and where they are installed.
+// programDirs returns the directories of the binaries that are built with muster: muster's own
+// directory and the install location.
 func programDirs() ([]string, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -53,8 +53,7 @@ func programDirs() ([]string, error) {
 	return []string{beside, filepath.Join(beside, "..", "lib", "muster")}, nil
 }
 
-// findProgram returns the path of a program in one of the directories or in PATH; "" when
-// it is nowhere.
+// findProgram returns the path of a binary in one of dirs or in PATH, or "" if it is not found.
 func findProgram(dirs []string, name string) string {
 	for _, dir := range dirs {
 		path := filepath.Join(dir, name)

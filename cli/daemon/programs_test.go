@@ -8,8 +8,8 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// TestPrograms: what is built with muster is found in --bin-dir, then beside it
-// and where it is installed, then in PATH; an init may be missing.
+// TestPrograms checks the search order for binaries built with muster: --bin-dir, then next to
+// muster and in the install location, then PATH. The init binary is optional.
 func TestPrograms(t *testing.T) {
 	dir, inPath := t.TempDir(), t.TempDir()
 	t.Setenv("PATH", inPath)

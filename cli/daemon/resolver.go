@@ -13,11 +13,10 @@ import (
 	"github.com/muster/muster/worker/supervise"
 )
 
-// ResolverCommand is the hidden command under which muster runs the resolver of
-// tasks.
+// ResolverCommand is the hidden command that runs the DNS resolver for tasks.
 const ResolverCommand = "resolver"
 
-// names is the resolver of this node's tasks as the worker sees it.
+// names is the worker's interface to the DNS resolver for this node's tasks.
 type names struct {
 	*dns.Feed
 	tasks string // the directory of their network namespaces
@@ -28,7 +27,7 @@ var _ node.Names = names{}
 // Netns implements node.Names.
 func (n names) Netns(taskID string) string { return filepath.Join(n.tasks, taskID) }
 
-// newNames returns a feed for the resolver, which need not run yet.
+// newNames returns a feed for the resolver, which does not have to be running yet.
 func newNames(cfg Config, named func(index uint64), log *slog.Logger) names {
 	return names{tasks: cfg.netnsDir(), Feed: dns.NewFeed(dns.FeedConfig{
 		Socket:  resolverSocket(cfg),
@@ -39,9 +38,9 @@ func newNames(cfg Config, named func(index uint64), log *slog.Logger) names {
 
 func resolverSocket(cfg Config) string { return filepath.Join(cfg.RunDir, "resolver", "resolver.sock") }
 
-// newResolver makes the child that answers what tasks look up. It is not down for
-// longer than a process takes to start, and another version of it takes over
-// without a question lost: once succeed returns.
+// newResolver creates the child process that serves DNS for tasks. Its downtime is limited to the
+// startup time of a process. Another version takes over without losing a query, once succeed
+// returns.
 func newResolver(cfg Config, succeed func(ctx context.Context, pid int) error, log *slog.Logger) (*supervise.Child, error) {
 	self, err := os.Executable()
 	if err != nil {

@@ -22,31 +22,30 @@ import (
 	"github.com/muster/muster/worker/tasklog"
 )
 
-// LoggerCommand is the hidden command under which muster runs its logger.
+// LoggerCommand is the hidden command that runs the task logger.
 const LoggerCommand = "logger"
 
-// childGrace is how long the logger and the resolver get to stop.
+// childGrace is the grace period for stopping the logger and the resolver.
 const childGrace = 5 * time.Second
 
-// runtime is what the node needs to run containers: containerd and the image
-// store, in a cluster or not, and the logger and the resolver of tasks while it is in
-// one.
+// runtime holds the components that the node needs to run containers. containerd and the image
+// store always run. The logger and the DNS resolver run only while the node is in a cluster.
 type runtime struct {
 	cfg  Config
 	log  *slog.Logger
 	sock *socket
 	// dockerSock is kept open by the logger.
 	dockerSock *socket
-	// managed is nil when containerd is not ours.
+	// managed is nil if containerd is external.
 	managed *containerd.Managed
-	address string // of containerd's socket
+	address string // containerd's socket
 	client  *client.Client
 	images  *images.Store
-	fetch   files.Fetch // asks managers for secrets and configs
-	// wake asks managers for a replica of services that connections wait for.
+	fetch   files.Fetch // fetches secrets and configs from managers
+	// wake requests a replica from the managers for services that have waiting connections.
 	wake func(ctx context.Context, serviceIDs []string) error
-	// key is by which this node's encrypted traffic is; encryption is what carries it
-	// where the kernel cannot.
+	// key is this node's WireGuard key. encryption runs userspace WireGuard if the kernel has no
+	// support for it.
 	key        wireguard.Key
 	encryption *encryption
 }
@@ -86,9 +85,9 @@ func newRuntime(cfg Config, sock, dockerSock *socket, peers images.Fetcher, fetc
 	return r, nil
 }
 
-// newLogger makes the child that writes the logs of all tasks: this program
-// under another name, so that there is one binary. It runs for as long as there are
-// containers, and so also keeps open the file that holds returns.
+// newLogger creates the child process that writes the logs of all tasks. It is this binary with
+// another subcommand, so that there is only one binary. It runs as long as there are containers, so
+// it also keeps open the file that holds returns.
 func newLogger(cfg Config, holds func() (*os.File, error), log *slog.Logger) (*supervise.Child, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -102,23 +101,22 @@ func newLogger(cfg Config, holds func() (*os.File, error), log *slog.Logger) (*s
 			"--task-log-max-size", strconv.FormatUint(cfg.LogMaxSize, 10),
 			"--task-log-max-files", strconv.FormatUint(uint64(cfg.LogMaxFiles), 10),
 		},
-		// It has no RunDir: it follows a new directory of pipes by itself, and nobody
-		// else could read those whose names are gone.
+		// No RunDir: the logger follows a recreated pipe directory automatically, and no other process
+		// could read the pipes that were unlinked.
 		StateDir: cfg.StateDir,
 		LogFile:  filepath.Join(cfg.StateDir, "logger.log"),
 		Log:      log,
 	}), nil
 }
 
-// newShipper makes what runs the log drivers, in this process.
+// newShipper creates the shipper that runs the log drivers in this process.
 func newShipper(cfg Config, log *slog.Logger) *logship.Shipper {
 	limits := tasklog.Limits{MaxSize: int64(cfg.LogMaxSize), MaxFiles: int(cfg.LogMaxFiles)}
 	return logship.New(logship.Config{StateDir: cfg.StateDir, Limits: limits, Log: log.With("part", "logship")})
 }
 
-// run keeps our containerd running until ctx is done. It is stopped then, so
-// that the next daemon starts the one it comes with; its containers belong to
-// their shims.
+// run keeps the managed containerd running until ctx is done. It then stops containerd, so that the
+// next daemon starts its own bundled version. Containers belong to their shims and keep running.
 func (r *runtime) run(ctx context.Context) error {
 	if r.managed == nil {
 		<-ctx.Done()
@@ -128,8 +126,8 @@ func (r *runtime) run(ctx context.Context) error {
 	return errors.Join(err, r.managed.Stop(context.WithoutCancel(ctx)), r.client.Close())
 }
 
-// runChildren keeps the logger and the resolver of tasks running until ctx is
-// done. They stay as long as there may be containers.
+// runChildren keeps the logger and the DNS resolver running until ctx is done. They outlive the
+// daemon as long as there may be containers.
 func (r *runtime) runChildren(ctx context.Context, names names, logs *logship.Shipper) error {
 	logger, err := newLogger(r.cfg, r.dockerSock.file, r.log)
 	if err != nil {
@@ -148,8 +146,8 @@ func (r *runtime) runChildren(ctx context.Context, names names, logs *logship.Sh
 	return errors.Join(g.Wait(), r.stopIdleChildren(context.WithoutCancel(ctx)))
 }
 
-// stopIdleChildren stops the logger and the resolver where there is no container
-// any more. The pipe of one that has a cgroup may have lost its name.
+// stopIdleChildren stops the logger and the resolver if no containers remain. It also checks
+// cgroups, because a container's pipe may have been unlinked.
 func (r *runtime) stopIdleChildren(ctx context.Context) error {
 	tasks, err := tasklog.PipeTasks(r.cfg.RunDir)
 	if err != nil || len(tasks) > 0 {
@@ -169,7 +167,7 @@ func (r *runtime) stopIdleChildren(ctx context.Context) error {
 	return errors.Join(logger.Stop(ctx, childGrace), resolver.Stop(ctx, childGrace))
 }
 
-// version of containerd, or empty when it does not answer at once.
+// version returns containerd's version, or "" if containerd does not respond within a second.
 func (r *runtime) version(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -180,7 +178,7 @@ func (r *runtime) version(ctx context.Context) string {
 	return v.Version
 }
 
-// pid of our containerd; 0 when it is not ours or does not run.
+// pid returns the PID of the managed containerd, or 0 if containerd is external or not running.
 func (r *runtime) pid() int {
 	if r.managed == nil {
 		return 0

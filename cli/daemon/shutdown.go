@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	// evacuationLimit bounds how long a shutdown of the machine waits for this
-	// node's tasks. TimeoutStopSec of muster.service is longer.
+	// evacuationLimit limits how long a host shutdown waits for this node's tasks to move.
+	// TimeoutStopSec in muster.service is longer.
 	evacuationLimit = 60 * time.Second
-	// systemdTimeout bounds asking systemd.
+	// systemdTimeout limits a query to systemd.
 	systemdTimeout = 2 * time.Second
 )
 
-// untilStop returns a context that ends after ctx: on a machine that shuts down
-// once the tasks have left it.
+// untilStop returns a context that is canceled after ctx. If the host is shutting down,
+// cancellation waits until the tasks have moved off the node.
 func untilStop(ctx context.Context, n *node.Node, log *slog.Logger) (_ context.Context, stop func()) {
 	running, end := context.WithCancel(context.WithoutCancel(ctx))
 	watch := context.AfterFunc(ctx, func() {
@@ -37,12 +37,12 @@ func untilStop(ctx context.Context, n *node.Node, log *slog.Logger) (_ context.C
 	return running, func() { watch(); end() }
 }
 
-// machineStops asks systemd whether the machine shuts down. Without systemd,
-// nothing tells that from a restart of the daemon.
+// machineStops queries systemd and reports whether the host is shutting down. Without systemd, a
+// shutdown cannot be distinguished from a daemon restart.
 func machineStops(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, systemdTimeout)
 	defer cancel()
-	// It exits with a status of its own for each state (systemctl(1)).
+	// Ignore the error: systemctl has a different exit status for each state (systemctl(1)).
 	out, _ := exec.CommandContext(ctx, "systemctl", "is-system-running").Output()
 	return string(bytes.TrimSpace(out)) == "stopping"
 }

@@ -14,30 +14,29 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// lookPeriod is how often the daemon looks whether its socket is still there.
+// lookPeriod is how often the daemon checks that its socket still exists.
 const lookPeriod = time.Second
 
-// socket is a listener for the clients of this machine that is there again when
-// the run directory is emptied or removed under it, and with it the hold on that
-// directory. Only root can open it.
+// socket is a listener for local clients. If the run directory is emptied or removed, it recreates
+// the socket and reacquires the directory lock. Only root can open it.
 type socket struct {
 	path string
-	// parked, if set, is where Close moves the socket for the next daemon. Clients then
-	// fail at once, instead of waiting on a listener that is kept open.
+	// parked, if set, is the path to which Close moves the socket for the next daemon. Clients then
+	// fail immediately instead of waiting on a listener that is kept open.
 	parked string
 	log    *slog.Logger
 
 	mu     sync.Mutex
-	dir    *os.File // the run directory, held; nil if another socket holds it
+	dir    *os.File // the locked run directory; nil if another socket holds the lock
 	l      *net.UnixListener
-	made   os.FileInfo // of l, as it was made
+	made   os.FileInfo // l's socket file when it was created
 	closed bool
-	lost   error // why there is none
+	lost   error // why the socket could not be recreated
 }
 
 var _ net.Listener = (*socket)(nil)
 
-// listen takes hold of the socket's directory and listens in it.
+// listen locks the socket's directory and listens in it.
 func listen(path string, log *slog.Logger) (*socket, error) {
 	dir, err := hold("run", filepath.Dir(path), 0o711)
 	if err != nil {
@@ -50,20 +49,20 @@ func listen(path string, log *slog.Logger) (*socket, error) {
 	return s, nil
 }
 
-// open listens anew. Whoever is connected stays so.
+// open creates a new listener. Existing connections stay open.
 func (s *socket) open() error {
-	// The run directory is held: a socket that is there is a dead one.
+	// The run directory is locked, so an existing socket is stale.
 	if err := os.Remove(s.path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("remove the old socket: %w", err)
 	}
 	if s.parked != "" {
-		_ = os.Remove(s.parked) // there is seldom one
+		_ = os.Remove(s.parked) // rarely exists
 	}
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: s.path, Net: "unix"})
 	if err != nil {
 		return fmt.Errorf("listen for the client: %w", err)
 	}
-	l.SetUnlinkOnClose(false) // its path may be another's by then
+	l.SetUnlinkOnClose(false) // the path may belong to another socket by then
 	err = os.Chmod(s.path, 0o600)
 	made, errStat := os.Stat(s.path)
 	if err := errors.Join(err, errStat); err != nil {
@@ -76,8 +75,8 @@ func (s *socket) open() error {
 	return nil
 }
 
-// keep keeps the socket, and those beside it, where clients look for them until ctx is
-// done. It fails when another daemon has taken the run directory meanwhile.
+// keep recreates this socket and the sockets in beside whenever they go missing, until ctx is done.
+// It fails if another daemon has taken over the run directory.
 func (s *socket) keep(ctx context.Context, beside ...*socket) error {
 	tick := time.NewTicker(lookPeriod)
 	defer tick.Stop()
@@ -93,13 +92,13 @@ func (s *socket) keep(ctx context.Context, beside ...*socket) error {
 			continue
 		}
 		for _, other := range beside {
-			_ = other.look() // logged, and tried again
+			_ = other.look() // logged and retried
 		}
 	}
 }
 
-// look makes directory and socket anew where they are not as they were made.
-// It returns ErrFailedPrecondition if the directory is another daemon's.
+// look recreates the directory and the socket if they were removed or replaced. It returns
+// ErrFailedPrecondition if another daemon has locked the directory.
 func (s *socket) look() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -136,13 +135,13 @@ func (s *socket) again() error {
 	return s.open()
 }
 
-// stands reports whether the path is still that of the file.
+// stands reports whether path still refers to the same file as made.
 func stands(path string, made os.FileInfo) bool {
 	now, err := os.Stat(path)
 	return err == nil && os.SameFile(now, made)
 }
 
-// trouble returns why clients do not reach the daemon, or nil.
+// trouble returns the error that keeps clients from reaching the daemon, or nil.
 func (s *socket) trouble(context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -169,8 +168,7 @@ func (s *socket) current() *net.UnixListener {
 // Addr implements net.Listener.
 func (s *socket) Addr() net.Addr { return &net.UnixAddr{Name: s.path, Net: "unix"} }
 
-// Close implements net.Listener. It removes or parks the socket. The run directory
-// stays held.
+// Close implements net.Listener. It removes or parks the socket. The run directory stays locked.
 func (s *socket) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -188,7 +186,7 @@ func (s *socket) Close() error {
 	return s.l.Close()
 }
 
-// release lets go of the run directory, after Close.
+// release unlocks the run directory. Call it after Close.
 func (s *socket) release() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

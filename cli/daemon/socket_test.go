@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// listening returns a socket that answers each connection with a byte, and its
-// path. Its directory is short: paths of sockets are.
+// listening returns a socket that writes one byte to each connection, and its path. The directory
+// name is short because socket paths have a length limit.
 func listening(t *testing.T) (*socket, string) {
 	t.Helper()
 	dir, err := os.MkdirTemp("/tmp", "sock-") //nolint:usetesting // the names of t.TempDir are too long for sockets
@@ -67,8 +67,8 @@ func ask(t *testing.T, path string) net.Conn {
 	return conn
 }
 
-// TestSocketIsThereAgain: whatever of the run directory is taken away under a
-// daemon, clients reach it after a look, and no other daemon gets the directory.
+// TestSocketIsThereAgain removes parts of the run directory under a running daemon. After the next
+// check, clients must reach the daemon again, and no other daemon may acquire the directory.
 func TestSocketIsThereAgain(t *testing.T) {
 	tests := map[string]func(dir string) error{
 		"nothing":                   func(string) error { return nil },
@@ -111,8 +111,8 @@ func TestSocketIsThereAgain(t *testing.T) {
 	}
 }
 
-// TestRunDirectoryOfAnother: two daemons never have one run directory, not even
-// when it was removed under the first and the second was faster.
+// TestRunDirectoryOfAnother checks that two daemons never share a run directory, even if it is
+// removed under the first and the second wins the race to recreate it.
 func TestRunDirectoryOfAnother(t *testing.T) {
 	s, path := listening(t)
 	if err := os.RemoveAll(filepath.Dir(path)); err != nil {
@@ -139,7 +139,7 @@ func removeAll(dir string, names ...string) error {
 	return nil
 }
 
-// replace puts a file in the place of another.
+// replace replaces path with an empty file.
 func replace(path string) error {
 	if err := os.Remove(path); err != nil {
 		return err

@@ -15,15 +15,15 @@ import (
 	"github.com/muster/muster/worker/trouble"
 )
 
-// obstaclePeriod is how often the rules and routes of others are read, and tasks
-// looked for that containerd lost.
+// obstaclePeriod is how often the node reads third-party rules and routes and checks for tasks that
+// containerd has lost.
 const obstaclePeriod = time.Minute
 
 // listenerPeriod is how often published ports are compared with the node's listening sockets.
 // Two periods fit into the default monitor period, so a conflict is listed when "service create" returns.
 const listenerPeriod = 2 * time.Second
 
-// checks are what tells whether the node can do its work.
+// checks returns the node's health checks.
 func (r *runtime) checks(plane *ingress.Plane, names names, x *containerd.Executor, logs *logship.Shipper) []trouble.Check {
 	near := ingress.Neighbourhood{Plane: plane}
 	return []trouble.Check{
@@ -45,7 +45,7 @@ func (r *runtime) checks(plane *ingress.Plane, names names, x *containerd.Execut
 	}
 }
 
-// answers asks containerd for a sign of life.
+// answers checks that containerd responds.
 func (r *runtime) answers(ctx context.Context) error {
 	if _, err := r.client.Version(ctx); err != nil {
 		return fmt.Errorf("does not answer at %s: %w", r.address, err)
@@ -53,7 +53,7 @@ func (r *runtime) answers(ctx context.Context) error {
 	return nil
 }
 
-// writes finds out whether the disk of the node's state takes anything.
+// writes checks that the state directory is writable.
 func (r *runtime) writes(context.Context) (err error) {
 	f, err := os.CreateTemp(r.cfg.StateDir, ".probe-*")
 	if err != nil {

@@ -13,29 +13,28 @@ import (
 	"github.com/muster/muster/worker/supervise"
 )
 
-// WireguardCommand is the hidden command under which muster runs WireGuard where
-// the kernel has none.
+// WireguardCommand is the hidden command that runs userspace WireGuard if the kernel has no support
+// for it.
 const WireguardCommand = "wireguard"
 
-// wireguardName is unique to the node among those of the machine: the sockets of
-// WireGuard are all in one directory.
+// wireguardName returns a name that is unique among the nodes on this host, because all WireGuard
+// sockets share one directory.
 func wireguardName(cfg Config) string {
 	return fmt.Sprintf("muster-%x", sha256.Sum256([]byte(cfg.RunDir)))[:len("muster-")+8]
 }
 
-// encryption is WireGuard in a process of its own, as long as the data plane needs
-// it.
+// encryption runs WireGuard in a separate process for as long as the data plane needs it.
 type encryption struct {
 	cfg    Config
 	log    *slog.Logger
-	needed chan bool // holds the last word
+	needed chan bool // holds the latest value
 }
 
 func newEncryption(cfg Config, log *slog.Logger) *encryption {
 	return &encryption{cfg: cfg, log: log, needed: make(chan bool, 1)}
 }
 
-// serve says whether the process is needed. Only the data plane calls it.
+// serve sets whether the process is needed. Only the data plane calls it.
 func (e *encryption) serve(needed bool) {
 	select {
 	case <-e.needed:
@@ -44,8 +43,8 @@ func (e *encryption) serve(needed bool) {
 	e.needed <- needed
 }
 
-// run keeps the process running while it is needed, until ctx is done. It goes on
-// without the daemon: also where there are no tasks, clients may come in by the node.
+// run keeps the process running while it is needed, until ctx is done. The process outlives the
+// daemon, because clients may enter through the node even if it has no tasks.
 func (e *encryption) run(ctx context.Context) error {
 	for {
 		select {
@@ -64,8 +63,8 @@ func (e *encryption) run(ctx context.Context) error {
 	}
 }
 
-// keep keeps the process running until it is needed no more or ctx is done, and
-// leaves it to itself then.
+// keep supervises the process until it is no longer needed or ctx is done. It does not stop the
+// process.
 func (e *encryption) keep(ctx context.Context) error {
 	child, err := e.child()
 	if err != nil {
@@ -86,7 +85,7 @@ func (e *encryption) keep(ctx context.Context) error {
 	return <-ended
 }
 
-// stop ends the process, also one that an earlier daemon started.
+// stop stops the process, even if an earlier daemon started it.
 func (e *encryption) stop(ctx context.Context) error {
 	child, err := e.child()
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// TestMain is also what stands for WireGuard in a process of its own.
+// TestMain also acts as a fake WireGuard subprocess.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == WireguardCommand {
 		time.Sleep(time.Minute)
@@ -20,7 +20,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestWireguardEnds: the process runs while it is needed, and no longer.
+// TestWireguardEnds checks that the process runs only while it is needed.
 func TestWireguardEnds(t *testing.T) {
 	dir := t.TempDir()
 	e := newEncryption(Config{StateDir: dir, RunDir: filepath.Join(dir, "run")}, slog.New(slog.NewTextHandler(t.Output(), nil)))
@@ -42,7 +42,7 @@ func TestWireguardEnds(t *testing.T) {
 				t.Fatal("it does not run")
 			}
 		}
-		for range 3 { // the last one is taken in once the first was done
+		for range 3 { // the last is received after the first is handled
 			select {
 			case e.needed <- false:
 			case <-time.After(10 * time.Second):

@@ -19,14 +19,14 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// actionTimeout leaves a change time to wait for a new leader.
+// actionTimeout is long enough for a change to wait for a new leader.
 const actionTimeout = 40 * time.Second
 
-// change does something to the object that a request names, as a form says. It returns
-// the path of the page to show next, or "" to stay.
+// change applies a form to the object that a request names. It returns the path of the next page,
+// or "" to stay on the current page.
 type change func(ctx context.Context, req *view.Request, form url.Values) (next string, err error)
 
-// action serves a change to the page's script.
+// action returns a handler that runs a change for the page's script.
 func (s *Server) action(do change) handler {
 	return func(w http.ResponseWriter, r *http.Request, req *view.Request) {
 		if err := r.ParseForm(); err != nil {

@@ -38,7 +38,8 @@ func loadCertificate(certFile, keyFile string) (*certificate, error) {
 	return &certificate{certFile: certFile, keyFile: keyFile, pair: &pair, loaded: time.Now()}, nil
 }
 
-// current returns the last pair that could be read: a renewal may be half written.
+// current returns the last key pair that loaded successfully, because a renewal may be partially
+// written.
 func (c *certificate) current() *tls.Certificate {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -55,7 +56,7 @@ func (c *certificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) { retu
 
 func (c *certificate) leaf() *x509.Certificate { return c.current().Leaf }
 
-// name returns its first DNS name that is no wildcard, or "".
+// name returns the certificate's first DNS name that is not a wildcard, or "".
 func (c *certificate) name() string {
 	for _, name := range c.leaf().DNSNames {
 		if !strings.HasPrefix(name, "*") {
@@ -65,8 +66,8 @@ func (c *certificate) name() string {
 	return ""
 }
 
-// selfSigned returns the certificate in a file, which it writes first unless that has a
-// good one. Browsers thus keep their exception for it over restarts.
+// selfSigned returns the certificate in file, generating it first unless the file has a usable one.
+// Browsers therefore keep their exception for it across restarts.
 func selfSigned(file, hostname string) (*certificate, error) {
 	c, err := loadCertificate(file, file)
 	if err == nil && c.name() == hostname && time.Until(c.leaf().NotAfter) > selfSignedLifetime/2 {

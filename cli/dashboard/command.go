@@ -23,8 +23,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// defaultAddr is the same for everybody, so that the URL of a page works on a
-// colleague's machine too.
+// defaultAddr is fixed, so that the URL of a page also works on a colleague's host.
 const defaultAddr = "127.0.0.1:2378"
 
 type options struct {
@@ -95,7 +94,7 @@ func serveHere(ctx context.Context, env *command.Env, opts options) error {
 	return server.Serve(ctx, l)
 }
 
-// present prints a link, and opens it if there is a desktop and no script reads it.
+// present prints a link, and opens it if there is a desktop and the output is a terminal.
 func present(ctx context.Context, env *command.Env, link *nodepb.CreateDashboardLinkResponse, opts options) {
 	fmt.Fprintln(env.Out, link.GetUrl())
 	fmt.Fprintf(env.Err, "The link signs in as %s, once, within %.0f minutes.\n", opts.role, session.TokenLifetime.Minutes())
@@ -119,7 +118,7 @@ func openBrowser(ctx context.Context, program, link string) error {
 	if err != nil {
 		return err
 	}
-	// The browser outlives this command, and its Ctrl-C.
+	// The browser must outlive this command and not receive its Ctrl-C.
 	opener := exec.CommandContext(context.WithoutCancel(ctx), program, file)
 	opener.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := opener.Start(); err != nil {
@@ -129,8 +128,8 @@ func openBrowser(ctx context.Context, program, link string) error {
 	return nil
 }
 
-// writeRedirect returns a private file that leads to the link. As an argument of the
-// browser, the link could be read and used by every user of the machine.
+// writeRedirect writes a private file that redirects to the link. If the link were passed as a
+// browser argument, every user on the host could read and use it.
 func writeRedirect(link string) (file string, err error) {
 	dir, err := os.UserCacheDir()
 	if err != nil {

@@ -1,6 +1,6 @@
-// Package dashboard serves the web dashboard. It is a client of the cluster like any
-// command: "muster dashboard" runs it on loopback, a daemon on --dashboard-addr.
+// Package dashboard serves the web dashboard. It is a cluster client like any command: "muster
+// dashboard" runs it on loopback, and a daemon runs it on --dashboard-addr.
 //
-// routes.go lists all that it serves and the role each route needs; guard.go enforces
-// that. The pages are in package view. DESIGN.md explains the defences.
+// routes.go lists every route and the role it requires; guard.go enforces the roles. The pages are
+// in package view. DESIGN.md explains the defenses.
 package dashboard

@@ -17,11 +17,11 @@ import (
 const (
 	contentPolicy = "default-src 'none'; script-src 'self'; connect-src 'self'; img-src 'self'; " +
 		"base-uri 'none'; form-action 'self'; frame-ancestors 'none'; style-src 'self'"
-	// maxRequest bounds a request's header, and its body, in bytes.
+	// maxRequest limits a request's header and its body, each in bytes.
 	maxRequest = 64 << 10
 )
 
-// ServeHTTP applies the checks that hold with and without a session.
+// ServeHTTP applies the checks for all requests, with or without a session.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("Content-Security-Policy", contentPolicy)
@@ -42,8 +42,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// isOwnHost refuses names that somebody else could point here (DNS rebinding). The
-// port may be any, as it is behind "ssh -L".
+// isOwnHost rejects host names that a third party could point here (DNS rebinding). Any port is
+// allowed, because it can differ behind "ssh -L".
 func (s *Server) isOwnHost(hostPort string) bool {
 	host := (&url.URL{Host: hostPort}).Hostname()
 	return host == "localhost" || net.ParseIP(host) != nil || s.cert != nil && s.cert.leaf().VerifyHostname(host) == nil
@@ -54,11 +54,12 @@ func writes(r *http.Request) bool {
 	return r.Method != http.MethodGet && r.Method != http.MethodHead || len(r.Header.Values("Upgrade")) > 0
 }
 
-// guard serves a route to sessions that have its role, for as long as they last.
+// guard serves a route to sessions that have the required role, until the session ends.
 func (s *Server) guard(rt route) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
-			// A shared link, or a foreign page that makes the browser ask: a click tells which.
+			// This is a shared link or a request triggered by another site. Require a click to
+			// distinguish them.
 			writeNotice(w, http.StatusForbidden, view.Notice{Text: "This link was opened from another site.", Continue: r.URL.RequestURI()})
 			return
 		}
@@ -93,10 +94,10 @@ func (s *Server) guard(rt route) http.HandlerFunc {
 	}
 }
 
-// linkUser is who the calls of a session that began with a link are recorded as.
+// linkUser returns the user name recorded for the calls of a session that was started with a link.
 func linkUser(who *session.Session) string { return "dashboard:" + who.Role.String() }
 
-// audit records a refusal. who is nil without a session.
+// audit records a rejected request. who is nil without a session.
 func (s *Server) audit(r *http.Request, who *session.Session, why string) {
 	p := call.Principal{Kind: call.Anonymous, Addr: r.RemoteAddr}
 	switch {
@@ -109,9 +110,9 @@ func (s *Server) audit(r *http.Request, who *session.Session, why string) {
 	s.cfg.Refused.Refuse(r.Context(), p, audit.Dashboard, why)
 }
 
-// admit serves a request that has passed every check, unless there are too many.
+// admit serves a request that has passed every check, unless too many requests are in progress.
 func (s *Server) admit(w http.ResponseWriter, r *http.Request, rt route, who *session.Session, verified bool) {
-	// Each role and each user's session has a count of its own, so that nobody locks an admin out.
+	// Count each role and each user's session separately, so that no one can lock out an admin.
 	open := &s.requests[who.Role]
 	if who.User != "" {
 		open = &who.Requests
@@ -132,8 +133,8 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, rt route, who *se
 	})
 }
 
-// withInlineStyles relaxes the content policy for the terminal, which writes its
-// colours into style elements and attributes.
+// withInlineStyles relaxes the content policy for the terminal, which writes its colors into style
+// elements and attributes.
 func withInlineStyles(serve handler) handler {
 	return func(w http.ResponseWriter, r *http.Request, req *view.Request) {
 		w.Header().Set("Content-Security-Policy", contentPolicy+" 'unsafe-inline'")

@@ -38,7 +38,7 @@ func newServer(t *testing.T, addr string, cfg Config) *Server {
 	return s
 }
 
-// send makes a request as the pages of a session do, but for the headers given.
+// send sends a request as a session's pages do, with the given headers as overrides.
 func send(s *Server, role session.Role, request string, headers ...string) *httptest.ResponseRecorder {
 	who := s.sessions.Redeem(s.sessions.Issue(role))
 	method, path, _ := strings.Cut(request, " ")

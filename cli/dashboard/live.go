@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// Between two loads of a live page lies restFactor times what the first spent on its
-	// answer, and at least minRest: the larger the cluster, the less often it is asked.
+	// The delay between two loads of a live page is restFactor times the duration of the previous
+	// load, and at least minRest. Larger clusters are therefore queried less often.
 	restFactor = 4
 	minRest    = 250 * time.Millisecond
-	// pingInterval is how often a long rest is interrupted by a sign of life.
+	// pingInterval is how often a ping is sent during a long delay.
 	pingInterval = 10 * time.Second
 
 	eventStreamType = "text/event-stream"
@@ -45,8 +45,8 @@ func page(subject view.Finder, content view.Content) handler {
 	}
 }
 
-// follow sends a page whenever it has changed, until ctx is done or the client has
-// gone. Nothing is queued, so a slow client skips states.
+// follow sends a page whenever it changes, until ctx is done or the client disconnects. Nothing is
+// queued, so a slow client skips states.
 func follow(ctx context.Context, out *eventWriter, conn grpc.ClientConnInterface, load func(context.Context) *view.Page) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -62,17 +62,17 @@ func follow(ctx context.Context, out *eventWriter, conn grpc.ClientConnInterface
 		}
 		rest := max(restFactor*time.Since(began), minRest)
 		if p.Err != nil && p.Data == nil {
-			rest = min(rest, pingInterval) // the time went into waiting for a leader
+			rest = min(rest, pingInterval) // the time was spent waiting for a leader
 		}
 		keepAlive(ctx, out, rest)
 		wait(ctx, p.Refresh-rest, changed)
 	}
 	if errors.Is(context.Cause(ctx), session.ErrEnded) {
-		_ = out.send("ended", "") // nothing follows either way
+		_ = out.send("ended", "") // last event, so the error is irrelevant
 	}
 }
 
-// keepAlive lets time pass without the browser taking the stream for dead.
+// keepAlive waits for rest and sends pings so that the browser does not consider the stream dead.
 func keepAlive(ctx context.Context, out *eventWriter, rest time.Duration) {
 	for ; rest > pingInterval && ctx.Err() == nil; rest -= pingInterval {
 		wait(ctx, pingInterval, nil)
@@ -99,7 +99,7 @@ func watch(ctx context.Context, conn grpc.ClientConnInterface, filters []string)
 		return nil
 	}
 	go func() {
-		// If this fails, the page still refreshes by its timer, and shows what is wrong.
+		// If this fails, the page still refreshes on its timer and shows the error.
 		_ = eventstream.Follow(ctx, eventspb.NewEventServiceClient(conn), &eventspb.WatchEventsRequest{Filters: filters}, signal, nil)
 	}()
 	return changed

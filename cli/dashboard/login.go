@@ -15,13 +15,13 @@ import (
 	"github.com/muster/muster/proto/userkey"
 )
 
-// loginForm answers a one-time link. Only submitting the form uses the token up, so
-// that neither a preview of the link nor a foreign page can.
+// loginForm serves a one-time link. Only submitting the form consumes the token, so neither a link
+// preview nor another site can consume it.
 func (s *Server) loginForm(w http.ResponseWriter, r *http.Request) {
 	writeNotice(w, http.StatusOK, view.Notice{Text: `A link from "muster dashboard" signs you in once.`, Token: r.URL.Query().Get("token"), AskToken: s.cfg.Users})
 }
 
-// login starts a session. Its answer is the only one that holds the CSRF token.
+// login starts a session. Its response is the only one that contains the CSRF token.
 func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 	who, refusal := s.sessions.Redeem(r.PostFormValue("token")), `This link has been used or has expired. Run "muster dashboard" for a new one.`
 	if secret := r.PostFormValue("user-token"); who == nil && secret != "" && s.cfg.Users {
@@ -41,8 +41,8 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request) {
 	writeNotice(w, http.StatusOK, view.Notice{Text: "You are signed in.", CSRF: who.CSRF, Continue: "/"})
 }
 
-// signIn starts the session of a token's user. Its role only chooses the pages and buttons
-// that are offered: the cluster decides each call.
+// signIn starts a session for a token's user. The session's role only selects the pages and buttons
+// that are shown; the cluster authorizes each call.
 func (s *Server) signIn(ctx context.Context, secret, addr string) (*session.Session, error) {
 	token, err := userkey.ParseToken(secret)
 	if err != nil {

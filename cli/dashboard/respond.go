@@ -14,7 +14,7 @@ import (
 
 const htmlType = "text/html; charset=utf-8"
 
-// useGzip reports whether the client takes gzip, and if so declares it in the response.
+// useGzip reports whether the client accepts gzip, and if so declares it in the response.
 func useGzip(w http.ResponseWriter, r *http.Request) bool {
 	w.Header().Set("Vary", "Accept-Encoding")
 	if !strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
@@ -24,7 +24,7 @@ func useGzip(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-// writeHTML sends a page. If that fails, there is nobody left to tell.
+// writeHTML sends a page. It ignores write errors, because the client is gone.
 func writeHTML(w http.ResponseWriter, r *http.Request, status int, body []byte) {
 	w.Header().Set("Content-Type", htmlType)
 	var out io.Writer = w
@@ -37,14 +37,15 @@ func writeHTML(w http.ResponseWriter, r *http.Request, status int, body []byte) 
 	_, _ = out.Write(body)
 }
 
-// writeNotice does not compress: the size could give away the secrets in a notice.
+// writeNotice does not compress, because the compressed size could leak the secrets in a notice.
 func writeNotice(w http.ResponseWriter, status int, notice view.Notice) {
 	w.Header().Set("Content-Type", htmlType)
 	w.WriteHeader(status)
-	_ = notice.Write(w) // the client has gone
+	_ = notice.Write(w) // the client has disconnected
 }
 
-// refuse tells why a request is not served: a script in plain text, a person by a page.
+// refuse sends the reason for rejecting a request: as plain text to a script, or as a page to a
+// user.
 func refuse(w http.ResponseWriter, r *http.Request, status int, why string) {
 	if writes(r) {
 		http.Error(w, why, status)
@@ -81,5 +82,5 @@ func serveAsset(w http.ResponseWriter, r *http.Request) {
 	if useGzip(w, r) {
 		content = asset.Gzip
 	}
-	_, _ = w.Write(content) // the client has gone
+	_, _ = w.Write(content) // the client has disconnected
 }

@@ -9,18 +9,18 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// handler answers a request that the guard has admitted.
+// handler serves a request that the guard has admitted.
 type handler func(http.ResponseWriter, *http.Request, *view.Request)
 
-// route is something that a session may ask for, and the lowest role that may.
+// route is an endpoint for sessions and the minimum role that it requires.
 type route struct {
 	pattern string
 	role    session.Role
 	serve   handler
 }
 
-// routes is the only place that says which role may do what. Pages ask it too, to
-// leave out the tabs and buttons that would be refused.
+// routes is the only definition of each role's permissions. Pages also use it to hide the tabs and
+// buttons that would be rejected.
 func (s *Server) routes() []route {
 	const viewer, operator, admin = session.Viewer, session.Operator, session.Admin
 	return []route{
@@ -69,7 +69,7 @@ func (s *Server) routes() []route {
 	}
 }
 
-// register adds the routes, and what needs no session.
+// register adds the routes, including the ones that need no session.
 func (s *Server) register() {
 	s.mux.HandleFunc("GET /assets/{version}/{file...}", serveAsset)
 	s.mux.HandleFunc("GET /login", s.loginForm)

@@ -24,33 +24,32 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// So many connections may be open in all, and from one address.
+// The maximum number of open connections, in total and per address.
 const maxConnections, maxConnectionsEach = 1024, 64
 
 const (
-	// maxRequests bounds the requests of one role in progress, which are mostly live
-	// pages and shells.
+	// maxRequests limits the in-flight requests per role, which are mostly live pages and shells.
 	maxRequests  = 32
 	readTimeout  = 10 * time.Second
 	writeTimeout = time.Minute
 )
 
-// Config is how a dashboard is set up.
+// Config configures a dashboard.
 type Config struct {
-	// Addr is where it listens. Anywhere but on loopback it speaks TLS.
+	// Addr is the listen address. Any address other than loopback uses TLS.
 	Addr netip.AddrPort
-	// CertFile and KeyFile are a certificate for TLS, also on loopback, in PEM.
+	// CertFile and KeyFile are a PEM certificate and key. They enable TLS even on loopback.
 	CertFile, KeyFile string
-	// StateDir keeps the self-signed certificate, for Hostname, that is used where TLS
-	// is needed and none is given.
+	// StateDir stores the self-signed certificate for Hostname, which is used if TLS is required and
+	// no certificate is configured.
 	StateDir, Hostname string
-	// Connect returns the connection that managers answer on. It is called for each
-	// request of a session.
+	// Connect returns the connection to the managers' API. It is called for each request of a
+	// session.
 	Connect func() (grpc.ClientConnInterface, error)
-	// Users lets the cluster's users sign in with their tokens. Connect must then lead to
-	// the daemon's socket, the only place where a call can act as a user.
+	// Users lets the cluster's users sign in with their tokens. Connect must then use the daemon's
+	// socket, the only place where a call can act as a user.
 	Users bool
-	// Refused is told of the changes and sign-ins that the dashboard refuses itself; may be nil.
+	// Refused is notified of the changes and sign-ins that the dashboard itself rejects; may be nil.
 	Refused audit.Refuser
 	Log     *slog.Logger
 }
@@ -65,7 +64,7 @@ type Server struct {
 	requests [session.Admin + 1]atomic.Int32
 }
 
-// New returns a dashboard. It fails if the certificate cannot be read or made.
+// New returns a dashboard. It fails if the certificate cannot be read or generated.
 func New(cfg Config) (s *Server, err error) {
 	s = &Server{cfg: cfg, roles: make(map[string]session.Role)}
 	switch {
@@ -81,7 +80,7 @@ func New(cfg Config) (s *Server, err error) {
 	return s, nil
 }
 
-// Serve answers on l, which listens at Config.Addr, until ctx is done. It closes l.
+// Serve serves on l, which listens at Config.Addr, until ctx is done. It closes l.
 func (s *Server) Serve(ctx context.Context, l net.Listener) (err error) {
 	server := &http.Server{
 		Handler:        s,
@@ -89,7 +88,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) (err error) {
 		ReadTimeout:    readTimeout,
 		WriteTimeout:   writeTimeout,
 		MaxHeaderBytes: maxRequest,
-		// Mostly failed handshakes, with which a stranger could fill the log.
+		// Mostly failed handshakes, which an unauthenticated client could use to flood the log.
 		ErrorLog: slog.NewLogLogger(s.cfg.Log.Handler(), slog.LevelDebug),
 	}
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
@@ -106,8 +105,8 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) (err error) {
 	return fmt.Errorf("serve the dashboard: %w", err)
 }
 
-// Link returns a URL that starts one session with the role. nodeAddr, which may be
-// empty, is the machine's IP address for a dashboard that listens on all of them.
+// Link returns a URL that starts one session with the role. nodeAddr, which may be empty, is the
+// host's IP address for a dashboard that listens on all addresses.
 func (s *Server) Link(role session.Role, nodeAddr string) *nodepb.CreateDashboardLinkResponse {
 	host := s.cfg.Addr.Addr().String()
 	if s.cfg.Addr.Addr().IsUnspecified() {

@@ -19,21 +19,21 @@ import (
 )
 
 const (
-	// outputWindow is how many messages the browser may have yet to draw. A WebSocket by
-	// itself takes all that comes, and Ctrl-C would seem dead behind it.
+	// outputWindow is the maximum number of output messages that the browser has not drawn yet. A
+	// WebSocket alone buffers everything, and Ctrl-C would appear unresponsive behind the backlog.
 	outputWindow = 32
 	// inputQueue is how many messages, of at most 32 KiB, may wait for the command.
 	inputQueue = 256
 )
 
-// shell connects a WebSocket to a command in a task. Binary messages are the terminal's
-// input and output. A text message from the browser is "ack" for one of output, or a new
-// size, "COLUMNS ROWS"; one to the browser says how the command ended.
+// shell connects a WebSocket to a command in a task. Binary messages carry the terminal's input and
+// output. A text message from the browser is either "ack" for one output message or a new size,
+// "COLUMNS ROWS". A text message to the browser reports how the command exited.
 func (s *Server) shell(w http.ResponseWriter, r *http.Request, req *view.Request) {
-	// The subprotocol is the CSRF token, which browsers want to have repeated.
+	// The subprotocol is the CSRF token. Browsers require it to be echoed.
 	socket, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: r.Header.Values("Sec-WebSocket-Protocol")})
 	if err != nil {
-		return // Accept has answered
+		return // Accept has sent the response
 	}
 	s.cfg.Log.InfoContext(r.Context(), "dashboard shell", "task", req.Name, "from", r.RemoteAddr)
 	ctx, hangUp := context.WithCancelCause(r.Context())
@@ -45,7 +45,7 @@ func (s *Server) shell(w http.ResponseWriter, r *http.Request, req *view.Request
 		outcome = view.Message(cmp.Or(context.Cause(ctx), err))
 	}
 	hangUp(nil)
-	_ = t.write(ctx, websocket.MessageText, []byte(outcome)) // the browser may have gone
+	_ = t.write(ctx, websocket.MessageText, []byte(outcome)) // the browser may have disconnected
 	_ = socket.Close(websocket.StatusNormalClosure, "")
 }
 
@@ -55,7 +55,7 @@ type terminal struct {
 	client insidepb.InsideServiceClient
 	stream insidepb.InsideService_OpenSessionClient
 	hangUp context.CancelCauseFunc
-	// inFlight has an element for each message of output that is not acknowledged.
+	// inFlight has one element per unacknowledged output message.
 	inFlight chan struct{}
 }
 
@@ -81,7 +81,7 @@ func (t *terminal) run(ctx context.Context, req *view.Request) (*insidepb.Exit, 
 	}
 	program := &insidepb.Exec{Command: &insidepb.Command{Args: args, Env: []string{"TERM=xterm-256color"}, Tty: true}}
 	start := &insidepb.Start{ContainerId: found.GetContainerId(), Kind: &insidepb.Start_Exec{Exec: program}, Stdin: true, Size: size}
-	_ = t.stream.Send(&insidepb.OpenSessionRequest{Kind: &insidepb.OpenSessionRequest_Start{Start: start}}) // Recv tells why it failed
+	_ = t.stream.Send(&insidepb.OpenSessionRequest{Kind: &insidepb.OpenSessionRequest_Start{Start: start}}) // Recv returns the error
 	for {
 		r, err := t.stream.Recv()
 		switch {
@@ -106,9 +106,9 @@ func (t *terminal) show(ctx context.Context, output []byte) error {
 	}
 }
 
-// listen reads from the browser until the socket is closed. It never waits for the
-// command to read, which may itself be waiting for an acknowledgement. Errors of the node
-// are left to the reader of the output.
+// listen reads from the browser until the socket is closed. It never blocks on the command's input,
+// because the command may itself be waiting for an acknowledgment. The output reader handles errors
+// from the node.
 func (t *terminal) listen(ctx context.Context, sessionID string) {
 	input := make(chan []byte, inputQueue)
 	defer close(input)
@@ -118,7 +118,7 @@ func (t *terminal) listen(ctx context.Context, sessionID string) {
 		}
 	}()
 	for {
-		// A cancelled Read would close the socket before the outcome is told.
+		// A canceled Read would close the socket before the result is sent.
 		switch kind, data, err := t.socket.Read(context.WithoutCancel(ctx)); {
 		case err != nil:
 			t.hangUp(err)

@@ -17,7 +17,7 @@ import (
 type eventWriter struct {
 	control *http.ResponseController
 	body    io.Writer
-	zip     *gzip.Writer // body, if that is compressed
+	zip     *gzip.Writer // same as body if compression is on
 	shown   []byte       // the page last sent
 }
 
@@ -31,8 +31,8 @@ func newEventWriter(w http.ResponseWriter, r *http.Request) *eventWriter {
 	return e
 }
 
-// sendPage sends "page" with new content, or "same". While the cluster does not answer
-// it sends "stale" with the reason, and the browser keeps what it has.
+// sendPage sends "page" with new content, or "same". While the cluster is not responding, it sends
+// "stale" with the reason, and the browser keeps its current content.
 func (e *eventWriter) sendPage(p *view.Page) error {
 	html, err := p.Main()
 	switch {
@@ -69,6 +69,6 @@ func (e *eventWriter) send(name, data string) error {
 
 func (e *eventWriter) close() {
 	if e.zip != nil {
-		_ = e.zip.Close() // the client may have gone
+		_ = e.zip.Close() // the client may have disconnected
 	}
 }

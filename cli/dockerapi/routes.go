@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/cli/dockerapi/volumes"
 )
 
-// Routes returns every operation of the API, served or refused. They call the daemon
-// over conn, which command.NewConn makes.
+// Routes returns every operation of the API, including the unsupported ones. The handlers call the
+// daemon over conn, which comes from command.NewConn.
 func Routes(conn grpc.ClientConnInterface) []rest.Route {
 	return slices.Concat(
 		services.Routes(conn),

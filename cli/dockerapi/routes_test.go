@@ -48,7 +48,7 @@ func operations(t *testing.T) (patterns []string) {
 	return patterns
 }
 
-// Each of Docker's operations is served or refused with a reason, as docs/docker.md says.
+// Each Docker operation is served or rejected with a reason, as documented in docs/docker.md.
 func TestEveryOperationHasARoute(t *testing.T) {
 	routes := make(map[string]rest.Route)
 	for _, r := range Routes(nil) {

@@ -17,11 +17,11 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// Bounds of what clients take of the daemon. Each stream takes a connection: "docker stats"
-// opens one for every container.
+// Limits on the daemon resources that clients can use. Each stream needs a connection: "docker
+// stats" opens one per container.
 const (
-	maxConnections, maxConnectionsEach = 4096, 512 // the second is for each address over TCP
-	maxHeader                          = 256 << 10 // with the path, where filters may name many ids
+	maxConnections, maxConnectionsEach = 4096, 512 // the second limit is per TCP client address
+	maxHeader                          = 256 << 10 // includes the path, where filters may list many IDs
 	headerTimeout, idleTimeout         = 10 * time.Second, 5 * time.Minute
 )
 
@@ -29,7 +29,7 @@ const (
 type Server struct {
 	// Dial connects to the daemon's own socket.
 	Dial func(ctx context.Context) (net.Conn, error)
-	// Socket must be one that only root can open.
+	// Socket must be accessible only to root.
 	Socket net.Listener
 	// Remote is served with TLS; nil serves the socket only.
 	Remote net.Listener
@@ -37,7 +37,7 @@ type Server struct {
 	Log    *slog.Logger
 }
 
-// Run serves until ctx is done, which cuts off the calls under way and closes the listeners.
+// Run serves until ctx is done. It then aborts in-flight calls and closes the listeners.
 func (s Server) Run(ctx context.Context) error {
 	conn, err := command.NewConn(s.Dial)
 	if err != nil {

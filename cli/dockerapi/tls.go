@@ -19,15 +19,15 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// TLS names the PEM files with which the API is served over TCP. They are read for each
-// use, so that they can be replaced without a restart.
+// TLS names the PEM files used to serve the API over TCP. They are read on each use, so they can be
+// replaced without a restart.
 type TLS struct {
 	// CertFile and KeyFile are the server's certificate.
 	CertFile, KeyFile string
-	// ClientCA has the authorities whose certificates admit a client to everything.
-	// Without it, only the cluster's users are admitted.
+	// ClientCA holds the CAs whose client certificates grant full access. Without it, only the
+	// cluster's users are admitted.
 	ClientCA string
-	// Refused is told of the certificates that admit to nothing; may be nil.
+	// Refused records rejected certificates. It may be nil.
 	Refused audit.Refuser
 }
 
@@ -37,7 +37,7 @@ func (t TLS) Check() error {
 	return err
 }
 
-// listener returns a listener for the clients of l that show a certificate.
+// listener wraps l in a TLS listener that requires a client certificate.
 func (t TLS) listener(l net.Listener) net.Listener {
 	l = quota.Listener(l, maxConnections, maxConnectionsEach)
 	return tls.NewListener(l, &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: t.config})
@@ -57,7 +57,7 @@ func (t TLS) config(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		ClientAuth: tls.RequireAnyClientCert,
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			if _, ok := mtls.UserKey(cs); ok {
-				return nil // guard asks the cluster about it
+				return nil // guard checks it against the cluster
 			}
 			return t.audit(hello.Context(), hello.Conn.RemoteAddr().String(), t.verifyChain(cs.PeerCertificates))
 		},
@@ -80,8 +80,8 @@ func (t TLS) authorities() (*x509.CertPool, error) {
 	return authorities, nil
 }
 
-// verify checks a client's chain for each request, since a connection can outlast its
-// certificate and the trust in its CA.
+// verify checks a client's chain on each request, because a connection can outlive its certificate
+// or the trust in its CA.
 func (t TLS) verify(chain []*x509.Certificate) error {
 	// Otherwise the cluster's root, given as ClientCA, would make every worker root.
 	if _, err := mtls.FromCertificate(chain[0]); err == nil {
@@ -103,7 +103,7 @@ func (t TLS) verifyChain(chain []*x509.Certificate) error {
 	return err
 }
 
-// guard serves the clients that are admitted.
+// guard passes authenticated requests to next and rejects the others.
 func (t TLS) guard(local nodepb.LocalServiceClient, next http.Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		ctx, err := t.admit(r.Context(), local, *r.TLS, r.RemoteAddr)
@@ -116,12 +116,12 @@ func (t TLS) guard(local nodepb.LocalServiceClient, next http.Handler) http.Hand
 	}
 }
 
-// admit returns the context of a client's calls. A user's have that user's rights; others
-// have root's, and are recorded under the name in the certificate.
+// admit returns the context for a client's calls. A cluster user gets that user's permissions.
+// Other clients get root's permissions and are audited under the name in their certificate.
 func (t TLS) admit(ctx context.Context, local nodepb.LocalServiceClient, cs tls.ConnectionState, addr string) (context.Context, error) {
 	if credentialID, ok := mtls.UserKey(cs); ok {
 		ctx = call.AsPerson(ctx, credentialID, addr)
-		_, err := local.GetStatus(ctx, &nodepb.GetStatusRequest{}) // some routes make no call that would refuse a stranger
+		_, err := local.GetStatus(ctx, &nodepb.GetStatusRequest{}) // some routes make no call that authenticates the client
 		return ctx, err
 	}
 	certificate := cs.PeerCertificates[0]
@@ -130,7 +130,7 @@ func (t TLS) admit(ctx context.Context, local nodepb.LocalServiceClient, cs tls.
 	return call.AsUser(ctx, fmt.Sprintf("cert:%.90s", url.QueryEscape(name)), addr), t.audit(ctx, addr, t.verify(cs.PeerCertificates))
 }
 
-// audit records the refusal of a certificate, if err is one, and returns err.
+// audit records a certificate rejection if err is not nil, and returns err.
 func (t TLS) audit(ctx context.Context, addr string, err error) error {
 	if err != nil {
 		t.Refused.Refuse(ctx, call.Principal{Kind: call.Anonymous, Addr: addr}, audit.DockerAPI, err.Error())

@@ -1,5 +1,4 @@
-// Package endpoint reads the addresses at which clients find a daemon, and reaches
-// those behind ssh.
+// Package endpoint parses daemon addresses and connects to daemons over ssh.
 package endpoint
 
 import (
@@ -10,7 +9,7 @@ import (
 	"strings"
 )
 
-// The schemes of endpoints. The first two are also networks of package net.
+// The endpoint schemes. The first two are also network names in package net.
 const (
 	Unix = "unix"
 	TCP  = "tcp"
@@ -18,9 +17,9 @@ const (
 )
 
 const (
-	// DefaultSocket is where a daemon listens for the clients of its machine.
+	// DefaultSocket is where a daemon listens for local clients.
 	DefaultSocket = "/run/muster/muster.sock"
-	// controlPort is used when a tcp host names none.
+	// controlPort is the default port of a tcp endpoint.
 	controlPort = "2377"
 )
 
@@ -29,11 +28,11 @@ var errSyntax = errors.New("must be unix:///PATH, tcp://HOST[:PORT] or ssh://[US
 // Endpoint is where a daemon listens. It is a [net.Addr].
 type Endpoint struct {
 	Scheme string
-	// Addr is what follows "://". For tcp it always has a port.
+	// Addr is the part after "://". For tcp it always has a port.
 	Addr string
 }
 
-// Parse reads an endpoint. The error says what is allowed, and does not repeat s.
+// Parse parses an endpoint. The error lists the allowed forms and does not repeat s.
 func Parse(s string) (Endpoint, error) {
 	scheme, addr, _ := strings.Cut(s, "://")
 	ok := false

@@ -16,21 +16,21 @@ import (
 	"time"
 )
 
-// sshAddr matches [USER@]HOST[:PORT][/PATH]. No part can be taken for an option or mean
-// anything to a shell: ssh hands the path to the remote one, and user and host to that of
-// a ProxyCommand. Addresses also come from context files, which others wrote.
+// sshAddr matches [USER@]HOST[:PORT][/PATH]. No part can be interpreted as an option or as shell
+// syntax: ssh passes the path to the remote shell, and user and host to the shell of a
+// ProxyCommand. Addresses also come from context files that others wrote.
 var sshAddr = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^(?:(\w[\w.@+-]*)@)?(\w[\w.-]*|\[[[:xdigit:]:.]+\])(?::(\d+))?(/[\w./@+-]*)?$`)
 })
 
-// sshArgs returns the arguments of the ssh that connects its input and output to a daemon.
+// sshArgs returns the arguments for an ssh process that connects its stdin and stdout to a daemon.
 func sshArgs(addr string) (args []string, ok bool) {
 	parts := sshAddr().FindStringSubmatch(addr)
 	if parts == nil {
 		return nil, false
 	}
 	user, host, port, path := parts[1], strings.Trim(parts[2], "[]"), parts[3], strings.TrimSuffix(parts[4], "/")
-	// Like scp, it forwards nothing, whatever ssh_config says: the host may be an attacker's.
+	// Like scp, disable all forwarding regardless of ssh_config: an attacker may control the host.
 	args = []string{"-T", "-a", "-x", "-o", "ClearAllForwardings=yes", "-o", "ConnectTimeout=30", "-o", "ServerAliveInterval=10"}
 	if user != "" {
 		args = append(args, "-l", user)
@@ -38,16 +38,16 @@ func sshArgs(addr string) (args []string, ok bool) {
 	if port != "" {
 		args = append(args, "-p", port)
 	}
-	// The socket is always named, or the remote user's current context would apply.
+	// Always specify the socket. Otherwise the remote user's current context would apply.
 	socket := Endpoint{Unix, cmp.Or(path, DefaultSocket)}
 	return append(args, "--", host, "muster", "--host", socket.String(), "system", "dial-stdio"), port == "" || isPort(port)
 }
 
-// sshGrace is how long ssh may take to exit by itself once its connection is closed.
+// sshGrace is how long ssh may take to exit on its own once its connection is closed.
 const sshGrace = time.Second
 
-// DialSSH runs the system's ssh for the Addr of an ssh endpoint, and returns once the
-// daemon has begun to speak. ctx bounds only that wait. The error quotes what ssh said.
+// DialSSH runs the system's ssh for the Addr of an ssh endpoint, and returns once the daemon has
+// sent its first byte. ctx limits only that wait. The error quotes ssh's stderr.
 func DialSSH(ctx context.Context, addr string) (net.Conn, error) {
 	args, ok := sshArgs(addr)
 	if !ok {
@@ -69,7 +69,7 @@ func DialSSH(ctx context.Context, addr string) (net.Conn, error) {
 	conn := &sshConn{Conn: ours, in: bufio.NewReader(ours), cmd: cmd}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	first, err := conn.in.Peek(1)
-	if stop() && err == nil && first[0] == 0 { // how the length of HTTP/2's first frame begins
+	if stop() && err == nil && first[0] == 0 { // the first length byte of the first HTTP/2 frame
 		return conn, nil
 	}
 	conn.Close()
@@ -106,11 +106,11 @@ type sshConn struct {
 
 func (c *sshConn) Read(p []byte) (int, error) { return c.in.Read(p) }
 
-// Close also ends the process.
+// Close also terminates the process.
 func (c *sshConn) Close() error {
 	err := c.Conn.Close()
 	c.wait.Do(func() {
-		// SIGTERM lets it restore a terminal on which it asks for a password.
+		// SIGTERM lets ssh restore the terminal if it is prompting for a password.
 		defer time.AfterFunc(sshGrace, func() { _ = c.cmd.Process.Signal(syscall.SIGTERM) }).Stop()
 		defer time.AfterFunc(2*sshGrace, func() { _ = c.cmd.Process.Kill() }).Stop()
 		_ = c.cmd.Wait() // DialSSH reports the status if it matters

@@ -17,17 +17,16 @@ import (
 )
 
 const (
-	// quiet is how long an interruption goes unmentioned: an election is over by then.
+	// quiet is how long an interruption goes unreported. An election finishes within that time.
 	quiet = 3 * time.Second
-	// patience is how long a leader is waited for, unless the stream is open-ended and
-	// has begun.
+	// patience limits the wait for a leader, unless the stream is open-ended and has started.
 	patience = 30 * time.Second
 )
 
-// Follow calls each with the responses to a request until the stream is complete, ctx
-// is done or each fails. A stream that breaks is resumed at its cursor, so no event is
-// skipped or repeated. interrupted, which may be nil, is called once for each
-// interruption that lasts longer than an election.
+// Follow passes the responses to a request to each until the stream is complete, ctx is done or
+// each fails. A broken stream is resumed at its cursor, so no event is skipped or repeated.
+// interrupted, which may be nil, is called once per interruption that lasts longer than an
+// election.
 func Follow(
 	ctx context.Context, client eventspb.EventServiceClient, request *eventspb.WatchEventsRequest,
 	each func(*eventspb.WatchEventsResponse) error, interrupted func(error),
@@ -62,11 +61,11 @@ func Follow(
 
 type follower struct {
 	client  eventspb.EventServiceClient
-	request *eventspb.WatchEventsRequest // asks for what has not come yet
+	request *eventspb.WatchEventsRequest // requests the events not yet received
 	each    func(*eventspb.WatchEventsResponse) error
 }
 
-// read reads one stream to its end; broken means that another may go on from there.
+// read reads one stream to its end. broken means that a new stream can resume from there.
 func (f *follower) read(ctx context.Context) (answered, broken bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -24,13 +24,13 @@ func Line(e *eventspb.Event) string {
 		e.GetTime().AsTime().Local().Format(TimeLayout), e.GetType(), e.GetAction(), e.GetId(), strings.Join(render.Pairs(details), ", "))
 }
 
-// GapText says which events are missing.
+// GapText describes which events are missing.
 func GapText(g *eventspb.Gap) string {
 	return fmt.Sprintf("events up to %s (position %s) are no longer kept",
 		g.GetTime().AsTime().Local().Format(time.RFC3339), event.FormatPosition(g.GetThrough()))
 }
 
-// Warn returns what tells the user of a command that Follow was interrupted.
+// Warn returns a callback that warns the user that Follow was interrupted.
 func Warn(env *command.Env) func(error) {
 	return func(err error) { env.Warn("waiting for a manager that leads: " + command.Text(err)) }
 }

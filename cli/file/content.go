@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/proto/file"
 )
 
-// read returns what is in the file at path, or what standard input holds for "-".
-// Of what is too large it returns a little more than is allowed.
+// read returns the contents of the file at path, or of standard input for "-". Oversized input is
+// truncated to just over the limit.
 func (g group) read(path string) ([]byte, error) {
 	in := g.env.In
 	if path != "-" {

@@ -1,3 +1,3 @@
-// Package file implements the secret and the config commands, one file for each
-// verb: of both nouns it does the same.
+// Package file implements the secret and config commands. Each verb has one source file and behaves
+// the same for both.
 package file

@@ -28,11 +28,11 @@ func newCommand(env *command.Env, kind clusterpb.FileKind) *cobra.Command {
 	)
 }
 
-// group is one of the two nouns.
+// group is either the secret or the config command group.
 type group struct {
 	env  *command.Env
 	kind clusterpb.FileKind
-	// word is what help calls a file of the kind, value what stands for its name.
+	// word is the kind's name in help text. value is the placeholder for an object's name.
 	word, value string
 }
 
@@ -40,7 +40,7 @@ func (g group) connect() (controlpb.FileServiceClient, error) {
 	return command.Client(g.env, controlpb.NewFileServiceClient)()
 }
 
-// complete offers the names of files of the kind.
+// complete offers the names of the group's secrets or configs.
 func (g group) complete(most int) cobra.CompletionFunc {
 	return command.Complete(g.env, most, command.FileNames(g.kind))
 }

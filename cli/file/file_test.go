@@ -54,7 +54,7 @@ func kept(kind clusterpb.FileKind, name string) *controlpb.FileView {
 	}
 }
 
-// ListFiles has them in no order.
+// ListFiles returns an unsorted list.
 func (*managers) ListFiles(_ context.Context, r *controlpb.ListFilesRequest) (*controlpb.ListFilesResponse, error) {
 	if r.GetKind() == config {
 		return &controlpb.ListFilesResponse{Files: []*controlpb.FileView{kept(config, "nginx.conf")}}, nil
@@ -62,7 +62,7 @@ func (*managers) ListFiles(_ context.Context, r *controlpb.ListFilesRequest) (*c
 	return &controlpb.ListFilesResponse{Files: []*controlpb.FileView{kept(secret, "key"), kept(secret, "db")}}, nil
 }
 
-// GetFile knows one of each kind.
+// GetFile serves one secret and one config.
 func (*managers) GetFile(_ context.Context, r *controlpb.GetFileRequest) (*controlpb.GetFileResponse, error) {
 	switch {
 	case r.GetKind() == config && r.GetFile() == "nginx.conf":
@@ -73,14 +73,13 @@ func (*managers) GetFile(_ context.Context, r *controlpb.GetFileRequest) (*contr
 	return nil, errdefs.ErrNotFound.WithMessage("no file")
 }
 
-// CreateFile notes what is asked for.
+// CreateFile records the request.
 func (m *managers) CreateFile(_ context.Context, r *controlpb.CreateFileRequest) (*controlpb.CreateFileResponse, error) {
 	m.created = r
 	return &controlpb.CreateFileResponse{File: &controlpb.FileView{File: &clusterpb.File{Id: "f1"}}}, nil
 }
 
-// UpdateFile notes what is asked for. By its answer a first task of zoo has the new
-// content already.
+// UpdateFile records the request. In its response, one task of zoo already has the new content.
 func (m *managers) UpdateFile(_ context.Context, r *controlpb.UpdateFileRequest) (*controlpb.UpdateFileResponse, error) {
 	m.updated = r
 	f := kept(r.GetKind(), r.GetFile())
@@ -88,7 +87,7 @@ func (m *managers) UpdateFile(_ context.Context, r *controlpb.UpdateFileRequest)
 	return &controlpb.UpdateFileResponse{File: f}, nil
 }
 
-// RemoveFile notes what is asked for.
+// RemoveFile records the request.
 func (m *managers) RemoveFile(_ context.Context, r *controlpb.RemoveFileRequest) (*controlpb.RemoveFileResponse, error) {
 	m.removed = append(m.removed, r.GetFile())
 	return &controlpb.RemoveFileResponse{Id: r.GetFile()}, nil
@@ -114,7 +113,7 @@ func TestCreateAndUpdate(t *testing.T) {
 	}
 }
 
-// TestMisuse is found before any call, and tells nothing of a content.
+// TestMisuse checks that usage errors are detected before any RPC and do not reveal the content.
 func TestMisuse(t *testing.T) {
 	for line, want := range map[string]string{
 		"secret create key":            `"muster secret create" needs 2 arguments`,

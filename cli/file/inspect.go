@@ -29,7 +29,7 @@ func (g group) newInspectCommand() *cobra.Command {
 	})
 }
 
-// Kinds are secrets and configs for "muster inspect".
+// Kinds returns the secret and config kinds for "muster inspect".
 func Kinds(env *command.Env) []noun.Kind {
 	identify := func(r *controlpb.GetFileResponse) (string, string) {
 		return r.GetFile().GetFile().GetId(), r.GetFile().GetFile().GetSpec().GetName()
@@ -51,7 +51,7 @@ func (g group) inspector() noun.Inspect[controlpb.FileServiceClient, *controlpb.
 	}
 }
 
-// pretty writes a secret, or a config with what is in it, for people.
+// pretty writes a secret, or a config with its content, in human-readable form.
 func pretty(w io.Writer, r *controlpb.GetFileResponse, now time.Time) {
 	line := render.Fields(w)
 	f := r.GetFile().GetFile()
@@ -86,10 +86,10 @@ func pretty(w io.Writer, r *controlpb.GetFileResponse, now time.Time) {
 	}
 }
 
-// listTree names the files and links of a config tree.
+// listTree lists the files and links of a config tree.
 func listTree(w io.Writer, archive []byte) {
 	fmt.Fprintln(w, "Tree:")
-	entries, _ := configtree.Parse(archive) // the managers store no other
+	entries, _ := configtree.Parse(archive) // the managers store only valid archives
 	for _, e := range entries {
 		if e.Type == fs.ModeSymlink {
 			fmt.Fprintf(w, " %s\n", command.Printable(e.Path+" -> "+string(e.Content)))

@@ -71,8 +71,8 @@ func row(v *controlpb.FileView, now time.Time) render.Row {
 	}
 }
 
-// users are the services with the file, those that have an earlier revision with
-// its number.
+// users lists the services that use the secret or config. A service on an earlier revision is shown
+// with the revision number.
 func users(v *controlpb.FileView) string {
 	var names []string
 	for _, u := range v.GetUsers() {

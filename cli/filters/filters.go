@@ -1,5 +1,4 @@
-// Package filters holds the filters of lists. The commands' --filter and the Engine
-// API's filters are the same.
+// Package filters defines the list filters shared by the commands' --filter and the Engine API.
 package filters
 
 import (
@@ -11,7 +10,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// Services are the filters of services.
+// Services returns the service filters.
 func Services() []noun.Filter[*controlpb.ServiceView] {
 	type view = *controlpb.ServiceView
 	return []noun.Filter[view]{
@@ -23,7 +22,7 @@ func Services() []noun.Filter[*controlpb.ServiceView] {
 	}
 }
 
-// Files are the filters of secrets and configs.
+// Files returns the secret and config filters.
 func Files() []noun.Filter[*controlpb.FileView] {
 	type view = *controlpb.FileView
 	return []noun.Filter[view]{
@@ -33,7 +32,7 @@ func Files() []noun.Filter[*controlpb.FileView] {
 	}
 }
 
-// Networks are the filters of networks. As in Docker, id and name are regular expressions.
+// Networks returns the network filters. As in Docker, id and name are regular expressions.
 func Networks() []noun.Filter[*controlpb.NetworkView] {
 	type view = *controlpb.NetworkView
 	return []noun.Filter[view]{
@@ -47,7 +46,7 @@ func Networks() []noun.Filter[*controlpb.NetworkView] {
 	}
 }
 
-// networkType tells networks that users made from those that are there from the start.
+// networkType distinguishes user-created networks from built-in ones.
 func networkType(v *controlpb.NetworkView) string {
 	if id := v.GetNetwork().GetId(); id == network.Ingress || network.IsPredefined(id) {
 		return "builtin"
@@ -60,7 +59,7 @@ func UnusedNetwork(v *controlpb.NetworkView) bool {
 	return networkType(v) == "custom" && v.GetServices() == 0 && v.GetTasks() == 0
 }
 
-// Volumes are the filters of volumes.
+// Volumes returns the volume filters.
 func Volumes() []noun.Filter[*controlpb.VolumeView] {
 	type view = *controlpb.VolumeView
 	return []noun.Filter[view]{

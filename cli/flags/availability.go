@@ -5,15 +5,14 @@ import (
 	"github.com/muster/muster/proto/role"
 )
 
-// Availability is whether a node takes tasks: active, pause (no new ones) or
-// drain (none at all).
+// Availability is whether a node accepts tasks: active, pause (no new tasks) or drain (no tasks).
 var Availability = OneOf(Availabilities(), map[string]clusterpb.NodeSpec_Availability{
 	"active": clusterpb.NodeSpec_AVAILABILITY_ACTIVE,
 	"pause":  clusterpb.NodeSpec_AVAILABILITY_PAUSE,
 	"drain":  clusterpb.NodeSpec_AVAILABILITY_DRAIN,
 })
 
-// Availabilities are the words of Availability.
+// Availabilities returns the valid values of Availability.
 func Availabilities() []string { return []string{"active", "pause", "drain"} }
 
 // NodeRole is the role of a node.

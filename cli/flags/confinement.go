@@ -12,22 +12,22 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// The kinds of values that say what a container may do to its node, and have of it.
+// The kinds of values that control a container's privileges and its use of host resources.
 var (
 	// Device is PATH[:TARGET][:PERMISSIONS], or VENDOR/CLASS=NAME of CDI.
 	Device = Kind[*clusterpb.Device]{"device", parseDevice}
-	// SecurityOpt is KEY=VALUE of Docker's --security-opt. The value of seccomp is the
-	// profile itself, that of what stays as it is without the option is empty.
+	// SecurityOpt is KEY=VALUE as in Docker's --security-opt. For seccomp the value is the profile
+	// itself. The value is empty if it selects the default behavior.
 	SecurityOpt = Kind[[2]string]{"option", parseSecurityOpt}
-	// Namespace is whose one a container is in.
+	// Namespace selects a private namespace or the host's.
 	Namespace = OneOf([]string{"private", "host"}, map[string]clusterpb.NamespaceMode{
 		"private": clusterpb.NamespaceMode_NAMESPACE_MODE_PRIVATE, "host": clusterpb.NamespaceMode_NAMESPACE_MODE_HOST,
 	})
-	// IPC is Namespace for shared memory, of which a container may have none.
+	// IPC is Namespace for shared memory. It also accepts none.
 	IPC = Kind[clusterpb.NamespaceMode]{"string", parseIPC}
 	// Swap is an amount like Size; -1 is no limit.
 	Swap = Kind[int64]{"bytes", parseSwap}
-	// BytesPerSecond and CallsPerSecond are what a device may be used for: PATH:RATE.
+	// BytesPerSecond and CallsPerSecond are device rate limits: PATH:RATE.
 	BytesPerSecond = perDevice("RATE such as /dev/sda:10m, 0 for no limit", parseSize)
 	CallsPerSecond = perDevice("COUNT such as /dev/sda:1000, 0 for no limit", func(s string) (int64, error) { return strconv.ParseInt(s, 10, 64) })
 )
@@ -103,7 +103,7 @@ func parseSecurityOpt(s string) ([2]string, error) {
 	return [2]string{}, errorf("must be no-new-privileges, seccomp=FILE|unconfined|builtin, apparmor=PROFILE|unconfined, label=disable or systempaths=unconfined|confined")
 }
 
-// SetSecurityOpt sets what a value of [SecurityOpt] is about.
+// SetSecurityOpt applies a [SecurityOpt] value to c.
 func SetSecurityOpt(c *clusterpb.ContainerSpec, option [2]string) {
 	switch key, value := option[0], option[1]; key {
 	case "no-new-privileges":
@@ -117,7 +117,7 @@ func SetSecurityOpt(c *clusterpb.ContainerSpec, option [2]string) {
 	}
 }
 
-// readProfile reads a profile of system calls, which is JSON.
+// readProfile reads a JSON seccomp profile.
 func readProfile(path string) (string, error) {
 	raw, err := os.ReadFile(path)
 	if err != nil {
@@ -130,13 +130,13 @@ func readProfile(path string) (string, error) {
 	return line.String(), nil
 }
 
-// DeviceRate is how much a device may be used in a second.
+// DeviceRate is a per-second limit for a device.
 type DeviceRate struct {
 	Path string
 	Rate uint64
 }
 
-// perDevice is the kind of such a rate. Paths of devices may have colons.
+// perDevice returns the kind for a device rate. Device paths may contain colons.
 func perDevice(form string, amount func(string) (int64, error)) Kind[DeviceRate] {
 	return Kind[DeviceRate]{"path:rate", func(s string) (DeviceRate, error) {
 		at := strings.LastIndexByte(s, ':')

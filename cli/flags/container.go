@@ -18,7 +18,7 @@ import (
 var (
 	// Image is NAME[:TAG][@DIGEST].
 	Image = Kind[string]{"string", parseImage}
-	// Capability is the name of one, with or without CAP_, or ALL.
+	// Capability is a capability name, with or without CAP_, or ALL.
 	Capability = Kind[string]{"string", parseCapability}
 	// Signal is the name of a signal, with or without SIG, or its number.
 	Signal = Kind[string]{"string", parseSignal}
@@ -28,7 +28,7 @@ var (
 	ExtraHost = Kind[string]{"host:ip", parseExtraHost}
 	// HTTPCheck is PORT[/PATH].
 	HTTPCheck = Kind[string]{"port/path", parseHTTPCheck}
-	// Port is the number of a port.
+	// Port is a port number.
 	Port = Kind[uint32]{"port", func(s string) (uint32, error) {
 		n, err := parsePort(s)
 		if err != nil {

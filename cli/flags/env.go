@@ -16,8 +16,8 @@ import (
 // Lookup reads a variable of the client's environment.
 type Lookup func(string) (string, bool)
 
-// Env is KEY=VALUE, or KEY to take the client's value. The value is "" when
-// the client has none: nothing is set then.
+// Env is KEY=VALUE, or KEY to use the client's value. If the client has no such variable, the value
+// is "" and nothing is set.
 func Env(lookup Lookup) Kind[string] {
 	return Kind[string]{"env", func(s string) (string, error) {
 		key, _, found := strings.Cut(s, "=")
@@ -34,12 +34,11 @@ func Env(lookup Lookup) Kind[string] {
 	}}
 }
 
-// maxEnvLine bounds a line of a file of variables, in bytes: Linux takes no
-// longer variable.
+// maxEnvLine limits a line of an env file, in bytes. Linux does not accept longer variables.
 const maxEnvLine = text.MaxAsked
 
-// EnvFile is the path of a file with one Env a line; empty lines and lines
-// that begin with # are skipped. A byte order mark selects UTF-8 or UTF-16.
+// EnvFile is the path of a file with one Env per line. Empty lines and lines that start with # are
+// skipped. A byte order mark selects UTF-8 or UTF-16.
 func EnvFile(lookup Lookup) Kind[[]string] {
 	env := Env(lookup)
 	return Kind[[]string]{"file", func(path string) ([]string, error) {

@@ -57,7 +57,7 @@ func setFile(ref *clusterpb.FileReference, field string) (err error) {
 	case "gid":
 		ref.Gid, err = parseOwner(key, value)
 	case "mode":
-		// Without the 0, Docker reads decimal digits, which nobody means.
+		// Without the leading 0, Docker reads the digits as decimal, which is never intended.
 		n, err := strconv.ParseUint(value, 8, 32)
 		if err != nil || n > 0o777 || !strings.HasPrefix(value, "0") {
 			return errorf("mode %q: must be octal from 0 to 0777, with a 0 first, such as 0400", value)
@@ -69,10 +69,10 @@ func setFile(ref *clusterpb.FileReference, field string) (err error) {
 	return err
 }
 
-// parseOwner reads the number of a user or group: names are an image's.
+// parseOwner parses a numeric user or group ID. Names are specific to an image.
 func parseOwner(key, value string) (uint32, error) {
 	n, err := strconv.ParseUint(value, 10, 32)
-	if err != nil || n == math.MaxUint32 { // which stands for no change to the kernel
+	if err != nil || n == math.MaxUint32 { // the kernel treats this value as "no change"
 		return 0, errorf("%s %q: must be a number from 0 to %d", key, value, uint32(math.MaxUint32-1))
 	}
 	return uint32(n), nil

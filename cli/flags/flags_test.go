@@ -90,7 +90,7 @@ func TestPorts(t *testing.T) {
 	}
 }
 
-// matches reports whether err says want; an empty want is no error.
+// matches reports whether err contains want. An empty want matches only a nil error.
 func matches(err error, want string) bool {
 	if want == "" || err == nil {
 		return want == "" && err == nil
@@ -98,7 +98,7 @@ func matches(err error, want string) bool {
 	return strings.Contains(err.Error(), want)
 }
 
-// parsed is the text of what a kind makes of s.
+// parsed returns the result of parsing s with k, as text.
 func parsed[T any](k Kind[T], s string) string {
 	v, err := k.Parse(s)
 	if err != nil {
@@ -274,7 +274,7 @@ func TestEnvFile(t *testing.T) {
 	}
 }
 
-// FuzzPorts checks that whatever is accepted is a list of valid ports.
+// FuzzPorts checks that any accepted input yields a list of valid ports.
 func FuzzPorts(f *testing.F) {
 	for _, s := range []string{"80", "8111:80/tcp", "8000-8002:80-82/udp", "target=80,published=8080,mode=host", "1-65535:1-65535", "::", "-:-", "=,="} {
 		f.Add(s)
@@ -298,7 +298,7 @@ func FuzzPorts(f *testing.F) {
 	})
 }
 
-// FuzzAmounts checks that whatever is accepted is in range.
+// FuzzAmounts checks that any accepted value is in range.
 func FuzzAmounts(f *testing.F) {
 	for _, s := range []string{"64m", "0.5", "-1", "1e9", "9223372036854775807", "1.5.5", "4m", "٣"} {
 		f.Add(s)

@@ -12,12 +12,12 @@ import (
 // GPUs is Docker's --gpus: COUNT, all, or count=, device=, driver= and capabilities=.
 var GPUs = Kind[GPURequest]{"gpu-request", parseGPUs}
 
-// GPURequest asks for a number of GPUs, or for some by name.
+// GPURequest requests a number of GPUs, or specific GPUs by name.
 type GPURequest struct {
-	// Kind is that of their CDI spec, such as nvidia.com/gpu.
+	// Kind is the kind in their CDI spec, such as nvidia.com/gpu.
 	Kind  string
 	Count int64
-	// Devices are whole CDI names.
+	// Devices are fully qualified CDI names.
 	Devices []string
 }
 

@@ -8,7 +8,7 @@ import (
 
 // Kind is a kind of value.
 type Kind[T any] struct {
-	// Name stands for the value in help texts.
+	// Name is the value's placeholder in help text.
 	Name string
 	// Parse reads a value. Its error completes the sentence `--flag "value": …`.
 	Parse func(string) (T, error)
@@ -27,11 +27,11 @@ func Switch(fs *pflag.FlagSet, name, short, usage string, set func(bool)) *pflag
 	return f
 }
 
-// Default makes help show text as what holds when the flag is not given. Help
-// shows no default that is empty, 0 or false.
+// Default sets the default value that help shows for the flag. Help omits a default that is empty,
+// 0 or false.
 func Default(f *pflag.Flag, text string) { f.DefValue = text }
 
-// Repeatable makes help tell that the flag may be given more than once.
+// Repeatable notes in the help text that the flag may be given more than once.
 func Repeatable(f *pflag.Flag) { f.Usage += " (repeatable)" }
 
 // On defines a flag that is off unless it is given.
@@ -39,7 +39,7 @@ func On(fs *pflag.FlagSet, on *bool, name, short, usage string) {
 	Switch(fs, name, short, usage, Into(on))
 }
 
-// value makes a kind a pflag.Value.
+// value adapts a kind to pflag.Value.
 type value[T any] struct {
 	kind Kind[T]
 	set  func(T)
@@ -57,8 +57,8 @@ func (v *value[T]) Set(s string) error {
 	return nil
 }
 
-// String is the last value given. Before that it is nothing, or false for a
-// switch: what holds by default is told by Default.
+// String returns the last value given. Before that it returns "", or false for a switch. The
+// default shown in help is set by Default.
 func (v *value[T]) String() string { return v.text }
 
 // Type is the placeholder in help texts; a switch has none.

@@ -11,8 +11,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Mount is what a container mounts, as Docker writes it:
-// type=volume,source=NAME,target=PATH and more keys, by the type.
+// Mount is a container mount in Docker's syntax: type=volume,source=NAME,target=PATH plus
+// type-specific keys.
 var Mount = Kind[*clusterpb.Mount]{"mount", parseMount}
 
 // MountTarget is the path of a mount in the container.
@@ -36,7 +36,7 @@ func parseMount(s string) (*clusterpb.Mount, error) {
 			kind = strings.ToLower(value)
 		}
 	}
-	if kind == "cluster" { // every volume with a name is known to the cluster
+	if kind == "cluster" { // every named volume is registered in the cluster
 		kind = "volume"
 	}
 	m, err := mountOf(kind)
@@ -88,8 +88,7 @@ var mountSwitches = []string{"readonly", "ro", "volume-nocopy", "bind-nonrecursi
 
 type setMount = func(m *clusterpb.Mount, value string) error
 
-// mountKeys are the keys of a mount and what each does. Those for one type begin with
-// its name.
+// mountKeys maps each mount key to its setter. Type-specific keys start with the type's name.
 var mountKeys = map[string]setMount{
 	"type":        func(*clusterpb.Mount, string) error { return nil }, // read before the others
 	"source":      setMountSource,
@@ -99,7 +98,7 @@ var mountKeys = map[string]setMount{
 	"destination": setMountTarget,
 	"readonly":    setMountReadOnly,
 	"ro":          setMountReadOnly,
-	// On Linux a container sees the node's own files: all of these are what it has.
+	// On Linux a container sees the node's files directly, which satisfies all of these values.
 	"consistency": setWord(map[string]bool{"default": true, "consistent": true, "cached": true, "delegated": true}, func(*clusterpb.Mount, bool) {}),
 
 	"bind-propagation": setWord(map[string]clusterpb.BindMount_Propagation{
@@ -111,7 +110,7 @@ var mountKeys = map[string]setMount{
 		"enabled": clusterpb.BindMount_RECURSION_ENABLED, "disabled": clusterpb.BindMount_RECURSION_DISABLED,
 		"writable": clusterpb.BindMount_RECURSION_WRITABLE, "readonly": clusterpb.BindMount_RECURSION_READONLY,
 	}, func(m *clusterpb.Mount, r clusterpb.BindMount_Recursion) { m.GetBind().Recursion = r }),
-	"bind-nonrecursive": setSwitch(func(m *clusterpb.Mount, on bool) { // Docker's word before bind-recursive
+	"bind-nonrecursive": setSwitch(func(m *clusterpb.Mount, on bool) { // Docker's predecessor of bind-recursive
 		m.GetBind().Recursion = clusterpb.BindMount_RECURSION_ENABLED
 		if on {
 			m.GetBind().Recursion = clusterpb.BindMount_RECURSION_DISABLED
@@ -123,7 +122,7 @@ var mountKeys = map[string]setMount{
 	"volume-nocopy":  setSwitch(func(m *clusterpb.Mount, on bool) { m.GetVolume().NoCopy = on }),
 	"volume-label":   setPair(Label, func(m *clusterpb.Mount) *map[string]string { return &m.GetVolume().GetVolume().Labels }),
 	"volume-opt":     setPair(Pair, func(m *clusterpb.Mount) *map[string]string { return &m.GetVolume().GetVolume().Options }),
-	"volume-driver":  setWord(map[string]bool{"local": true}, func(*clusterpb.Mount, bool) {}), // the one there is
+	"volume-driver":  setWord(map[string]bool{"local": true}, func(*clusterpb.Mount, bool) {}), // the only driver
 
 	"tmpfs-size": func(m *clusterpb.Mount, v string) (err error) {
 		m.GetTmpfs().SizeBytes, err = parseSize(v)
@@ -150,7 +149,7 @@ func setMountSource(m *clusterpb.Mount, v string) (err error) {
 		from.Image.Image = v
 	case *clusterpb.Mount_Bind:
 		from.Bind.Source = v
-		if strings.HasPrefix(v, ".") { // as in Docker, from where the client is
+		if strings.HasPrefix(v, ".") { // relative to the client's working directory, as in Docker
 			from.Bind.Source, err = filepath.Abs(v)
 		}
 	case *clusterpb.Mount_Tmpfs:
@@ -166,7 +165,7 @@ func setMountTarget(m *clusterpb.Mount, v string) error {
 
 var setMountReadOnly = setSwitch(func(m *clusterpb.Mount, on bool) { m.ReadOnly = on })
 
-// setSwitch is a key that is on, also without a value, or off.
+// setSwitch returns the setter for a boolean key. A key without a value is true.
 func setSwitch(set func(*clusterpb.Mount, bool)) setMount {
 	return func(m *clusterpb.Mount, v string) error {
 		on, err := true, error(nil)
@@ -178,7 +177,7 @@ func setSwitch(set func(*clusterpb.Mount, bool)) setMount {
 	}
 }
 
-// setWord is a key whose values have names.
+// setWord returns the setter for a key with named values.
 func setWord[T any](words map[string]T, set func(*clusterpb.Mount, T)) setMount {
 	names := make([]string, 0, len(words))
 	for name := range words {
@@ -195,7 +194,7 @@ func setWord[T any](words map[string]T, set func(*clusterpb.Mount, T)) setMount 
 	}
 }
 
-// setPair is a key that is given once for each entry.
+// setPair returns the setter for a key that is repeated for each map entry.
 func setPair(kind Kind[[2]string], of func(*clusterpb.Mount) *map[string]string) setMount {
 	return func(m *clusterpb.Mount, v string) error {
 		pair, err := kind.Parse(v)

@@ -13,7 +13,7 @@ import (
 // NETWORK or its long form name=NETWORK,alias=NAME…, with the service's address there.
 var Attachment = Kind[*clusterpb.AttachmentSpec]{"network", parseAttachment}
 
-// Caller is who may call a service: SERVICE, NETWORK or CIDR, and :PORT[/PROTOCOL].
+// Caller is a client that may call a service: SERVICE, NETWORK or CIDR, and :PORT[/PROTOCOL].
 var Caller = Kind[*clusterpb.Caller]{"caller", func(s string) (*clusterpb.Caller, error) {
 	c, err := spec.ParseCaller(s)
 	if err != nil {
@@ -60,8 +60,8 @@ func parseAttachment(s string) (*clusterpb.AttachmentSpec, error) {
 	return a, attachable(a.GetNetwork())
 }
 
-// driverOption says what there is instead of an option of Docker's drivers for one
-// container in one network.
+// driverOption returns a message that names the alternative to one of Docker's per-endpoint driver
+// options.
 func driverOption(option string) string {
 	name, _, _ := strings.Cut(option, "=")
 	switch name {
@@ -73,7 +73,7 @@ func driverOption(option string) string {
 	return fmt.Sprintf("driver option %q is not known; there is none", name)
 }
 
-// attachable refuses what cannot be a network of one's own.
+// attachable rejects names that cannot refer to a user-defined network.
 func attachable(network string) error {
 	switch network {
 	case "":

@@ -11,12 +11,11 @@ import (
 	"github.com/muster/muster/proto/resource"
 )
 
-// The kinds of values that say where tasks may run.
+// The kinds of values that control task placement.
 var (
 	// Constraint is KEY==VALUE or KEY!=VALUE.
 	Constraint = Kind[string]{"constraint", asWritten("constraint", constraint.Parse)}
-	// Spread is spread=node.labels.X or spread=engine.labels.X; the value is
-	// what follows spread=.
+	// Spread is spread=node.labels.X or spread=engine.labels.X. The value is the part after spread=.
 	Spread = Kind[string]{"pref", parseSpread}
 	// Taint is KEY[=VALUE]:EFFECT, Toleration KEY[=VALUE][:EFFECT].
 	Taint      = Kind[constraint.Taint]{"taint", checked("taint", constraint.ParseTaint)}
@@ -35,7 +34,8 @@ func parseSpread(s string) (string, error) {
 	return key, nil
 }
 
-// checked is a parser whose errors name the value, as a flag's do already.
+// checked wraps a parser whose errors name the value. It strips that prefix, because a flag's error
+// already has it.
 func checked[T any](what string, parse func(string) (T, error)) func(string) (T, error) {
 	return func(s string) (T, error) {
 		t, err := parse(s)
@@ -46,7 +46,7 @@ func checked[T any](what string, parse func(string) (T, error)) func(string) (T,
 	}
 }
 
-// asWritten checks a value and leaves it as it is.
+// asWritten validates a value and returns it unchanged.
 func asWritten[T any](what string, parse func(string) (T, error)) func(string) (string, error) {
 	return func(s string) (string, error) {
 		_, err := checked(what, parse)(s)
@@ -54,8 +54,8 @@ func asWritten[T any](what string, parse func(string) (T, error)) func(string) (
 	}
 }
 
-// GenericResource is KIND=AMOUNT. The kind that it returns takes each kind of
-// resource once: Docker refuses two amounts as well.
+// GenericResource is KIND=AMOUNT. The returned kind accepts each resource kind only once. Docker
+// also rejects duplicates.
 func GenericResource() Kind[*clusterpb.GenericResource] {
 	given := make(map[string]bool)
 	return Kind[*clusterpb.GenericResource]{"kind=amount", func(s string) (*clusterpb.GenericResource, error) {

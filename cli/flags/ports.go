@@ -15,7 +15,7 @@ import (
 // [[HOST-IP:]PUBLISHED:]TARGET[/PROTOCOL] or long form target=…,published=….
 var Ports = Kind[[]*clusterpb.Port]{"port", parsePorts}
 
-// Target is a port as --publish-rm takes it: TARGET[/PROTOCOL].
+// Target is a port in the format of --publish-rm: TARGET[/PROTOCOL].
 var Target = Kind[*clusterpb.Port]{"port", parseTarget}
 
 const portForm = "must be [[HOST-IP:]PUBLISHED:]TARGET[/tcp|/udp|/sctp], ports from 1 to 65535, or " +
@@ -62,7 +62,7 @@ func parseLongPort(s string) ([]*clusterpb.Port, error) {
 	return []*clusterpb.Port{p}, nil
 }
 
-// parseHostIP returns the address in its one form.
+// parseHostIP returns the address in canonical form.
 func parseHostIP(s string) (string, error) {
 	if a, err := netip.ParseAddr(port.Unbracketed(s)); err == nil {
 		s = a.String()
@@ -73,8 +73,8 @@ func parseHostIP(s string) (string, error) {
 	return s, nil
 }
 
-// parseAllowed adds the clients of a list, CIDR[;CIDR...], in their one form. An
-// address is that client alone.
+// parseAllowed appends the clients in CIDR[;CIDR...] to list, in canonical form. A plain address
+// means that single client.
 func parseAllowed(list []string, s string) ([]string, error) {
 	for one := range strings.SplitSeq(s, ";") {
 		if a, err := netip.ParseAddr(one); err == nil {
@@ -131,14 +131,14 @@ func parseShortPorts(s string) ([]*clusterpb.Port, error) {
 	return list, nil
 }
 
-// parsePublished returns the ports of a published range that leads to the targets
-// from first to last.
+// parsePublished returns the ports of a published range that maps to the targets from first to
+// last.
 func parsePublished(protocol clusterpb.Port_Protocol, published, target string, first, last uint32) ([]*clusterpb.Port, error) {
 	low, high, err := parseRange(published)
 	switch {
 	case err != nil:
 		return nil, err
-	case last == first: // every published port leads to the one target
+	case last == first: // every published port maps to the same target
 		return ports(protocol, first, 1, low, high-low+1), nil
 	case high-low != last-first:
 		return nil, errorf("the ranges %s and %s differ in length", published, target)
@@ -146,8 +146,8 @@ func parsePublished(protocol clusterpb.Port_Protocol, published, target string, 
 	return ports(protocol, first, last-first+1, low, high-low+1), nil
 }
 
-// ports pairs a range of targets with a range of published ports: as long as
-// it, or of any length with one target, or empty.
+// ports pairs a range of targets with a range of published ports. The published range has the same
+// length, or any length if there is one target, or is empty.
 func ports(protocol clusterpb.Port_Protocol, target, targets, published, n uint32) []*clusterpb.Port {
 	list := make([]*clusterpb.Port, max(targets, n))
 	for i := range list {

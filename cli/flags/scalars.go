@@ -16,7 +16,7 @@ import (
 
 func errorf(format string, args ...any) error { return fmt.Errorf(format, args...) }
 
-// reason is what an error says, without its kind: a flag's error has one of its own.
+// reason returns an error's message without its error class, because a flag's error has its own.
 func reason(err error) string {
 	return strings.TrimSuffix(err.Error(), ": "+errdefs.ErrInvalidArgument.Error())
 }
@@ -32,9 +32,9 @@ var (
 	Ratio = Kind[float64]{"float", parseRatio}
 	// Duration is 0 or more.
 	Duration = Kind[*durationpb.Duration]{"duration", parseDuration}
-	// Bytes are an amount with an optional unit, 1024 to the k.
+	// Bytes is an amount with an optional unit, where k is 1024.
 	Bytes = Kind[int64]{"bytes", parseBytes}
-	// Size is an amount like Bytes, of any height.
+	// Size is like Bytes, but has no minimum.
 	Size = Kind[int64]{"bytes", parseSize}
 	// CPUs are billionths of a core.
 	CPUs = Kind[int64]{"decimal", parseCPUs}
@@ -74,7 +74,7 @@ func parseCount(s string) (uint32, error) {
 	return uint32(n), nil
 }
 
-// Int is a whole number from low to high; math.MaxInt64 is no limit to name.
+// Int is an integer from low to high. If high is math.MaxInt64, the error names no upper limit.
 func Int(low, high int64) Kind[int64] {
 	return Kind[int64]{"int", func(s string) (int64, error) {
 		n, err := strconv.ParseInt(s, 10, 64)
@@ -90,7 +90,7 @@ func Int(low, high int64) Kind[int64] {
 
 func parseRatio(s string) (float64, error) {
 	f, err := strconv.ParseFloat(s, 64)
-	if err != nil || !(f >= 0 && f <= 1) { // written so that NaN is refused
+	if err != nil || !(f >= 0 && f <= 1) { // written so that NaN is rejected
 		return 0, errorf("must be a number from 0 to 1")
 	}
 	return f, nil
@@ -121,7 +121,7 @@ func AtLeast(low time.Duration) Kind[*durationpb.Duration] {
 	}}
 }
 
-// minMemory is the least that a container gets by with (Docker's bound).
+// minMemory is the minimum memory of a container, as in Docker.
 const minMemory = 4 << 20
 
 func parseBytes(s string) (int64, error) {
@@ -142,7 +142,7 @@ func parseSize(s string) (int64, error) {
 
 func parseCPUs(s string) (int64, error) {
 	form := errorf("must be a number of cores such as 0.5 or 2, with at most 9 decimals and at least 0.001, or 0 for none")
-	// big.Rat also takes fractions and exponents, which nobody means here.
+	// big.Rat also accepts fractions and exponents, which are never intended here.
 	if strings.Trim(s, "0123456789.") != "" {
 		return 0, form
 	}

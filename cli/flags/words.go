@@ -18,7 +18,7 @@ func parseWords(s string) ([]string, error) {
 		return nil, errorf("is not a command line: check its quotes")
 	}
 	if p.Position >= 0 {
-		// The parser stops there, as a shell would begin another command.
+		// The parser stops at an operator, where a shell would start another command.
 		return nil, errorf("holds a shell operator (one of ;&|<>) outside quotes: quote it, or run it with sh -c")
 	}
 	return words, nil
@@ -31,12 +31,11 @@ func parseShellLine(s string) (string, error) {
 	return nonEmpty(s)
 }
 
-// array is a command as Dockerfiles and compose files have it, or its like.
-// A shell, and Docker's command line, take it for one word.
+// array matches a command in the array syntax of Dockerfiles and compose files, or a similar form.
+// A shell and Docker's CLI treat it as one word.
 var array = regexp.MustCompile(`(?s)^\s*\[(\s*|["'].*["']\s*)\]\s*$`)
 
-// noArray refuses a command that is written as an array, and says how it is
-// written here.
+// noArray rejects a command in array syntax. The error shows the correct syntax.
 func noArray(s string) error {
 	var words []string
 	err := json.Unmarshal([]byte(s), &words)
@@ -51,10 +50,10 @@ func noArray(s string) error {
 	return errorf("is an array: write its words as for a shell, with spaces between them")
 }
 
-// plain is a word that means itself to a shell.
+// plain matches a word that needs no shell quoting.
 var plain = regexp.MustCompile(`^[-a-zA-Z0-9_./:=,@%+]+$`)
 
-// shellLine writes words as a shell takes them.
+// shellLine joins words with shell quoting.
 func shellLine(words []string) string {
 	quoted := make([]string, 0, len(words))
 	for _, w := range words {

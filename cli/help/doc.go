@@ -1,3 +1,2 @@
-// Package help lays out what commands say about themselves: wrapped at the
-// width of the terminal, with flags in groups.
+// Package help formats command help: wrapped to the terminal width, with flags in groups.
 package help

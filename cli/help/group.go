@@ -5,8 +5,8 @@ import "github.com/spf13/pflag"
 // groupKey is the annotation that holds the group of a flag.
 const groupKey = "muster-help-group"
 
-// Group puts a flag under the heading "HEADING options". Flags in no group go
-// first, groups in the order in which a flag set that is not sorted has them.
+// Group puts a flag under the heading "HEADING options". Ungrouped flags come first. Groups follow
+// in the order in which they appear in an unsorted flag set.
 func Group(f *pflag.Flag, heading string) {
 	if f.Annotations == nil {
 		f.Annotations = make(map[string][]string)
@@ -19,7 +19,7 @@ type group struct {
 	flags   *pflag.FlagSet
 }
 
-// groups takes a flag set apart; the flags of a group are sorted.
+// groups splits a flag set into groups. The flags in each group are sorted.
 func groups(fs *pflag.FlagSet) []group {
 	list := []group{{"", pflag.NewFlagSet("", pflag.ContinueOnError)}}
 	byHeading := map[string]*pflag.FlagSet{"": list[0].flags}

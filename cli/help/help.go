@@ -15,7 +15,7 @@ import (
 // Install makes root and all commands below it show their help in our layout,
 // at most width columns wide. Call it when root has all its commands.
 func Install(root *cobra.Command, width func() int) {
-	flags.On(root.PersistentFlags(), new(bool), "help", "h", "show help about a command") // cobra would describe it its own way
+	flags.On(root.PersistentFlags(), new(bool), "help", "h", "show help about a command") // replaces cobra's own description
 	if root.Version != "" {
 		flags.On(root.Flags(), new(bool), "version", "v", "show the version of this program")
 	}

@@ -38,7 +38,7 @@ func TestWrapText(t *testing.T) {
 	}
 }
 
-// TestLayout has what a command can have: aliases, groups, global options.
+// TestLayout covers aliases, option groups and global options.
 func TestLayout(t *testing.T) {
 	root := &cobra.Command{Use: "root", Short: "Do things"}
 	flags.Default(flags.Var(root.PersistentFlags(), "speed", "", "how fast to go", flags.Count, func(uint32) {}), "3")

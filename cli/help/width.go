@@ -6,15 +6,15 @@ import (
 	"unicode/utf8"
 )
 
-// plainWidth is that of what is no terminal; narrowest the least that texts
-// can be read in.
+// plainWidth is the width when the output is not a terminal. narrowest is the minimum readable
+// width.
 const (
 	plainWidth = 80
 	narrowest  = 40
 )
 
-// Width returns the columns that help may take: those that the environment's
-// COLUMNS tells, else the terminal's, which is 0 where there is none.
+// Width returns the width of help text: the value of COLUMNS if set, otherwise the terminal width.
+// terminal is 0 if there is no terminal.
 func Width(columns string, terminal int) int {
 	if n, err := strconv.Atoi(columns); err == nil && n > 0 {
 		return max(n, narrowest)
@@ -25,8 +25,8 @@ func Width(columns string, terminal int) int {
 	return plainWidth
 }
 
-// wrapText wraps paragraphs, which blank lines part. A paragraph with indented
-// lines is left as it is.
+// wrapText wraps paragraphs, which are separated by blank lines. A paragraph with indented lines is
+// left unchanged.
 func wrapText(text string, width int) string {
 	paragraphs := strings.Split(strings.TrimSpace(text), "\n\n")
 	for i, p := range paragraphs {

@@ -13,17 +13,17 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// Description is all that a node tells of one image.
+// Description is everything that a node reports about one image.
 type Description struct {
 	dockerspec.DockerOCIImage
 	Digest                string
 	RepoTags, RepoDigests []string
-	// SizeBytes and LayerBytes are of content as it is stored, not unpacked.
+	// SizeBytes and LayerBytes measure the content as stored, not unpacked.
 	SizeBytes  int64
 	LayerBytes []int64
 }
 
-// Describe asks a node about the image that a reference or an id stands for.
+// Describe queries a node for the image with the given reference or ID.
 func Describe(ctx context.Context, node controlpb.ImageServiceClient, name string) (Description, error) {
 	r, err := node.GetImage(ctx, &controlpb.GetImageRequest{Image: name})
 	if err != nil {
@@ -44,7 +44,7 @@ func Describe(ctx context.Context, node controlpb.ImageServiceClient, name strin
 // Steps returns the steps that built the image, the last one first. A layer that the
 // image's history does not mention is a step too.
 func (d Description) Steps() (steps []dockerimage.HistoryResponseItem) {
-	const noID = "<missing>" // Docker's word: only the last step is an image
+	const noID = "<missing>" // as in Docker: only the last step is an image
 	layers := d.LayerBytes
 	for _, h := range d.History {
 		step := dockerimage.HistoryResponseItem{ID: noID, CreatedBy: h.CreatedBy, Comment: h.Comment}

@@ -1,3 +1,2 @@
-// Package image implements the image commands, which work on what this node
-// holds, one file each.
+// Package image implements the image commands, one per file. They operate on this node's images.
 package image

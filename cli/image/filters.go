@@ -12,10 +12,10 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// Filters are Docker's for what this list tells of an image.
+// Filters returns Docker's image filters for the fields in this list.
 func Filters(now func() time.Time) []noun.Filter[*controlpb.LocalImage] {
 	return []noun.Filter[*controlpb.LocalImage]{
-		{Key: "before"}, // this and since are relative to an image of the list: see bounds
+		{Key: "before"}, // before and since are relative to a listed image: see bounds
 		noun.Word("dangling", func(i *controlpb.LocalImage) string {
 			_, tag := split(i.GetName())
 			return strconv.FormatBool(tag == none)
@@ -32,9 +32,8 @@ func Filters(now func() time.Time) []noun.Filter[*controlpb.LocalImage] {
 	}
 }
 
-// bounds says when images were built that before, since and until let through:
-// all values of a key count, as in Docker. An image that does not say when it
-// was built is the oldest.
+// bounds returns a predicate on an image's build time for the filters before, since and until. All
+// values of a key must match, as in Docker. An image without a build time counts as the oldest.
 func bounds(f render.Filters, all []*controlpb.LocalImage, now time.Time) (within func(*controlpb.LocalImage) bool, err error) {
 	before, err := prune.Until(f, now)
 	if err != nil {

@@ -22,12 +22,12 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// node answers what commands ask of a node's images.
+// node is a fake of a node's image service.
 type node struct {
 	controlpb.UnimplementedImageServiceServer
 	images []*controlpb.LocalImage
 	loaded bytes.Buffer
-	refuse error // what LoadImage answers at once
+	refuse error // returned immediately by LoadImage
 }
 
 func serve(t *testing.T, n *node) clitest.Daemon {
@@ -35,7 +35,7 @@ func serve(t *testing.T, n *node) clitest.Daemon {
 	return clitest.Serve(t, func(r grpc.ServiceRegistrar) { controlpb.RegisterImageServiceServer(r, n) })
 }
 
-// LoadImage takes what it is sent.
+// LoadImage stores the data that it receives.
 func (n *node) LoadImage(stream grpc.BidiStreamingServer[controlpb.LoadImageRequest, controlpb.LoadImageResponse]) error {
 	for n.refuse == nil {
 		r, err := stream.Recv()
@@ -54,7 +54,7 @@ func (n *node) LoadImage(stream grpc.BidiStreamingServer[controlpb.LoadImageRequ
 	return n.refuse
 }
 
-// PullImage fetches at once.
+// PullImage completes immediately.
 func (n *node) PullImage(r *controlpb.PullImageRequest, stream grpc.ServerStreamingServer[controlpb.PullImageResponse]) error {
 	for _, stage := range []string{"resolving", "fetching", "fetching"} {
 		if err := stream.Send(&controlpb.PullImageResponse{Progress: &controlpb.ImageProgress{Stage: stage, DoneBytes: 5, TotalBytes: 10}}); err != nil {
@@ -70,7 +70,7 @@ func (n *node) ListImages(context.Context, *controlpb.ListImagesRequest) (*contr
 	return &controlpb.ListImagesResponse{Images: n.images}, nil
 }
 
-// RemoveImage removes what is called nginx.
+// RemoveImage removes only the image nginx.
 func (n *node) RemoveImage(_ context.Context, r *controlpb.RemoveImageRequest) (*controlpb.RemoveImageResponse, error) {
 	if r.GetImage() != "nginx" {
 		return nil, fmt.Errorf("no image %q: %w", r.GetImage(), errdefs.ErrNotFound)
@@ -111,7 +111,7 @@ func TestLoad(t *testing.T) {
 func TestLoadThatTheNodeRefuses(t *testing.T) {
 	n := &node{refuse: errdefs.ErrInvalidArgument.WithMessage("not an image archive")}
 	c := serve(t, n)
-	// More than fits the stream's window: the sender waits for the node.
+	// The input exceeds the stream's window, so the sender blocks on the node.
 	r := c.RunWith(t, strings.Repeat("x", 4<<20), "image", "load")
 	if r.Status != command.ExitMisuse || r.Err != "muster: load image: not an image archive\n" {
 		t.Errorf("%+v", r)
@@ -123,7 +123,7 @@ func TestLoadThatTheNodeRefuses(t *testing.T) {
 	if r := c.Run(t, "image", "load", t.TempDir()); r.Status != command.ExitMisuse || !strings.Contains(r.Err, "is a directory") {
 		t.Errorf("%+v", r)
 	}
-	// What opens but cannot be read must not leave the node waiting.
+	// A file that opens but cannot be read must not leave the node waiting.
 	if r := c.Run(t, "image", "load", "/proc/self/mem"); r.Status != command.ExitFailure || !strings.Contains(r.Err, "input/output error") {
 		t.Errorf("%+v", r)
 	}
@@ -218,7 +218,7 @@ registry.example.com/a/b   <none>   ffffffffffff                       5MB`,
 	}
 }
 
-// TestListWithinASecond: images that a script builds at once are told apart.
+// TestListWithinASecond checks the order of images created within one second, as by a script.
 func TestListWithinASecond(t *testing.T) {
 	first, second := clitest.Now().Add(-time.Second), clitest.Now().Add(-time.Second/2)
 	c := serve(t, &node{images: []*controlpb.LocalImage{

@@ -14,7 +14,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// Kind is this node's images for "muster inspect".
+// Kind returns the kind for this node's images in "muster inspect".
 func Kind(env *command.Env) noun.Kind {
 	return noun.Inspect[controlpb.ImageServiceClient, details]{
 		Connect: env.Images,
@@ -24,7 +24,7 @@ func Kind(env *command.Env) noun.Kind {
 	}.Kind("image", func(d details) (id, name string) { return strings.TrimPrefix(d.ID, "sha256:"), "" })
 }
 
-// details are those fields of Docker's image that a node tells, and Platforms.
+// details holds the fields of Docker's image type that a node reports, plus Platforms.
 type details struct {
 	ID                    string `json:"Id"`
 	RepoTags, RepoDigests []string

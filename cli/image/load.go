@@ -92,9 +92,9 @@ func open(path string) (*os.File, error) {
 	return f, nil
 }
 
-// Upload sends an archive to a node, until ctx is done. progress returns the node's
-// reports, and io.EOF once the images are loaded. After another error a Read of in may
-// still be under way.
+// Upload sends an archive to a node, until ctx is done. progress returns the node's progress
+// reports, and io.EOF once the images are loaded. After any other error, a Read of in may still be
+// in progress.
 func Upload(ctx context.Context, node controlpb.ImageServiceClient, in io.Reader) (progress func() (*controlpb.ImageProgress, error), err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	stream, err := node.LoadImage(ctx)
@@ -106,7 +106,7 @@ func Upload(ctx context.Context, node controlpb.ImageServiceClient, in io.Reader
 	go func() {
 		defer close(sent)
 		err := chunk.Copy(func(data []byte) error { return stream.Send(&controlpb.LoadImageRequest{Data: data}) }, in)
-		if err != nil && !errors.Is(err, io.EOF) { // after io.EOF the answer says why the node stopped reading
+		if err != nil && !errors.Is(err, io.EOF) { // after io.EOF, the response carries the node's error
 			cancel(fmt.Errorf("read: %w", err))
 		}
 		_ = stream.CloseSend()
@@ -114,7 +114,7 @@ func Upload(ctx context.Context, node controlpb.ImageServiceClient, in io.Reader
 	return func() (*controlpb.ImageProgress, error) {
 		r, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
-			<-sent // whoever writes to in is read to the end
+			<-sent // read the input to its end
 		} else if err != nil && ctx.Err() != nil {
 			err = context.Cause(ctx)
 		}

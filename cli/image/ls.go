@@ -46,8 +46,8 @@ func newListCommand(env *command.Env) *cobra.Command {
 	}.Command(env, cmd)
 }
 
-// List finds all images, or those that a pattern of shells in args fits. Of [Filters] it
-// applies those that have no Match.
+// List returns all images, or those that match the shell pattern in args. It applies those
+// [Filters] that have no Match.
 func List(ctx context.Context, node controlpb.ImageServiceClient, args []string, f render.Filters, now time.Time) ([]*controlpb.LocalImage, error) {
 	if len(args) > 0 {
 		if err := checkPattern(args[0]); err != nil {
@@ -88,7 +88,7 @@ func listRow(env *command.Env, i *controlpb.LocalImage, noTrunc bool) render.Row
 		_, hex, _ := strings.Cut(imageID, ":")
 		imageID = render.ID(hex, false)
 	}
-	created := i.GetCreatedAt() // unset where the image does not say
+	created := i.GetCreatedAt() // unset if the image has no build time
 	row := render.Row{
 		"Repository":   repository,
 		"Tag":          tag,
@@ -106,10 +106,10 @@ func listRow(env *command.Env, i *controlpb.LocalImage, noTrunc bool) render.Row
 	return row
 }
 
-// none stands for the tag of an image that has none.
+// none is shown as the tag of an untagged image.
 const none = "<none>"
 
-// split takes a name apart as people write it.
+// split returns the repository and tag of a name, in familiar form.
 func split(name string) (repository, tag string) {
 	ref, err := image.Parse(name)
 	if err != nil {

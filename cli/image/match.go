@@ -14,8 +14,7 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// find returns the image that a reference, a digest or the beginning of an ID
-// stands for.
+// find returns the image identified by a reference, a digest or an ID prefix.
 func find(all []*controlpb.LocalImage, name string) (*controlpb.LocalImage, error) {
 	ref, err := image.Parse(name)
 	hex := strings.TrimPrefix(name, "sha256:")
@@ -51,8 +50,8 @@ func checkPattern(p string) error {
 	return nil
 }
 
-// fits reports whether a well-formed pattern fits a full name, as it is or as
-// people write it, with its tag or digest or without.
+// fits reports whether a well-formed pattern matches a name in its full or familiar form, with or
+// without its tag or digest.
 func fits(pattern, name string) bool {
 	forms := []string{name}
 	if ref, err := image.Parse(name); err == nil {

@@ -11,8 +11,8 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// watch shows how a load, pull or push goes, in one line that is rewritten, and
-// returns what it brought. Without a terminal it shows each stage once.
+// watch shows the progress of a load, pull or push on one updating line, and returns the resulting
+// images. Without a terminal it prints each stage once.
 func watch(env *command.Env, quiet bool, recv func() (*controlpb.ImageProgress, error)) ([]*clusterpb.NodeImage, error) {
 	var images []*clusterpb.NodeImage
 	var warnings []string

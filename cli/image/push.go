@@ -59,7 +59,8 @@ func runPush(ctx context.Context, env *command.Env, r *controlpb.PushImageReques
 	return err
 }
 
-// PushNotice says that only one platform of an image was pushed; "" if all of it was.
+// PushNotice returns a warning if only one platform of an image was pushed, and "" if the entire
+// image was.
 func PushNotice(ctx context.Context, node controlpb.ImageServiceClient, pushed *clusterpb.NodeImage) string {
 	d, err := Describe(ctx, node, pushed.GetName())
 	if err != nil || d.Digest == pushed.GetDigest() {

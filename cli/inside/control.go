@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// forEachTask completes a command that does the same to each task named, one after the
-// other, and prints the names of those that it has done it to.
+// forEachTask sets up cmd to run do on each named task in turn. It prints the name of each task for
+// which do succeeds.
 func forEachTask(env *command.Env, cmd *cobra.Command, do func(context.Context, target) error) *cobra.Command {
 	cmd.Long += "\n\n" + taskHelp
 	cmd.Args, cmd.ValidArgsFunction = command.MinArgs(1), command.Complete(env, 0, command.TargetNames)
@@ -34,7 +34,7 @@ func forEachTask(env *command.Env, cmd *cobra.Command, do func(context.Context, 
 	return cmd
 }
 
-// checkWhole refuses the name of a sidecar where only a whole task can be meant.
+// checkWhole rejects a sidecar's name in commands that apply to the entire task.
 func (t target) checkWhole() error {
 	if t.GetContainerId() != t.GetTaskId() {
 		return command.Misusef("this command is for all containers of a task: write %s without :CONTAINER", t.GetName())

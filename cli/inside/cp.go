@@ -46,7 +46,7 @@ func newCopyCommand(env *command.Env) *cobra.Command {
 	return cmd
 }
 
-// location is an argument of cp. It has no target if it is on this machine.
+// location is an argument of cp. A local path has no target.
 type location struct{ target, path string }
 
 // parseLocation reads [TARGET[:CONTAINER]:]PATH. A colon after a slash is part of the path.
@@ -61,7 +61,7 @@ func parseLocation(arg string) location {
 
 func (l location) isStream() bool { return l == location{path: "-"} }
 
-// runCopy returns the size of the archive that it has passed.
+// runCopy returns the size of the transferred archive.
 func runCopy(ctx context.Context, env *command.Env, src, dst location, opts copyOptions) (int64, error) {
 	switch {
 	case src.path == "" || dst.path == "":
@@ -100,7 +100,7 @@ func runCopy(ctx context.Context, env *command.Env, src, dst location, opts copy
 	return in.n, err
 }
 
-// place is where a copy goes: into dir, under a name, or with "." as the content of dir.
+// place is the destination of a copy: name inside dir, or the contents of dir if name is ".".
 type place struct{ dir, name string }
 
 // locate applies the rules of "docker cp", which are those of "cp -a".
@@ -112,7 +112,7 @@ func locate(ctx context.Context, from, to tree, src, dst string, follow bool) (p
 	if source.IsDir() && intoItself(from, to, src, dst) {
 		return place{}, command.Misusef("cannot copy the directory %q into itself, to %q", src, dst)
 	}
-	// An earlier copy may have left a link on this machine that a container chose.
+	// An earlier copy may have left a container-controlled symlink on this host.
 	_, isLocal := to.(localTree)
 	there, err := to.stat(ctx, dst, !isLocal)
 	missing := errdefs.IsNotFound(err) || errors.Is(err, fs.ErrNotExist)
@@ -132,7 +132,7 @@ func locate(ctx context.Context, from, to tree, src, dst string, follow bool) (p
 	return place{cmp.Or(dir, "."), name}, nil
 }
 
-// intoItself reports whether a copy would go on to read what it writes.
+// intoItself reports whether a copy would read its own output.
 func intoItself(from, to tree, src, dst string) bool {
 	a, _ := from.(remoteTree)
 	b, _ := to.(remoteTree)
@@ -140,7 +140,7 @@ func intoItself(from, to tree, src, dst string) bool {
 	return a.GetContainerId() == b.GetContainerId() && err == nil && filepath.IsLocal(below)
 }
 
-// nameOf is what a source is called in the directory that it is copied into.
+// nameOf returns the name of a source in the destination directory.
 func nameOf(src string) string {
 	if name := path.Base(src); name != "/" && name != ".." {
 		return name

@@ -70,7 +70,7 @@ func (o *commandOptions) addFlags(fs *pflag.FlagSet, env *command.Env) {
 		func(entries []string) { o.envOfFiles = append(o.envOfFiles, entries...) }))
 }
 
-// command reads what follows the target: more options, perhaps "--", and the command.
+// command parses the arguments after the target: more options, an optional "--", and the command.
 func (o *commandOptions) command(cmd *cobra.Command, rest []string) (*insidepb.Command, error) {
 	if err := cmd.Flags().Parse(rest); err != nil {
 		return nil, command.FlagError(cmd.CommandPath(), err)

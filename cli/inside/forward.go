@@ -20,7 +20,7 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
-// maxConnections bounds those of one local port. More wait to be accepted.
+// maxConnections limits the connections per local port. Additional connections wait to be accepted.
 const maxConnections = 256
 
 func newForwardCommand(env *command.Env) *cobra.Command {
@@ -115,7 +115,7 @@ func (f *forwarder) serve(ctx context.Context, l *net.TCPListener, port uint16) 
 			defer conn.Close()
 			defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 			if err := f.carry(ctx, conn, port); err != nil && !errors.Is(err, context.Canceled) {
-				_ = conn.SetLinger(0) // a reset, so that a part of an answer is not taken for all of it
+				_ = conn.SetLinger(0) // reset, so that a truncated response does not look complete
 				f.warning.Lock()
 				defer f.warning.Unlock()
 				f.env.Warn(command.Text(err))
@@ -125,8 +125,8 @@ func (f *forwarder) serve(ctx context.Context, l *net.TCPListener, port uint16) 
 	}
 }
 
-// carry forwards one connection until both sides have closed it. It returns
-// context.Canceled if the local side has broken off.
+// carry forwards one connection until both sides have closed it. It returns context.Canceled if the
+// local side aborted.
 func (f *forwarder) carry(ctx context.Context, conn *net.TCPConn, port uint16) error {
 	t, err := find(ctx, f.env, f.name, anyTask)
 	if err != nil {
@@ -138,7 +138,7 @@ func (f *forwarder) carry(ctx context.Context, conn *net.TCPConn, port uint16) e
 	if err != nil {
 		return err
 	}
-	_ = stream.Send(&insidepb.ForwardPortRequest{ContainerId: t.GetContainerId(), Port: uint32(port)}) // Recv tells
+	_ = stream.Send(&insidepb.ForwardPortRequest{ContainerId: t.GetContainerId(), Port: uint32(port)}) // Recv reports any error
 	go func() {
 		task := chunk.Writer(func(data []byte) error { return stream.Send(&insidepb.ForwardPortRequest{Data: data}) })
 		if _, err := io.Copy(task, conn); err != nil && !errors.Is(err, io.EOF) {

@@ -1,5 +1,5 @@
-// Package inside has the commands that reach into a running task on any node: exec,
-// attach, debug, cp, port-forward, top, pause, unpause, kill and restart.
+// Package inside implements the commands that access a running task on any node: exec, attach,
+// debug, cp, port-forward, top, pause, unpause, kill and restart.
 package inside
 
 import (
@@ -25,21 +25,21 @@ func Commands(env *command.Env) []*cobra.Command {
 	}
 }
 
-// choice says what a service of several tasks stands for.
+// choice specifies how the name of a service with several tasks is resolved.
 type choice bool
 
 const (
-	anyTask   choice = false // one of them
-	exactTask choice = true  // none: the user has to say which
+	anyTask   choice = false // pick any task
+	exactTask choice = true  // the user must name the task
 )
 
-// target is a container and the way to it.
+// target is a container and the client that reaches it.
 type target struct {
 	*insidepb.FindContainerResponse
 	client insidepb.InsideServiceClient
 }
 
-// on makes calls go to the target's node.
+// on returns a context that routes calls to the target's node.
 func (t target) on(ctx context.Context) context.Context { return call.To(ctx, t.GetNodeId()) }
 
 func find(ctx context.Context, env *command.Env, name string, c choice) (target, error) {

@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// restartPoll is how often a restart is looked at.
+// restartPoll is the polling interval for a restart.
 const restartPoll = 250 * time.Millisecond
 
 func newRestartCommand(env *command.Env) *cobra.Command {
@@ -41,8 +41,8 @@ func newRestartCommand(env *command.Env) *cobra.Command {
 	})
 }
 
-// Restart replaces a task, which errors call name, and waits for the outcome. It needs no
-// timeout: managers give the new task the service's progress deadline.
+// Restart replaces a task and waits for the result. name identifies the task in errors. No timeout
+// is needed, because managers apply the service's progress deadline to the new task.
 func Restart(ctx context.Context, conn grpc.ClientConnInterface, taskID, name string) error {
 	begun, err := controlpb.NewTaskServiceClient(conn).RestartTask(ctx, &controlpb.RestartTaskRequest{Task: taskID})
 	if err != nil {
@@ -69,7 +69,7 @@ func Restart(ctx context.Context, conn grpc.ClientConnInterface, taskID, name st
 	}
 }
 
-// checkReplaced judges a restart whose outcome the next one has overwritten already.
+// checkReplaced determines the result of a restart whose status a later restart has overwritten.
 func checkReplaced(ctx context.Context, conn grpc.ClientConnInterface, taskID, name string) error {
 	r, err := controlpb.NewTaskServiceClient(conn).GetTask(ctx, &controlpb.GetTaskRequest{Task: taskID})
 	switch {

@@ -18,15 +18,15 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
-// controlTimeout bounds passing on a signal or a size.
+// controlTimeout limits forwarding a signal or a terminal size.
 const controlTimeout = 5 * time.Second
 
 // session connects this process's streams, terminal and signals to a process in a task.
 type session struct {
 	env    *command.Env
 	target target
-	// tty says that the process has a terminal. detachKeys count only then, and
-	// proxySignals only otherwise.
+	// tty is set if the process has a terminal. detachKeys apply only with a terminal, and
+	// proxySignals only without one.
 	tty          bool
 	detachKeys   []byte
 	proxySignals bool
@@ -36,7 +36,7 @@ type session struct {
 	raw    bool // the user's terminal is in raw mode
 }
 
-// run returns when the process has ended or the user has detached.
+// run returns when the process has exited or the user has detached.
 func (s *session) run(interruptible context.Context, start *insidepb.Start) error {
 	typed := s.tty && start.GetStdin()
 	if _, ok := keyboard(s.env); typed && !ok {
@@ -85,7 +85,7 @@ func (s *session) open(ctx context.Context, start *insidepb.Start) (err error) {
 	if s.tty {
 		start.Size = terminalSize(s.env)
 	}
-	// io.EOF means that the call has ended; receiving tells why.
+	// io.EOF means that the call has ended. Recv returns the cause.
 	if err := s.stream.Send(&insidepb.OpenSessionRequest{Kind: &insidepb.OpenSessionRequest_Start{Start: start}}); err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
@@ -131,8 +131,8 @@ func exitError(e *insidepb.Exit) error {
 	return &command.StatusError{Status: int(e.GetCode()), Err: errors.New(e.GetErr())}
 }
 
-// sendInput passes on standard input up to its end or the detach keys. If it cannot be
-// read the session fails, so that the process does not take a part for the whole.
+// sendInput forwards standard input until EOF or the detach keys. A read error fails the session,
+// so that the process does not mistake partial input for complete input.
 func (s *session) sendInput(fail context.CancelCauseFunc) {
 	in := s.env.In
 	if s.raw && len(s.detachKeys) > 0 {
@@ -151,8 +151,8 @@ func (s *session) sendInput(fail context.CancelCauseFunc) {
 	}
 }
 
-// relay passes on signals. It gives up at the second request to end, so that the user
-// can leave a process that ignores them.
+// relay forwards signals. It gives up on the second SIGINT or SIGTERM, so that the user can leave a
+// process that ignores them.
 func (s *session) relay(ctx context.Context, signals <-chan os.Signal) error {
 	for askedToEnd := false; ; {
 		select {

@@ -60,7 +60,8 @@ func terminalSize(env *command.Env) *insidepb.Size {
 	return &insidepb.Size{Columns: uint32(columns), Rows: uint32(rows)}
 }
 
-// makeRaw has every key reach the process as it is typed, Ctrl-C included.
+// makeRaw puts the terminal in raw mode, so every key reaches the process as typed, including
+// Ctrl-C.
 func makeRaw(env *command.Env) (restore func(), err error) {
 	fd, _ := keyboard(env)
 	before, err := term.MakeRaw(fd)

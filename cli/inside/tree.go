@@ -15,7 +15,7 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
-// tree is one side of a copy: the files of this machine, or of a container.
+// tree is one side of a copy: the local file system or a container's.
 type tree interface {
 	stat(ctx context.Context, path string, follow bool) (fs.FileMode, error)
 	pack(ctx context.Context, w io.Writer, path, name string, follow bool) error
@@ -32,7 +32,7 @@ func treeOf(ctx context.Context, env *command.Env, l location, c choice) (tree, 
 
 type localTree struct{}
 
-// with calls f with this machine's root and the path from there.
+// with calls f with the local root directory and the absolute path.
 func (localTree) with(path string, f func(root archive.Root, abs string) error) error {
 	abs := path
 	if !filepath.IsAbs(path) {
@@ -100,7 +100,7 @@ func (t remoteTree) unpack(ctx context.Context, r io.Reader, dir string, opts ar
 	if err = stream.Send(&insidepb.WriteArchiveRequest{ContainerId: t.GetContainerId(), Path: dir, KeepOwners: opts.KeepOwners, Confine: opts.Confine}); err == nil {
 		err = chunk.Copy(func(data []byte) error { return stream.Send(&insidepb.WriteArchiveRequest{Data: data}) }, r)
 	}
-	if err == nil || errors.Is(err, io.EOF) { // the node has ended the call, and tells why
+	if err == nil || errors.Is(err, io.EOF) { // the node has ended the call; its status has the cause
 		_, err = stream.CloseAndRecv()
 	}
 	return err

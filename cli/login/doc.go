@@ -1,4 +1,3 @@
-// Package login finds the login that "docker login" and its like left on
-// the client for an image's registry, in Docker's own config file, so that
-// nobody has to log in twice.
+// Package login finds the credentials for an image's registry that "docker login" or a similar tool
+// stored in the client's Docker config file, so that users need not log in twice.
 package login

@@ -23,14 +23,14 @@ import (
 )
 
 const (
-	// helperTimeout bounds a credential helper, which may ask a keychain.
+	// helperTimeout limits a credential helper, which may query a keychain.
 	helperTimeout = 30 * time.Second
-	// maxAnswer bounds what of its answer is read, maxReason what of it is shown.
+	// maxAnswer limits how much of a helper's output is read, and maxReason how much of it is shown.
 	maxAnswer = 1 << 20
 	maxReason = 200
 )
 
-// config is what we read of Docker's config.json.
+// config holds the fields of Docker's config.json that muster reads.
 type config struct {
 	Auths       map[string]auth   `json:"auths"`
 	CredHelpers map[string]string `json:"credHelpers"`
@@ -43,11 +43,10 @@ type auth struct {
 	credential.Login
 }
 
-// For returns the login for the registry of the image of that name, in the form of Docker's
-// X-Registry-Auth header; "" when there is none. Getenv reads DOCKER_CONFIG,
-// the directory of config.json, and HOME. A credential helper that fails is
-// told to warn and gives no login: the image may be public, or on a node. A
-// config.json that cannot be read is an error.
+// For returns the login for the named image's registry, in the format of Docker's X-Registry-Auth
+// header, or "" if there is none. getenv is used for DOCKER_CONFIG (the directory of config.json)
+// and HOME. A failing credential helper is reported to warn and yields no login, because the image
+// may be public or already on a node. An unreadable config.json is an error.
 func For(ctx context.Context, getenv func(string) string, name string, warn func(string)) (string, error) {
 	ref, err := image.Parse(name)
 	if err != nil {
@@ -91,13 +90,13 @@ func Add(ctx context.Context, getenv func(string) string, s *clusterpb.ServiceSp
 	return nil
 }
 
-// directory is where config.json is; "" for a user without a home.
+// directory returns the directory of config.json, or "" for a user without a home directory.
 func directory(getenv func(string) string) string {
 	if dir := getenv("DOCKER_CONFIG"); dir != "" {
 		return dir
 	}
 	home := getenv("HOME")
-	if home == "" { // as in some units of systemd
+	if home == "" { // as in some systemd units
 		u, err := user.Current()
 		if err != nil || u.HomeDir == "" {
 			return ""
@@ -107,8 +106,8 @@ func directory(getenv func(string) string) string {
 	return filepath.Join(home, ".docker")
 }
 
-// find returns the login for a registry, or nil. Docker asks in this order:
-// the registry's own helper, the common store, the file.
+// find returns the login for a registry, or nil. It uses Docker's order: the registry's own helper,
+// the common store, the file.
 func (c config) find(ctx context.Context, host string) (*auth, error) {
 	key := host
 	if host == "docker.io" {
@@ -125,7 +124,7 @@ func (c config) find(ctx context.Context, host string) (*auth, error) {
 	return nil, nil //nolint:nilnil // no login, as documented
 }
 
-// helperError is why a credential helper gave no answer.
+// helperError reports why a credential helper failed.
 type helperError struct {
 	helper, key, reason string
 }
@@ -134,8 +133,7 @@ func (e *helperError) Error() string {
 	return fmt.Sprintf("docker-credential-%s, asked for the login of %s: %s", e.helper, e.key, e.reason)
 }
 
-// ask runs docker-credential-HELPER get, which reads the key and answers with
-// JSON.
+// ask runs "docker-credential-HELPER get", which reads the key and prints JSON.
 func ask(ctx context.Context, helper, key string) (*auth, error) {
 	out, err := run(ctx, helper, key)
 	if err != nil && strings.Contains(out, "credentials not found") { // the helpers' protocol
@@ -150,7 +148,7 @@ func ask(ctx context.Context, helper, key string) (*auth, error) {
 	}
 	var answer struct{ Username, Secret string }
 	if err := json.Unmarshal([]byte(out), &answer); err != nil {
-		return nil, &helperError{helper, key, "its answer is no JSON"} // which may hold a secret
+		return nil, &helperError{helper, key, "its answer is no JSON"} // not quoted: it may contain a secret
 	}
 	if answer.Username == "<token>" {
 		return &auth{Login: credential.Login{IdentityToken: answer.Secret}}, nil
@@ -158,8 +156,8 @@ func ask(ctx context.Context, helper, key string) (*auth, error) {
 	return &auth{Login: credential.Login{Username: answer.Username, Password: answer.Secret}}, nil
 }
 
-// run returns what a helper printed. A helper, or a child of it that keeps its
-// output open, is waited for no longer than helperTimeout.
+// run returns a helper's output. It waits at most helperTimeout for the helper, or for a child
+// process that keeps the output open.
 func run(ctx context.Context, helper, key string) (string, error) {
 	if strings.ContainsAny(helper, `/\`) {
 		return "", errors.New("it is named by its suffix, not by a path")
@@ -172,7 +170,7 @@ func run(ctx context.Context, helper, key string) (string, error) {
 	out := &bounded{left: maxAnswer}
 	cmd.Stdout = out
 	err := cmd.Run()
-	if errors.Is(err, exec.ErrWaitDelay) { // it ended well, and a child of it stays
+	if errors.Is(err, exec.ErrWaitDelay) { // the helper succeeded, but a child is still running
 		err = nil
 	}
 	if err != nil && ctx.Err() != nil {
@@ -181,7 +179,7 @@ func run(ctx context.Context, helper, key string) (string, error) {
 	return out.String(), err
 }
 
-// bounded keeps the beginning of what is written.
+// bounded keeps the first bytes written to it and discards the rest.
 type bounded struct {
 	bytes.Buffer
 	left int
@@ -193,7 +191,7 @@ func (b *bounded) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// header returns the form that managers and nodes pass on.
+// header returns the login in the format that managers and nodes forward.
 func (a auth) header(host string) (string, error) {
 	l := a.Login
 	l.ServerAddress = host

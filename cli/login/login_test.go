@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// helper answers for one registry as docker-credential helpers do.
+// helper is a fake docker-credential helper that looks up one registry per call.
 const helper = `#!/bin/sh
 read -r key
 case "$key" in
@@ -115,8 +115,8 @@ func TestNoConfigIsNoLogin(t *testing.T) {
 	}
 }
 
-// TestHelperThatHangs: a child of the helper that keeps its output open is not
-// waited for, and the answer counts.
+// TestHelperThatHangs checks that the helper's response is used without waiting for a child process
+// that keeps its output open.
 func TestHelperThatHangs(t *testing.T) {
 	dir, bin := t.TempDir(), t.TempDir()
 	write(t, filepath.Join(dir, "config.json"), `{"credsStore": "slow"}`, 0o600)
@@ -131,7 +131,7 @@ func TestHelperThatHangs(t *testing.T) {
 	}
 }
 
-// TestNoHome: without HOME the user's own is looked up, and nothing is read
+// TestNoHome checks that without HOME the user's home directory is looked up, and nothing is read
 // from the current directory.
 func TestNoHome(t *testing.T) {
 	here := t.TempDir()

@@ -1,3 +1,3 @@
-// Package logprint prints what tasks print, line by line with where each comes
-// from, as "service logs" does.
+// Package logprint prints task logs line by line, each prefixed with its origin, as "service logs"
+// does.
 package logprint

@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/cli/flags"
 )
 
-// TimeKind is the kind of flag that [ParseTime] reads, by the clock of env.
+// TimeKind returns the flag kind that [ParseTime] parses, using the clock of env.
 func TimeKind(env *command.Env) flags.Kind[*timestamppb.Timestamp] {
 	return flags.Kind[*timestamppb.Timestamp]{Name: "time", Parse: func(s string) (*timestamppb.Timestamp, error) {
 		t, err := ParseTime(s, env.Now())
@@ -19,11 +19,11 @@ func TimeKind(env *command.Env) flags.Kind[*timestamppb.Timestamp] {
 	}}
 }
 
-// ParseTime reads --since and --until: seconds since 1970, a duration before
-// now, or a time as RFC 3339, which may leave out its end: the seconds, the
-// hour, and the offset, for which the machine's own stands.
+// ParseTime parses --since and --until: seconds since 1970, a duration before now, or an RFC 3339
+// time. The time may omit the seconds, the time of day and the offset. The offset defaults to the
+// local time zone.
 func ParseTime(s string, now time.Time) (time.Time, error) {
-	// Seconds come first: 0 would pass as a duration too.
+	// Try seconds first, because 0 also parses as a duration.
 	if t, ok := parseUnix(s); ok {
 		return t, nil
 	}

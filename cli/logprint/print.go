@@ -22,18 +22,18 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// Options say how to print.
+// Options control the output format.
 type Options struct {
 	Timestamps bool
 	NoTrunc    bool
 	NoTaskIDs  bool
 	Raw        bool
 	Details    bool
-	// Single says that all lines are of one container, which then is not named.
+	// Single is set if all lines come from one container. Its name is then omitted.
 	Single bool
 }
 
-// Sink takes messages and warnings that are to be written in another format.
+// Sink receives messages and warnings in order to write them in another format.
 type Sink interface {
 	Message(m *logspb.LogMessage) error
 	Warning(text string)
@@ -45,21 +45,21 @@ type Printer struct {
 	// Sink, if set, gets everything instead of Out and Err.
 	Sink Sink
 	Options
-	// Names and Tasks name what a message comes from; a task that is not in
-	// Tasks is asked for by Lookup, once.
+	// Names and Tasks resolve a message's origin. A task that is not in Tasks is fetched once with
+	// Lookup.
 	Names  task.Names
 	Tasks  map[string]*clusterpb.Task
 	Lookup func(ctx context.Context, id string) (*clusterpb.Task, error)
 
 	// Last is the time of the newest message that was printed.
 	Last time.Time
-	// Printing are the tasks that may still print, as managers last said.
+	// Printing lists the tasks that may still produce logs, as last reported by the managers.
 	Printing []string
 
-	width int // of the widest prefix so far, to line messages up
-	// origins are the names in prefixes, made once for each stream.
+	width int // of the widest prefix so far, to align messages
+	// origins caches the prefix name of each stream.
 	origins map[stream]string
-	// current is the stream of the last message, open whether its line has not ended.
+	// current is the stream of the last message. open is set while its line is unterminated.
 	current stream
 	open    bool
 	pending []byte // for the writer of current
@@ -70,8 +70,7 @@ type stream struct {
 	kind            logspb.LogMessage_Stream
 }
 
-// Copy prints everything until the stream ends. Warnings, of nodes that
-// cannot be asked, go to Err.
+// Copy prints all messages until the stream ends. Warnings about unreachable nodes go to Err.
 func (p *Printer) Copy(ctx context.Context, in controlpb.LogService_SubscribeLogsClient) error {
 	defer p.endLine()
 	for {
@@ -94,7 +93,7 @@ func (p *Printer) Copy(ctx context.Context, in controlpb.LogService_SubscribeLog
 	}
 }
 
-// Warn tells of what is missing.
+// Warn reports that some logs are missing.
 func (p *Printer) Warn(text string) {
 	if p.Sink != nil {
 		p.Sink.Warning(text)
@@ -104,8 +103,8 @@ func (p *Printer) Warn(text string) {
 	fmt.Fprintf(p.Err, "muster: warning: %s\n", command.Printable(text))
 }
 
-// WarnOfGone tells of those tasks that are no more, since what they printed last
-// may not have come.
+// WarnOfGone warns about those of the given tasks that no longer exist, because their last log
+// lines may not have arrived.
 func (p *Printer) WarnOfGone(ctx context.Context, tasks []string) {
 	ctx, cancel := context.WithTimeout(ctx, goneTimeout)
 	defer cancel()
@@ -120,12 +119,12 @@ func (p *Printer) WarnOfGone(ctx context.Context, tasks []string) {
 	}
 }
 
-// goneTimeout bounds the questions that WarnOfGone asks.
+// goneTimeout limits the lookups in WarnOfGone.
 const goneTimeout = 5 * time.Second
 
-// Print writes messages, in as few writes as their order allows. A piece of a longer
-// line is continued without a prefix by the next piece, unless another stream comes
-// between. It fails when nobody can read what is written any more.
+// Print writes messages in as few writes as their order allows. A partial line is continued without
+// a prefix by its next fragment, unless another stream intervenes. Print fails if the output has no
+// reader any more.
 func (p *Printer) Print(ctx context.Context, messages ...*logspb.LogMessage) error {
 	for _, m := range messages {
 		if at := m.GetAt().AsTime(); at.After(p.Last) {
@@ -170,7 +169,7 @@ func (p *Printer) flush() error {
 	return nil
 }
 
-// endLine ends a line of which no more pieces come.
+// endLine terminates a partial line that will get no more fragments.
 func (p *Printer) endLine() {
 	if p.open {
 		fmt.Fprintln(p.writer(p.current))
@@ -185,12 +184,11 @@ func (p *Printer) writer(s stream) io.Writer {
 	return p.Out
 }
 
-// timeFormat is RFC 3339 with all nine digits, as Docker has it: columns line up,
-// and lines that are sorted as text are sorted by time.
+// timeFormat is RFC 3339 with all nine digits, as in Docker. Columns line up, and sorting lines as
+// text sorts them by time.
 const timeFormat = "2006-01-02T15:04:05.000000000Z07:00"
 
-// appendPrefix appends what goes before a line of the current stream: its time, then
-// where it comes from.
+// appendPrefix appends the prefix for a line of the current stream: its timestamp, then its origin.
 func (p *Printer) appendPrefix(ctx context.Context, b []byte, m *logspb.LogMessage) []byte {
 	if p.Timestamps {
 		b = append(m.GetAt().AsTime().AppendFormat(b, timeFormat), ' ')
@@ -212,7 +210,7 @@ func (p *Printer) appendPrefix(ctx context.Context, b []byte, m *logspb.LogMessa
 	return fmt.Appendf(b, "%-*s    | ", p.width, origin)
 }
 
-// details are the ids of a message and its attributes, escaped as Docker does.
+// details returns a message's IDs and attributes, escaped as in Docker.
 func (p *Printer) details(m *logspb.LogMessage) string {
 	var pairs []string
 	if !p.Single {

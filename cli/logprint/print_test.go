@@ -111,7 +111,7 @@ func TestPrint(t *testing.T) {
 	}
 }
 
-// Times have one width, whatever they end in.
+// Timestamps have a fixed width, even with trailing zeros.
 func TestTimesLineUp(t *testing.T) {
 	for _, at := range []time.Time{noon, noon.Add(-5), noon.Add(1e8 - 5)} {
 		var out bytes.Buffer

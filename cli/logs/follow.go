@@ -16,18 +16,17 @@ import (
 )
 
 const (
-	// logsRetry bounds how long following goes on without a manager.
+	// logsRetry limits how long following continues without a manager.
 	logsRetry = 30 * time.Second
-	// logsSilence is how long nothing may come before nobody is there: managers
-	// send something each second.
+	// logsSilence is the idle timeout of a log stream. Managers send a message every second.
 	logsSilence = 10 * time.Second
 )
 
-// errSilent is why a stream was given up that nothing came on.
+// errSilent is the cause when an idle stream is abandoned.
 var errSilent = errors.New("the managers have sent nothing for " + logsSilence.String())
 
-// Copy prints the logs; when following, it goes on at another manager
-// where one that went away stopped.
+// Copy prints the logs. When following, it resumes at another manager from the point where a lost
+// manager stopped.
 func Copy(ctx context.Context, client controlpb.LogServiceClient, printer *logprint.Printer, request *controlpb.SubscribeLogsRequest) error {
 	var printing []string // before the last manager was lost
 	for lost := time.Now(); ; {
@@ -57,16 +56,15 @@ func Copy(ctx context.Context, client controlpb.LogServiceClient, printer *logpr
 	}
 }
 
-// goOn asks for what comes after the last line; it reports whether that may be
-// anything.
+// goOn updates o to request the lines after last. It reports whether any such lines are possible.
 func goOn(o *logspb.LogOptions, last time.Time) bool {
 	since := last.Add(1)
 	o.Since, o.Tail = timestamppb.New(since), -1
 	return o.GetUntil() == nil || !since.After(o.GetUntil().AsTime())
 }
 
-// copyStream prints the logs of one manager, and tells which of the tasks that
-// printed before are gone. It is Unavailable when the manager falls silent.
+// copyStream prints the logs from one manager, and warns about tasks in printing that no longer
+// exist. It returns Unavailable if the stream goes idle.
 func copyStream(
 	ctx context.Context, client controlpb.LogServiceClient, printer *logprint.Printer, request *controlpb.SubscribeLogsRequest, printing []string,
 ) error {
@@ -85,15 +83,15 @@ func copyStream(
 	return err
 }
 
-// heard is a stream that tells when something comes. While it is printed, which
-// may wait for who reads, nothing is missed.
+// heard wraps a stream with an idle timer. The timer is stopped while a message is printed, because
+// printing may block on the reader.
 type heard struct {
 	controlpb.LogService_SubscribeLogsClient
 	silence *time.Timer
-	begun   func() // called when something came
+	begun   func() // called when a message arrives
 }
 
-// Recv returns what comes next.
+// Recv returns the next response.
 func (h *heard) Recv() (*controlpb.SubscribeLogsResponse, error) {
 	h.silence.Reset(logsSilence)
 	defer h.silence.Stop()

@@ -20,8 +20,8 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// silentLogs takes every call; on the first it sends one line a while after
-// each of these, then nothing more, as a daemon that was stopped does.
+// silentLogs accepts every call. On the first, it sends one line after each delay in after. Then it
+// hangs, like a stopped daemon.
 type silentLogs struct {
 	after []time.Duration
 	calls int
@@ -52,7 +52,7 @@ func (s *silentStream) Recv() (*controlpb.SubscribeLogsResponse, error) {
 	return &controlpb.SubscribeLogsResponse{Messages: []*logspb.LogMessage{{TaskId: "t", At: timestamppb.Now(), Data: []byte("x\n")}}}, nil
 }
 
-// Who takes the call and sends nothing is not waited for for ever.
+// The client times out on a manager that accepts the call and sends nothing.
 func TestManagersThatFallSilent(t *testing.T) {
 	for name, tt := range map[string]struct {
 		follow bool
@@ -84,7 +84,7 @@ func TestManagersThatFallSilent(t *testing.T) {
 	}
 }
 
-// What was asked for may be there already when a manager goes.
+// The requested range may already be complete when a manager is lost.
 func TestGoOnEndsAtUntil(t *testing.T) {
 	at := time.Unix(100, 0)
 	for until, want := range map[time.Duration]bool{0: false, 1: true, time.Second: true} {
@@ -99,8 +99,8 @@ func TestGoOnEndsAtUntil(t *testing.T) {
 	}
 }
 
-// changing is a leader that is lost after it told of three tasks, and the next
-// one, which ends the stream.
+// changing simulates a leader that is lost after reporting three tasks, and its successor, which
+// closes the stream.
 type changing struct{ calls int }
 
 func (c *changing) SubscribeLogs(context.Context, *controlpb.SubscribeLogsRequest, ...grpc.CallOption) (grpc.ServerStreamingClient[controlpb.SubscribeLogsResponse], error) {
@@ -126,8 +126,8 @@ func (s *scripted) Recv() (*controlpb.SubscribeLogsResponse, error) {
 	return r, nil
 }
 
-// Tasks that were removed while the lead changed are named: nobody reads their
-// last lines any more.
+// The warning lists tasks removed during a leader change, because their last lines can no longer be
+// read.
 func TestTasksGoneWhileTheLeadChanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var warned bytes.Buffer

@@ -1,5 +1,5 @@
-// Package logs has the commands that show what tasks print: "logs", "service logs"
-// and "stack logs".
+// Package logs implements the commands that show task logs: "logs", "service logs" and "stack
+// logs".
 package logs
 
 import (
@@ -14,7 +14,7 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// options are what all of the commands have.
+// options are shared by all log commands.
 type options struct {
 	logprint.Options
 	target string

@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// selection is whose logs are shown: services with their present and future tasks or,
-// without services, just the tasks.
+// selection is the set of log sources: services with their current and future tasks or, without
+// services, only the tasks.
 type selection struct {
 	conn     grpc.ClientConnInterface
 	services []*clusterpb.Service
@@ -71,14 +71,14 @@ func (s *selection) getTask(ctx context.Context, id string) (*clusterpb.Task, er
 	return r.GetTask(), err
 }
 
-// resolve has names shown instead of ids.
+// resolve loads the names to show instead of IDs.
 func (s *selection) resolve(ctx context.Context) (err error) {
 	s.names, err = task.Resolve(ctx, controlpb.NewNodeServiceClient(s.conn))
 	return err
 }
 
-// checkContainer refuses a container that neither a service nor a task has. what
-// says how the user gave it.
+// checkContainer rejects a container name that no selected service or task has. what names the flag
+// or argument that the user gave.
 func (s *selection) checkContainer(what, name string) error {
 	names := make(map[string]bool)
 	add := func(spec *clusterpb.TaskSpec) {

@@ -25,8 +25,8 @@ func NewServiceCommand(env *command.Env) *cobra.Command {
 	return serviceCommand(env, cmd, func(ctx context.Context, args []string) (*selection, error) { return find(ctx, env, args[0]) })
 }
 
-// ServicesCommand completes cmd, which has its names, texts and at least one argument,
-// to one that is "service logs" for the one or more services that which finds.
+// ServicesCommand turns cmd into "service logs" for the services (one or more) returned by which.
+// cmd must already have its names and help text, and require at least one argument.
 func ServicesCommand(env *command.Env, cmd *cobra.Command, which func(ctx context.Context, args []string) ([]*clusterpb.Service, error)) *cobra.Command {
 	return serviceCommand(env, cmd, func(ctx context.Context, args []string) (*selection, error) {
 		services, err := which(ctx, args)

@@ -21,8 +21,8 @@ func main() { os.Exit(run()) }
 func run() int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	// Who asks twice is not made to wait for what heeds no context, such as a
-	// file that is a pipe nobody writes to.
+	// A second signal exits immediately, even during an operation that ignores the context, such as
+	// reading a pipe with no writer.
 	context.AfterFunc(ctx, stop)
 	env, closeConn := command.NewEnv(os.Stdin, os.Stdout, os.Stderr, version)
 	defer func() { _ = closeConn() }()

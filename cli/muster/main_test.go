@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// asMuster has the test binary be muster itself.
+// asMuster is the variable that makes the test binary run as muster.
 const asMuster = "MUSTER_TEST_AS_MUSTER"
 
 func TestMain(m *testing.M) {
@@ -20,8 +20,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestSecondSignalEnds has the client read variables from a pipe that says
-// nothing and does not end.
+// TestSecondSignalEnds makes the client read variables from a pipe that stays open and empty.
 func TestSecondSignalEnds(t *testing.T) {
 	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM} {
 		t.Run(signal.String(), func(t *testing.T) {
@@ -48,7 +47,7 @@ func TestSecondSignalEnds(t *testing.T) {
 				}
 				select {
 				case err = <-ended:
-				case <-time.After(time.Second): // the first is heeded by what has a context
+				case <-time.After(time.Second): // the first signal only cancels the context
 				}
 			}
 			if err == nil {

@@ -28,7 +28,7 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 		Args:  command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s.Name = args[0]
-			// As from the founding on: clients by IPv6 are to go on being answered.
+			// Like the ingress network created at bootstrap, keep serving IPv6 clients by default.
 			s.Ipv6 = s.GetIpv6() || s.GetIngress() && !cmd.Flags().Changed("ipv6")
 			return runCreate(cmd.Context(), env, &s, asked)
 		},
@@ -91,7 +91,7 @@ func runCreate(ctx context.Context, env *command.Env, s *clusterpb.NetworkSpec, 
 }
 
 var (
-	// driver is whether the network is local.
+	// driver parses a driver name into whether the network is local.
 	driver = flags.Kind[bool]{Name: "string", Parse: func(s string) (bool, error) {
 		switch s {
 		case docker.DriverOverlay, docker.DriverBridge:
@@ -104,7 +104,7 @@ var (
 		return false, command.Misusef("must be overlay or bridge")
 	}}
 	scope = flags.OneOf([]string{docker.ScopeSwarm, docker.ScopeLocal}, map[string]string{docker.ScopeSwarm: docker.ScopeSwarm, docker.ScopeLocal: docker.ScopeLocal})
-	// Scripts write down the only one there is.
+	// There is only one IPAM driver, but scripts specify it.
 	ipamDriver = flags.OneOf([]string{"default"}, map[string]string{"default": "default"})
 )
 
@@ -120,7 +120,7 @@ var reservation = flags.Kind[[2]string]{Name: "name=ip", Parse: func(s string) (
 	return kv, nil
 }}
 
-// subnets are what flags say of subnets, each for itself, and the scope.
+// subnets collects the values of the individual subnet flags, and the scope.
 type subnets struct {
 	scope            string
 	prefixes, ranges []netip.Prefix
@@ -138,7 +138,7 @@ func (s *subnets) reserve(flag, value, name, ip string) {
 	s.reserved = append(s.reserved, reserved{flag, value, name, netip.MustParseAddr(ip)})
 }
 
-// specs gives each range and address to the subnet that it is in.
+// specs assigns each range and address to the subnet that contains it.
 func (s *subnets) specs() ([]*clusterpb.SubnetSpec, error) {
 	var list []*clusterpb.SubnetSpec
 	for _, p := range s.prefixes {

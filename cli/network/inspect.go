@@ -26,7 +26,7 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 	return inspector(env, &verbose).Command(env, cmd)
 }
 
-// Kind is networks for "muster inspect".
+// Kind returns the network kind for "muster inspect".
 func Kind(env *command.Env) noun.Kind {
 	return inspector(env, new(false)).Kind("network", func(v view) (string, string) {
 		return v.GetNetwork().GetId(), v.GetNetwork().GetSpec().GetName()
@@ -48,14 +48,14 @@ func inspector(env *command.Env, verbose *bool) noun.Inspect[grpc.ClientConnInte
 	}
 }
 
-// view is a network with who is in it, and where.
+// view is a network with its services and tasks, and their nodes.
 type view struct {
 	*controlpb.GetNetworkResponse
 
 	nodes nodes
 }
 
-// nodes has the names and the addresses of nodes by their ids.
+// nodes maps node IDs to names and addresses.
 type nodes struct{ names, addrs map[string]string }
 
 func get(ctx context.Context, conn grpc.ClientConnInterface, name string) (view, error) {

@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/proto/docker/dockertest"
 )
 
-// managers have the networks ingress, back, which is used, and idle.
+// managers serves the networks ingress, back (in use) and idle.
 type managers struct {
 	controlpb.UnimplementedNetworkServiceServer
 	controlpb.UnimplementedNodeServiceServer
@@ -35,12 +35,12 @@ func serve(t *testing.T) (*managers, clitest.Daemon) {
 	})
 }
 
-// ListNodes has one.
+// ListNodes returns one node.
 func (*managers) ListNodes(context.Context, *controlpb.ListNodesRequest) (*controlpb.ListNodesResponse, error) {
 	return &controlpb.ListNodesResponse{Nodes: []*controlpb.NodeView{dockertest.Node()}}, nil
 }
 
-// ListNetworks has them in no order.
+// ListNetworks returns an unsorted list.
 func (*managers) ListNetworks(context.Context, *controlpb.ListNetworksRequest) (*controlpb.ListNetworksResponse, error) {
 	return &controlpb.ListNetworksResponse{Networks: []*controlpb.NetworkView{
 		{Network: &clusterpb.Network{Id: "ingress", Spec: &clusterpb.NetworkSpec{Name: "ingress"}, Subnets: []string{"10.128.0.0/16"}}},
@@ -49,7 +49,7 @@ func (*managers) ListNetworks(context.Context, *controlpb.ListNetworksRequest) (
 	}}, nil
 }
 
-// GetNetwork knows one.
+// GetNetwork finds only the network back.
 func (*managers) GetNetwork(_ context.Context, r *controlpb.GetNetworkRequest) (*controlpb.GetNetworkResponse, error) {
 	if r.GetNetwork() != "back" {
 		return nil, errdefs.ErrNotFound.WithMessage("no network")
@@ -57,13 +57,13 @@ func (*managers) GetNetwork(_ context.Context, r *controlpb.GetNetworkRequest) (
 	return dockertest.Network(), nil
 }
 
-// CreateNetwork notes what is asked for.
+// CreateNetwork records the request.
 func (m *managers) CreateNetwork(_ context.Context, r *controlpb.CreateNetworkRequest) (*controlpb.CreateNetworkResponse, error) {
 	m.created = r.GetSpec()
 	return &controlpb.CreateNetworkResponse{Network: &clusterpb.Network{Id: "n1", Spec: r.GetSpec()}}, nil
 }
 
-// RemoveNetwork notes what is asked for; there is no network "gone".
+// RemoveNetwork records the request. The network "gone" does not exist.
 func (m *managers) RemoveNetwork(_ context.Context, r *controlpb.RemoveNetworkRequest) (*controlpb.RemoveNetworkResponse, error) {
 	if r.GetNetwork() == "gone" {
 		return nil, errdefs.ErrNotFound.WithMessage("no network")

@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/proto/network"
 )
 
-// pretty writes a network and who is in it for people.
+// pretty writes a network with its services and tasks in human-readable form.
 func pretty(w io.Writer, v view, now time.Time) {
 	line := render.Fields(w)
 	n := docker.NetworkOf(v.GetNetwork())

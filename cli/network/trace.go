@@ -29,7 +29,7 @@ func newTraceCommand(env *command.Env) *cobra.Command {
 	return cmd
 }
 
-// traced is what "network trace" shows to programs.
+// traced is the machine-readable output of "network trace".
 type traced struct {
 	Steps []string
 	Fault string

@@ -30,7 +30,7 @@ func newDoctorCommand(env *command.Env) *cobra.Command {
 	return cmd
 }
 
-// diagnosis is what "node doctor" shows to programs.
+// diagnosis is the machine-readable output of "node doctor".
 type diagnosis struct {
 	Differences, Findings []string
 	AppliedIndex, Repairs uint64
@@ -58,7 +58,7 @@ func showDiagnosis(env *command.Env, r *nodepb.DiagnoseResponse, format string) 
 	lines := slices.Concat(r.GetDifferences(), r.GetFindings())
 	if format != "" {
 		return render.Inspect(env.Out, format, []any{diagnosis{
-			Differences: append([]string{}, r.GetDifferences()...), Findings: append([]string{}, r.GetFindings()...), // none is [] in JSON
+			Differences: append([]string{}, r.GetDifferences()...), Findings: append([]string{}, r.GetFindings()...), // empty lists are [] in JSON
 			AppliedIndex: r.GetAppliedIndex(), Repairs: r.GetRepairs(),
 		}})
 	}

@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	// drainPoll is how often a drain is looked at. There is no stream of a
-	// node's tasks, and a drain takes seconds at least.
+	// drainPoll is the polling interval for a drain. There is no stream of a node's tasks, and a
+	// drain takes at least seconds.
 	drainPoll = 500 * time.Millisecond
-	// drainReasons is after how many looks it is asked what the tasks wait for.
+	// drainReasons is the number of polls between queries for why tasks are waiting.
 	drainReasons = 10
 )
 
-// waitEmpty waits until no task is left on a node, and tells how it goes.
+// waitEmpty waits until no task is left on a node, and reports progress.
 func waitEmpty(
 	ctx context.Context, env *command.Env, tasks controlpb.TaskServiceClient, names task.Names, node string, limit time.Duration,
 ) error {
@@ -60,14 +60,14 @@ func progressOf(left int, waits string) string {
 	return fmt.Sprintf("draining: %d tasks left%s", left, waits)
 }
 
-// tasksLeft lists the tasks on a node that have not ended.
+// tasksLeft lists the non-terminal tasks on a node.
 func tasksLeft(ctx context.Context, tasks controlpb.TaskServiceClient, node string) ([]*clusterpb.Task, error) {
 	all, err := command.Tasks(ctx, tasks, &controlpb.ListTasksRequest{NodeIds: []string{node}})
 	return slices.DeleteFunc(all, func(t *clusterpb.Task) bool { return lifecycle.Ended(t.GetStatus().GetState()) }), err
 }
 
-// waitsFor says why a task that is to take the place of one of those left has
-// none; "" when each has.
+// waitsFor explains why a replacement for one of the remaining tasks has no node. It returns "" if
+// every replacement has one.
 func waitsFor(ctx context.Context, tasks controlpb.TaskServiceClient, names task.Names, left []*clusterpb.Task) (string, error) {
 	slots := make(map[string]bool)
 	r := new(controlpb.ListTasksRequest)

@@ -18,12 +18,12 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// fakeTasks has a node with that many tasks, one fewer after each look.
+// fakeTasks simulates a node whose task count, left, drops by one after each poll.
 type fakeTasks struct {
 	controlpb.TaskServiceClient // a call the test did not expect panics
 	left                        int
 	stuck                       bool
-	waits                       string // why the task that is to follow has no node; "" when it has
+	waits                       string // why the replacement task is unscheduled, or ""
 }
 
 func (f *fakeTasks) ListTasks(_ context.Context, of *controlpb.ListTasksRequest, _ ...grpc.CallOption) (*controlpb.ListTasksResponse, error) {

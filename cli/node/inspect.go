@@ -20,7 +20,7 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 	})
 }
 
-// Kind is nodes for "muster inspect".
+// Kind returns the node kind for "muster inspect".
 func Kind(env *command.Env) noun.Kind {
 	return inspector(env).Kind("node", func(v *controlpb.NodeView) (string, string) {
 		return v.GetNode().GetId(), v.GetNode().GetDescription().GetHostname()

@@ -43,7 +43,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 	})
 }
 
-// ListFilters are the keys by which a list of nodes is filtered.
+// ListFilters returns the filters for a node list.
 func ListFilters() []noun.Filter[*controlpb.NodeView] {
 	text := func(of func(*clusterpb.Node) string) func(*controlpb.NodeView) string {
 		return func(v *controlpb.NodeView) string { return of(v.GetNode()) }
@@ -54,7 +54,7 @@ func ListFilters() []noun.Filter[*controlpb.NodeView] {
 	return []noun.Filter[*controlpb.NodeView]{
 		noun.Prefix("id", text((*clusterpb.Node).GetId)),
 		noun.Labels("label", labels(func(n *clusterpb.Node) map[string]string { return n.GetDescription().GetLabels() })),
-		// Who joined was accepted with its token: none is pending.
+		// A node is accepted when it joins with its token, so none is pending.
 		noun.Word("membership", func(*controlpb.NodeView) string { return "accepted" }, "accepted", "pending"),
 		noun.Prefix("name", text(hostname)),
 		noun.Labels("node.label", labels(func(n *clusterpb.Node) map[string]string { return n.GetSpec().GetLabels() })),
@@ -62,8 +62,8 @@ func ListFilters() []noun.Filter[*controlpb.NodeView] {
 	}
 }
 
-// notes say of each node what is observed about it beside its state: why it
-// is not ready, or what does not work although it is.
+// notes returns each node's status message: why it is not ready, or which problem it has despite
+// being ready.
 func notes(nodes []*controlpb.NodeView) (lines []string) {
 	for _, v := range nodes {
 		if message := v.GetNode().GetStatus().GetMessage(); message != "" {
@@ -75,8 +75,8 @@ func notes(nodes []*controlpb.NodeView) (lines []string) {
 
 func hostname(n *clusterpb.Node) string { return n.GetDescription().GetHostname() }
 
-// listTable says what a list shows: the columns of Docker, whose scripts count
-// them. Gossip is what the nodes know of each other, beside what managers do.
+// listTable defines the list's columns. They match Docker's, because scripts count them. Gossip is
+// a node's state as seen by the other nodes, as opposed to the managers.
 func listTable() render.Table {
 	return render.Table{
 		{Field: "ID", Header: "ID", Cell: `{{.ID}}{{if eq (print .Self) "true"}} *{{end}}`},
@@ -93,7 +93,7 @@ func listTable() render.Table {
 	}
 }
 
-// selfID is the id of this node; "" on a machine that is none.
+// selfID returns this node's ID, or "" if the host is not a node.
 func selfID(ctx context.Context, env *command.Env) string {
 	local, err := env.Local()
 	if err != nil {

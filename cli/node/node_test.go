@@ -16,7 +16,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// daemon has two nodes, of which it is the first, and a kernel.
+// daemon fakes a node of a two-node cluster, and its kernel diagnostics.
 type daemon struct {
 	nodepb.UnimplementedLocalServiceServer
 	controlpb.UnimplementedNodeServiceServer
@@ -38,12 +38,12 @@ func serve(t *testing.T) (*daemon, clitest.Daemon) {
 	})
 }
 
-// GetStatus tells that this is the second node of the list.
+// GetStatus reports that this is the second node of the list.
 func (d *daemon) GetStatus(context.Context, *nodepb.GetStatusRequest) (*nodepb.GetStatusResponse, error) {
 	return &nodepb.GetStatusResponse{NodeId: d.nodes[1].GetNode().GetId()}, nil
 }
 
-// Diagnose tells the differences.
+// Diagnose returns the differences.
 func (d *daemon) Diagnose(context.Context, *nodepb.DiagnoseRequest) (*nodepb.DiagnoseResponse, error) {
 	return &nodepb.DiagnoseResponse{Differences: d.differences, Findings: d.findings, AppliedIndex: 42, Repairs: 1}, nil
 }
@@ -161,7 +161,7 @@ func TestDoctorTellsDifferences(t *testing.T) {
 	}
 }
 
-// TestListSaysWhy: the state is one word; why it is so stands below.
+// TestListSaysWhy checks that the reason for each one-word state is printed below the list.
 func TestListSaysWhy(t *testing.T) {
 	_, d := serve(t)
 	if r := d.Run(t, "node", "ls"); r.Err != "alpha: well\nbeta: well\n" {

@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/proto/resource"
 )
 
-// amounts writes what a node has for tasks.
+// amounts writes the resources that a node offers to tasks.
 func amounts(line func(key string, value any), r *clusterpb.Resources) {
 	line(" CPUs", float64(r.GetNanoCpus())/1e9)
 	line(" Memory", render.Memory(r.GetMemoryBytes()))
@@ -26,7 +26,7 @@ func amounts(line func(key string, value any), r *clusterpb.Resources) {
 	}
 }
 
-// manages writes how a node takes part in managing the cluster.
+// manages writes a node's manager status.
 func manages(line func(key string, value any), m *swarm.ManagerStatus) {
 	line(" Address", m.Addr)
 	line(" Reachability", title(string(m.Reachability)))
@@ -37,7 +37,7 @@ func manages(line func(key string, value any), m *swarm.ManagerStatus) {
 	line(" Leader", leader)
 }
 
-// pretty writes a node for people.
+// pretty writes a node in human-readable form.
 func pretty(w io.Writer, v *controlpb.NodeView, now time.Time) {
 	n := docker.NodeOf(v)
 	line := render.Fields(w)

@@ -21,9 +21,9 @@ import (
 )
 
 const (
-	// roleTimeout is how long a change of role is waited for by default.
+	// roleTimeout is the default wait for a role change.
 	roleTimeout = 2 * time.Minute
-	// rolePoll is how often it is looked at, and roleQuiet how long it may take without a word.
+	// rolePoll is the polling interval, and roleQuiet the delay before progress is reported.
 	rolePoll  = 100 * time.Millisecond
 	roleQuiet = 3 * time.Second
 )
@@ -35,14 +35,14 @@ const roleExitHelp = `Exit status:
     5  not done in time; the change goes on
   130  interrupted; the change goes on`
 
-// roleChange gives nodes a role.
+// roleChange assigns a role to nodes.
 type roleChange struct {
 	env     *command.Env
 	nodes   controlpb.NodeServiceClient
 	to      clusterpb.NodeRole
 	detach  bool
 	timeout time.Duration
-	// self is the id of the node whose daemon is asked, if that is known.
+	// self is the ID of the node that the client is connected to, if known.
 	self string
 }
 
@@ -73,7 +73,7 @@ func newRoleCommand(env *command.Env, to clusterpb.NodeRole, cmd *cobra.Command)
 	return cmd
 }
 
-// run changes nothing unless all names are of nodes.
+// run changes nothing unless every name resolves to a node.
 func (c roleChange) run(ctx context.Context, names []string) error {
 	conn, err := c.env.Control()
 	if err != nil {
@@ -92,8 +92,8 @@ func (c roleChange) run(ctx context.Context, names []string) error {
 	return noun.ForEach(targets, func(v *controlpb.NodeView) error { return c.change(ctx, v.GetNode()) })
 }
 
-// turn orders nodes: first the managers that the quorum has lost anyway, last the one
-// through which the others are changed.
+// turn orders the nodes. Unreachable managers come first, because the quorum has already lost them.
+// The node that the client is connected to comes last.
 func (c roleChange) turn(v *controlpb.NodeView) int {
 	switch {
 	case v.GetNode().GetId() == c.self:
@@ -120,7 +120,7 @@ func (c roleChange) change(ctx context.Context, n *clusterpb.Node) error {
 	if err := c.wait(ctx, n.GetId(), name); err != nil {
 		return err
 	}
-	if c.to == role.Manager { // Docker's words
+	if c.to == role.Manager { // Docker's messages
 		fmt.Fprintf(c.env.Out, "Node %s promoted to a manager in the swarm.\n", name)
 	} else {
 		fmt.Fprintf(c.env.Out, "Manager %s demoted in the swarm.\n", name)
@@ -128,7 +128,7 @@ func (c roleChange) change(ctx context.Context, n *clusterpb.Node) error {
 	return nil
 }
 
-// wait waits until the node has the role, and says what for if that takes long.
+// wait waits until the node has the role. If that takes long, it reports the pending step.
 func (c roleChange) wait(ctx context.Context, id, name string) error {
 	began, told := time.Now(), ""
 	for ctx.Err() == nil {
@@ -152,7 +152,7 @@ func (c roleChange) wait(ctx context.Context, id, name string) error {
 	return &command.StatusError{Status: command.ExitInterrupted, Err: errors.New("interrupted: the change of role goes on in the background")}
 }
 
-// pending says what the change waits for; "" once it is complete.
+// pending returns the step that the change is waiting for, or "" once it is complete.
 func (c roleChange) pending(ctx context.Context, id string) (string, error) {
 	v, err := get(ctx, c.env, c.nodes, id)
 	n := v.GetNode()

@@ -22,7 +22,7 @@ import (
 
 type updateOptions struct {
 	node         string
-	availability clusterpb.NodeSpec_Availability // unspecified: as it is
+	availability clusterpb.NodeSpec_Availability // unspecified: unchanged
 	role         clusterpb.NodeRole              // likewise
 	labelAdd     [][2]string
 	labelRemove  []string
@@ -130,7 +130,7 @@ func (o updateOptions) apply(old *clusterpb.NodeSpec) *clusterpb.NodeSpec {
 	return s
 }
 
-// withTaint adds a taint, in the place of the one with its key.
+// withTaint adds a taint, replacing an existing taint with the same key.
 func withTaint(list []string, t constraint.Taint) []string {
 	i := slices.IndexFunc(list, func(have string) bool {
 		old, err := constraint.ParseTaint(have)

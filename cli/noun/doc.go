@@ -1,5 +1,4 @@
-// Package noun holds what the commands of every kind of object do alike: list
-// the objects, show some in detail, remove some, and change one that others may
-// change at the same time. A kind of object adds what is its own: how it is
-// read, named and laid out.
+// Package noun implements the behavior that the commands of all object kinds share: listing,
+// inspecting, removing, and updating an object that others may update concurrently. Each kind
+// supplies its own functions to read, name and format its objects.
 package noun

@@ -2,8 +2,7 @@ package noun
 
 import "errors"
 
-// ForEach does the same to several targets. One that fails does not strand the
-// others; the errors come together at the end.
+// ForEach calls do for each target. It continues after a failure and returns all errors joined.
 func ForEach[T any](targets []T, do func(T) error) error {
 	var errs []error
 	for _, t := range targets {

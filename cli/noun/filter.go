@@ -11,20 +11,20 @@ import (
 // Filter is a key of --filter for objects of type T.
 type Filter[T any] struct {
 	Key string
-	// Begins tells in the help that a value fits what begins with it.
+	// Begins notes in the help text that values match as prefixes.
 	Begins bool
-	// Check refuses values that mean nothing; nil takes all.
+	// Check rejects invalid values. If nil, all values are accepted.
 	Check func(render.Filters) error
 	// Match reports whether an object is shown; nil leaves it to List.Find.
 	Match func(render.Filters, T) bool
 }
 
-// Prefix filters by how a text begins.
+// Prefix filters by a prefix of a string.
 func Prefix[T any](key string, of func(T) string) Filter[T] {
 	return Filter[T]{Key: key, Begins: true, Match: func(f render.Filters, t T) bool { return f.MatchPrefix(key, of(t)) }}
 }
 
-// Pattern filters by a regular expression that fits in any part of a text.
+// Pattern filters by a regular expression that matches anywhere in a string.
 func Pattern[T any](key string, of func(T) string) Filter[T] {
 	return Filter[T]{
 		Key:   key,
@@ -33,7 +33,7 @@ func Pattern[T any](key string, of func(T) string) Filter[T] {
 	}
 }
 
-// Word filters by a text that is one of some.
+// Word filters by a string from a fixed set.
 func Word[T any](key string, of func(T) string, allowed ...string) Filter[T] {
 	return Filter[T]{
 		Key:   key,
@@ -47,7 +47,7 @@ func Labels[T any](key string, of func(T) map[string]string) Filter[T] {
 	return Filter[T]{Key: key, Match: func(f render.Filters, t T) bool { return f.MatchLabels(key, of(t)) }}
 }
 
-// flag defines --filter, and says in its help which keys there are.
+// flag defines --filter and lists the keys in its help text.
 func flag[T any](fs *pflag.FlagSet, filters []Filter[T]) render.Filters {
 	var keys, begins []string
 	for _, f := range filters {
@@ -63,7 +63,7 @@ func flag[T any](fs *pflag.FlagSet, filters []Filter[T]) render.Filters {
 	return render.FilterFlag(fs, note, keys...)
 }
 
-// Check finds a value that a filter does not know, before any call.
+// Check validates the filter values before any call is made.
 func Check[T any](filters []Filter[T], values render.Filters) error {
 	for _, f := range filters {
 		if f.Check == nil {

@@ -14,20 +14,19 @@ import (
 	"github.com/muster/muster/cli/render"
 )
 
-// Inspect is how objects of type T, which are read with a client C, are shown in
-// detail.
+// Inspect defines the inspect command for objects of type T, which are read with a client C.
 type Inspect[C, T any] struct {
 	// Connect returns the client.
 	Connect func() (C, error)
-	// Get reads an object by what the user calls it.
+	// Get reads an object by the name or ID that the user gave.
 	Get func(ctx context.Context, client C, name string) (T, error)
-	// Shape is the object as JSON and templates show it.
+	// Shape returns the object's representation for JSON and templates.
 	Shape func(T) any
-	// Pretty writes an object for people.
+	// Pretty writes an object in human-readable form.
 	Pretty func(w io.Writer, t T, now time.Time)
 }
 
-// Command completes cmd, which has its names, texts and arguments.
+// Command completes cmd, which already has its names, help text and arguments.
 func (i Inspect[C, T]) Command(env *command.Env, cmd *cobra.Command) *cobra.Command {
 	var (
 		format string
@@ -57,7 +56,7 @@ func (i Inspect[C, T]) Command(env *command.Env, cmd *cobra.Command) *cobra.Comm
 	return cmd
 }
 
-// pretty shows what there is, with a blank line between.
+// pretty prints the objects that exist, separated by blank lines.
 func (i Inspect[C, T]) pretty(env *command.Env, names []string, get func(string) (T, error)) error {
 	shown := false
 	return ForEach(names, func(name string) error {
@@ -74,7 +73,7 @@ func (i Inspect[C, T]) pretty(env *command.Env, names []string, get func(string)
 	})
 }
 
-// json shows what there is, as Docker does: an empty list when that is nothing.
+// json prints the objects that exist. If there are none it prints an empty list, as Docker does.
 func (i Inspect[C, T]) json(env *command.Env, names []string, format string, get func(string) (T, error)) error {
 	var shapes []any
 	err := ForEach(names, func(name string) error {

@@ -7,23 +7,23 @@ import (
 	"time"
 )
 
-// Kind is a noun as "muster inspect" sees it.
+// Kind is an object kind for "muster inspect".
 type Kind struct {
 	// Name is the value of --type.
 	Name string
-	// Find reads an object by what the user calls it.
+	// Find reads an object by the name or ID that the user gave.
 	Find func(ctx context.Context, name string) (Object, error)
 }
 
 // Object is an object of any kind.
 type Object struct {
-	// ByPrefix tells that it was found by the beginning of its id, not by a name.
+	// ByPrefix is set if the object was found by an ID prefix, not by name.
 	ByPrefix bool
 	Shape    any
 	Pretty   func(w io.Writer, now time.Time)
 }
 
-// Kind returns the noun for "muster inspect". identify tells an object's id and name.
+// Kind returns the kind for "muster inspect". identify returns an object's ID and name.
 func (i Inspect[C, T]) Kind(kind string, identify func(T) (id, name string)) Kind {
 	return Kind{Name: kind, Find: func(ctx context.Context, asked string) (Object, error) {
 		client, err := i.Connect()

@@ -13,27 +13,27 @@ import (
 	"github.com/muster/muster/cli/render"
 )
 
-// List is how objects of type T are listed, which are found with a client C.
+// List defines the list command for objects of type T, which are found with a client C.
 type List[C, T any] struct {
 	// Connect returns the client.
 	Connect func() (C, error)
-	// Table is what is shown. A list whose table has an ID also has --quiet.
+	// Table returns the columns. A list with an ID column also has --quiet.
 	Table func() render.Table
-	// Filters are the keys of --filter; the flag is there when there are any.
+	// Filters are the keys of --filter. The flag is defined only if there are any.
 	Filters []Filter[T]
 	// Find returns the objects that the arguments name. A list that it returns
 	// together with an error is shown before the error, even an empty one.
 	Find func(ctx context.Context, client C, args []string, filters render.Filters) ([]T, error)
 	// Compare orders the objects; nil leaves them as they were found.
 	Compare func(a, b T) int
-	// Rows are the lines of the objects. See Each for one line an object.
+	// Rows converts the objects to rows. See Each for one row per object.
 	Rows func([]T) []render.Row
-	// Notes are lines to read below the table, as errors; it may be nil.
+	// Notes returns lines to print on standard error below the table. It may be nil.
 	Notes func([]T) []string
 }
 
-// Command completes cmd, which has its names, texts and arguments, and any
-// flags of its own.
+// Command completes cmd, which already has its names, help text, arguments and any flags of its
+// own.
 func (l List[C, T]) Command(env *command.Env, cmd *cobra.Command) *cobra.Command {
 	var (
 		filters render.Filters
@@ -85,7 +85,7 @@ func (l List[C, T]) run(ctx context.Context, env *command.Env, args []string, fi
 	return err
 }
 
-// Each makes the rows of a list whose objects have a line each.
+// Each returns a Rows function that produces one row per object.
 func Each[T any](row func(T) render.Row) func([]T) []render.Row {
 	return func(list []T) (rows []render.Row) {
 		for _, t := range list {

@@ -20,7 +20,7 @@ import (
 	"github.com/muster/muster/cli/render"
 )
 
-// fruit is a kind of object, orchard what keeps them.
+// fruit is an example object type, and orchard is its store.
 type fruit struct {
 	ID, Name, Colour string
 }
@@ -39,7 +39,7 @@ func connect() (orchard, error) {
 	return orchard{"pear": {"p1", "pear", "green"}, "apple": {"a1", "apple", "red"}}, nil
 }
 
-// run runs a command line and returns what it wrote.
+// run runs a command line and returns its output.
 func run(t *testing.T, cmd *cobra.Command, env *command.Env, args ...string) (string, error) {
 	t.Helper()
 	out := new(bytes.Buffer)
@@ -106,7 +106,7 @@ func TestListRefusesBeforeItAsks(t *testing.T) {
 	}
 }
 
-// TestFilterHelp: a key that is satisfied by a beginning says so.
+// TestFilterHelp checks that the help identifies keys that match by prefix.
 func TestFilterHelp(t *testing.T) {
 	const want = "keys are name, colour; of name the beginning is enough (repeatable)"
 	if usage := listFruit(new(command.Env), nil).Flags().Lookup("filter").Usage; !strings.HasSuffix(usage, want) {
@@ -114,7 +114,7 @@ func TestFilterHelp(t *testing.T) {
 	}
 }
 
-// TestListShowsWhatThereIs tells a list that is partly found from none.
+// TestListShowsWhatThereIs distinguishes a partial list from no list.
 func TestListShowsWhatThereIs(t *testing.T) {
 	broken := errors.New("broken")
 	for want, found := range map[string][]fruit{"": nil, "ID        NAME\n": {}, "ID        NAME\na1        apple\n": {{ID: "a1", Name: "apple"}}} {
@@ -185,7 +185,7 @@ func TestConnectionThatCannotBeMade(t *testing.T) {
 func TestUpdate(t *testing.T) {
 	lasting := errors.New("lasting")
 	tests := map[string]struct {
-		outcomes []error // of writes; the last one goes on
+		outcomes []error // write results; the last one repeats
 		writes   int
 		want     error
 	}{

@@ -9,16 +9,16 @@ import (
 	"github.com/muster/muster/cli/command"
 )
 
-// Remove is how objects are removed with a client C.
+// Remove defines the remove command for objects that are removed with a client C.
 type Remove[C any] struct {
 	// Connect returns the client.
 	Connect func() (C, error)
-	// Remove removes what the user calls name and returns the lines that tell so.
+	// Remove removes the named object and returns the lines to print as confirmation.
 	Remove func(ctx context.Context, client C, name string) ([]string, error)
 }
 
-// Command completes cmd, which has its names, texts and arguments, and any
-// flags of its own.
+// Command completes cmd, which already has its names, help text, arguments and any flags of its
+// own.
 func (r Remove[C]) Command(env *command.Env, cmd *cobra.Command) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		client, err := r.Connect()

@@ -8,17 +8,16 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// A change is tried so often while others keep coming first, with pauses that
-// keep those who do it at the same time apart: about 6 s in all.
+// Retry limits for conflicting updates. The backoff spreads out concurrent writers and totals about
+// 6 s.
 const (
 	maxConflicts  = 20
 	firstConflict = 10 * time.Millisecond
 	maxPause      = 500 * time.Millisecond
 )
 
-// Update changes an object: it reads the object and writes what becomes of it.
-// When another change came first, which write reports as a conflict, the change
-// is made again on the newer object, where the user's flags mean the same.
+// Update reads an object and writes the modified version. If write reports a conflict with another
+// change, Update retries on the newer object, for which the user's flags have the same meaning.
 func Update[T any](ctx context.Context, read func() (T, error), write func(T) error) error {
 	pauses := backoff.NewExponentialBackOff()
 	pauses.InitialInterval, pauses.MaxInterval = firstConflict, maxPause
@@ -35,7 +34,7 @@ func Update[T any](ctx context.Context, read func() (T, error), write func(T) er
 	}
 }
 
-// Once is Update without another try after a conflict.
+// Once is Update without a retry after a conflict.
 func Once[T any](read func() (T, error), write func(T) error) error {
 	object, err := read()
 	if err != nil {

@@ -13,11 +13,11 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// maxFollowed is how many services are followed at a time. Each takes a stream, and
-// a connection between managers carries 1,000 for all clients.
+// maxFollowed is how many services are followed concurrently. Each needs a stream, and a connection
+// between managers carries 1,000 streams for all clients.
 const maxFollowed = 200
 
-// errDependency is why a service is no longer waited for: it might never start.
+// errDependency ends the wait for a service that might never start.
 var errDependency = errors.New("a service that it depends on has failed")
 
 // Target is a service to wait for.
@@ -26,9 +26,9 @@ type Target struct {
 	Goal    Goal
 }
 
-// FollowAll is [Follow] for several services at once. When one fails, it goes on
-// waiting for those that do not depend on it. The error tells of each that failed,
-// and has the lowest of their exit statuses; it is ctx's once ctx has ended.
+// FollowAll is [Follow] for several services concurrently. When one fails, it keeps waiting for the
+// services that do not depend on it. The error lists each failed service and has the lowest of
+// their exit statuses. Once ctx is done, FollowAll returns ctx's error.
 func FollowAll(ctx context.Context, env *command.Env, targets []Target, wait Wait) error {
 	ask, err := command.Client(env, newClients)()
 	if err != nil {

@@ -17,10 +17,10 @@ type board struct {
 	w      io.Writer
 	screen *screen // nil unless it is redrawn in place
 	panels []panel
-	below  strings.Builder // what was written while the screen was in use
+	below  strings.Builder // text written while the screen was in use
 }
 
-// panel is what a board shows of one service.
+// panel is a board's display of one service.
 type panel struct {
 	headline string
 	pending  []string // lines of the slots that are not done
@@ -35,7 +35,7 @@ func newBoard(env *command.Env, services int, quiet bool) *board {
 	return b
 }
 
-// Write shows text in one piece. On a screen it appears when the board is closed.
+// Write prints text atomically. On a screen it appears when the board is closed.
 func (b *board) Write(text []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -75,8 +75,8 @@ func (b *board) drawer(i int, v view) drawer {
 	})
 }
 
-// arrange returns at most room lines. Headlines come before slots, and services that
-// are still waited for before the others.
+// arrange returns at most room lines. Headlines take priority over slots, and unfinished services
+// over finished ones.
 func arrange(panels []panel, room int) (lines []string) {
 	shown := slices.DeleteFunc(slices.Clone(panels), func(p panel) bool { return p.headline == "" })
 	total := len(shown)

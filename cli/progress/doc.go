@@ -1,5 +1,4 @@
-// Package progress follows a service until it has converged: until what the
-// user asked for runs and has proven stable, or until the rollout ended
-// otherwise. What a view of the service means is decided by Tracker.Look,
-// which is pure; Follow feeds it from the cluster and draws what it says.
+// Package progress follows a service until it has converged, that is, until the desired state is
+// running and stable, or until the rollout has ended in another way. Tracker.Look, which is pure,
+// evaluates a view of the service. Follow feeds it views from the cluster and draws its reports.
 package progress

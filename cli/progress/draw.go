@@ -11,18 +11,18 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// maxLines is how many slots are shown one by one. Of a larger service only
-// those that do not run yet are, up to this number.
+// maxLines is how many slots are shown individually. For a larger service, only slots that are not
+// running yet are shown, up to this number.
 const maxLines = 20
 
 // view turns reports into lines.
 type view struct {
 	service string
-	// node names a node by its id.
+	// node returns the name for a node ID.
 	node func(id string) string
 }
 
-// headline is the first line: the whole at a glance.
+// headline returns the summary line.
 func (v view) headline(r Report) string {
 	s := v.service + ": " + count(r)
 	if phase := rollout.Name(r.Phase); phase != "" {
@@ -31,7 +31,7 @@ func (v view) headline(r Report) string {
 	return s
 }
 
-// count tells what serves: tasks of both sides of a rollout do.
+// count summarizes the serving tasks. Both old and new tasks of a rollout count.
 func count(r Report) string {
 	if r.Job {
 		return fmt.Sprintf("%d of %d complete, %d running", r.Completed, r.Desired, r.Running)
@@ -59,8 +59,8 @@ func (v view) slot(s Slot) string {
 	return command.Printable(strings.TrimRight(strings.Join(strings.Split(line, "\n"), " "), " "))
 }
 
-// lines are the headline and the slots that are shown: all, if they are limit at
-// most, or else those that are not done, up to limit.
+// lines returns the headline and the slot lines. It shows all slots if there are at most limit, and
+// otherwise up to limit unfinished ones.
 func (v view) lines(r Report, limit int) []string {
 	out := []string{v.headline(r)}
 	hidden := 0
@@ -107,10 +107,10 @@ func usableRows(rows int) int {
 // fit returns the lines of a report that fit on a screen.
 func (s *screen) fit(r Report, columns, rows int) []string {
 	room := usableRows(rows)
-	lines := s.lines(r, max(0, min(maxLines, room-2))) // beside the headline and the count of the rest
+	lines := s.lines(r, max(0, min(maxLines, room-2))) // leave room for the headline and the "more" line
 	lines = lines[:min(len(lines), room)]
 	for i, line := range lines {
-		// A line that wraps would break the count of lines to go up.
+		// A wrapped line would make the cursor-up count wrong.
 		lines[i] = render.Ellipsis(line, columns)
 	}
 	return lines
@@ -121,7 +121,7 @@ func (s *screen) draw(r Report) {
 	s.redraw(s.fit(r, columns, rows))
 }
 
-// redraw puts lines in the place of the last ones.
+// redraw replaces the previously drawn lines.
 func (s *screen) redraw(lines []string) {
 	var b strings.Builder
 	if n := len(s.last); n > 0 {
@@ -130,12 +130,12 @@ func (s *screen) redraw(lines []string) {
 	for _, line := range lines {
 		fmt.Fprintf(&b, "\x1b[2K%s\n", line)
 	}
-	b.WriteString("\x1b[J") // what is left of a longer view
+	b.WriteString("\x1b[J") // erase the remainder of a longer view
 	s.last = lines
 	fmt.Fprint(s.w, b.String())
 }
 
-// plain writes a line when what it says has changed, for logs and pipes.
+// plain writes a line whenever its content changes, for logs and pipes.
 type plain struct {
 	view
 	w        io.Writer
@@ -150,11 +150,11 @@ func (p *plain) draw(r Report) {
 	}
 	for _, s := range r.Slots {
 		if s.State == lifecycle.New {
-			continue // a task on its way to the scheduler is no news
+			continue // a task that has not reached the scheduler is not worth a line
 		}
 		key := fmt.Sprint(s.Name, s.Canary)
-		// Progress in percent would fill a log: a slot speaks up when it
-		// begins another state or has another error.
+		// Percentage progress would flood a log, so a slot is printed only when its state or error
+		// changes.
 		now := fmt.Sprint(s.TaskID, s.State, s.Done)
 		if s.State <= lifecycle.Pending || lifecycle.Ended(s.State) {
 			now += s.Reason

@@ -17,27 +17,27 @@ import (
 )
 
 const (
-	// reconnectLimit bounds how long the wait goes on without a manager.
+	// reconnectLimit limits how long the wait continues without a manager.
 	reconnectLimit = 30 * time.Second
-	// stuckAfter is how long a rollout without headway is waited for, beside
-	// the times that the service's own rollout settings take.
+	// stuckAfter is how long to wait for a rollout that makes no progress, in addition to the
+	// durations in the service's own rollout settings.
 	stuckAfter = 15 * time.Minute
 )
 
-// Options say how to wait.
+// Options control the wait.
 type Options struct {
 	Goal
-	// Quiet shows nothing on the way.
+	// Quiet suppresses progress output.
 	Quiet bool
-	// Timeout bounds the wait as a whole; 0 waits as long as there is headway, and
-	// for a job as long as anything of it runs.
+	// Timeout limits the entire wait. With 0, the wait continues while there is progress and, for a
+	// job, while any of its tasks is running.
 	Timeout time.Duration
-	// ExitStatus has a job that failed end the command with its own exit status.
+	// ExitStatus makes the command exit with a failed job's own exit status.
 	ExitStatus bool
 }
 
-// Follow waits until svc, as the command's call returned it, has converged.
-// An error has the exit status that tells how the rollout ended.
+// Follow waits until svc, as returned by the command's call, has converged. An error carries the
+// exit status that indicates how the rollout ended.
 func Follow(ctx context.Context, env *command.Env, svc *clusterpb.Service, opts Options) error {
 	conn, err := env.Control()
 	if err != nil {
@@ -46,7 +46,7 @@ func Follow(ctx context.Context, env *command.Env, svc *clusterpb.Service, opts 
 	return newFollower(env, newClients(conn), svc, opts).run(ctx)
 }
 
-// clients ask the managers for what a wait shows.
+// clients are the manager API clients that a wait uses.
 type clients struct {
 	services controlpb.ServiceServiceClient
 	nodes    controlpb.NodeServiceClient
@@ -76,7 +76,7 @@ func newFollower(env *command.Env, ask clients, svc *clusterpb.Service, opts Opt
 	return f
 }
 
-// follower is one wait.
+// follower holds the state of one wait.
 type follower struct {
 	env      *command.Env
 	ask      clients
@@ -89,14 +89,14 @@ type follower struct {
 	seen   *controlpb.FollowServiceResponse
 	report Report
 	phase  clusterpb.UpdateStatus_State
-	best   int       // the most headway in this phase
-	bestAt time.Time // when it was made
+	best   int       // the highest progress in this phase
+	bestAt time.Time // when it was reached
 }
 
-// errTimeout is why a wait that took too long was given up.
+// errTimeout is the cause when a wait times out.
 var errTimeout = errors.New("time is up")
 
-// withTimeout ends ctx with errTimeout after limit, unless that is 0.
+// withTimeout cancels ctx with errTimeout after limit, unless limit is 0.
 func withTimeout(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	if limit == 0 {
 		return context.WithCancel(ctx)
@@ -139,19 +139,19 @@ func (f *follower) run(ctx context.Context) error {
 	}
 }
 
-// errEnded is a stream that a manager closed, as one that steps down does.
+// errEnded reports that a manager closed the stream, as it does when it steps down.
 var errEnded = errors.New("the manager ended the stream")
 
-// attach follows one stream until there is a verdict (nil) or it breaks. It
-// reports whether it saw anything.
+// attach follows one stream until there is a verdict (a nil error) or the stream breaks. It reports
+// whether it received any update.
 func (f *follower) attach(ctx context.Context) (seen bool, err error) {
-	// The stream has no deadline of its own: gRPC would tell it to the server,
-	// which then might end the stream a moment before ctx says why.
+	// The stream has no deadline of its own. gRPC would send it to the server, which might then end
+	// the stream just before ctx reports the cause.
 	streaming, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	updates := receive(streaming, f.ask.services, f.id)
 	defer func() {
 		cancel()
-		for range updates { // until the receiver has ended
+		for range updates { // until the receiver has exited
 		}
 	}()
 	timer := time.NewTimer(reconnectLimit)
@@ -179,7 +179,7 @@ func (f *follower) attach(ctx context.Context) (seen bool, err error) {
 	}
 }
 
-// look judges and draws what was last seen. It returns when to look again, 0
+// look evaluates and draws the latest view. It returns the delay until the next evaluation, or 0
 // when the wait is over.
 func (f *follower) look(ctx context.Context) (time.Duration, error) {
 	now := time.Now()
@@ -206,21 +206,20 @@ func (f *follower) look(ctx context.Context) (time.Duration, error) {
 	return again, nil
 }
 
-// patience is how long a service may take to its next step.
+// patience returns how long a service may take to reach its next step.
 func patience(s *clusterpb.ServiceSpec) time.Duration {
 	u := s.GetUpdate()
 	return stuckAfter + u.GetDelay().AsDuration() + spec.Monitor(u) + spec.ProgressDeadline(u)
 }
 
-// update is what a stream brought.
+// update is one response or error from a stream.
 type update struct {
 	response *controlpb.FollowServiceResponse
 	err      error
 }
 
-// receive opens a stream and passes on what comes until ctx ends or the
-// stream does; the last update has an error then. The channel is closed when
-// its goroutine has ended.
+// receive opens a stream and forwards its responses until ctx is done or the stream ends. If the
+// stream ends, the last update carries an error. The channel is closed when the goroutine exits.
 func receive(ctx context.Context, services controlpb.ServiceServiceClient, service string) <-chan update {
 	updates := make(chan update)
 	send := func(u update) bool {

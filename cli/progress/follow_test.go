@@ -20,7 +20,7 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// step is what a stream does: after a while it sends a view, or breaks.
+// step is one stream event: after a delay, the stream sends a view or fails.
 type step struct {
 	after time.Duration
 	svc   *clusterpb.Service
@@ -30,8 +30,8 @@ type step struct {
 	unrouted bool
 }
 
-// fakeControl gives each call of FollowService the next of its streams. One
-// without steps left says nothing more.
+// fakeControl returns its next stream for each FollowService call. A stream with no steps left
+// sends nothing more.
 type fakeControl struct {
 	controlpb.ServiceServiceClient // a call the test did not expect panics
 	controlpb.NodeServiceClient
@@ -78,7 +78,7 @@ func (s *fakeStream) Recv() (*controlpb.FollowServiceResponse, error) {
 	return &controlpb.FollowServiceResponse{Service: next.svc, Tasks: next.tasks, Routed: !next.unrouted}, next.err
 }
 
-// SubscribeLogs answers every subscription with two lines.
+// SubscribeLogs returns two lines for every subscription.
 func (f *fakeControl) SubscribeLogs(_ context.Context, r *controlpb.SubscribeLogsRequest, _ ...grpc.CallOption) (grpc.ServerStreamingClient[controlpb.SubscribeLogsResponse], error) {
 	f.logs = r
 	return &fakeLogStream{}, nil
@@ -97,7 +97,7 @@ func (s *fakeLogStream) Recv() (*controlpb.SubscribeLogsResponse, error) {
 	return &controlpb.SubscribeLogsResponse{Messages: []*logspb.LogMessage{{Data: []byte("no config\n")}, {Data: []byte("giving up\n")}}}, nil
 }
 
-// scene is one wait and what is left of it.
+// scene holds the results of one wait.
 type scene struct {
 	out, err bytes.Buffer
 	control  *fakeControl
@@ -214,7 +214,7 @@ func TestFollowTimesOut(t *testing.T) {
 func TestFollowGivesUpWithoutHeadway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s scene
-		// A crash loop changes all the time and gets nowhere.
+		// A crash loop changes state constantly but makes no progress.
 		var steps []step
 		for range 200 {
 			steps = append(steps,
@@ -317,8 +317,8 @@ func TestScreenHasRows(t *testing.T) {
 	}
 }
 
-// A deadline that reached the managers would end the stream there first, with
-// an error that does not tell the timeout from a fault.
+// A deadline propagated to the managers would close the stream there first, with an error that does
+// not distinguish the timeout from a failure.
 func TestTheStreamHasNoDeadline(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -18,8 +18,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// lookAtJob judges a view of a job by what the managers have recorded of the run
-// that is waited for.
+// lookAtJob evaluates a view of a job, using the managers' record of the awaited run.
 func lookAtJob(goal Goal, v *controlpb.FollowServiceResponse, now time.Time) Report {
 	svc := v.GetService()
 	tasks := slices.DeleteFunc(slices.Clone(v.GetTasks()), func(t *clusterpb.Task) bool {
@@ -54,7 +53,7 @@ func lookAtJob(goal Goal, v *controlpb.FollowServiceResponse, now time.Time) Rep
 	return r
 }
 
-// nextRun says when a job runs next, once the leader has worked that out.
+// nextRun reports when a job runs next, once the leader has computed that.
 func nextRun(svc *clusterpb.Service) (Verdict, string) {
 	next := svc.GetJob().GetNextAt()
 	switch {
@@ -66,8 +65,8 @@ func nextRun(svc *clusterpb.Service) (Verdict, string) {
 	return Converged, "next run at " + render.InZone(next, svc.GetSpec().GetJob().GetTimeZone())
 }
 
-// reportRun tells what each slot does with the tasks of one run. failed are those
-// that failed and were the last of their slots.
+// reportRun reports the status of each slot for the tasks of one run. failed lists the failed tasks
+// that are the newest in their slots.
 func reportRun(run []*clusterpb.Task, now time.Time) (r Report, failed []*clusterpb.Task) {
 	bySlot := make(map[uint32][]*clusterpb.Task)
 	for _, t := range run {

@@ -21,7 +21,7 @@ const (
 	tailLines = 10
 	// maxDeferred is how many pending slots are listed one by one.
 	maxDeferred = 5
-	// explainTimeout bounds the questions asked about a failure.
+	// explainTimeout limits the queries that explain a failure.
 	explainTimeout = 5 * time.Second
 )
 
@@ -32,7 +32,7 @@ func orEnded(err error) error {
 	return err
 }
 
-// outcome turns the verdict into what the command returns.
+// outcome converts the verdict to the command's result.
 func (f *follower) outcome(ctx context.Context) error {
 	if f.report.Unrouted {
 		fmt.Fprintf(f.env.Err, "%s: not every node has confirmed in %s that it routes to the tasks as they are; see \"muster node doctor\"\n", f.name, routeLimit)
@@ -63,7 +63,7 @@ func (f *follower) outcome(ctx context.Context) error {
 	case Paused:
 		f.explain(ctx)
 		why := f.report.Message
-		if phase := rollout.Name(f.report.Phase); !strings.HasPrefix(why, phase) { // the managers' words may be the same
+		if phase := rollout.Name(f.report.Phase); !strings.HasPrefix(why, phase) { // the managers' message may already name the phase
 			why = strings.TrimSuffix(phase+": "+why, ": ")
 		}
 		return &command.StatusError{Status: command.ExitPaused, Err: fmt.Errorf("service %s: %s; continue with \"muster service resume %s\"%s",
@@ -104,7 +104,7 @@ func (r Report) deferred() []Slot {
 	return slices.DeleteFunc(slices.Clone(r.Slots), func(s Slot) bool { return !s.Deferred })
 }
 
-// reached says what there is to say of a service that is as it was asked for.
+// reached returns the message for a service that has reached its desired state.
 func (r Report) reached() string {
 	switch {
 	case r.Idle:
@@ -122,8 +122,8 @@ func (r Report) reached() string {
 	}
 }
 
-// back says how to go back from where the rollout is paused: a rollback has
-// nothing before it that would be known to work.
+// back describes how to roll back from the paused rollout. A paused rollback has no earlier spec
+// that is known to work.
 func (f *follower) back() string {
 	if rollout.IsRollback(f.report.Phase) {
 		return fmt.Sprintf(", or choose a spec of \"muster service history %s\" for \"muster service rollback --to\"", f.name)
@@ -131,7 +131,7 @@ func (f *follower) back() string {
 	return fmt.Sprintf(" or go back with \"muster service rollback %s\"", f.name)
 }
 
-// interrupted answers Ctrl-C: what was asked for goes on.
+// interrupted returns the error for Ctrl-C. The requested change continues.
 func (f *follower) interrupted() error {
 	return &command.StatusError{Status: command.ExitInterrupted, Err: fmt.Errorf(
 		"interrupted: service %s keeps converging in the background; see \"muster service ps %s\"", f.name, f.name)}
@@ -139,7 +139,7 @@ func (f *follower) interrupted() error {
 
 // timedOut reports a wait that took too long.
 func (f *follower) timedOut(ctx context.Context, err error) error {
-	// The wait is over, so its context is too: ask under another one.
+	// The wait's context has expired, so query with another one.
 	f.explain(context.WithoutCancel(ctx))
 	why := fmt.Sprintf("not converged in %s", f.opts.Timeout)
 	if f.opts.Timeout == 0 {
@@ -198,12 +198,12 @@ func (f *follower) tail(ctx context.Context, task string) (lines []string, err e
 		for _, m := range r.GetMessages() {
 			lines = append(lines, command.Printable(strings.TrimRight(string(m.GetData()), "\r\n")))
 		}
-		lines = lines[max(0, len(lines)-tailLines):] // of a line that never ends there may be many pieces
+		lines = lines[max(0, len(lines)-tailLines):] // a very long line may arrive in many fragments
 	}
 }
 
-// learnNodes asks for the names of nodes that are not known yet. They are a
-// comfort: without them the ids are shown.
+// learnNodes fetches the names of nodes that are not cached yet. The names are optional: without
+// them, IDs are shown.
 func (f *follower) learnNodes(ctx context.Context) {
 	unknown := false
 	for _, s := range f.report.Slots {

@@ -6,78 +6,76 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Verdict is what a view of a service means to who waits for it.
+// Verdict is the result of evaluating a view of a service during a wait.
 type Verdict int
 
 // Verdicts. All but Waiting end the wait.
 const (
 	Waiting Verdict = iota
-	// Converged: what was asked for runs, and did for the monitor period.
+	// Converged: the desired state is running, and has been for the monitor period.
 	Converged
 	// RolledBack: the update failed and the service is as before.
 	RolledBack
-	// Paused: the update or rollback stopped and waits for a person.
+	// Paused: the update or rollback stopped and waits for the user.
 	Paused
-	// Canary: the new tasks run beside the old ones and wait for promotion.
+	// Canary: the new tasks run alongside the old ones and wait for promotion.
 	Canary
-	// Flawed: the update or rollback came to its end, and slots failed in it; or
-	// the run of a job has no outcome to tell.
+	// Flawed: the update or rollback finished with failed slots, or a job run has no result to
+	// report.
 	Flawed
-	// Ended: tasks ended, and the restart policy lets them be.
+	// Ended: tasks exited, and the restart policy does not restart them.
 	Ended
 	// Removed: the service is gone.
 	Removed
 )
 
-// Report is a view of a service in the words of people.
+// Report is a human-readable summary of a view of a service.
 type Report struct {
 	Verdict Verdict
-	// Running of Desired slots run what was asked for.
+	// Running of Desired slots run the desired spec.
 	Running, Desired int
-	// Global tells that the slots are nodes: there is one for each that fits.
+	// Global is set if the slots are nodes: there is one per eligible node.
 	Global bool
-	// Job tells that the service is one: Completed of Desired slots have, and Running
-	// are at it.
+	// Job is set if the service is a job. Completed of Desired slots have then completed, and Running
+	// slots are in progress.
 	Job       bool
 	Completed int
-	// Pending tells that the run has not begun: it waits for its time or its turn.
+	// Pending is set if the run has not started: it waits for its scheduled time or its turn.
 	Pending bool
-	// Idle tells that no task is asked for, so there is no progress to show. Message
-	// says why.
+	// Idle is set if no task is desired, so there is no progress to show. Message gives the reason.
 	Idle bool
-	// Before is how many of the others serve with a task from before the change.
+	// Before is how many of the other slots serve with a task from before the change.
 	Before int
-	// Phase is the state of the rollout, Message what it says of itself.
+	// Phase is the state of the rollout, and Message is its status message.
 	Phase   clusterpb.UpdateStatus_State
 	Message string
 	// Slots are the service's slots by number, then its canaries.
 	Slots []Slot
-	// Failure is the task that explains why the rollout does not get on; its
-	// ID is empty when none failed.
+	// Failure is the task that explains why the rollout is not progressing. Its ID is empty if no
+	// task failed.
 	Failure Failure
-	// Headway grows as the rollout gets on in its phase. It tells one that
-	// takes its time from one that is stuck.
+	// Headway grows as the rollout progresses within its phase. It distinguishes a slow rollout from
+	// a stuck one.
 	Headway int
-	// Unrouted tells that the verdict did not wait any longer for all nodes to
-	// route to the tasks as they are.
+	// Unrouted is set if the wait for all nodes to route to the current tasks timed out.
 	Unrouted bool
-	// Again is when the verdict may change though nothing happens; 0 is never.
+	// Again is the delay after which the verdict may change without any event. 0 means never.
 	Again time.Duration
 }
 
-// Slot is what one slot does.
+// Slot is the status of one slot.
 type Slot struct {
-	// Name is the slot's number, or the short id of the node that it is.
+	// Name is the slot's number or, for a global service, the node's short ID.
 	Name   string
 	Canary bool
 	// TaskID is the task that fills the slot; empty when there is none yet.
 	TaskID, NodeID string
 	State          clusterpb.TaskState
-	// Reason is why it does not run yet, or what it is doing.
+	// Reason is why the task is not running yet, or its current activity.
 	Reason string
-	// Done tells that nothing more is to be waited for.
+	// Done is set if the slot needs no more waiting.
 	Done bool
-	// Before tells that a task from before the change serves in it.
+	// Before is set if a task from before the change is serving in the slot.
 	Before bool
 	// Deferred is set if the slot had no node before the rollout and still has none.
 	// It is not waited for.

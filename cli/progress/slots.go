@@ -14,10 +14,10 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// waitsForTurn is the reason of a slot that the rollout has not taken yet.
+// waitsForTurn is the reason shown for a slot that the rollout has not reached yet.
 const waitsForTurn = "waits for its turn"
 
-// slots tells what each slot of svc does, then what its canaries do.
+// slots returns the status of each slot of svc, followed by its canaries.
 func slots(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(*clusterpb.Task) bool, now time.Time) []Slot {
 	bySlot := make(map[uint32][]*clusterpb.Task)
 	var canaries []*clusterpb.Task
@@ -50,8 +50,8 @@ func slots(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(*cluste
 	return list
 }
 
-// deferredTask returns the pending task of a slot that the rollout went on without, or nil.
-// A global rollout also skips a paused or unwell node, whose task keeps the old spec.
+// deferredTask returns the pending task of a slot that the rollout skipped, or nil. A global
+// rollout also skips a paused or unhealthy node, whose task keeps the old spec.
 func deferredTask(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(*clusterpb.Task) bool) *clusterpb.Task {
 	for _, t := range tasks {
 		if !lifecycle.Wanted(t) || t.GetStatus().GetState() != lifecycle.Pending {
@@ -66,10 +66,10 @@ func deferredTask(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(
 	return nil
 }
 
-// numbers returns which slots count, in order: those with a task that managers
-// have not asked to stop, or given up, whatever their numbers are after the
-// service was scaled down; and while these are too few, those whose tasks have
-// not ended, then the lowest.
+// numbers returns the numbers of the relevant slots, sorted. These are the slots with a task that
+// managers either have not requested to stop or have given up on, whatever their numbers after a
+// scale-down. If there are fewer than replicas, it adds slots with non-terminal tasks, then the
+// lowest unused numbers.
 func numbers(replicas int, bySlot map[uint32][]*clusterpb.Task) (list []uint32) {
 	var rest []uint32
 	for number, tasks := range bySlot {
@@ -95,7 +95,7 @@ func numbers(replicas int, bySlot map[uint32][]*clusterpb.Task) (list []uint32) 
 	return list
 }
 
-// slot tells what a slot does by the task that matters most in it.
+// slot returns the status of a slot, based on its most relevant task.
 func slot(number uint32, tasks []*clusterpb.Task, current func(*clusterpb.Task) bool, now time.Time) Slot {
 	if len(tasks) == 0 {
 		return Slot{Name: strconv.FormatUint(uint64(number), 10), State: lifecycle.New, Reason: "no task yet"}
@@ -119,8 +119,8 @@ func slot(number uint32, tasks []*clusterpb.Task, current func(*clusterpb.Task) 
 	return s
 }
 
-// matters orders the tasks of a slot: what runs what was asked for before the
-// rest, what is wanted before what ended, the newest first.
+// matters orders the tasks of a slot by relevance: tasks that should run first, then tasks with the
+// desired spec, then the newest.
 func matters(a, b *clusterpb.Task, current func(*clusterpb.Task) bool) int {
 	rank := func(t *clusterpb.Task) (n int) {
 		if lifecycle.Wanted(t) {
@@ -134,7 +134,7 @@ func matters(a, b *clusterpb.Task, current func(*clusterpb.Task) bool) int {
 	return cmp.Or(cmp.Compare(rank(a), rank(b)), lifecycle.NewestFirst(a, b))
 }
 
-// givenUp returns the newest task of a slot if managers let it be as it ended.
+// givenUp returns the newest task of a slot if it has exited and managers will not restart it.
 func givenUp(tasks []*clusterpb.Task) *clusterpb.Task {
 	last := slices.MinFunc(tasks, lifecycle.NewestFirst)
 	if lifecycle.GivenUp(last) {
@@ -154,8 +154,7 @@ func lastFailure(tasks []*clusterpb.Task, t *clusterpb.Task) (last *clusterpb.Ta
 	return last
 }
 
-// reason says why t does not run, or what it does, and what its predecessor
-// died of.
+// reason describes why t is not running, or its current activity, and why its predecessor failed.
 func reason(t, died *clusterpb.Task, now time.Time) string {
 	status := t.GetStatus()
 	text := cmp.Or(status.GetErr(), status.GetMessage())

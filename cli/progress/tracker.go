@@ -16,28 +16,28 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// Goal is what a command waits for.
+// Goal is the state that a command waits for.
 type Goal struct {
-	// Version the service had once the command's call was done. Older views,
-	// as a manager that lags may send, are passed over.
+	// Version is the service's version after the command's call. Older views, which a lagging manager
+	// may send, are ignored.
 	Version uint64
-	// Rollout is the version of the rollout's status then, likewise.
+	// Rollout is the version of the rollout status after the call. Older views are likewise ignored.
 	Rollout uint64
-	// Before is the service before the call; nil when it is new, or when the
-	// call was about the rollout itself. A rollout that had ended then is not
-	// what this command waits for.
+	// Before is the service before the call. It is nil if the service is new, or if the call acted on
+	// the rollout itself. The command does not wait for a rollout that had already ended before the
+	// call.
 	Before *clusterpb.Service
-	// Rollback tells that a completed rollback is what was asked for.
+	// Rollback is set if the user requested a rollback, so a completed rollback is success.
 	Rollback bool
 	// Run is the number of the run to wait for, if the service is a job; 0 is none.
 	Run uint64
 }
 
-// routeLimit is how long the nodes are waited for to route to the tasks as they
-// are: as long as a task that should stop waits for them.
+// routeLimit is how long to wait for the nodes to route to the current tasks. A stopping task waits
+// for them just as long.
 const routeLimit = 5 * time.Second
 
-// Tracker looks at one view of a service after the other.
+// Tracker evaluates successive views of a service.
 type Tracker struct {
 	goal Goal
 
@@ -45,15 +45,15 @@ type Tracker struct {
 	// view, and since is when that set was first seen.
 	running string
 	since   time.Time
-	// unrouted is since when only the nodes' routing is waited for.
+	// unrouted is the time since which only the nodes' routing has been pending.
 	unrouted time.Time
 }
 
-// NewTracker returns a tracker that has seen nothing.
+// NewTracker returns a tracker with no history.
 func NewTracker(goal Goal) *Tracker { return &Tracker{goal: goal} }
 
-// Look judges a view. It keeps nothing but how long the tasks have been
-// running, by the clock that now is from.
+// Look evaluates a view. The only state it keeps is how long the tasks have been running, measured
+// by the clock that supplies now.
 func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report {
 	svc, tasks := v.GetService(), v.GetTasks()
 	if svc == nil {
@@ -74,7 +74,7 @@ func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report
 		Message: svc.GetUpdate().GetMessage(),
 		Failure: failure(svc, tasks),
 	}
-	if r.Global { // what it has may be on nodes that are to have none any more
+	if r.Global { // some tasks may be on nodes that should no longer have any
 		r.Desired = max(int(v.GetDesired()), len(r.Slots))
 	}
 	done, gaveUp, ids := 0, false, []string(nil)
@@ -83,7 +83,7 @@ func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report
 			continue
 		}
 		if s.Deferred || r.Global && s.Before && !s.Done && rollout.IsOver(r.Phase) {
-			done++ // it follows when it has a node, or when its node is back
+			done++ // it is updated once it has a node, or its node is back
 		}
 		if s.Done {
 			done++
@@ -105,8 +105,7 @@ func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report
 	return t.awaitRouting(r, v.GetRouted(), now)
 }
 
-// awaitRouting holds a verdict back until all nodes route to the tasks, for at most
-// routeLimit.
+// awaitRouting delays a verdict until all nodes route to the tasks, for at most routeLimit.
 func (t *Tracker) awaitRouting(r Report, routed bool, now time.Time) Report {
 	if r.Verdict == Waiting || routed {
 		t.unrouted = time.Time{}
@@ -122,7 +121,7 @@ func (t *Tracker) awaitRouting(r Report, routed bool, now time.Time) Report {
 	return r
 }
 
-// judge decides. full tells that nothing is to be waited for in any slot.
+// judge returns the verdict. full is set if no slot needs more waiting.
 func (t *Tracker) judge(svc *clusterpb.Service, full, gaveUp bool, ids string, now time.Time) (Verdict, time.Duration) {
 	var state rollout.State // none
 	if !t.past(svc) {
@@ -132,7 +131,8 @@ func (t *Tracker) judge(svc *clusterpb.Service, full, gaveUp bool, ids string, n
 	case rollout.TakesSlots(state):
 		return Waiting, 0
 	case rollout.AwaitsPromotion(state):
-		// They promote themselves, but for a service that has no replicas to run them beside.
+		// Canaries are promoted automatically, unless the service has no replicas to run them
+		// alongside.
 		itself := svc.GetSpec().GetUpdate().GetPromote() == clusterpb.UpdateConfig_PROMOTE_AUTO && svc.GetSpec().GetReplicated().GetReplicas() > 0
 		if svc.GetUpdate().GetPromoted() || itself {
 			return Waiting, 0
@@ -143,7 +143,7 @@ func (t *Tracker) judge(svc *clusterpb.Service, full, gaveUp bool, ids string, n
 	case rollout.IsRollback(state) && !t.goal.Rollback:
 		return RolledBack, 0
 	case !rollout.HasNone(state) && rollout.Failed(svc.GetUpdate()) > 0:
-		return Flawed, 0 // what runs in them at this moment has failed before
+		return Flawed, 0 // the tasks now in those slots have failed before
 	}
 	if !full {
 		t.running, t.since = "", time.Time{}
@@ -164,8 +164,7 @@ func (t *Tracker) judge(svc *clusterpb.Service, full, gaveUp bool, ids string, n
 	return Converged, 0
 }
 
-// past reports whether the rollout that svc tells of had come to rest before
-// the command began.
+// past reports whether the rollout in svc had already stopped before the command started.
 func (t *Tracker) past(svc *clusterpb.Service) bool {
 	before := t.goal.Before.GetUpdate()
 	return t.goal.Before != nil && !rollout.IsUnderWay(before.GetState()) &&
@@ -173,21 +172,21 @@ func (t *Tracker) past(svc *clusterpb.Service) bool {
 		before.GetStartedAt().AsTime().Equal(svc.GetUpdate().GetStartedAt().AsTime())
 }
 
-// current returns which tasks run what was asked for. While an old rollout
-// rests, tasks of both sides of it do.
+// current returns a predicate for tasks that run the desired spec. While an earlier rollout is
+// stopped, both its old and its new tasks qualify.
 func (t *Tracker) current(svc *clusterpb.Service) func(*clusterpb.Task) bool {
 	if t.goal.Before != nil && svc.GetSpecVersion() == t.goal.Before.GetSpecVersion() && t.past(svc) {
 		return func(*clusterpb.Task) bool { return true }
 	}
 	return func(task *clusterpb.Task) bool {
-		// What differs in placement only is left alone where it fits.
+		// A task that differs only in placement is left alone if its node still qualifies.
 		return task.GetSpecVersion() == svc.GetSpecVersion() ||
 			task.GetRestarts() == svc.GetRestarts() && spec.SamePorts(task.GetPorts(), svc.GetPorts()) && file.Same(task.GetFiles(), svc.GetFiles()) &&
 				spec.SameButPlacement(task.GetSpec(), svc.GetSpec().GetTask(), task.GetImages(), svc.GetImages())
 	}
 }
 
-// headway counts how far a phase of a rollout has got.
+// headway measures the progress within a rollout phase.
 func headway(svc *clusterpb.Service, r Report) int {
 	n := r.Running
 	for _, s := range svc.GetUpdate().GetProgress() {
@@ -201,8 +200,8 @@ func headway(svc *clusterpb.Service, r Report) int {
 	return n
 }
 
-// failure finds the task that explains a rollout that does not get on: the
-// last one it counted, else the last one that failed.
+// failure finds the task that explains a stalled rollout: the last failure that the rollout
+// counted, or else the last task that failed.
 func failure(svc *clusterpb.Service, tasks []*clusterpb.Task) (f Failure) {
 	var at time.Time
 	for _, s := range svc.GetUpdate().GetProgress() {

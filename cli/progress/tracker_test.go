@@ -15,13 +15,12 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// start is when everything in these tests began.
+// start is the base time of these tests.
 var start = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-// parseTasks reads "SLOT:STATE@SPECVERSION" words. A trailing ! marks a task
-// that managers wanted gone before it ended, a trailing . one of which they ask
-// no more since it ended, a trailing c a canary. A task is newer than those
-// before it.
+// parseTasks parses "SLOT:STATE@SPECVERSION" words. A trailing "!" marks a task whose desired state
+// became shutdown before it exited, "." a task whose desired state became shutdown after it exited,
+// and "c" a canary. Each task is newer than the previous ones.
 func parseTasks(t *testing.T, s string) (tasks []*clusterpb.Task) {
 	t.Helper()
 	for i, word := range strings.Fields(s) {
@@ -49,7 +48,7 @@ func parseTasks(t *testing.T, s string) (tasks []*clusterpb.Task) {
 		if task.SpecVersion, err = strconv.ParseUint(version, 10, 64); err != nil {
 			t.Fatal(err)
 		}
-		task.Restarts = task.SpecVersion // another version, another content
+		task.Restarts = task.SpecVersion // each version has different content
 		var ok bool
 		if task.Status.State, ok = lifecycle.Parse(state); !ok {
 			t.Fatalf("no state %q", state)
@@ -89,7 +88,7 @@ const (
 	canary     = clusterpb.UpdateStatus_STATE_CANARY
 )
 
-// routed is a view of a service that all nodes route as it is.
+// routed returns a view of a service whose routing is up to date on all nodes.
 func routed(svc *clusterpb.Service, tasks []*clusterpb.Task) *controlpb.FollowServiceResponse {
 	return &controlpb.FollowServiceResponse{Service: svc, Tasks: tasks, Routed: true}
 }
@@ -175,8 +174,8 @@ func flawed(svc *clusterpb.Service) *clusterpb.Service {
 	return svc
 }
 
-// TestSlotsShown: while a slot has no task that is wanted, as between the stop
-// of one and the start of the next, the one that stops stands for it.
+// TestSlotsShown checks that a slot without a desired task shows its stopping task, as happens
+// between one task's stop and the next one's start.
 func TestSlotsShown(t *testing.T) {
 	for tasks, want := range map[string]string{
 		"3:running@1 7:running@1!":            "3 7",
@@ -208,8 +207,8 @@ func TestCanaryThatPromotesItselfIsWaitedFor(t *testing.T) {
 	}
 }
 
-// TestTasksThatAreNotRestarted: managers say of a task that they let it be as it
-// ended. Whoever waits does not judge by the restart policy a second time.
+// TestTasksThatAreNotRestarted checks that the client relies on the managers' decision not to
+// restart a task, and does not evaluate the restart policy again.
 func TestTasksThatAreNotRestarted(t *testing.T) {
 	tests := map[string]struct {
 		slots uint32
@@ -260,8 +259,8 @@ func TestTasksMustRunForTheMonitorPeriod(t *testing.T) {
 	}
 }
 
-// TestNodesMustRoute: what runs is not all. Until every node routes to it, a
-// request may go to a task that is no more, or to none.
+// TestNodesMustRoute checks that running tasks are not enough to converge. Until every node routes
+// to them, a request may go to a removed task or to none.
 func TestNodesMustRoute(t *testing.T) {
 	tracker := NewTracker(Goal{})
 	look := func(v *controlpb.FollowServiceResponse, after time.Duration) Report {
@@ -336,13 +335,13 @@ func TestLines(t *testing.T) {
 	}
 }
 
-// TestCount: what served before the change does so until its turn, and is not
-// what runs now; what is asked to stop is neither.
+// TestCount checks that old tasks, which serve until their turn, are counted separately from
+// current tasks. Stopping tasks count as neither.
 func TestCount(t *testing.T) {
 	for name, tt := range map[string]struct {
 		svc         *clusterpb.Service
 		tasks, want string
-		slot        string // how the last line ends
+		slot        string // suffix of the last line
 	}{
 		"start-first, the new ones find no node": {
 			service(3, 2, paused), "1:running@1 2:running@1 3:running@1 1:pending@2",

@@ -8,7 +8,7 @@ import (
 	"github.com/muster/muster/cli/flags"
 )
 
-// Wait has the flags that say whether and how a command waits for services.
+// Wait holds the flags that control whether and how a command waits for services.
 type Wait struct {
 	// Detach does not wait at all.
 	Detach bool

@@ -12,14 +12,13 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// whole makes views of all tasks and slots of what a stream tells of them bit by
-// bit.
+// whole assembles complete views of all tasks and slots from a stream's incremental messages.
 type whole struct {
 	tasks map[string]*clusterpb.Task
 	slots []*clusterpb.SlotUpdate
 }
 
-// take adds a message. It returns nil when more belongs to the same view.
+// take adds a message. It returns nil if more messages belong to the same view.
 func (w *whole) take(r *controlpb.FollowServiceResponse) *controlpb.FollowServiceResponse {
 	if w.tasks == nil {
 		w.tasks = make(map[string]*clusterpb.Task)

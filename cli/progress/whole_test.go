@@ -10,8 +10,8 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// TestWhole: a view has all tasks, though a stream tells of each change alone
-// and of many tasks in several messages.
+// TestWhole checks that a view contains all tasks, although the stream sends only changes and
+// splits large task lists across messages.
 func TestWhole(t *testing.T) {
 	task := func(id string, version uint64) *clusterpb.Task { return &clusterpb.Task{Id: id, Version: version} }
 	web := &clusterpb.Service{Id: "web"}

@@ -1,4 +1,4 @@
-// Package prune reads the --filter of the commands that prune.
+// Package prune parses the --filter flag of the prune commands.
 package prune
 
 import (
@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/cli/render"
 )
 
-// Filter returns what tells whether an object is meant: it has every label, has no
-// label!, and is older than until.
+// Filter returns a predicate that selects an object if it has every "label", has no "label!", and
+// is older than "until".
 func Filter(f render.Filters, now time.Time) (fits func(labels map[string]string, created time.Time) bool, err error) {
 	until, err := Until(f, now)
 	if err != nil {
@@ -38,11 +38,11 @@ func Until(f render.Filters, now time.Time) (list []time.Time, err error) {
 	return list, nil
 }
 
-// Overtaken reports whether a removal failed because somebody else has removed the object
-// since it was listed, or uses it by now. Pruning goes on after that.
+// Overtaken reports whether a removal lost a race: since the object was listed, another client has
+// removed it or started to use it. Pruning continues after such an error.
 func Overtaken(err error) bool { return errdefs.IsNotFound(err) || errdefs.IsFailedPrecondition(err) }
 
-// Bool reads a filter that is a switch. It returns fallback if the filter is not given.
+// Bool reads a boolean filter. It returns fallback if the filter is not given.
 func Bool(f render.Filters, key string, fallback bool) (bool, error) {
 	if len(f[key]) == 0 {
 		return fallback, nil

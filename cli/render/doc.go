@@ -1,3 +1,3 @@
-// Package render turns what the cluster tells into text: tables, Go
-// templates and JSON, as Docker's --format, --quiet and --filter do.
+// Package render formats cluster data as text: tables, Go templates and JSON, like Docker's
+// --format, --quiet and --filter.
 package render

@@ -12,18 +12,17 @@ import (
 	"github.com/muster/muster/proto/label"
 )
 
-// Filters are the values of --filter by key. Values of one key are joined by
-// or, keys by and.
+// Filters holds the --filter values by key. Values of one key are combined with OR, and different
+// keys with AND.
 type Filters map[string][]string
 
-// FilterFlag defines --filter, which knows the allowed keys only. The note ends its
-// help.
+// FilterFlag defines --filter, which accepts only the allowed keys. note is appended to its help
+// text.
 func FilterFlag(fs *pflag.FlagSet, note string, allowed ...string) Filters {
 	return filterFlag(fs, "f", "show", allowed, note)
 }
 
-// PruneFlag is FilterFlag for a command that removes what matches; its -f is
-// --force.
+// PruneFlag is FilterFlag for a command that removes the matching objects. There, -f is --force.
 func PruneFlag(fs *pflag.FlagSet, allowed ...string) Filters {
 	return filterFlag(fs, "", "remove", allowed, "")
 }
@@ -61,13 +60,13 @@ func (f Filters) Match(key, have string) bool {
 	return f.match(key, func(want string) bool { return have == want })
 }
 
-// MatchPrefix is Match with the start of have.
+// MatchPrefix is like Match, but each value matches as a prefix of have.
 func (f Filters) MatchPrefix(key, have string) bool {
 	return f.match(key, func(want string) bool { return strings.HasPrefix(have, want) })
 }
 
-// MatchPattern is Match with a regular expression that fits in any part of have.
-// One that is none fits nothing: see CheckPattern.
+// MatchPattern is like Match, but each value is a regular expression that may match anywhere in
+// have. An invalid expression matches nothing: see CheckPattern.
 func (f Filters) MatchPattern(key, have string) bool {
 	return f.match(key, func(want string) bool {
 		ok, err := regexp.MatchString(want, have)
@@ -75,7 +74,7 @@ func (f Filters) MatchPattern(key, have string) bool {
 	})
 }
 
-// CheckPattern refuses values of key that are no regular expression.
+// CheckPattern rejects values of key that are not valid regular expressions.
 func (f Filters) CheckPattern(key string) error {
 	for _, v := range f[key] {
 		if _, err := regexp.Compile(v); err != nil {
@@ -85,8 +84,8 @@ func (f Filters) CheckPattern(key string) error {
 	return nil
 }
 
-// MatchLabels reports whether labels have every KEY or KEY=VALUE asked for.
-// Unlike other keys, labels are joined by and, as in Docker.
+// MatchLabels reports whether labels contain every requested KEY or KEY=VALUE. Unlike other keys,
+// labels are combined with AND, as in Docker.
 func (f Filters) MatchLabels(key string, labels map[string]string) bool {
 	return label.Match(labels, f[key]...)
 }
@@ -95,7 +94,7 @@ func (f Filters) match(key string, is func(want string) bool) bool {
 	return len(f[key]) == 0 || slices.ContainsFunc(f[key], is)
 }
 
-// Check refuses values of key other than these.
+// Check rejects values of key that are not in allowed.
 func (f Filters) Check(key string, allowed ...string) error {
 	for _, v := range f[key] {
 		if !slices.Contains(allowed, v) {

@@ -63,8 +63,8 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// trimLines drops the blanks that pad the last column.
-// TestTableHoldsNoControlCharacters: a node says what it is called.
+// TestTableHoldsNoControlCharacters checks that tables escape control characters, because a node
+// chooses its own name.
 func TestTableHoldsNoControlCharacters(t *testing.T) {
 	rows := []Row{{"ID": "1", "Name": "a\x1b[2J\tb\n2  c", "Ripe": "true"}}
 	for format, want := range map[string]string{
@@ -80,7 +80,7 @@ func TestTableHoldsNoControlCharacters(t *testing.T) {
 	}
 }
 
-// TestCell: what is made for people is not what programs read.
+// TestCell checks that a cell has separate human-readable and machine-readable values.
 func TestCell(t *testing.T) {
 	rows := []Row{{"ID": Cell{"1", "one"}, "Name": Cell{"äpfel", "\\_ äpfel"}, "Ripe": "true"}}
 	for format, want := range map[string]string{

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// Stream returns what makes a line of each object of a stream, as JSON or by a template.
-// A key that a map lacks is empty, since the objects differ. A field that sample lacks is
-// refused at once: the first object may be hours away.
+// Stream returns a function that formats each object of a stream as one line, as JSON or with a
+// template. A missing map key is empty, because the objects differ. A field that sample does not
+// have is rejected immediately, because the first object may take hours to arrive.
 func Stream(format string, sample any) (line func(any) (string, error), err error) {
 	if format == "json" {
 		format = "{{json .}}"

@@ -26,18 +26,17 @@ type Column struct {
 	Cell string
 }
 
-// Row holds the fields of one line: strings, booleans, and Cells where people
-// and programs want to read different things.
+// Row holds the fields of one line: strings, booleans, and Cells for fields whose human-readable
+// and machine-readable forms differ.
 type Row map[string]any
 
-// Cell is a field of which a table shows Shown, while JSON and templates have
-// Value.
+// Cell is a field with two forms. Tables use Shown, while JSON and templates use Value.
 type Cell struct{ Value, Shown string }
 
-// values is the row as programs read it: JSON, or a template of theirs.
+// values returns the machine-readable row, for JSON and user templates.
 func (r Row) values() map[string]any { return r.fields(func(c Cell) string { return c.Value }) }
 
-// shown is the row as a table shows it, where a value has a line of its own.
+// shown returns the row for a table, where each value must stay on one line.
 func (r Row) shown() map[string]any {
 	fields := r.fields(func(c Cell) string { return c.Shown })
 	for field, value := range fields {
@@ -54,7 +53,7 @@ func (r Row) fields(of func(Cell) string) map[string]any {
 		switch v := v.(type) {
 		case Cell:
 			fields[name] = of(v)
-		case bool: // a condition of templates
+		case bool: // usable as a template condition
 			fields[name] = v
 		default:
 			fields[name] = fmt.Sprint(v)
@@ -63,9 +62,8 @@ func (r Row) fields(of func(Cell) string) map[string]any {
 	return fields
 }
 
-// Write writes rows as --format asks: "" or "table" for the default columns,
-// "table TEMPLATE", "json" for one object a line, "raw" for one field a line, or
-// a template for each row.
+// Write writes rows according to --format: "" or "table" for the default columns, "table TEMPLATE",
+// "json" for one object per line, "raw" for one field per line, or a template for each row.
 func (t Table) Write(w io.Writer, format string, rows []Row) error {
 	if format == "json" {
 		for _, row := range rows {
@@ -105,7 +103,7 @@ func (t Table) Write(w io.Writer, format string, rows []Row) error {
 	return tw.Flush()
 }
 
-// Check reports a --format that Write would refuse, before any call is made.
+// Check reports a --format that Write would reject, before any call is made.
 func (t Table) Check(format string) error {
 	if format == "json" {
 		return nil
@@ -118,7 +116,7 @@ func (t Table) Check(format string) error {
 	return t.check(format, tmpl.Root)
 }
 
-// layout is the template of a line, and whether a header goes before.
+// layout returns the template for a line, and whether to print a header.
 func (t Table) layout(format string) (text string, header bool) {
 	if format == "raw" {
 		return t.raw(), false
@@ -181,7 +179,7 @@ func (t Table) check(format string, root parse.Node) error {
 			visit(n.Pipe)
 			visit(n.List)
 			visit(n.ElseList)
-		case *parse.WithNode: // in its list, the dot is no row
+		case *parse.WithNode: // in its body, the dot is not a row
 			visit(n.Pipe)
 			visit(n.ElseList)
 		case *parse.RangeNode:

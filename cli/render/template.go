@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/cli/command"
 )
 
-// functions are those Docker gives to --format templates.
+// functions returns the functions that Docker provides to --format templates.
 func functions() template.FuncMap {
 	return template.FuncMap{
 		"json": func(v any) (string, error) {
@@ -53,7 +53,7 @@ func parseTemplate(text string) (*template.Template, error) {
 	return t, nil
 }
 
-// marshal is JSON as people read it, without escapes for HTML.
+// marshal returns human-readable JSON, without HTML escapes.
 func marshal(v any, indent string) ([]byte, error) {
 	var b strings.Builder
 	e := json.NewEncoder(&b)
@@ -63,8 +63,8 @@ func marshal(v any, indent string) ([]byte, error) {
 	return []byte(b.String()), err
 }
 
-// CheckInspect reports a --format that Inspect would refuse whatever the
-// objects are, before any call is made. words are those that the command knows.
+// CheckInspect reports a --format that Inspect would reject for any objects, before any call is
+// made. words lists the format names that the command supports.
 func CheckInspect(format, words string) error {
 	if format == "json" {
 		return nil

@@ -21,8 +21,8 @@ func ID(s string, noTrunc bool) string {
 	return id.Short(s)
 }
 
-// Ago is the time since t: "2 minutes ago"; "" when t is unset. Clocks of
-// nodes differ a little, so the future is now.
+// Ago formats the time since t, such as "2 minutes ago", or returns "" if t is unset. Node clocks
+// differ slightly, so a future time counts as now.
 func Ago(t *timestamppb.Timestamp, now time.Time) string {
 	if t == nil {
 		return ""
@@ -45,8 +45,8 @@ func Ellipsis(s string, n int) string {
 	return string(r[:n-1]) + "…"
 }
 
-// Image is an image's name as people write it, without the digest unless
-// noTrunc or there is no tag.
+// Image returns an image name in familiar form. The digest is omitted unless noTrunc is set or
+// there is no tag.
 func Image(name string, noTrunc bool) string {
 	if noTrunc {
 		return name
@@ -54,7 +54,7 @@ func Image(name string, noTrunc bool) string {
 	return image.Brief(name)
 }
 
-// Pairs returns the entries of a map as people write them, KEY=VALUE, in order of keys.
+// Pairs returns the entries of a map as KEY=VALUE, sorted by key.
 func Pairs(m map[string]string) (list []string) {
 	for _, k := range slices.Sorted(maps.Keys(m)) {
 		list = append(list, k+"="+m[k])
@@ -62,8 +62,8 @@ func Pairs(m map[string]string) (list []string) {
 	return list
 }
 
-// InZone is t as the clocks of an IANA time zone show it, or in UTC when the zone is
-// not known here. It is empty when t is unset.
+// InZone formats t in an IANA time zone, or in UTC if the zone is unknown on this host. It returns
+// "" if t is unset.
 func InZone(t *timestamppb.Timestamp, zone string) string {
 	if t == nil {
 		return ""

@@ -8,11 +8,11 @@ import (
 	"github.com/muster/muster/cli/command"
 )
 
-// word is a --format that is neither a template nor text around one.
+// word matches a --format that is a single word without any template action.
 var word = regexp.MustCompile(`^[a-zA-Z]+$`)
 
-// checkWord refuses a --format that is one word, which would be printed once an
-// object. known are the words that mean something.
+// checkWord rejects a single-word --format, which would be printed literally for each object. known
+// lists the supported format names.
 func checkWord(format, known string) error {
 	if !word.MatchString(format) {
 		return nil
@@ -20,15 +20,14 @@ func checkWord(format, known string) error {
 	return command.Misusef("--format %q: must be %s or a Go template such as {{.ID}}", format, known)
 }
 
-// The template package has no types for what is wrong with a field.
+// The template package has no error types for field errors.
 var (
 	noField = regexp.MustCompile(`at <(.*)>: can't evaluate field (\S+) in type `)
 	typed   = regexp.MustCompile(`at <(.*)>: (.*) of type .*$`)
 	unset   = regexp.MustCompile(`at <(.*)>: nil pointer evaluating \S+\.(\w+)$`)
 )
 
-// explain says what a template could not read of an object, in words that do
-// not need the types of this program.
+// explain rewrites a template execution error so that it does not mention muster's Go types.
 func explain(format string, err error) error {
 	if _, ok := errors.AsType[template.ExecError](err); !ok {
 		return command.Misusef("--format %q: %w", format, err)

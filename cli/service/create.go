@@ -46,7 +46,7 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 		},
 	}
 	fs := cmd.Flags()
-	fs.SetInterspersed(false) // flags behind IMAGE are the container's
+	fs.SetInterspersed(false) // flags after IMAGE belong to the container
 	flags.Var(fs, "name", "", "service name (default a random one)", flags.Name, flags.Into(&opts.name))
 	flags.On(fs, &opts.keepVolumes, "keep-image-volumes", "", "mount a named volume for each replica wherever the image declares a volume")
 	flags.On(fs, &opts.noResolve, "no-resolve-image", "", "use the image as written, without looking up its digest")
@@ -81,7 +81,7 @@ func runCreate(ctx context.Context, env *command.Env, opts createOptions) error 
 	return wait(ctx, env, opts.Wait, response.GetService(), progress.Goal{})
 }
 
-// newSpec makes and checks the spec, before any call.
+// newSpec builds and validates the spec before any call is made.
 func newSpec(ctx context.Context, env *command.Env, opts createOptions) (*clusterpb.ServiceSpec, error) {
 	if err := opts.edits.Check(); err != nil {
 		return nil, err
@@ -110,8 +110,8 @@ func newSpec(ctx context.Context, env *command.Env, opts createOptions) (*cluste
 	return s, nil
 }
 
-// resolveImages says which images to ask about: all when the user names one, as
-// its tag may have moved, or else those that the service does not have yet.
+// resolveImages selects which images to resolve. If the user names an image, all are resolved,
+// because its tag may have moved. Otherwise only images that are new to the service are.
 func resolveImages(named, never bool) controlpb.ResolveImages {
 	switch {
 	case never:
@@ -123,7 +123,7 @@ func resolveImages(named, never bool) controlpb.ResolveImages {
 	}
 }
 
-// warn shows what a manager has to say about a call that went through.
+// warn prints a manager's warnings for a successful call.
 func warn(env *command.Env, warnings []string) {
 	for _, w := range warnings {
 		env.Warn(w)

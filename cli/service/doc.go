@@ -1,4 +1,3 @@
-// Package service implements the service commands, one file each. The flags
-// that edit a spec are in edit, the layouts in which a service is written in
-// text.
+// Package service implements the service commands, one per file. Package edit has the flags that
+// edit a spec, and package text has the output layouts for a service.
 package service

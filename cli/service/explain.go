@@ -64,7 +64,7 @@ func newExplainCommand(env *command.Env) *cobra.Command {
 	}.Command(env, cmd)
 }
 
-// explained has a line for each task that waits and for each node.
+// explained returns a row for each waiting task and for each node.
 func explained(told *controlpb.ExplainServiceResponse) (rows []render.Row) {
 	for _, t := range told.GetWaiting() {
 		why := "waits"

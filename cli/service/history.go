@@ -55,7 +55,7 @@ func historyTable() render.Table {
 	}
 }
 
-// historyRows are the lines of entries, which are the oldest first.
+// historyRows returns the rows for list, which is ordered oldest first.
 func historyRows(list []entry, noTrunc bool, now time.Time) (rows []render.Row) {
 	for i, r := range slices.Backward(list) {
 		rows = append(rows, render.Row{
@@ -71,7 +71,7 @@ func historyRows(list []entry, noTrunc bool, now time.Time) (rows []render.Row) 
 	return rows
 }
 
-// replicas is how many a spec asks for; a global service has no number.
+// replicas formats a spec's desired replica count. A global service has none.
 func replicas(s *clusterpb.ServiceSpec) string {
 	if spec.IsGlobal(s) {
 		return "global"
@@ -79,16 +79,16 @@ func replicas(s *clusterpb.ServiceSpec) string {
 	return strconv.FormatUint(uint64(spec.Replicas(s)), 10)
 }
 
-// entry is a spec of a service and what became of the rollout that began with it.
+// entry is a service spec and the outcome of the rollout that it started.
 type entry struct {
 	*clusterpb.SpecRecord
 
 	outcome swarm.UpdateState
 }
 
-// entries are the service's earlier specs, oldest first, and the current one,
-// which is not in its history yet. A spec that began no rollout has no outcome;
-// a rollout that is not over, or is the last one, is where it is now.
+// entries returns the service's earlier specs, oldest first, followed by the current spec, which is
+// not in its history yet. A spec that started no rollout has no outcome. An unfinished rollout, or
+// the latest one, shows its current state.
 func entries(svc *clusterpb.Service) (list []entry) {
 	for _, r := range append(slices.Clip(svc.GetHistory()), rollout.Present(svc)) {
 		e := entry{SpecRecord: r}

@@ -8,8 +8,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// TestHistoryEntries: what rolled nothing has no outcome, and only the present
-// rollout may be under way.
+// TestHistoryEntries checks that an entry without a rollout has no outcome, and that only the
+// current rollout can be in progress.
 func TestHistoryEntries(t *testing.T) {
 	svc := &clusterpb.Service{
 		SpecVersion: 4, Update: &clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_UPDATING},

@@ -26,7 +26,7 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 	})
 }
 
-// Kind is services for "muster inspect".
+// Kind returns the service kind for "muster inspect".
 func Kind(env *command.Env) noun.Kind {
 	return inspector(env).Kind("service", func(v inspected) (string, string) {
 		return v.GetId(), v.GetSpec().GetName()

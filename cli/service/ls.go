@@ -29,7 +29,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 	})
 }
 
-// List has the columns and filters of "service ls", and finds all services.
+// List returns the columns and filters of "service ls", with a Find that returns all services.
 func List(env *command.Env) noun.List[controlpb.ServiceServiceClient, *controlpb.ServiceView] {
 	return noun.List[controlpb.ServiceServiceClient, *controlpb.ServiceView]{
 		Connect: command.Client(env, controlpb.NewServiceServiceClient),

@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// misplaced warns of an option of "service create" that stands behind IMAGE,
-// where a command would begin: it goes to the container, which may be meant. ""
-// when there is none.
+// misplaced returns a warning if a "service create" option follows IMAGE, where the command starts.
+// The option is passed to the container, which may be intended. It returns "" if there is no such
+// option.
 func misplaced(fs *pflag.FlagSet, args []string) string {
 	if len(args) == 0 {
 		return ""

@@ -19,7 +19,7 @@ type networks struct {
 	controlpb.UnimplementedNetworkServiceServer
 }
 
-// GetNetwork finds it by both.
+// GetNetwork finds the network by name or ID.
 func (networks) GetNetwork(_ context.Context, r *controlpb.GetNetworkRequest) (*controlpb.GetNetworkResponse, error) {
 	if r.GetNetwork() != "b1" && r.GetNetwork() != "back" {
 		return nil, errdefs.ErrNotFound.WithMessage("no network")
@@ -27,7 +27,7 @@ func (networks) GetNetwork(_ context.Context, r *controlpb.GetNetworkRequest) (*
 	return &controlpb.GetNetworkResponse{Network: &clusterpb.Network{Id: "b1", Spec: &clusterpb.NetworkSpec{Name: "back"}}}, nil
 }
 
-// TestLeavingANetwork: whoever leaves a network has left it, however it was called.
+// TestLeavingANetwork checks that --network-rm accepts the network's name or ID.
 func TestLeavingANetwork(t *testing.T) {
 	m := &manager{service: dockertest.Everything()}
 	d := clitest.Serve(t, func(r grpc.ServiceRegistrar) {

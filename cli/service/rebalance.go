@@ -20,7 +20,7 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// rebalancePoll is how often a rebalance is looked at; a move takes seconds.
+// rebalancePoll is the polling interval for a rebalance. A move takes seconds.
 const rebalancePoll = 500 * time.Millisecond
 
 const rebalanceExitHelp = `Exit status:
@@ -98,8 +98,8 @@ func showMoves(ctx context.Context, env *command.Env, nodes controlpb.NodeServic
 	}.Write(env.Out, "", rows)
 }
 
-// awaitRebalance waits for the end, which comes without a timeout too: managers
-// give each move the service's progress deadline.
+// awaitRebalance waits for the rebalance to finish. It finishes even without a timeout, because
+// managers apply the service's progress deadline to each move.
 func awaitRebalance(ctx context.Context, env *command.Env, services controlpb.ServiceServiceClient, svc *clusterpb.Service, opts progress.Wait) (err error) {
 	name, began, told := svc.GetSpec().GetName(), time.Now(), ""
 	for {

@@ -66,13 +66,13 @@ func runRollback(ctx context.Context, env *command.Env, opts rollbackOptions) er
 }
 
 func target(number uint64) string {
-	if number == 0 { // the answer that named it was lost
+	if number == 0 { // the response with the number was lost
 		return "an earlier spec"
 	}
 	return fmt.Sprintf("number %d", number)
 }
 
-// changed says in one line which fields of a spec differ.
+// changed describes the changed spec fields in one line.
 func changed(before, after *clusterpb.Service) string {
 	var fields []string
 	for _, c := range text.Diff(docker.ServiceOf(before).Spec, docker.ServiceOf(after).Spec) {

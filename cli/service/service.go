@@ -54,8 +54,8 @@ func wait(ctx context.Context, env *command.Env, o progress.Wait, svc *clusterpb
 	return progress.Follow(ctx, env, svc, progress.Options{Goal: goal, Quiet: o.Quiet, Timeout: o.Timeout})
 }
 
-// runToAwait is the number of the run that a command waits for after it changed a
-// job from before to svc; 0 is none. The runs of a schedule are not its doing.
+// runToAwait returns the number of the run to wait for after a command changed a job from before to
+// svc, or 0 for none. Scheduled runs do not count, because the command did not start them.
 func runToAwait(before, svc *clusterpb.Service) uint64 {
 	if svc.GetPausedToZero() {
 		return 0

@@ -18,12 +18,12 @@ import (
 	"github.com/muster/muster/proto/docker/dockertest"
 )
 
-// manager has one service and refuses as many writes as it is told to.
+// manager has one service and rejects writes with the errors in refuse.
 type manager struct {
 	controlpb.UnimplementedServiceServiceServer
 
 	service *clusterpb.Service
-	refuse  []error // the next writes, the next first
+	refuse  []error // errors for the next writes, in order
 	names   []string
 	updates []*controlpb.UpdateServiceRequest
 }
@@ -48,13 +48,13 @@ func (m *manager) GetService(context.Context, *controlpb.GetServiceRequest) (*co
 	return &controlpb.GetServiceResponse{Service: proto.CloneOf(m.service)}, nil
 }
 
-// CreateService keeps the name.
+// CreateService records the name.
 func (m *manager) CreateService(_ context.Context, r *controlpb.CreateServiceRequest) (*controlpb.CreateServiceResponse, error) {
 	m.names = append(m.names, r.GetSpec().GetName())
 	return &controlpb.CreateServiceResponse{Service: m.service, Warnings: []string{"the image has no digest"}}, m.refusal()
 }
 
-// UpdateService keeps the request; another change came between when refused.
+// UpdateService records the request. A rejection simulates a concurrent change.
 func (m *manager) UpdateService(_ context.Context, r *controlpb.UpdateServiceRequest) (*controlpb.UpdateServiceResponse, error) {
 	m.updates = append(m.updates, r)
 	if err := m.refusal(); err != nil {
@@ -100,8 +100,7 @@ func TestRandomNameThatIsTakenIsReplaced(t *testing.T) {
 	}
 }
 
-// TestUpdateLooksUpNewImagesOnly: the digest of an image that is not touched
-// stays the one it has.
+// TestUpdateLooksUpNewImagesOnly checks that an unchanged image keeps its digest.
 func TestUpdateLooksUpNewImagesOnly(t *testing.T) {
 	m := new(manager)
 	d := serve(t, m)
@@ -120,7 +119,7 @@ func TestUpdateLooksUpNewImagesOnly(t *testing.T) {
 	}
 }
 
-// TestForcedUpdateLeavesTheSpec: a restart is no edit.
+// TestForcedUpdateLeavesTheSpec checks that a forced restart does not modify the spec.
 func TestForcedUpdateLeavesTheSpec(t *testing.T) {
 	m := new(manager)
 	d := serve(t, m)

@@ -28,7 +28,7 @@ type updateOptions struct {
 	force        bool
 	rollback     bool
 	plan         bool
-	ifVersion    uint64 // 0: whatever it is
+	ifVersion    uint64 // 0: any version
 	newImage     bool   // --image was given
 	keepVolumes  bool
 	noResolve    bool
@@ -110,7 +110,7 @@ func runUpdate(ctx context.Context, env *command.Env, opts updateOptions) error 
 		}
 		return err
 	}
-	if opts.ifVersion != 0 { // who names a version wants no newer one
+	if opts.ifVersion != 0 { // an explicit version must not be retried on a newer one
 		err = noun.Once(read, write)
 	} else {
 		err = noun.Update(ctx, read, write)
@@ -126,8 +126,8 @@ func runUpdate(ctx context.Context, env *command.Env, opts updateOptions) error 
 	return wait(ctx, env, opts.Wait, response.GetService(), progress.Goal{Before: before})
 }
 
-// nameNetworks has networks that the user calls by their ids called by their names.
-// What is no network is an error: nobody should believe that a service has left it.
+// nameNetworks replaces the network IDs that the user gave with names. An unknown network is an
+// error, so that the user does not believe that the service has left it.
 func nameNetworks(ctx context.Context, networks controlpb.NetworkServiceClient, list []*clusterpb.AttachmentSpec) error {
 	for _, a := range list {
 		r, err := networks.GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: a.GetNetwork()})

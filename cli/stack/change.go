@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// changeOptions are the flags of the commands that make a revision of a stack.
+// changeOptions are the flags of the commands that create a stack revision.
 type changeOptions struct {
 	progress.Wait
 	plan    bool
@@ -36,7 +36,8 @@ func (o *changeOptions) check() error {
 	return nil
 }
 
-// conclude shows the managers' answer and, unless it is only a plan, waits for it.
+// conclude shows the managers' response and, unless it is only a plan, waits for the services to
+// converge.
 func (o *changeOptions) conclude(ctx context.Context, env *command.Env, name string, plan *controlpb.StackPlan) error {
 	warn(env, plan.GetWarnings())
 	if o.plan {
@@ -54,11 +55,11 @@ func (o *changeOptions) conclude(ctx context.Context, env *command.Env, name str
 	if err := await(ctx, env, name, targets(plan, services, o.rollback), o.Wait); err != nil {
 		return err
 	}
-	_, err = servicesAt(ctx, env, name, plan.GetRevision()) // what converged may be somebody else's deploy
+	_, err = servicesAt(ctx, env, name, plan.GetRevision()) // another user's deploy may have converged instead
 	return err
 }
 
-// servicesAt returns the services of a stack, unless it has moved on from revision.
+// servicesAt returns the services of a stack. It fails if a later revision has superseded revision.
 func servicesAt(ctx context.Context, env *command.Env, name string, revision uint64) ([]*controlpb.ServiceView, error) {
 	r, err := getStack(ctx, env, name)
 	if now := stack.Present(r.GetStack().GetStack()).GetNumber(); now > revision {

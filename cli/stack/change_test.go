@@ -13,7 +13,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// overtaken are managers whose stack has one more revision each time they are asked.
+// overtaken simulates managers whose stack gains a revision on every request.
 type overtaken struct {
 	grpc.ClientConnInterface
 	revision uint64

@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// stillOwned returns those of the external volumes that carry the stack's label. The others are
-// left out of a request, because older managers reject one that lists any.
+// stillOwned returns the external volumes that carry the stack's label. The others are omitted from
+// a request, because older managers reject a request that lists any.
 func stillOwned(ctx context.Context, env *command.Env, name string, external []string) (owned []string, err error) {
 	if len(external) == 0 {
 		return nil, nil

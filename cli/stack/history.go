@@ -54,7 +54,7 @@ func historyTable() render.Table {
 	}
 }
 
-// historyRows are the lines of revisions, which are the oldest first.
+// historyRows returns the rows for list, which is ordered oldest first.
 func historyRows(list []*clusterpb.StackRevision, noTrunc bool, now time.Time) (rows []render.Row) {
 	width := maxChanges
 	if noTrunc {
@@ -78,7 +78,7 @@ func historyRows(list []*clusterpb.StackRevision, noTrunc bool, now time.Time) (
 	return rows
 }
 
-// changes names what a revision changed, with the signs of a plan.
+// changes lists the objects that a revision changed, with the same signs as a plan.
 func changes(r *clusterpb.StackRevision) string {
 	var names []string
 	for _, a := range actions {

@@ -42,7 +42,7 @@ func listTable() render.Table {
 }
 
 func listRow(v *controlpb.StackView, now time.Time) render.Row {
-	s, revision := v.GetStack(), "" // Docker's tools make none
+	s, revision := v.GetStack(), "" // Docker's tools create no revision
 	if s.GetRemoving() {
 		revision = "removing"
 	} else if present := stack.Present(s); present != nil {

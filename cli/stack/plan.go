@@ -19,7 +19,7 @@ import (
 // maxListed is how many slots or objects one line names.
 const maxListed = 10
 
-// actions are the words for what a write can do to an object.
+// actions holds the sign and verbs for each action that a write can apply to an object.
 var actions = []struct {
 	action           clusterpb.ObjectChange_Action
 	sign, verb, past string

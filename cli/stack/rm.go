@@ -21,9 +21,9 @@ import (
 const (
 	// removeTimeout is far more than tasks take to drain and stop by default.
 	removeTimeout = 15 * time.Minute
-	// removePoll is how often a stack that is being removed is looked at.
+	// removePoll is the polling interval while a stack is being removed.
 	removePoll = 200 * time.Millisecond
-	// removeQuiet is how long a removal is waited for without saying why.
+	// removeQuiet is the delay before the reason for the wait is reported.
 	removeQuiet = 2 * time.Second
 )
 
@@ -84,7 +84,8 @@ func runRemove(ctx context.Context, env *command.Env, names []string, opts remov
 	}))
 }
 
-// awaitRemoval waits until a stack and the objects removed with it are gone, and says what holds it up.
+// awaitRemoval waits until a stack and the objects removed with it are gone, and reports the cause
+// of any delay.
 func awaitRemoval(ctx context.Context, env *command.Env, name string, removed []*clusterpb.ObjectRef, began time.Time, timeout time.Duration) error {
 	for told := ""; ; {
 		r, err := getStack(ctx, env, name)
@@ -117,8 +118,9 @@ func awaitRemoval(ctx context.Context, env *command.Env, name string, removed []
 	}
 }
 
-// pendingVolume says which of the removed volumes a node has yet to delete; empty if there is
-// none. Nodes that are down are not waited for: it warns of them once no other is left.
+// pendingVolume describes a removed volume that a node has not deleted yet, or returns "" if there
+// is none. It does not wait for nodes that are down, but warns about them once no other node is
+// pending.
 func pendingVolume(ctx context.Context, env *command.Env, removed []*clusterpb.ObjectRef) (string, error) {
 	volumes, err := command.Client(env, controlpb.NewVolumeServiceClient)()
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// composeFlags defines the flags that say which compose files are read, and how.
+// composeFlags defines the flags that select the compose files and how they are read.
 func composeFlags(env *command.Env, fs *pflag.FlagSet) *compose.Options {
 	opts := &compose.Options{Dir: env.Dir, Stdin: env.In, Environ: env.Environ}
 	paths := flags.Kind[[]string]{Name: "file", Parse: func(s string) ([]string, error) {
@@ -44,7 +44,7 @@ func composeFlags(env *command.Env, fs *pflag.FlagSet) *compose.Options {
 	return opts
 }
 
-// choice defines a flag that takes one of some words, each for the value at its index.
+// choice defines a flag that accepts one of words. Each word selects the value at the same index.
 // The first is the default.
 func choice[T any](cmd *cobra.Command, into *T, name, usage string, words []string, values ...T) {
 	byWord := make(map[string]T)
@@ -56,7 +56,7 @@ func choice[T any](cmd *cobra.Command, into *T, name, usage string, words []stri
 	command.CompleteFlag(cmd, name, words...)
 }
 
-// source has the flags from which "deploy" and "diff" make their request.
+// source holds the flags from which "deploy" and "diff" build their request.
 type source struct {
 	files        *compose.Options
 	prune        bool
@@ -116,7 +116,7 @@ func escapingLinks(f *clusterpb.DeclaredFile) (links []string) {
 	if !f.GetSpec().GetTree() {
 		return nil
 	}
-	entries, _ := configtree.Parse(f.GetContent()) // the managers say what is wrong with it
+	entries, _ := configtree.Parse(f.GetContent()) // the managers report any parse error
 	for _, e := range entries {
 		if e.Type != os.ModeSymlink {
 			continue
@@ -128,8 +128,8 @@ func escapingLinks(f *clusterpb.DeclaredFile) (links []string) {
 	return links
 }
 
-// explainBuild says that nothing is built if err is about the image of a service
-// with a build section. built has those images by service.
+// explainBuild adds that muster does not build images, if err concerns the image of a service with
+// a build section. built maps services to those images.
 func explainBuild(err error, built map[string]string) error {
 	for _, image := range slices.Sorted(maps.Values(built)) {
 		if strings.Contains(err.Error(), fmt.Sprintf("image %q", image)) {

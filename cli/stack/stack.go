@@ -44,8 +44,8 @@ func getStack(ctx context.Context, env *command.Env, name string) (*controlpb.Ge
 	return stacks.GetStack(ctx, &controlpb.GetStackRequest{Stack: name})
 }
 
-// members returns the services of a stack that are named, with or without the stack's
-// prefix; all of them if none is.
+// members returns the named services of a stack, or all of them if none is named. A name may
+// include the stack's prefix.
 func members(ctx context.Context, env *command.Env, name string, named []string) (chosen []*clusterpb.Service, err error) {
 	r, err := getStack(ctx, env, name)
 	if err != nil {
@@ -79,7 +79,7 @@ func members(ctx context.Context, env *command.Env, name string, named []string)
 	return chosen, nil
 }
 
-// shortName is what the compose file of a stack calls a service.
+// shortName returns a service's name in the stack's compose file.
 func shortName(name string, svc *clusterpb.Service) string {
 	return strings.TrimPrefix(svc.GetSpec().GetName(), name+"_")
 }

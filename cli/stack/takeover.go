@@ -12,9 +12,9 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// warnOfReinterpretedEnv names the variables that a service has literally as an env file
-// writes them, and that the deploy changes by parsing that file. This happens when a stack
-// of "docker stack deploy" is taken over.
+// warnOfReinterpretedEnv warns about variables that a service holds literally as written in an env
+// file, and that the deploy changes by parsing that file. This happens when muster takes over a
+// stack from "docker stack deploy".
 func warnOfReinterpretedEnv(ctx context.Context, env *command.Env, name string, loaded *compose.Stack) {
 	if len(loaded.LiteralEnv) == 0 {
 		return

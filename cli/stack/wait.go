@@ -35,9 +35,9 @@ func await(ctx context.Context, env *command.Env, name string, list []progress.T
 	return err
 }
 
-// targets returns what to wait for, given the services after a plan was applied. It
-// includes unchanged services that are not up, so that repeating a deploy that failed
-// does not report success. rollback tells that the plan is that of a rollback.
+// targets returns the services to wait for after a plan was applied. It includes unchanged services
+// that are not up, so that repeating a failed deploy does not report success. rollback is set if
+// the plan is a rollback.
 func targets(plan *controlpb.StackPlan, services []*controlpb.ServiceView, rollback bool) (list []progress.Target) {
 	planned := make(map[string]*controlpb.PlannedObject)
 	for _, p := range plan.GetObjects() {
@@ -57,17 +57,17 @@ func targets(plan *controlpb.StackPlan, services []*controlpb.ServiceView, rollb
 	return list
 }
 
-// target is the wait for one service. rolled tells that the command began a rollout.
+// target returns the wait target for one service. rolled is set if the command started a rollout.
 func target(svc *clusterpb.Service, rolled bool) progress.Target {
 	goal := progress.Goal{Version: svc.GetVersion(), Rollout: svc.GetUpdate().GetVersion(), Run: awaitedRun(svc).GetNumber()}
 	if !rolled && rollout.IsOver(svc.GetUpdate().GetState()) {
-		goal.Before = svc // how that one ended does not count
+		goal.Before = svc // ignore the outcome of the previous rollout
 	}
 	return progress.Target{Service: svc, Goal: goal}
 }
 
-// awaitedRun is the run of a job that must complete, or nil. Scheduled runs are no
-// part of a deploy.
+// awaitedRun returns the job run that must complete, or nil. Scheduled runs are not part of a
+// deploy.
 func awaitedRun(svc *clusterpb.Service) *clusterpb.JobRun {
 	if svc.GetPausedToZero() || job.IsScheduled(svc.GetSpec()) {
 		return nil

@@ -17,27 +17,27 @@ import (
 	"github.com/muster/muster/proto/usage"
 )
 
-// query is what a command asks the nodes.
+// query is a command's stats request to the nodes.
 type query struct {
 	conn grpc.ClientConnInterface
-	// nodes are those of the cluster, or this one alone if local is set.
+	// nodes lists the cluster's nodes, or only this node if local is set.
 	nodes []*clusterpb.Node
 	local bool
 	// A task is selected if it matches any of these, or if all are empty.
 	nodeIDs, serviceIDs, taskIDs []string
-	// taskHosts are the ids of the nodes that have the tasks of taskIDs, and serviceHosts
-	// of those that run tasks of serviceIDs.
+	// taskHosts are the IDs of the nodes that have the tasks in taskIDs. serviceHosts are the IDs of
+	// the nodes that run tasks of serviceIDs.
 	taskHosts, serviceHosts []string
 	// These are passed on in each ListStatsRequest.
 	ended        bool
 	window, step time.Duration
 }
 
-// answer is what the nodes said.
+// answer holds the nodes' responses.
 type answer struct {
 	tasks    []*statspb.TaskStats // ordered by name
 	asked    int
-	warnings []error // one for each node that did not answer
+	warnings []error // one for each node that did not respond
 }
 
 func (q *query) listNodes(ctx context.Context) error {
@@ -52,7 +52,7 @@ func (q *query) listNodes(ctx context.Context) error {
 	return nil
 }
 
-// locateServices finds out where the services run, so that no other node is waited for.
+// locateServices finds the nodes where the services run, so that the query waits for no other node.
 func (q *query) locateServices(ctx context.Context) error {
 	if len(q.serviceIDs) == 0 {
 		return nil
@@ -70,15 +70,15 @@ func (q *query) locateServices(ctx context.Context) error {
 	return nil
 }
 
-// mayHaveTasks reports whether a node that was not named has to be asked. Nodes
-// remember ended tasks that managers have forgotten.
+// mayHaveTasks reports whether a node that was not named must be queried. Nodes retain exited tasks
+// that managers have already deleted.
 func (q *query) mayHaveTasks(nodeID string) bool {
 	return len(q.nodeIDs)+len(q.serviceIDs)+len(q.taskIDs) == 0 || q.ended && len(q.serviceIDs) > 0 ||
 		slices.Contains(q.serviceHosts, nodeID) || slices.Contains(q.taskHosts, nodeID)
 }
 
-// refreshNodes learns of nodes and tasks that came or went. While no manager leads, a stream
-// goes on with those that it knows.
+// refreshNodes picks up added and removed nodes and tasks. While there is no leader, a stream
+// continues with its current lists.
 func (q *query) refreshNodes(ctx context.Context) {
 	if q.local {
 		return
@@ -88,8 +88,8 @@ func (q *query) refreshNodes(ctx context.Context) {
 	_, _ = q.listNodes(ctx), q.locateServices(ctx)
 }
 
-// first is ask, but it waits a second for the rates of tasks that were never measured
-// before, and fails if no node answers.
+// first is like ask, but waits a second for the rates of tasks that were never measured before. It
+// fails if no node responds.
 func (q *query) first(ctx context.Context) (answer, error) {
 	if err := q.locateServices(ctx); err != nil {
 		return answer{}, err

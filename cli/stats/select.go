@@ -13,7 +13,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// newQuery selects the tasks that the arguments name; all without any.
+// newQuery selects the tasks that the arguments name, or all tasks if there are no arguments.
 func newQuery(ctx context.Context, env *command.Env, args []string) (*query, error) {
 	conn, err := env.Control()
 	if err != nil {
@@ -31,8 +31,8 @@ func newQuery(ctx context.Context, env *command.Env, args []string) (*query, err
 	return q, noun.ForEach(args, func(name string) error { return q.add(ctx, env, name) })
 }
 
-// add selects a service, else a node, else a task. The name of a node goes before the
-// beginning of a service's id.
+// add selects a service, else a node, else a task. A node name takes precedence over a service ID
+// prefix.
 func (q *query) add(ctx context.Context, env *command.Env, name string) error {
 	isNode := name == command.Self ||
 		slices.ContainsFunc(q.nodes, func(n *clusterpb.Node) bool { return n.GetDescription().GetHostname() == name })

@@ -1,4 +1,4 @@
-// Package stats has the commands that show what tasks use: "stats" and "service top".
+// Package stats implements the commands that show task resource usage: "stats" and "service top".
 package stats
 
 import (
@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// refreshPeriod is the pause between two tables of a stream.
+	// refreshPeriod is the interval between two tables of a stream.
 	refreshPeriod = 2 * time.Second
 	clearScreen   = "\x1b[H\x1b[J"
 )
@@ -52,7 +52,7 @@ this node, and so works on a worker and without a leader.`,
 	return cmd
 }
 
-// span is a length of time that a node's history can tell of.
+// span is a duration that a node's history can cover.
 var span = flags.Kind[time.Duration]{Name: "duration", Parse: func(s string) (time.Duration, error) {
 	d, err := time.ParseDuration(s)
 	if err != nil || d < usage.Period || d > usage.Retention {
@@ -103,13 +103,13 @@ func (o options) run(ctx context.Context, env *command.Env, args []string) error
 	return currentTable.Write(env.Out, o.format, currentRows(first.tasks, o.noTrunc))
 }
 
-// stream prints a, and new answers until ctx is done. On a terminal a table replaces
-// the one before.
+// stream prints a, and then new results until ctx is done. On a terminal each table replaces the
+// previous one.
 func (o options) stream(ctx context.Context, env *command.Env, q *query, a answer) error {
 	redraws := env.Width > 0 && env.Screen != nil && (o.format == "" || strings.HasPrefix(o.format, "table"))
-	var shown []string // the warnings that are still to be seen
+	var shown []string // the warnings that are still visible
 	for ctx.Err() == nil {
-		var frame bytes.Buffer // written at once, so that it does not flicker
+		var frame bytes.Buffer // written in one call to avoid flicker
 		if redraws {
 			frame.WriteString(clearScreen)
 			shown = nil
@@ -130,7 +130,7 @@ func (o options) stream(ctx context.Context, env *command.Env, q *query, a answe
 	return ctx.Err()
 }
 
-// warn prints the warnings of an answer but for those that were shown, and returns all.
+// warn prints the warnings that are not in shown, and returns all warnings.
 func (a answer) warn(env *command.Env, shown []string) (all []string) {
 	for _, err := range a.warnings {
 		text := command.Text(err)

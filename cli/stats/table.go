@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/proto/usage"
 )
 
-// unknown stands for a rate of which there is no measurement, as in Docker.
+// unknown is shown for a rate without a measurement, as in Docker.
 const unknown = "--"
 
 var (
@@ -38,7 +38,7 @@ func taskTable(network, block string) render.Table {
 	}
 }
 
-// currentRows have a line for each task, with its traffic since it started.
+// currentRows returns a row for each task, with its traffic since it started.
 func currentRows(tasks []*statspb.TaskStats, noTrunc bool) (rows []render.Row) {
 	for _, t := range tasks {
 		s := usage.Latest(t)
@@ -53,7 +53,7 @@ func currentRows(tasks []*statspb.TaskStats, noTrunc bool) (rows []render.Row) {
 	return rows
 }
 
-// historyRows have a line for the time between each two samples of a task.
+// historyRows returns a row for each interval between consecutive samples of a task.
 func historyRows(tasks []*statspb.TaskStats, noTrunc bool) (rows []render.Row) {
 	for _, t := range tasks {
 		samples := t.GetSamples()

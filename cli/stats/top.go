@@ -17,15 +17,15 @@ import (
 	"github.com/muster/muster/proto/usage"
 )
 
-// total is what the running tasks of a service use together. Throttled is that of the
-// task which is throttled most.
+// total is the combined usage of a service's running tasks. Throttled is the maximum over the
+// tasks.
 type total struct {
 	usage.Rate
 	name                string
 	tasks, memory, pids uint64
 }
 
-// measures are what --sort orders by, the largest first.
+// measures are the --sort keys. The largest value comes first.
 var measures = map[string]func(*total) float64{
 	"cpu":     func(t *total) float64 { return t.Cores },
 	"memory":  func(t *total) float64 { return float64(t.memory) },
@@ -82,7 +82,7 @@ func findTotals(ctx context.Context, env *command.Env, q *query, services []stri
 }
 
 func (t *total) add(task *statspb.TaskStats) {
-	rate, _ := usage.Mean(task) // a task that starts this moment has used nothing
+	rate, _ := usage.Mean(task) // a task that has just started has no usage
 	t.tasks++
 	t.memory += usage.Latest(task).GetMemoryBytes()
 	t.pids += usage.Latest(task).GetPids()

@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	// interfaceName is what Linux takes, with the dots of VLANs.
+	// interfaceName matches a Linux interface name, including the dots in VLAN names.
 	interfaceName = regexp.MustCompile(`^[A-Za-z0-9_.@-]{1,15}$`)
 	hostName      = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?$`)
 )
@@ -48,7 +48,7 @@ func dataPathPort() flags.Kind[uint32] {
 	}}
 }
 
-// addrPools is a CIDR, or several with commas between them, as Docker takes them.
+// addrPools is a CIDR or a comma-separated list of CIDRs, as in Docker.
 func addrPools() flags.Kind[[]string] {
 	return flags.Kind[[]string]{Name: "cidr", Parse: func(s string) ([]string, error) {
 		list := strings.Split(s, ",")
@@ -61,7 +61,7 @@ func addrPools() flags.Kind[[]string] {
 	}}
 }
 
-// isRemote reports whether s is HOST[:PORT] of another machine.
+// isRemote reports whether s is a valid HOST[:PORT] for a remote host.
 func isRemote(s string) bool { return isHost(s, hostName) || isHostPort(s, hostName) }
 
 // isHost reports whether s is an address or has the form of a name.
@@ -69,7 +69,7 @@ func isHost(s string, name *regexp.Regexp) bool {
 	if _, err := netip.ParseAddr(s); err == nil {
 		return true
 	}
-	// What looks like an address and is none would be taken for a name.
+	// A malformed IP address must not be accepted as a name.
 	return name.MatchString(s) && strings.Trim(s, "0123456789.") != ""
 }
 

@@ -18,10 +18,10 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// maxPEMFile bounds a file with a certificate or a key, in bytes.
+// maxPEMFile limits a certificate or key file, in bytes.
 const maxPEMFile = 64 << 10
 
-// addSigningFlags adds the flags that say how certificates are signed.
+// addSigningFlags adds the flags that control how certificates are signed.
 func (s *settings) addSigningFlags(fs *pflag.FlagSet) {
 	flags.Var(fs, "cert-expiry", "", "validity of node certificates, at least 1h", flags.AtLeast(time.Hour),
 		func(d *durationpb.Duration) {

@@ -1,3 +1,2 @@
-// Package swarm implements the swarm commands, which make, join and leave a
-// cluster, one file each.
+// Package swarm implements the swarm commands, one per file. They create, join and leave a cluster.
 package swarm

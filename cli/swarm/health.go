@@ -57,7 +57,7 @@ func runHealth(ctx context.Context, env *command.Env, format string) error {
 	return err
 }
 
-// healthReport is what "swarm health" shows to programs. Durations are in nanoseconds, as
+// healthReport is the machine-readable output of "swarm health". Durations are in nanoseconds, as
 // in Docker's API.
 type healthReport struct {
 	Healthy                          bool
@@ -69,7 +69,7 @@ type healthReport struct {
 type managerHealth struct {
 	ID, Hostname, Addr, Version string
 	Leader, Voter, Reachable    bool
-	// The rest is zero for a manager that did not tell.
+	// The remaining fields are zero if the manager did not report them.
 	Term, AppliedIndex, Lag, LogBytes uint64
 	DiskLatency, ClockSkew            time.Duration
 	CertificateExpiresAt              time.Time `json:",omitzero"`
@@ -80,7 +80,7 @@ type healthProblem struct{ Severity, Check, NodeID, Message string }
 func healthReportOf(h *quorumpb.GetHealthResponse) healthReport {
 	report := healthReport{
 		Healthy: h.GetHealthy(), Voters: h.GetVoters(), Quorum: h.GetQuorum(), FailureTolerance: h.GetFailureTolerance(),
-		Problems: []healthProblem{}, // none is [] in JSON
+		Problems: []healthProblem{}, // an empty list is [] in JSON
 	}
 	for _, m := range h.GetManagers() {
 		r := m.GetReplica()

@@ -13,7 +13,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// leaveQuiet is how long a leave takes before it says what it waits for.
+// leaveQuiet is the delay before a leave reports the reason for its wait.
 const leaveQuiet = 3 * time.Second
 
 func newLeaveCommand(env *command.Env) *cobra.Command {

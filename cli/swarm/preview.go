@@ -15,7 +15,8 @@ import (
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
 )
 
-// writePreview says what a recovery keeps and loses, in words that hold before and after it.
+// writePreview describes the state that a recovery keeps and loses. The wording is valid both
+// before and after the recovery.
 func writePreview(w io.Writer, p *recoverypb.Preview) error {
 	fmt.Fprintf(w, "Cluster %s, as of %s.\n\n", command.Printable(p.GetClusterId()), p.GetLastWrite().AsTime().Local().Format(time.RFC3339))
 	if err := writeNodes(w, p.GetNodes()); err != nil {
@@ -94,7 +95,8 @@ func nameOf(r *recoverypb.NodeReport) string {
 	return cmp.Or(r.GetNode().GetHostname(), r.GetNode().GetId())
 }
 
-// outcome is what a recovery does to the cluster, without what varies from one survey to the next.
+// outcome summarizes a recovery's effect on the cluster, without the details that vary between
+// surveys of the nodes.
 func outcome(p *recoverypb.Preview) []string {
 	lines := []string{verdict(p), p.GetRefusal()}
 	for _, r := range p.GetNodes() {

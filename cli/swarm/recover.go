@@ -20,7 +20,8 @@ type recoveryOptions struct {
 	dryRun, force, yes          bool
 }
 
-// addFlags takes the defaults of the advertised and the listen address, and when force is needed.
+// addFlags defines the flags. Its arguments are help text: the defaults of the advertise and listen
+// addresses, and when --force is needed.
 func (o *recoveryOptions) addFlags(fs *pflag.FlagSet, advertise, listen, forced string) {
 	flags.Var(fs, "advertise-addr", "", "address at which other nodes reach this one (default "+advertise+")", nodeAddr(), flags.Into(&o.advertise))
 	flags.Var(fs, "listen-addr", "", "address to listen on (default "+listen+")", nodeAddr(), flags.Into(&o.listen))
@@ -35,7 +36,8 @@ func (o *recoveryOptions) previews(env *command.Env) bool {
 	return o.dryRun || !o.yes && env.AtTerminal()
 }
 
-// run shows the preview, asks where somebody can answer, and recovers. It reports whether it did.
+// run shows the preview, prompts for confirmation at a terminal, and recovers. It reports whether
+// it recovered.
 func (o *recoveryOptions) run(ctx context.Context, env *command.Env, question string, call func(dryRun bool) (*recoverypb.Preview, error)) (done bool, err error) {
 	preview, err := call(o.previews(env))
 	if err != nil {
@@ -53,7 +55,7 @@ func (o *recoveryOptions) run(ctx context.Context, env *command.Env, question st
 	case !env.Confirmed(ctx, question):
 		return false, errors.New("not confirmed: nothing was changed")
 	}
-	// The nodes are asked again, since any time may have passed.
+	// The nodes are queried again, because any amount of time may have passed.
 	final, err := call(false)
 	if err != nil || slices.Equal(outcome(final), outcome(preview)) {
 		return err == nil, err
@@ -63,13 +65,13 @@ func (o *recoveryOptions) run(ctx context.Context, env *command.Env, question st
 }
 
 func recoveryClient(env *command.Env) (recoverypb.RecoveryServiceClient, error) {
-	if _, err := env.Local(); err != nil { // refuses a remote host
+	if _, err := env.Local(); err != nil { // rejects a remote host
 		return nil, err
 	}
 	return command.Client(env, recoverypb.NewRecoveryServiceClient)()
 }
 
-// afterRecovery is what becomes of the other managers, and what is left to do.
+// afterRecovery explains what happens to the other managers, and the remaining steps.
 const afterRecovery = `Nodes find it by themselves, and former managers that come back rejoin.
 Remove those that are lost for good with "muster node rm --force", and promote others in their place.
 `

@@ -15,7 +15,7 @@ import (
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
 )
 
-// terminal returns one at which a line was typed.
+// terminal returns a pseudoterminal with line as its pending input.
 func terminal(t *testing.T, line string) *os.File {
 	t.Helper()
 	keys, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
@@ -43,7 +43,7 @@ func TestRecoveryAsksAtATerminal(t *testing.T) {
 	for name, c := range map[string]struct {
 		opts           recoveryOptions
 		typed, refusal string
-		dryRuns        []bool // of the calls
+		dryRuns        []bool // one per call
 		asks, fails    bool
 	}{
 		"yes":           {typed: "y", dryRuns: []bool{true, false}, asks: true},

@@ -55,7 +55,7 @@ func runRestore(ctx context.Context, env *command.Env, opts *restoreOptions, nam
 		return err
 	}
 	defer file.Close()
-	// Kept in memory, compressed, so that what is restored is what was previewed.
+	// Kept in memory, compressed, so that the restore uses exactly the previewed archive.
 	archive, err := io.ReadAll(file)
 	if err != nil {
 		return err
@@ -77,7 +77,7 @@ func runRestore(ctx context.Context, env *command.Env, opts *restoreOptions, nam
 		fmt.Fprintf(env.Out, "Restored the cluster with node %s as its only manager.\n%s", r.GetNodeId(), afterRecovery)
 		fmt.Fprintln(env.Out, "Join tokens and credentials are those of the backup: repeat any rotation or revocation made since.")
 	}
-	if r.GetAutolock() { // the key is the backup's, which may not be the last one
+	if r.GetAutolock() { // the backup's key may not be the latest one
 		return confirmAutolock(ctx, env)
 	}
 	return nil
@@ -91,7 +91,7 @@ func restore(ctx context.Context, client recoverypb.RecoveryServiceClient, archi
 	if err = stream.Send(&recoverypb.RestoreRequest{Options: opts}); err == nil {
 		err = chunk.Copy(func(data []byte) error { return stream.Send(&recoverypb.RestoreRequest{Data: data}) }, bytes.NewReader(archive))
 	}
-	if err != nil && !errors.Is(err, io.EOF) { // at EOF the daemon has refused, and its answer says why
+	if err != nil && !errors.Is(err, io.EOF) { // after EOF, the response carries the daemon's error
 		return nil, err
 	}
 	return stream.CloseAndRecv()

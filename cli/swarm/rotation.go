@@ -21,7 +21,7 @@ import (
 const (
 	// rotationPoll is how often the progress of a rotation is read.
 	rotationPoll = 500 * time.Millisecond
-	// maxNamed is how many nodes one list of a line of progress names.
+	// maxNamed is the maximum number of nodes in each list of a progress line.
 	maxNamed = 5
 )
 
@@ -40,7 +40,7 @@ func (r rotation) read(ctx context.Context) (*clusterpb.Cluster, error) {
 func (r rotation) start(ctx context.Context, opts *caOptions) error {
 	return noun.Update(ctx, func() (*clusterpb.Cluster, error) { return r.read(ctx) }, func(c *clusterpb.Cluster) error {
 		s := cmp.Or(proto.CloneOf(c.GetSpec()), new(clusterpb.ClusterSpec))
-		s.ExternalCas = nil // the new root has those of the command line
+		s.ExternalCas = nil // the new root uses those from the command line
 		opts.settings.apply(s)
 		_, err := r.cluster.RotateRootCA(ctx, &controlpb.RotateRootCARequest{Version: c.GetVersion(), Spec: s, CaCert: opts.cert, CaKey: opts.key})
 		return err
@@ -103,12 +103,12 @@ func progressOf(c *clusterpb.Cluster, views []*controlpb.NodeView) rotationProgr
 	return p
 }
 
-// rotationProgress is how far the present step of a rotation is.
+// rotationProgress is the progress of a rotation's current step.
 type rotationProgress struct {
-	// rotating is the first step, in which the old root is still the cluster's.
+	// rotating is set during the first step, in which the cluster still uses the old root.
 	rotating bool
 	nodes    int
-	// behind and down name the nodes that have not taken the step, connected or not.
+	// behind and down name the connected and the disconnected nodes that have not completed the step.
 	behind, down []string
 }
 

@@ -54,7 +54,7 @@ func (s *settings) apply(c *clusterpb.ClusterSpec) {
 	}
 }
 
-// settingsByDefault tells what the settings of a new cluster are.
+// settingsByDefault sets the defaults that help shows for a new cluster.
 func settingsByDefault(fs *pflag.FlagSet) {
 	for name, text := range map[string]string{"cert-expiry": "2160h", "dead-manager-timeout": "10m", "dispatcher-heartbeat": "1s", "task-history-limit": "5"} {
 		flags.Default(fs.Lookup(name), text)

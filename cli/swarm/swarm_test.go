@@ -19,10 +19,10 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// token is one of the right form.
+// token is a well-formed join token.
 var token = "MSTR-1-" + strings.Repeat("a", 50) + "-" + strings.Repeat("b", 25)
 
-// daemon keeps what it was asked.
+// daemon records the requests that it receives.
 type daemon struct {
 	nodepb.UnimplementedLocalServiceServer
 	controlpb.UnimplementedClusterServiceServer
@@ -30,7 +30,7 @@ type daemon struct {
 	init      *nodepb.InitClusterRequest
 	join      *nodepb.JoinClusterRequest
 	cluster   *clusterpb.Cluster
-	conflicts int // of updates, before one is taken
+	conflicts int // updates to reject before accepting one
 }
 
 func serve(t *testing.T, d *daemon) clitest.Daemon {
@@ -41,13 +41,13 @@ func serve(t *testing.T, d *daemon) clitest.Daemon {
 	})
 }
 
-// InitCluster answers with a token.
+// InitCluster returns a token.
 func (d *daemon) InitCluster(_ context.Context, r *nodepb.InitClusterRequest) (*nodepb.InitClusterResponse, error) {
 	d.init = r
 	return &nodepb.InitClusterResponse{NodeId: "node", WorkerToken: token, ControlAddr: "192.0.2.1:2377"}, nil
 }
 
-// JoinCluster makes a manager of the node.
+// JoinCluster joins the node as a manager.
 func (d *daemon) JoinCluster(_ context.Context, r *nodepb.JoinClusterRequest) (*nodepb.JoinClusterResponse, error) {
 	d.join = r
 	return &nodepb.JoinClusterResponse{NodeId: "node", Role: clusterpb.NodeRole_NODE_ROLE_MANAGER}, nil
@@ -58,7 +58,7 @@ func (d *daemon) GetCluster(context.Context, *controlpb.GetClusterRequest) (*con
 	return &controlpb.GetClusterResponse{Cluster: d.cluster}, nil
 }
 
-// UpdateCluster takes the settings, unless another change is to come between.
+// UpdateCluster stores the settings, unless it simulates a concurrent change.
 func (d *daemon) UpdateCluster(_ context.Context, r *controlpb.UpdateClusterRequest) (*controlpb.UpdateClusterResponse, error) {
 	if d.conflicts > 0 || r.GetVersion() != d.cluster.GetVersion() {
 		d.conflicts--

@@ -17,7 +17,7 @@ func newUnlockCommand(env *command.Env) *cobra.Command {
 		Use:   "unlock",
 		Short: "Unlock this manager with a key from the terminal or stdin",
 		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) > 0 { // probably the key, which is not to be printed
+			if len(args) > 0 { // probably the key, which must not be printed
 				return command.Misusef("swarm unlock takes no argument: it reads the key from the terminal or standard input")
 			}
 			return nil
@@ -31,7 +31,7 @@ func runUnlock(ctx context.Context, env *command.Env) error {
 	if err != nil {
 		return err
 	}
-	// Nobody is asked for a key that is not needed.
+	// Do not prompt for a key that is not needed.
 	status, err := local.GetStatus(ctx, &nodepb.GetStatusRequest{})
 	if err != nil {
 		return err

@@ -18,7 +18,7 @@ func newDialStdioCommand(env *command.Env) *cobra.Command {
 	}
 }
 
-// runDialStdio copies until either side ends: gRPC has no use for half a connection.
+// runDialStdio copies until either side closes, because gRPC does not use half-closed connections.
 func runDialStdio(ctx context.Context, env *command.Env) error {
 	conn, err := command.DialSocket(ctx, env)
 	if err != nil {
@@ -29,7 +29,7 @@ func runDialStdio(ctx context.Context, env *command.Env) error {
 	context.AfterFunc(ctx, func() { conn.Close() })
 	go func() {
 		defer cancel()
-		_, _ = io.Copy(conn, env.In) // the client notices the end, whatever its cause
+		_, _ = io.Copy(conn, env.In) // the client notices the close, whatever its cause
 	}()
 	if _, err := io.Copy(env.Out, conn); ctx.Err() == nil {
 		return err

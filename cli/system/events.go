@@ -75,7 +75,7 @@ func runEvents(ctx context.Context, env *command.Env, request *eventspb.WatchEve
 	}, eventstream.Warn(env))
 }
 
-// eventFormat returns what makes the line of an event.
+// eventFormat returns a function that formats an event as a line.
 func eventFormat(format string) (func(*eventspb.Event) (string, error), error) {
 	if format == "" {
 		return func(e *eventspb.Event) (string, error) { return eventstream.Line(e), nil }, nil

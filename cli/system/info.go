@@ -29,7 +29,7 @@ func NewInfoCommand(env *command.Env) *cobra.Command {
 	return cmd
 }
 
-// info is what "info" shows: Docker's fields, and own ones beside them.
+// info is the output of "info": Docker's fields plus muster's own.
 type info struct {
 	ServerVersion string
 	Swarm         docker.Swarm
@@ -72,8 +72,8 @@ func runInfo(ctx context.Context, env *command.Env, format string) error {
 	return nil
 }
 
-// write shows i in the words and the layout of "docker info", which scripts
-// search for lines such as "Swarm: active".
+// write prints i with the wording and layout of "docker info", because scripts search for lines
+// such as "Swarm: active".
 func (i info) write(w io.Writer) {
 	line := func(key string, value any) {
 		if text := fmt.Sprint(value); text != "" && text != "0" {
@@ -97,7 +97,7 @@ func (i info) write(w io.Writer) {
 	line("containerd PID", i.ContainerdPID)
 }
 
-// word is the name of an enum value as people write it.
+// word returns the user-facing name of an enum value.
 func word(s, prefix string) string {
 	if s = strings.TrimPrefix(s, prefix); s == "UNSPECIFIED" {
 		return ""

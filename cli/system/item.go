@@ -19,7 +19,7 @@ const (
 	networks   = systempb.Kind_KIND_NETWORK
 )
 
-// headings are what Docker calls the kinds.
+// headings are Docker's names for the kinds.
 var headings = map[systempb.Kind]string{
 	images: "Images", containers: "Containers", volumes: "Local Volumes", logs: "Logs", networks: "Networks",
 }

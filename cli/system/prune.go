@@ -104,8 +104,8 @@ func tagged(i *systempb.Item) bool {
 	return i.GetKind() == images && slices.ContainsFunc(i.GetNames(), image.HasTag)
 }
 
-// choose merges what several nodes have of one thing into one item, and returns those
-// that may go on all of their nodes.
+// choose merges the copies of an object on several nodes into one item. It returns the items that
+// may be removed on all their nodes.
 func choose(items []*systempb.Item, mayGo func(*systempb.Item) bool) (chosen []*systempb.Item) {
 	merged := make(map[string]*systempb.Item)
 	for _, i := range items {
@@ -133,7 +133,7 @@ func remove(ctx context.Context, env *command.Env, items []*systempb.Item, all b
 	)
 	err = noun.ForEach(items, func(i *systempb.Item) error {
 		switch _, err := client.PruneItem(ctx, &systempb.PruneItemRequest{Kind: i.GetKind(), Id: i.GetId(), Tagged: all}); {
-		case errdefs.IsNotFound(err) || errdefs.IsFailedPrecondition(err): // gone, or needed, since it was listed
+		case errdefs.IsNotFound(err) || errdefs.IsFailedPrecondition(err): // removed or in use since it was listed
 			env.Warn(fmt.Sprintf("skipped %s %s: %s", kindOf(i), nameOf(i), command.Text(err)))
 			return nil
 		case err != nil:

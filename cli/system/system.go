@@ -1,5 +1,5 @@
-// Package system has the commands about the cluster as a whole: its events, what it
-// keeps on disks, and the removal of what nothing needs.
+// Package system implements the cluster-wide commands: events, disk usage, and pruning of unused
+// objects.
 package system
 
 import (

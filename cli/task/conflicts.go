@@ -15,9 +15,9 @@ import (
 // listedNodes is how many nodes a warning names.
 const listedNodes = 5
 
-// portConflicts returns a warning for each port of the tasks on which a process of a node listens too.
+// portConflicts returns a warning for each task port on which a host process also listens.
 func portConflicts(tasks []*clusterpb.Task, nodes []*clusterpb.Node) (warnings []string) {
-	// A port in ingress mode is on all nodes, which the empty id stands for.
+	// An ingress-mode port is on all nodes, represented by the empty node ID.
 	type place struct {
 		key    port.Key
 		nodeID string

@@ -20,12 +20,12 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// Select says which tasks the arguments of a command mean. A request beside an
-// error means those that were found; nil means none.
+// Select converts a command's arguments to a task request. A request returned with an error covers
+// the arguments that were found. A nil request means none was found.
 type Select func(ctx context.Context, conn grpc.ClientConnInterface, args []string) (*controlpb.ListTasksRequest, error)
 
-// Command completes cmd, which has its names, texts and arguments, to one that
-// lists the tasks that its arguments mean.
+// Command completes cmd, which already has its names, help text and arguments, so that it lists the
+// tasks selected by its arguments.
 func Command(env *command.Env, cmd *cobra.Command, which Select) *cobra.Command {
 	var (
 		opts      options
@@ -61,13 +61,13 @@ func Command(env *command.Env, cmd *cobra.Command, which Select) *cobra.Command 
 	}.Command(env, cmd)
 }
 
-// options say how tasks are shown. Names is the zero value to show ids.
+// options control how tasks are shown. A zero names shows IDs.
 type options struct {
 	names   Names
 	noTrunc bool
 }
 
-// find asks for the tasks of request, on the nodes that the filter names.
+// find lists the tasks that match request, on the nodes that the filter names.
 func find(ctx context.Context, env *command.Env, client controlpb.TaskServiceClient, request *controlpb.ListTasksRequest, f render.Filters) ([]*clusterpb.Task, error) {
 	for _, name := range f["node"] {
 		node, err := command.NodeID(ctx, env, name)
@@ -81,7 +81,7 @@ func find(ctx context.Context, env *command.Env, client controlpb.TaskServiceCli
 		return nil, fmt.Errorf("list tasks: %w", err)
 	}
 	if tasks == nil {
-		return []*clusterpb.Task{}, nil // none, which is shown too
+		return []*clusterpb.Task{}, nil // non-nil, so that the empty list is shown
 	}
 	return tasks, nil
 }
@@ -93,7 +93,7 @@ func filters() []noun.Filter[*clusterpb.Task] {
 		{Key: "run", Match: func(f render.Filters, t *clusterpb.Task) bool {
 			return f.Match("run", strconv.FormatUint(t.GetRun(), 10))
 		}},
-		{Key: "node"}, // find asks for no others
+		{Key: "node"}, // find applies this filter
 		noun.Labels("label", func(t *clusterpb.Task) map[string]string { return pod.Main(t.GetSpec()).GetLabels() }),
 		{Key: "desired-state", Check: checkState, Match: func(f render.Filters, t *clusterpb.Task) bool {
 			return f.Match("desired-state", lifecycle.Name(t.GetDesired()))

@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// Names turns ids into the names people know. The zero value shows ids.
+// Names maps IDs to human-readable names. The zero value shows IDs.
 type Names struct {
 	nodes   map[string]string
 	resolve bool
@@ -19,7 +19,7 @@ type Names struct {
 	warned []*clusterpb.Node
 }
 
-// Resolve asks the cluster for the names of nodes.
+// Resolve fetches the node names from the cluster.
 func Resolve(ctx context.Context, client controlpb.NodeServiceClient) (Names, error) {
 	nodes, err := command.Nodes(ctx, client)
 	if err != nil {

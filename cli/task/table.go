@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/proto/port"
 )
 
-// table is what a list of tasks shows. Containers have a column only if there are
-// pods of several among them.
+// table returns the columns of a task list. The Containers column is shown only if some task has
+// several containers.
 func table(pods bool) render.Table {
 	return render.Table{
 		{Field: "ID", Header: "ID"},
@@ -45,8 +45,7 @@ func Compare(a, b *clusterpb.Task) int {
 	)
 }
 
-// rows are the lines of ordered tasks; the older tasks of a slot are marked as
-// its history.
+// rows returns the rows for sorted tasks. The older tasks of a slot are marked as its history.
 func rows(tasks []*clusterpb.Task, opts options, now time.Time) []render.Row {
 	var list []render.Row
 	previous := ""
@@ -72,10 +71,10 @@ func rows(tasks []*clusterpb.Task, opts options, now time.Time) []render.Row {
 	return list
 }
 
-// CurrentState is what was last observed, and when.
+// CurrentState formats the last observed state and its age.
 func CurrentState(t *clusterpb.Task, now time.Time) string {
 	status := t.GetStatus()
-	at := status.GetAppliedAt() // the leader's clock: the nodes' differ
+	at := status.GetAppliedAt() // the leader's clock, because node clocks differ
 	if at == nil {
 		at = status.GetAt()
 	}
@@ -97,16 +96,16 @@ func CurrentState(t *clusterpb.Task, now time.Time) string {
 	return s
 }
 
-// Error says why the task does not run. A failed task also tells what
-// became of its slot, such as that no attempt is left, and a preempted one for whom
-// it made room.
+// Error explains why the task is not running. For a failed task it adds what happened to its slot,
+// such as that no attempt is left. For a preempted task it adds the cause of the preemption.
 func Error(t *clusterpb.Task) string {
 	text := t.GetStatus().GetErr()
 	if t.GetStatus().GetUnready() && !t.GetStatus().GetPaused() {
 		text = cmp.Or(t.GetStatus().GetMessage(), text)
 	}
 	text = strings.Join(strings.Fields(text), " ")
-	// Of one that is still asked for, it is what it waited for: the end of another.
+	// For a task that should still run, the desired reason only records its wait for another task to
+	// exit.
 	said := t.GetDesired() <= lifecycle.Running || t.GetStatus().GetState() < lifecycle.Failed && t.GetPreemptedBy() == ""
 	if reason := t.GetDesiredReason(); !said && reason != "" {
 		if !strings.HasPrefix(reason, text) {
@@ -129,7 +128,7 @@ func taskError(t *clusterpb.Task, noTrunc bool) render.Cell {
 	return render.Cell{Value: text, Shown: `"` + shown + `"`}
 }
 
-// hostPorts are the ports that a task has on its node for itself.
+// hostPorts formats the task's host-mode ports.
 func hostPorts(t *clusterpb.Task) string {
 	var list []string
 	for _, p := range t.GetStatus().GetHostPorts() {

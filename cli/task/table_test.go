@@ -77,8 +77,8 @@ bbbbbbbbbbbbbbbbbbbbbbbbb svc.2 n2 docker.io/library/nginx:1.29@sha256:` + strin
 	}
 }
 
-// TestErrorIsToldOnce: why a task waited is the end of another, and what became
-// of its slot names its own end already.
+// TestErrorIsToldOnce checks that the error is not duplicated. A restart delay's reason is the
+// previous task's error, and the reason for not restarting already includes the task's own error.
 func TestErrorIsToldOnce(t *testing.T) {
 	const waited, gaveUp = `exit status 1 (restarts after 5s)`, `exit status 1 (not restarted: used up all 3 restart attempts)`
 	for _, tt := range []struct {
@@ -100,7 +100,7 @@ func TestErrorIsToldOnce(t *testing.T) {
 	}
 }
 
-// squeeze makes one blank of many: how columns line up is the table's own test.
+// squeeze collapses runs of spaces. Column alignment is covered by the table's own tests.
 func squeeze(s string) string {
 	lines := strings.Split(strings.TrimSpace(s), "\n")
 	for i, line := range lines {

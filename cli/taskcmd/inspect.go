@@ -34,7 +34,7 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 	return inspector(env, cmd.Flags()).Command(env, cmd)
 }
 
-// Kind is tasks for "muster inspect", to whose flags it adds --size.
+// Kind returns the task kind for "muster inspect", and adds --size to fs.
 func Kind(env *command.Env, fs *pflag.FlagSet) noun.Kind {
 	return inspector(env, fs).Kind("task", func(t inspected) (string, string) { return t.GetId(), t.shape.Name })
 }
@@ -56,7 +56,7 @@ func inspector(env *command.Env, fs *pflag.FlagSet) noun.Inspect[grpc.ClientConn
 	}
 }
 
-// inspected is a task, and what it refers to.
+// inspected is a task with its references resolved.
 type inspected struct {
 	*clusterpb.Task
 	shape docker.Task
@@ -83,7 +83,7 @@ func inspect(ctx context.Context, conn grpc.ClientConnInterface, name string) (i
 	return inspected{t, docker.TaskOf(t, networks), names.Node(t.GetNodeId())}, nil
 }
 
-// written asks the node of a task for the size of its containers' own layers.
+// written queries a task's node for the size of its containers' writable layers.
 func written(ctx context.Context, env *command.Env, t *clusterpb.Task) (*int64, error) {
 	items, err := command.Items(ctx, env, &systempb.ListItemsRequest{Kinds: []systempb.Kind{systempb.Kind_KIND_CONTAINER}, NodeId: t.GetNodeId()})
 	var size int64

@@ -1,5 +1,5 @@
-// Package taskcmd has the commands of "muster task". What lists of tasks share with
-// other nouns is in cli/task.
+// Package taskcmd implements the "muster task" commands. The task list code that other commands
+// share is in cli/task.
 package taskcmd
 
 import (
@@ -26,7 +26,7 @@ func NewCommand(env *command.Env) *cobra.Command {
 
 const namesHelp = "A TASK is an id, the beginning of one, or SERVICE.SLOT for the newest task of that slot."
 
-// find reads a task by what namesHelp allows.
+// find reads a task by any name that namesHelp allows.
 func find(ctx context.Context, conn grpc.ClientConnInterface, name string) (*clusterpb.Task, error) {
 	r, err := controlpb.NewTaskServiceClient(conn).GetTask(ctx, &controlpb.GetTaskRequest{Task: name})
 	return r.GetTask(), err

@@ -60,7 +60,7 @@ func runWait(ctx context.Context, env *command.Env, names []string) error {
 	if err != nil {
 		return err
 	}
-	// All are looked up first: later, a slot's name may stand for a replacement.
+	// Look up all tasks first. Later, a slot's name may resolve to a replacement.
 	tasks := make([]*clusterpb.Task, len(names))
 	for i, name := range names {
 		if tasks[i], err = find(ctx, conn, name); err != nil {
@@ -80,13 +80,13 @@ func runWait(ctx context.Context, env *command.Env, names []string) error {
 	})
 }
 
-// ending is how a task ended. The code is empty if no process left one.
+// ending is a task's result. code is empty if no process left an exit code.
 type ending struct{ code, reason string }
 
 var errSeen = errors.New("the stream has told enough")
 
-// await waits for the end of a task. It reads that from the events after the task's
-// version, since the task itself may be deleted as soon as it has ended.
+// await waits for a task to exit. It reads the result from the events after the task's version,
+// because the task itself may be deleted as soon as it has exited.
 func await(ctx context.Context, env *command.Env, conn grpc.ClientConnInterface, t *clusterpb.Task) (*ending, error) {
 	end := endingOf(t)
 	if end != nil {
@@ -99,7 +99,7 @@ func await(ctx context.Context, env *command.Env, conn grpc.ClientConnInterface,
 	err := eventstream.Follow(ctx, eventspb.NewEventServiceClient(conn), request, func(r *eventspb.WatchEventsResponse) error {
 		if events := r.GetEvents(); len(events) > 0 {
 			end = &ending{events[0].GetAttributes()[event.ExitCode], events[0].GetReason()}
-		} else if r.GetGap() != nil { // its end may be among the dropped events
+		} else if r.GetGap() != nil { // its exit may be among the dropped events
 			now, err := find(ctx, conn, t.GetId())
 			if err != nil {
 				return err
@@ -117,7 +117,7 @@ func await(ctx context.Context, env *command.Env, conn grpc.ClientConnInterface,
 	return end, nil
 }
 
-// endingOf is nil while the task has not ended.
+// endingOf returns the task's result, or nil if the task is not in a terminal state.
 func endingOf(t *clusterpb.Task) *ending {
 	switch s := t.GetStatus(); {
 	case !lifecycle.Ended(s.GetState()):

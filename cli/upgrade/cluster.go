@@ -44,7 +44,7 @@ func (c *cluster) node(ctx context.Context, name string) (*clusterpb.Node, error
 	return r.GetNode().GetNode(), err
 }
 
-// checkManagers returns what "swarm health" shows, and its first problem as an error.
+// checkManagers returns the report of "swarm health", or its first non-warning problem as an error.
 func (c *cluster) checkManagers(ctx context.Context) (*quorumpb.GetHealthResponse, error) {
 	h, err := c.health.GetHealth(ctx, &quorumpb.GetHealthRequest{})
 	for _, p := range h.GetProblems() {
@@ -55,7 +55,7 @@ func (c *cluster) checkManagers(ctx context.Context) (*quorumpb.GetHealthRespons
 	return h, err
 }
 
-// checkWell says what is wrong with a node that is not ready.
+// checkWell returns an error that describes why a node is not ready.
 func checkWell(n *clusterpb.Node) error {
 	if lifecycle.Well(n) {
 		return nil

@@ -28,7 +28,7 @@ func markDrained(s *clusterpb.NodeSpec) {
 	proto.Merge(s, &clusterpb.NodeSpec{Availability: clusterpb.NodeSpec_AVAILABILITY_DRAIN, Labels: map[string]string{drainedLabel: "drained"}})
 }
 
-// unmark undoes markDrained, but keeps an availability that somebody has set since.
+// unmark undoes markDrained, but keeps an availability that a user has set since.
 func unmark(s *clusterpb.NodeSpec) {
 	if s.GetLabels()[drainedLabel] != "" && s.GetAvailability() == clusterpb.NodeSpec_AVAILABILITY_DRAIN {
 		s.Availability = clusterpb.NodeSpec_AVAILABILITY_ACTIVE
@@ -48,14 +48,14 @@ func (c *cluster) editNode(ctx context.Context, id string, edit func(*clusterpb.
 	})
 }
 
-// liveTasks lists the tasks on a node that have not ended.
+// liveTasks lists the non-terminal tasks on a node.
 func (c *cluster) liveTasks(ctx context.Context, nodeID string) ([]*clusterpb.Task, error) {
 	all, err := command.Tasks(ctx, c.tasks, &controlpb.ListTasksRequest{NodeIds: []string{nodeID}})
 	return slices.DeleteFunc(all, func(t *clusterpb.Task) bool { return lifecycle.Ended(t.GetStatus().GetState()) }), err
 }
 
-// whyNoDrain says why a drain would cause an outage that the restart alone does not; ""
-// if the node should be drained.
+// whyNoDrain explains why a drain would cause an outage that the restart alone would not. It
+// returns "" if the node should be drained.
 func (c *cluster) whyNoDrain(ctx context.Context, n *clusterpb.Node) (string, error) {
 	if !lifecycle.Active(n) {
 		return "it is not active", nil
@@ -103,8 +103,8 @@ func hasLocalVolume(t *clusterpb.Task) bool {
 	})
 }
 
-// checkRecovered names a service that runs fewer tasks than it did before, and than it
-// should. One that was short already does not hold an upgrade up.
+// checkRecovered returns an error for a service that runs fewer tasks than both its previous and
+// its desired count. A service that was already short of tasks does not block an upgrade.
 func checkRecovered(before, now []*controlpb.ServiceView) error {
 	ran := make(map[string]uint32)
 	for _, v := range before {

@@ -17,11 +17,11 @@ import (
 
 const (
 	pollInterval = 500 * time.Millisecond
-	// quietWait is how long a step may take before it says what it waits for.
+	// quietWait is the delay before a step reports the reason for its wait.
 	quietWait = 10 * time.Second
 )
 
-// upgradeNode takes one node through all steps. Each of them may be repeated.
+// upgradeNode takes one node through all steps. Each step is idempotent.
 func (u *upgrader) upgradeNode(ctx context.Context, n *clusterpb.Node) error {
 	s, err := u.plan(ctx, n)
 	if err != nil {
@@ -82,7 +82,7 @@ func (u *upgrader) restart(ctx context.Context, s step) error {
 		return err
 	}
 	if n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER && health.GetVoters() > 1 {
-		// A leader that does not know this call hands over when it stops.
+		// A leader that does not support this call transfers leadership when it stops.
 		_, err := u.leader.TransferLeadership(ctx, &quorumpb.TransferLeadershipRequest{From: n.GetId()})
 		if err != nil && !call.IsUnknownMethod(err) {
 			return err
@@ -99,8 +99,8 @@ func (u *upgrader) restart(ctx context.Context, s step) error {
 	})
 }
 
-// watch waits until one run of the new daemon has been well, and the managers healthy,
-// for the time of --monitor.
+// watch waits until one instance of the new daemon has been ready, and the managers healthy, for
+// the --monitor duration.
 func (u *upgrader) watch(ctx context.Context, n *clusterpb.Node) error {
 	var instance string
 	var since time.Time
@@ -116,7 +116,7 @@ func (u *upgrader) watch(ctx context.Context, n *clusterpb.Node) error {
 	})
 }
 
-// checkUpgraded returns the id of the daemon's run, or "" and what is still wrong.
+// checkUpgraded returns the daemon's instance ID, or "" and the remaining problem.
 func (u *upgrader) checkUpgraded(ctx context.Context, id string) (instance string, err error) {
 	n, err := u.node(ctx, id)
 	if err != nil {
@@ -134,8 +134,8 @@ func (u *upgrader) checkUpgraded(ctx context.Context, id string) (instance strin
 	return n.GetStatus().GetInstance(), nil
 }
 
-// await repeats check until it passes, for at most --timeout. Any error means "not yet",
-// since the daemon that answers may be the one that restarts, or be locked after that.
+// await repeats check until it passes, for at most --timeout. Any error means "not yet", because
+// the daemon that serves the client may itself be restarting, or be locked after its restart.
 func (u *upgrader) await(ctx context.Context, n *clusterpb.Node, check func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, u.timeout)
 	defer cancel()

@@ -18,10 +18,10 @@ import (
 	upgradepb "github.com/muster/muster/proto/upgrade/v1"
 )
 
-// parallelChecks is how many nodes are checked at once.
+// parallelChecks is how many nodes are checked concurrently.
 const parallelChecks = 16
 
-// inOrder sorts nodes as they are upgraded: one that was begun, workers, followers, the leader.
+// inOrder sorts nodes in upgrade order: a partly upgraded node, workers, followers, the leader.
 func inOrder(a, b *controlpb.NodeView) int {
 	rank := func(v *controlpb.NodeView) int {
 		n := v.GetNode()
@@ -30,13 +30,13 @@ func inOrder(a, b *controlpb.NodeView) int {
 	return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(lifecycle.NodeName(a.GetNode()), lifecycle.NodeName(b.GetNode())))
 }
 
-// step is what is to be done with one node.
+// step is the plan for one node.
 type step struct {
 	node           *clusterpb.Node
 	drain, restart bool
-	// noDrain says why it is not drained although that was asked for.
+	// noDrain is the reason why a requested drain is skipped.
 	noDrain string
-	// byHand: its daemon is too old to be asked.
+	// byHand is set if the daemon is too old to restart on request.
 	byHand bool
 }
 
@@ -59,10 +59,10 @@ func (s step) String() string {
 	return action
 }
 
-// plan decides what to do with a node, or says why the upgrade cannot go on.
+// plan returns the step for a node, or an error if the upgrade cannot continue.
 func (u *upgrader) plan(ctx context.Context, n *clusterpb.Node) (step, error) {
 	s := step{node: n, restart: n.GetDescription().GetVersion() != u.version}
-	// Another version may be the cure for a node that is unwell, so that one only has to answer.
+	// Another version may fix an unhealthy node, so such a node only has to be reachable.
 	if err := checkWell(n); err != nil && (!s.restart || lifecycle.Down(n)) {
 		return s, err
 	}

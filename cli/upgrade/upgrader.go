@@ -20,7 +20,7 @@ type upgrader struct {
 	*cluster
 	options
 	env *command.Env
-	// version is what the nodes are to run.
+	// version is the target version.
 	version string
 	// named are the ids of the nodes to upgrade; empty for all.
 	named []string
@@ -55,8 +55,8 @@ func (u *upgrader) run(ctx context.Context, names []string) error {
 	return nil
 }
 
-// checkCluster finds the version to go to, and checks that the cluster can. It reports
-// whether that version brings a new state format.
+// checkCluster determines the target version and checks that the cluster can upgrade to it. It
+// reports whether that version has a new state format.
 func (u *upgrader) checkCluster(ctx context.Context) (newFormat bool, err error) {
 	c, err := u.settings.GetCluster(ctx, &controlpb.GetClusterRequest{})
 	if err != nil {
@@ -91,7 +91,7 @@ func (u *upgrader) checkCluster(ctx context.Context) (newFormat bool, err error)
 	return reads > has, nil
 }
 
-// selected lists the nodes that the command is about, in the order of the upgrade.
+// selected lists the nodes to upgrade, in upgrade order.
 func (u *upgrader) selected(ctx context.Context) ([]*controlpb.NodeView, error) {
 	views, err := command.Nodes(ctx, u.nodes)
 	slices.SortStableFunc(views, inOrder)

@@ -31,7 +31,7 @@ If there is none, it is made here with its key.pem. The key is never sent.`,
 		if err != nil {
 			return err
 		}
-		if _, err := get(cmd.Context(), users, args[0]); err != nil { // before any file is made
+		if _, err := get(cmd.Context(), users, args[0]); err != nil { // before any file is created
 			return err
 		}
 		request.User = args[0]
@@ -43,7 +43,8 @@ If there is none, it is made here with its key.pem. The key is never sent.`,
 	return cmd
 }
 
-// certificateIn returns the id of the certificate in dir, which it makes if there is none.
+// certificateIn returns the ID of the certificate in dir. It creates the certificate if there is
+// none.
 func certificateIn(dir, name string, notAfter time.Time) (id string, err error) {
 	certFile, keyFile := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
 	switch data, err := os.ReadFile(certFile); {

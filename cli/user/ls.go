@@ -25,7 +25,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 				{Field: "Status", Header: "STATUS"},
 				{Field: "Credentials", Header: "CREDENTIALS"},
 				{Field: "Roles", Header: "ROLES"},
-				{Field: "ID", Header: "ID", Hidden: true}, // its name: what --quiet shows
+				{Field: "ID", Header: "ID", Hidden: true}, // the name, printed by --quiet
 			}
 		},
 		Find: func(ctx context.Context, users client, _ []string, _ render.Filters) ([]*clusterpb.User, error) {

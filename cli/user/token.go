@@ -104,7 +104,7 @@ func newTokenListCommand(env *command.Env) *cobra.Command {
 	})
 }
 
-// owners returns the user named, or all that the caller may see.
+// owners returns the named user, or all users that the caller may see.
 func owners(ctx context.Context, users client, args []string, _ render.Filters) ([]*clusterpb.User, error) {
 	r, err := users.WhoAmI(ctx, &accesspb.WhoAmIRequest{})
 	u := r.GetUser()
@@ -128,7 +128,7 @@ func newTokenRevokeCommand(env *command.Env) *cobra.Command {
 		Short:   "Revoke tokens or certificates, and end the calls made with them",
 		Args:    command.MinArgs(1),
 		RunE: func(cmd *cobra.Command, ids []string) error {
-			for i, arg := range ids { // a token that has leaked may be all that one has
+			for i, arg := range ids { // the caller may have only the leaked token, not its ID
 				if token, err := userkey.ParseToken(arg); err == nil {
 					ids[i] = token.ID()
 				}

@@ -79,7 +79,8 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 	}
 }
 
-// forEach returns a command that does the same to each argument, and prints those that succeeded.
+// forEach returns a command function that calls do for each argument and prints the arguments that
+// succeeded.
 func forEach(env *command.Env, do func(ctx context.Context, users client, name string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		users, err := connect(env)()

@@ -49,8 +49,8 @@ func backup(ctx context.Context, env *command.Env, r *controlpb.BackupVolumeRequ
 	return err
 }
 
-// streamingClient returns a client once a manager leads. A stream is not retried, so an
-// ordinary call waits out an election first.
+// streamingClient returns a client once there is a leader. Streams are not retried, so it first
+// makes a unary call, which waits for any election to finish.
 func streamingClient(ctx context.Context, env *command.Env, name string) (controlpb.VolumeServiceClient, error) {
 	volumes, err := command.Client(env, controlpb.NewVolumeServiceClient)()
 	if err != nil {

@@ -27,7 +27,7 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 	})
 }
 
-// Kind is volumes for "muster inspect".
+// Kind returns the volume kind for "muster inspect".
 func Kind(env *command.Env) noun.Kind {
 	return inspector(env).Kind("volume", func(v *controlpb.VolumeView) (string, string) {
 		return name(v), name(v)

@@ -64,10 +64,10 @@ func table(asCluster bool) render.Table {
 		{Field: "Status", Header: "STATUS", Hidden: !asCluster},
 		{Field: "Nodes", Header: "NODES", Hidden: asCluster},
 		{Field: "Services", Header: "SERVICES", Hidden: asCluster},
-		{Field: "ID", Header: "ID", Hidden: true}, // its name: what --quiet shows
+		{Field: "ID", Header: "ID", Hidden: true}, // the name, printed by --quiet
 		{Field: "Labels", Header: "LABELS", Hidden: true},
 		{Field: "Scope", Header: "SCOPE", Hidden: true},
-		{Field: "Mountpoint", Header: "MOUNTPOINT", Hidden: true}, // Docker's: nodes have it where they are told to
+		{Field: "Mountpoint", Header: "MOUNTPOINT", Hidden: true}, // as in Docker; the real path depends on the node
 	})
 }
 

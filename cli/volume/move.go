@@ -88,7 +88,7 @@ func move(ctx context.Context, env *command.Env, volumes controlpb.VolumeService
 	return err
 }
 
-// moveStatus says how far the last move of a volume is; "" when there was none.
+// moveStatus describes the progress of a volume's last move. It returns "" if there was none.
 func moveStatus(v *controlpb.VolumeView) string {
 	m := v.GetVolume().GetMove()
 	if m == nil {

@@ -40,7 +40,7 @@ func availabilityFlag(cmd *cobra.Command, into *clusterpb.VolumePolicy_Availabil
 	return wordFlag(cmd, "availability", "whether tasks get it", into, volume.Active, volume.Pause, volume.Drain)
 }
 
-// wordFlag defines a flag that takes one of some values, by their words.
+// wordFlag defines a flag that accepts one of values, by name.
 func wordFlag[T fmt.Stringer](cmd *cobra.Command, name, usage string, into *T, values ...T) *pflag.Flag {
 	words, byWord := make([]string, len(values)), make(map[string]T)
 	for i, v := range values {
@@ -71,7 +71,7 @@ var accessType = flags.Kind[string]{Name: "string", Parse: func(s string) (strin
 	return s, nil
 }}
 
-// put returns what sets an entry of a map that may not be there yet.
+// put returns a function that sets a map entry, creating the map if it is nil.
 func put(entries *map[string]string) func([2]string) {
 	return func(kv [2]string) {
 		if *entries == nil {

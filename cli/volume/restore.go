@@ -60,9 +60,10 @@ func restore(ctx context.Context, env *command.Env, r *controlpb.RestoreVolumeRe
 	if err != nil {
 		return err
 	}
-	// Reading standard input cannot be interrupted, and must not delay a refusal.
+	// A read from standard input cannot be interrupted, so it must not delay an error from the
+	// server.
 	go func() {
-		if err := upload(stream, r, in); err != nil && !errors.Is(err, io.EOF) { // EOF: the answer says why
+		if err := upload(stream, r, in); err != nil && !errors.Is(err, io.EOF) { // on EOF, the response has the cause
 			cancel(err)
 		}
 	}()

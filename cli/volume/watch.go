@@ -7,7 +7,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// watch looks at a volume, often at first and then every second, until see is done with it.
+// watch polls a volume until see returns done. The interval starts short and grows to one second.
 func watch(ctx context.Context, volumes controlpb.VolumeServiceClient, name string, see func(*controlpb.VolumeView) (done bool, err error)) error {
 	for pause := 50 * time.Millisecond; ; pause = min(pause*5/4, time.Second) {
 		r, err := volumes.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name})

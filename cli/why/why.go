@@ -1,4 +1,4 @@
-// Package why is the verb "why" of services, tasks and nodes.
+// Package why implements the "why" subcommand for services, tasks and nodes.
 package why
 
 import (
@@ -15,7 +15,7 @@ import (
 	whypb "github.com/muster/muster/proto/why/v1"
 )
 
-// timeout is for a daemon that hangs: one that works answers within 20 s.
+// timeout guards against a hung daemon. A working daemon responds within 20 s.
 const timeout = 30 * time.Second
 
 const help = `The first line names the cause. Then come the evidence, where "!" marks what is wrong, and what to do.
@@ -28,7 +28,7 @@ Exit status:
     5  nothing is wrong, but it is not there yet
     6  something is wrong`
 
-// NewCommand returns the verb for one kind of object.
+// NewCommand returns the "why" subcommand for one kind of object.
 func NewCommand(env *command.Env, kind whypb.Kind) *cobra.Command {
 	var format string
 	noun := word(kind)
@@ -103,7 +103,7 @@ func section(w io.Writer, title, indent string, lines []string) {
 	}
 }
 
-// answer is what programs are shown. Its lists are never null.
+// answer is the machine-readable output. Its lists are never null.
 type answer struct {
 	Verdict, Cause, Summary   string
 	Chain                     []step
@@ -128,7 +128,7 @@ func answerOf(resp *whypb.WhyResponse) answer {
 	return a
 }
 
-// word makes "no-quorum" of CAUSE_NO_QUORUM.
+// word converts an enum name such as CAUSE_NO_QUORUM to "no-quorum".
 func word(value fmt.Stringer) string {
 	_, name, _ := strings.Cut(value.String(), "_")
 	return strings.ReplaceAll(strings.ToLower(name), "_", "-")

@@ -10,7 +10,7 @@ import (
 	"github.com/muster/muster/cli/compose/model"
 )
 
-// node is the table as a tree. It has either a row or children.
+// node is a node in the tree form of the table. It has either a row or children.
 type node struct {
 	row      *Row
 	children map[string]*node
@@ -40,8 +40,8 @@ func (n *node) add(path string) *node {
 	return n
 }
 
-// Check reports to the model each of its keys that is refused or not in the table.
-// Extensions of other tools are left alone.
+// Check records an error in the model for each key that is rejected or missing from the table. It
+// ignores the extensions of other tools.
 func Check(m *model.Model) { tree().check(m.Root()) }
 
 func (n *node) check(v model.Value) {
@@ -66,8 +66,8 @@ func (n *node) check(v model.Value) {
 	}
 }
 
-// hint names the keys that could be meant: the same key one level further in, or else those
-// of this level; of many, those that begin alike.
+// hint suggests keys for an unknown key: the same key one level deeper, or else the keys at this
+// level. If there are many, it suggests only keys with the same first letters.
 func (n *node) hint(unknown string) string {
 	const few, alike = 12, 2
 	known := slices.Sorted(maps.Keys(n.children))

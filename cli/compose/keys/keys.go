@@ -1,40 +1,41 @@
-// Package keys says what becomes of each key of a compose file. Its table is the
-// allow-list for files and the source of the tables in docs/compose.md.
+// Package keys defines how each key of a compose file is handled. Its table is the allow list for
+// files and the source of the tables in docs/compose.md.
 package keys
 
 import "strings"
 
-// Extension is the key under which a file says what only muster has.
+// Extension is the key for muster-specific settings.
 const Extension = "x-muster"
 
-// Verdict is what becomes of a key.
+// Verdict is the support status of a key.
 type Verdict string
 
-// The verdicts.
+// The support statuses.
 const (
-	// Works is a key that affects what is deployed.
+	// Works marks a key that affects the deployment.
 	Works Verdict = "works"
-	// Accepted is a key that asks nothing of a cluster, or only what always holds.
+	// Accepted marks a key that requests nothing from a cluster, or only behavior that always
+	// applies.
 	Accepted Verdict = "accepted"
-	// Refused is a key that is an error.
+	// Refused marks a key that is rejected with an error.
 	Refused Verdict = "refused"
 )
 
-// Row is a group of keys with one verdict, which also holds for all that is below them.
+// Row is a group of keys with the same status, which also applies to all keys nested under them.
 type Row struct {
 	// Keys are paths, in which "*" is any name and "[]" any item of a list.
 	Keys    []string
 	Verdict Verdict
-	// Except is the value with which a refused key is accepted, if there is one.
+	// Except is the value, if any, with which a rejected key is accepted.
 	Except string
-	// Note says how the keys work, or why not and what to do instead.
+	// Note explains how the keys work, or why they do not and what to use instead.
 	Note string
 }
 
-// Section is the keys that can stand in the same places.
+// Section groups the keys that are valid in the same places.
 type Section struct {
 	Title string
-	// Under are the paths of these places, each with a trailing dot.
+	// Under lists the paths of those places, each with a trailing dot.
 	Under []string
 	Rows  []Row
 }

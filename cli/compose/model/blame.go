@@ -2,9 +2,9 @@ package model
 
 import "slices"
 
-// Blame finds the part of v that makes a check of the whole fail. It removes from a copy
-// of v all that the failure does not depend on, except for the keys in keep, and returns
-// the innermost value that is left. Errors that fails reports meanwhile are dropped.
+// Blame finds the part of v that causes a check of v to fail. It removes everything that the
+// failure does not depend on from a copy of v, except the keys in keep, and returns the innermost
+// remaining value. Errors that fails reports during the search are discarded.
 func Blame(v Value, fails func(Value) bool, keep ...string) Value {
 	v.model.muted = true
 	defer func() { v.model.muted = false }()
@@ -29,7 +29,7 @@ func narrow(v Value, fails func() bool, keep []string) Value {
 	return culprit
 }
 
-// narrowList returns the item that fails by itself, or else the list.
+// narrowList returns the item that fails on its own, or else the list.
 func narrowList(list Value, fails func() bool) Value {
 	for _, item := range list.Items() {
 		if list.replace([]any{item.raw}); fails() {

@@ -2,8 +2,8 @@ package model
 
 import "gopkg.in/yaml.v3"
 
-// refuseAliasCycles reports each alias that stands inside its own anchor. compose-go takes
-// minutes to give up on one that is merged by "<<".
+// refuseAliasCycles reports each alias that appears inside its own anchor. compose-go takes minutes
+// to fail on such an alias if it is merged with "<<".
 func (m *Model) refuseAliasCycles() {
 	s := &sources{details: m.details}
 	s.index()

@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/cli/command"
 )
 
-// QuoteRemedy is the advice for a value that an env file loses text of.
+// QuoteRemedy is the advice for an env file value that loses text during parsing.
 const QuoteRemedy = "to keep the value as written, put it in single quotes"
 
 // EnvFile is a parsed file in the .env syntax of docker compose.
@@ -25,7 +25,7 @@ type EnvFile struct {
 	Variables map[string]string
 	// Text is the content, without a byte order mark.
 	Text string
-	// InvalidLine is a line whose value is not UTF-8, or 0.
+	// InvalidLine is the number of a line whose value is not UTF-8, or 0.
 	InvalidLine int
 }
 
@@ -34,8 +34,9 @@ type EnvFile struct {
 var assignment = regexp.MustCompile(`#.*|(?:export\s+)?([^\s=:#]+)[^\S\n]*[=:][^\S\n]*` +
 	`(?:((?s:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'))(.*)|(.*))`)
 
-// ReadEnvFile parses the file at path, which errors call name. Values can refer to the variables
-// of lookup and to earlier lines. It warns, with remedy, about each value that loses text.
+// ReadEnvFile parses the file at path and refers to it as name in errors. Values can refer to the
+// variables from lookup and to earlier lines. It warns, with remedy, about each value that loses
+// text.
 func (m *Model) ReadEnvFile(path, name string, lookup dotenv.LookupFn, remedy string) (EnvFile, error) {
 	content, err := ReadFile(path)
 	if err != nil {
@@ -70,9 +71,9 @@ func (m *Model) ReadEnvFile(path, name string, lookup dotenv.LookupFn, remedy st
 	return f, nil
 }
 
-// losses describes the text that the parser drops from an [assignment] without an error. The
-// descriptions never quote the value. In pa$word the variable's name is a part of the
-// password, so they name only a variable in braces.
+// losses describes the text that the parser silently drops from an [assignment]. The descriptions
+// never quote the value. They name a variable only if it is in braces, because in pa$word the
+// variable name is part of the password.
 func losses(match []string, lookup dotenv.LookupFn) (found []string) {
 	quoted, rest := match[2], strings.TrimSpace(match[3])
 	unquoted, comment, _ := strings.Cut(match[4], " #")
@@ -83,7 +84,7 @@ func losses(match []string, lookup dotenv.LookupFn) (found []string) {
 		found = append(found, `ends at " #", which starts a comment`)
 	}
 	value := quoted + unquoted
-	_, _ = dotenv.UnmarshalWithLookup("X="+value, func(name string) (string, bool) { // the file has parsed
+	_, _ = dotenv.UnmarshalWithLookup("X="+value, func(name string) (string, bool) { // the file has already parsed without error
 		result, ok := lookup(name)
 		switch {
 		case ok || !lacksDefault(value, name):
@@ -121,8 +122,9 @@ func (m *Model) addVariables(environment types.Mapping, paths []string) error {
 	return nil
 }
 
-// checkIncludedEnvFiles adds the warnings for the env files of included projects, which
-// compose-go reads itself. dir is the project directory of docs, and parents include them.
+// checkIncludedEnvFiles adds warnings for the env files of included projects, which compose-go
+// reads itself. dir is the project directory of docs, and parents are the documents that include
+// docs.
 func (m *Model) checkIncludedEnvFiles(docs, parents []node, dir string, environment types.Mapping) {
 	for _, doc := range docs {
 		if slices.Contains(parents, doc) {

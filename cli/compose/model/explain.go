@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// explain finds the place that an error of compose-go is about. Its errors have neither
-// types nor positions, so this goes by their text; at worst it names the first file.
+// explain finds the source position of a compose-go error. These errors have neither types nor
+// positions, so it matches their text and falls back to the first file.
 func (m *Model) explain(err error) {
 	f := finding{position{file: m.details.ConfigFiles[0].Filename}, redact(err).Error()}
 	match := func(pattern string) []string { return regexp.MustCompile(pattern).FindStringSubmatch(f.text) }
@@ -48,7 +48,7 @@ func (m *Model) explain(err error) {
 	m.fallback = []finding{f}
 }
 
-// reword puts compose-go's messages for common mistakes in the terms of YAML instead of Go's.
+// reword rephrases compose-go's messages for common mistakes in YAML terms instead of Go terms.
 func reword(message string) string {
 	return strings.NewReplacer(
 		"must be a array", "must be a list",
@@ -56,8 +56,8 @@ func reword(message string) string {
 	).Replace(message)
 }
 
-// EnvFileError reports an error in parsing an env file without its text, which quotes
-// values that may be passwords.
+// EnvFileError returns an error for an env file that failed to parse. It omits the original
+// message, which quotes values that may be passwords.
 func EnvFileError(path string, err error) error {
 	if found := regexp.MustCompile(`^line (\d+):`).FindStringSubmatch(err.Error()); found != nil {
 		path += ":" + found[1]
@@ -87,7 +87,7 @@ func mentions(message, name string) bool {
 		strings.Contains(message, strconv.Quote(name)+" not found") || strings.Contains(message, "extends "+name+" ")
 }
 
-// checkScalar finds what compose-go refuses without saying where it is.
+// checkScalar detects the values that compose-go rejects without reporting a position.
 func checkScalar(path, value string, isString bool) (err error) {
 	hasSuffix := func(suffix string) bool { return strings.HasSuffix(path, suffix) }
 	switch {

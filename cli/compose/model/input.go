@@ -23,9 +23,9 @@ const (
 	maxFileSize = 16 << 20
 )
 
-// readInput reads the compose files and the variables for them, in the order of docker compose.
-// Without --compose-file, the variables of the working directory come first and can select the
-// files. The .env beside the first file then adds the variables that are still unset.
+// readInput reads the compose files and their variables in the same order as docker compose.
+// Without --compose-file, the variables of the working directory are read first and can select the
+// files. The .env next to the first file then adds the variables that are still unset.
 func (m *Model) readInput() (err error) {
 	o, d := m.options, &m.details
 	d.Environment = types.NewMapping(o.Environ)
@@ -53,7 +53,8 @@ func (m *Model) readInput() (err error) {
 	return nil
 }
 
-// envFileChoice returns the env files that the user has named, or else whether to read .env.
+// envFileChoice returns the env files that the user specified or, if there are none, whether to
+// read .env.
 func envFileChoice(o Options, environ types.Mapping) (paths []string, useDotEnv bool, err error) {
 	names := o.EnvFiles
 	if len(names) == 0 {
@@ -73,7 +74,8 @@ func envFileChoice(o Options, environ types.Mapping) (paths []string, useDotEnv 
 	return nil, !disabled, nil
 }
 
-// selectFiles returns the compose files. origin is for errors, and empty unless a variable chose them.
+// selectFiles returns the compose files. origin is used in errors and is empty unless a variable
+// selected the files.
 func (m *Model) selectFiles() (files []string, origin string, err error) {
 	if len(m.options.Files) > 0 {
 		return m.options.Files, "", nil
@@ -109,7 +111,7 @@ func (m *Model) defaultFiles() []string {
 	}
 }
 
-// firstOf keeps the first of alternative files, and warns about the others.
+// firstOf keeps the first of several alternative files and warns about the others.
 func (m *Model) firstOf(paths []string) []string {
 	if len(paths) == 0 {
 		return nil
@@ -150,7 +152,7 @@ func readFiles(o Options, names []string) (files []types.ConfigFile, err error) 
 	return files, nil
 }
 
-// ReadFile is os.ReadFile for at most 16 MiB.
+// ReadFile is like os.ReadFile, with a limit of 16 MiB.
 func ReadFile(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {

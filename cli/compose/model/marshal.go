@@ -9,8 +9,8 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// YAML returns the model as one compose file that means the same. It leaves out what
-// compose-go has looked up for secrets and configs from the environment.
+// YAML returns the model as a single equivalent compose file. It omits the secret and config values
+// that compose-go read from the environment.
 func (m *Model) YAML() ([]byte, error) {
 	root := m.Root()
 	root.raw = mapScalars(root.raw, func(scalar any) any {
@@ -31,8 +31,8 @@ func (m *Model) YAML() ([]byte, error) {
 	return Marshal(root.mapping())
 }
 
-// Marshal writes a tree of map[string]any, []any and scalars as a compose file, in
-// which no "$" begins a variable.
+// Marshal encodes a tree of map[string]any, []any and scalars as a compose file. It escapes every
+// "$" to prevent interpolation.
 func Marshal(root map[string]any) ([]byte, error) {
 	return encode(mapScalars(root, func(scalar any) any {
 		if s, ok := scalar.(string); ok {
@@ -42,8 +42,8 @@ func Marshal(root map[string]any) ([]byte, error) {
 	}))
 }
 
-// quoteIfIndented keeps the encoder from writing a block that begins with white space,
-// which it does not always do in a way that reads back the same.
+// quoteIfIndented keeps the encoder from writing a block scalar with leading white space, which
+// does not always round-trip.
 func quoteIfIndented(s string) any {
 	if strings.TrimLeft(s, " \t\n") == s || s != strings.ToValidUTF8(s, "") {
 		return s

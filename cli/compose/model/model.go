@@ -1,5 +1,5 @@
-// Package model loads compose files by compose-go and presents the merged result as
-// a tree of values, each of which can report a problem at its file and line.
+// Package model loads compose files with compose-go and presents the merged result as a tree of
+// values. Each value can report a problem at its file and line.
 package model
 
 import (
@@ -17,7 +17,7 @@ import (
 	"github.com/containerd/log"
 )
 
-// Options say what to load. See compose.Options for the fields.
+// Options specifies the input to load. See compose.Options for the fields.
 type Options struct {
 	Name, Dir                          string
 	Files, EnvFiles, Environ, Profiles []string
@@ -35,9 +35,9 @@ type Model struct {
 	report
 }
 
-// Load merges the files, fills in variables and leaves out inactive profiles. It fails
-// if there is no model to look at. Other problems are collected for [Model.Err], so that
-// they are reported together with those that the caller finds.
+// Load merges the files, interpolates variables and removes inactive profiles. It fails only if no
+// model can be built. Other problems are collected for [Model.Err], so that they are reported
+// together with the problems that the caller finds.
 func Load(ctx context.Context, o Options) (*Model, error) {
 	// compose-go writes to the global logger, which containerd's package controls too.
 	if err := log.SetLevel("fatal"); err != nil {
@@ -57,7 +57,7 @@ func Load(ctx context.Context, o Options) (*Model, error) {
 	}
 	variables := make(substitutions)
 	if m.root, err = m.merge(ctx, variables); err != nil {
-		// The schema names one mistake only. Without it the caller can find all.
+		// Schema validation reports only one error. Skip it so that the caller can find all of them.
 		m.root, _ = m.merge(ctx, variables, loader.WithSkipValidation)
 	}
 	m.sources = &sources{details: m.details, variables: variables}
@@ -69,7 +69,7 @@ func Load(ctx context.Context, o Options) (*Model, error) {
 		return nil, m.Err()
 	}
 	for _, f := range m.details.ConfigFiles {
-		if bytes.Contains(f.Content, []byte("include")) { // saves parsing the files again
+		if bytes.Contains(f.Content, []byte("include")) { // avoids reparsing files without includes
 			m.sources.index()
 			m.checkIncludedEnvFiles(m.sources.files[f.Filename], nil, m.details.WorkingDir, m.details.Environment)
 		}
@@ -104,7 +104,7 @@ func (m *Model) Workloads() []Value {
 	return append(m.Root().Get("services").Entries(), m.Root().Get("jobs").Entries()...)
 }
 
-// LookupEnv finds a variable of the client or of its env files.
+// LookupEnv looks up a variable in the client's environment and env files.
 func (m *Model) LookupEnv(name string) (string, bool) { return m.details.LookupEnv(name) }
 
 // Abs returns the absolute form of a path in the model.

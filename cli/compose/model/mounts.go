@@ -2,7 +2,8 @@ package model
 
 import "strings"
 
-// undoMountGuesses takes back what compose-go has added to mounts and is wrong here.
+// undoMountGuesses reverts the changes that compose-go makes to mounts and that are wrong for
+// muster.
 func (m *Model) undoMountGuesses() {
 	for _, workload := range m.Workloads() {
 		for _, container := range append(workload.Get("pre_start").Items(), workload) {
@@ -25,7 +26,7 @@ func (m *Model) withoutGuesses(mount Value) any {
 	if m.options.SkipInterpolation && strings.Contains(mount.Written(), "$") {
 		return mount.Written()
 	}
-	// As in Swarm, a node that lacks the source of a bind must not offer an empty directory.
+	// As in Swarm, a node must not create an empty directory for a missing bind source.
 	bind := mount.Get("bind")
 	if create := bind.Get("create_host_path"); create.IsSet() && !m.sources.has(create) {
 		create.remove()

@@ -7,12 +7,12 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// node is a value as one file has it.
+// node is a value as written in one file.
 type node struct {
 	*yaml.Node
 	file string
-	dir  string // which its paths are relative to
-	line int    // of its key, if it has one
+	dir  string // base for its relative paths
+	line int    // line of its key, if it has one
 }
 
 func (n node) position() position { return position{n.file, n.line} }
@@ -23,7 +23,7 @@ func (n node) at(value *yaml.Node, line int) node {
 	return n
 }
 
-// items returns those of a sequence, or else n itself.
+// items returns the items of a sequence, or else n itself.
 func (n node) items() (items []node) {
 	if n.Kind != yaml.SequenceNode {
 		return []node{n}
@@ -34,8 +34,8 @@ func (n node) items() (items []node) {
 	return items
 }
 
-// get returns the values of a key in nodes. Those that a node has itself come before those
-// that it merges in by "<<". An item KEY or KEY=VALUE of a sequence counts as a value.
+// get returns the values of a key in nodes. A node's own values come before values merged with
+// "<<". A sequence item KEY or KEY=VALUE counts as a value.
 func get(key string, nodes ...node) (found []node) {
 	seen := make(map[*yaml.Node]bool)
 	for _, n := range nodes {
@@ -72,7 +72,7 @@ func (n node) lookup(key string, seen map[*yaml.Node]bool) (found []node) {
 	return found
 }
 
-// walk visits the scalars in n with the keys that lead to them. It follows no alias.
+// walk visits each scalar in n with its key path. It does not follow aliases.
 func (n node) walk(path string, visit func(path string, n node)) {
 	if n.Kind == yaml.ScalarNode {
 		visit(strings.TrimPrefix(path, "."), n)

@@ -16,7 +16,7 @@ type position struct {
 	line int
 }
 
-// format names a file below dir by its relative path.
+// format formats the position, with a relative path for a file under dir.
 func (p position) format(dir string) string {
 	if rel, err := filepath.Rel(dir, p.file); err == nil && filepath.IsLocal(rel) {
 		p.file = rel
@@ -32,12 +32,12 @@ type finding struct {
 	text string
 }
 
-// report collects what is wrong with a model.
+// report collects the errors and warnings of a model.
 type report struct {
 	dir                string
 	failures, warnings []finding
-	// fallback is compose-go's own complaint. It is shown only if there are no failures,
-	// which otherwise say the same more precisely.
+	// fallback is compose-go's own error. It is shown only if there are no failures, which describe
+	// the same problem more precisely.
 	fallback []finding
 	muted    bool
 }

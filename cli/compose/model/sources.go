@@ -12,14 +12,15 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// sources finds values of the merged model in the files that they came from, which
-// compose-go does not record. It parses the files again when it is first asked.
+// sources maps values of the merged model back to their source files, which compose-go does not
+// record. It reparses the files on first use.
 type sources struct {
 	details   types.ConfigDetails
 	variables substitutions
-	// roots are the documents that are merged. One that overrides another comes first.
+	// roots are the merged documents. An overriding document comes before the document that it
+	// overrides.
 	roots []node
-	// files has the documents by path, also of files that are only extended.
+	// files holds the documents by path, including files that are only used by extends.
 	files map[string][]node
 }
 
@@ -33,14 +34,14 @@ func (s *sources) index() {
 	}
 }
 
-// parse returns the documents of a file, last first, as far as it can be read.
+// parse returns the readable documents of a file in reverse order.
 func (s *sources) parse(f types.ConfigFile, dir string) []node {
 	docs, known := s.files[f.Filename]
 	if known {
 		return docs
 	}
 	if f.Content == nil {
-		f.Content, _ = ReadFile(f.Filename) // compose-go has reported a failure
+		f.Content, _ = ReadFile(f.Filename) // compose-go has already reported any error
 	}
 	decoder := yaml.NewDecoder(bytes.NewReader(f.Content))
 	for doc := new(yaml.Node); decoder.Decode(doc) == nil; doc = new(yaml.Node) {
@@ -63,7 +64,7 @@ func (s *sources) open(n node) []node {
 	return s.parse(types.ConfigFile{Filename: path}, filepath.Dir(path))
 }
 
-// addRoots adds documents, each followed by those that it includes.
+// addRoots adds documents, each followed by the documents that it includes.
 func (s *sources) addRoots(docs []node) {
 	for _, doc := range docs {
 		if slices.Contains(s.roots, doc) {
@@ -78,7 +79,7 @@ func (s *sources) addRoots(docs []node) {
 	}
 }
 
-// longOrShort returns a key of n, or n itself if it is in the short syntax.
+// longOrShort returns the values of key in n, or n itself if it uses the short syntax.
 func longOrShort(key string, n node) []node {
 	if n.Kind == yaml.ScalarNode {
 		return []node{n}
@@ -104,10 +105,10 @@ func (s *sources) eachScalar(visit func(path string, n node)) {
 	}
 }
 
-// has reports whether a file spells v out.
+// has reports whether v is written explicitly in a file.
 func (s *sources) has(v Value) bool { return len(s.find(v)) > 0 }
 
-// locate returns where v is written, or else the nearest value around it.
+// locate returns the position of v, or else of its nearest enclosing value.
 func (s *sources) locate(v Value) position {
 	for ; v.parent != nil; v = *v.parent {
 		if found := s.find(v); len(found) > 0 {
@@ -117,7 +118,7 @@ func (s *sources) locate(v Value) position {
 	return position{file: s.details.ConfigFiles[0].Filename}
 }
 
-// find returns the nodes that were merged into v, the decisive one first.
+// find returns the nodes that were merged into v, highest precedence first.
 func (s *sources) find(v Value) []node {
 	switch {
 	case v.parent == nil:
@@ -131,7 +132,7 @@ func (s *sources) find(v Value) []node {
 	return get(v.key, s.find(*v.parent)...)
 }
 
-// withBases appends services to all, each followed by those that it extends.
+// withBases appends services to all, each followed by the services that it extends.
 func (s *sources) withBases(all, services []node) []node {
 	for _, service := range services {
 		if slices.Contains(all, service) {
@@ -151,8 +152,8 @@ func (s *sources) withBases(all, services []node) []node {
 	return all
 }
 
-// mostAlike picks the item that raw was made of. Merging changes the index of an item, and
-// the long syntax its form, so this is the one with most of its words and fewest others.
+// mostAlike picks the source item of raw. Merging changes an item's index and the long syntax
+// changes its form, so it picks the item with the most matching words and the fewest other words.
 func (s *sources) mostAlike(items []node, raw any) (best []node) {
 	var wanted []string
 	mapScalars(raw, func(scalar any) any {

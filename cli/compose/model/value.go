@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Value is a place in a model, which may be unset. A method that finds another type
-// there than it reads reports that to the model and returns a zero value.
+// Value is a location in a model and may be unset. A method that finds an unexpected type records
+// an error in the model and returns a zero value.
 type Value struct {
 	model  *Model
 	parent *Value
@@ -37,7 +37,7 @@ func (v Value) IsMapping() bool {
 	return ok
 }
 
-// IsString reports whether v is a string, and not a number that looks the same.
+// IsString reports whether v is a YAML string, as opposed to a number with the same text.
 func (v Value) IsString() bool {
 	_, ok := v.raw.(string)
 	return ok
@@ -49,7 +49,7 @@ func (v Value) Has(key string) bool {
 	return ok
 }
 
-// Get descends through mappings, one key each.
+// Get descends through nested mappings, one level per key.
 func (v Value) Get(keys ...string) Value {
 	for _, key := range keys {
 		v = v.child(key, v.mapping()[key])
@@ -77,7 +77,7 @@ func (v Value) Entries() (entries []Value) {
 	return entries
 }
 
-// Pairs is Entries for a mapping that may be written as a list of KEY[=VALUE].
+// Pairs is like Entries, for a mapping that may be written as a list of KEY[=VALUE].
 func (v Value) Pairs() (entries []Value) {
 	if !v.IsList() {
 		return v.Entries()
@@ -131,20 +131,20 @@ func scalarText(raw any) string {
 		return ""
 	case float64:
 		return strconv.FormatFloat(raw, 'f', -1, 64)
-	case time.Time: // what YAML makes of a date without quotes
+	case time.Time: // YAML's type for an unquoted date
 		return strings.TrimSuffix(raw.Format(time.RFC3339Nano), "T00:00:00Z")
 	}
 	return fmt.Sprint(raw)
 }
 
-// Errorf reports that the value is wrong.
+// Errorf records an error at v.
 func (v Value) Errorf(format string, args ...any) {
 	if !v.model.muted {
 		v.model.fail(v.model.sources.locate(v), v.path()+": "+fmt.Sprintf(format, args...))
 	}
 }
 
-// Warnf reports that the value may not do what its author expects.
+// Warnf records a warning that v may not do what its author expects.
 func (v Value) Warnf(format string, args ...any) {
 	v.model.warn(v.model.sources.locate(v), v.path()+": "+fmt.Sprintf(format, args...))
 }
@@ -152,7 +152,7 @@ func (v Value) Warnf(format string, args ...any) {
 // Where returns "FILE:LINE".
 func (v Value) Where() string { return v.model.sources.locate(v).format(v.model.dir) }
 
-// Written returns v as its file has it, if that is in the short syntax.
+// Written returns the source text of v if it uses the short syntax.
 func (v Value) Written() string {
 	if found := v.model.sources.find(v); len(found) > 0 {
 		return v.model.sources.text(found[0])
@@ -160,7 +160,7 @@ func (v Value) Written() string {
 	return ""
 }
 
-// path joins the keys that lead to v. Items are not numbered: their line tells them apart.
+// path returns the key path of v. List items are not numbered, because their line identifies them.
 func (v Value) path() string {
 	switch {
 	case v.parent == nil || v.parent.parent == nil:

@@ -9,7 +9,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/template"
 )
 
-// substitutions records what became of each text with a "$" in it.
+// substitutions records the interpolation result of each string that contains "$".
 type substitutions map[string]substitution
 
 type substitution struct {
@@ -18,7 +18,7 @@ type substitution struct {
 	err    error
 }
 
-// substitute is compose-go's interpolation, recorded.
+// substitute runs compose-go's interpolation and records the result.
 func (all substitutions) substitute(text string, lookup template.Mapping) (string, error) {
 	if !strings.Contains(text, "$") {
 		return text, nil
@@ -40,7 +40,7 @@ func lacksDefault(text, name string) bool {
 	return found
 }
 
-// expand returns what a text of a file was replaced with.
+// expand returns the interpolated form of a string from a file.
 func (all substitutions) expand(text string) string {
 	if s, ok := all[text]; ok {
 		return s.result

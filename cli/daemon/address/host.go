@@ -15,11 +15,11 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// Host is what addresses are resolved against.
+// Host is the host network configuration that addresses are resolved against.
 type Host struct {
-	// Interfaces maps their names to their addresses.
+	// Interfaces maps interface names to their addresses.
 	Interfaces map[string][]netip.Addr
-	// Near are the networks that the host reaches by itself.
+	// Near lists the networks that the host reaches without muster.
 	Near []ingress.Nearby
 }
 
@@ -45,7 +45,7 @@ func ThisHost() (Host, error) {
 	return h, err
 }
 
-// InUse are the networks that the host is in, and those that it has routes to.
+// InUse returns the networks that the host is attached to and the networks that it has routes to.
 func (h Host) InUse() (own, routed []netip.Prefix) {
 	for _, n := range h.Near {
 		if n.Own {
@@ -57,8 +57,7 @@ func (h Host) InUse() (own, routed []netip.Prefix) {
 	return own, routed
 }
 
-// MustBeApart refuses a cluster whose tasks have addresses of these subnets when
-// the host reaches some of them by itself.
+// MustBeApart returns an error if a cluster's task subnets overlap the host's networks.
 func (h Host) MustBeApart(subnets []string) error {
 	var tasks []netip.Prefix
 	for _, s := range subnets {
@@ -72,9 +71,9 @@ func (h Host) MustBeApart(subnets []string) error {
 	return nil
 }
 
-// advertised returns the address that IP|INTERFACE[:PORT] means. Empty means
-// the one address of the host that others could reach; more than one is an
-// error that lists them, as in Docker. Without a port it has the given one.
+// advertised resolves IP|INTERFACE[:PORT]. An empty string selects the host's only address that
+// other nodes could reach. If there are several, the error lists them, as in Docker. port is the
+// default port.
 func (h Host) advertised(s string, port uint16) (netip.AddrPort, error) {
 	if s == "" {
 		addr, err := h.only()
@@ -91,7 +90,8 @@ func (h Host) advertised(s string, port uint16) (netip.AddrPort, error) {
 	return netip.AddrPortFrom(addr, port), err
 }
 
-// invalid turns the violation of an address rule, which may be nil, into an InvalidArgument.
+// invalid converts an address rule violation to an InvalidArgument. It returns nil if violation is
+// nil.
 func invalid(addr netip.Addr, violation error) error {
 	if violation == nil {
 		return nil
@@ -99,8 +99,8 @@ func invalid(addr netip.Addr, violation error) error {
 	return fmt.Errorf("address %s: %w: %w", addr, violation, errdefs.ErrInvalidArgument)
 }
 
-// listening is advertised for the address to listen on, where all addresses
-// is allowed and the default.
+// listening is like advertised, for the listen address. The wildcard address is allowed and is the
+// default.
 func (h Host) listening(s string) (netip.AddrPort, error) {
 	if s == "" {
 		return netip.AddrPortFrom(netip.IPv6Unspecified(), spec.DefaultControlPort), nil
@@ -113,8 +113,8 @@ func (h Host) listening(s string) (netip.AddrPort, error) {
 	return netip.AddrPortFrom(addr, port), err
 }
 
-// splitPort takes the port off HOST, HOST:PORT, IPv6 or [IPv6]:PORT; without
-// one it is fallback.
+// splitPort splits the port from HOST, HOST:PORT, IPv6 or [IPv6]:PORT. The port defaults to
+// fallback.
 func splitPort(s string, fallback uint16) (name string, port uint16, err error) {
 	if a, err := netip.ParseAddr(strings.Trim(s, "[]")); err == nil {
 		return a.String(), fallback, nil
@@ -159,13 +159,13 @@ func (h Host) has(a netip.Addr) bool {
 	return false
 }
 
-// Lost reports whether the node is known by an address of this host that the host no
-// longer has. One behind a router, or with a data path of its own, cannot tell.
+// Lost reports whether the node advertises a host address that the host no longer has. This cannot
+// be detected for a node behind a router or with a separate data path address.
 func (h Host) Lost(s Settings) bool { return s.Advertise.Addr() == s.DataPath && !h.has(s.DataPath) }
 
-// Successor returns the address that has taken the place of a lost one: the host's only
-// address in the same network. Any other may be that of a bridge or a VPN, which is all
-// that is left while a link is down.
+// Successor returns the address that has replaced a lost address: the host's only address in the
+// same network. Any other address may belong to a bridge or a VPN, which are all that remain while
+// a link is down.
 func (h Host) Successor(s Settings) (netip.Addr, bool) {
 	own, _ := h.InUse()
 	var found []netip.Addr
@@ -182,8 +182,7 @@ func (h Host) Successor(s Settings) (netip.Addr, bool) {
 	return found[0], true
 }
 
-// only is the one address of the host that others could reach, of IPv4 if there
-// is any.
+// only returns the host's only address that other nodes could reach, preferring IPv4.
 func (h Host) only() (netip.Addr, error) {
 	var v4, all []netip.Addr
 	for _, addrs := range h.Interfaces {
@@ -211,10 +210,10 @@ func (h Host) only() (netip.Addr, error) {
 	return netip.Addr{}, fmt.Errorf("this host has several addresses (%v): name the one that others reach with --advertise-addr: %w", candidates, errdefs.ErrFailedPrecondition)
 }
 
-// reachable reports whether an address is chosen for a node without being named.
+// reachable reports whether an address may be selected for a node automatically.
 func reachable(a netip.Addr) bool { return nodeaddr.CheckShared(a) == nil && !a.IsLinkLocalUnicast() }
 
-// Resolve resolves what init and join are told about addresses.
+// Resolve resolves the address flags of init and join.
 func (h Host) Resolve(advertise, listen, dataPath string) (s Settings, err error) {
 	if s.Listen, err = h.listening(listen); err != nil {
 		return s, fmt.Errorf("--listen-addr: %w", err)
@@ -226,7 +225,7 @@ func (h Host) Resolve(advertise, listen, dataPath string) (s Settings, err error
 		return s, fmt.Errorf("--advertise-addr: %w", err)
 	}
 	if listen == "" {
-		// Another port that is advertised is the one to listen on as well.
+		// Listen on the advertised port, which may not be the default.
 		s.Listen = netip.AddrPortFrom(s.Listen.Addr(), s.Advertise.Port())
 	}
 	s.DataPath, err = h.tunnelEnd(s.Advertise.Addr(), dataPath)
@@ -236,8 +235,8 @@ func (h Host) Resolve(advertise, listen, dataPath string) (s Settings, err error
 // CheckShared returns an InvalidArgument if the settings only work in a single-node cluster.
 func (s Settings) CheckShared() error { return invalid(s.DataPath, nodeaddr.CheckShared(s.DataPath)) }
 
-// tunnelEnd is the address that the traffic between tasks leaves from. It must
-// be this host's own, while the one that others reach may be a router's.
+// tunnelEnd returns the source address for traffic between tasks. It must belong to this host,
+// whereas the advertised address may be a router's.
 func (h Host) tunnelEnd(advertised netip.Addr, dataPath string) (netip.Addr, error) {
 	if dataPath == "" {
 		if !h.has(advertised) {
@@ -260,7 +259,7 @@ func (h Host) tunnelEnd(advertised netip.Addr, dataPath string) (netip.Addr, err
 	return addr, nil
 }
 
-// WithPort completes HOST[:PORT] of a manager.
+// WithPort adds the default control port to a manager's HOST[:PORT] if it has none.
 func WithPort(remote string) string {
 	if addr, err := netip.ParseAddr(remote); err == nil {
 		return netip.AddrPortFrom(addr, spec.DefaultControlPort).String()

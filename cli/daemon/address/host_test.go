@@ -66,7 +66,7 @@ func TestMemberAddresses(t *testing.T) {
 	}}
 	tests := map[string]struct {
 		advertise, listen, dataPath string
-		want                        string // advertised, listened on, tunnel end
+		want                        string // advertise, listen and tunnel addresses
 		err                         string
 	}{
 		"address":                    {"192.0.2.7", "", "", "192.0.2.7:2377 [::]:2377 192.0.2.7", ""},

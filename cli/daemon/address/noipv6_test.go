@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/integration/needs"
 )
 
-// TestHostWithoutIPv6: a node that listens on all addresses, by default or since IPv6 was there,
-// listens on those that the host has, for control and for gossip.
+// TestHostWithoutIPv6 covers a node that listens on all addresses, by default or from when the host
+// had IPv6. Control and gossip must listen on the addresses that the host has.
 func TestHostWithoutIPv6(t *testing.T) {
 	if !needs.WithoutIPv6(t) {
 		return
@@ -22,7 +22,7 @@ func TestHostWithoutIPv6(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Listen = netip.AddrPortFrom(s.Listen.Addr(), 0) // any that is free
+	s.Listen = netip.AddrPortFrom(s.Listen.Addr(), 0) // any free port
 	l, err := net.Listen("tcp", s.Listen.String())
 	if err != nil {
 		t.Fatal(err)
@@ -37,7 +37,7 @@ func TestHostWithoutIPv6(t *testing.T) {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	cancel() // it listens, and leaves again
+	cancel() // Run listens, then exits
 	if err := g.Run(ctx); err != nil {
 		t.Error(err)
 	}

@@ -15,22 +15,22 @@ import (
 	"github.com/muster/muster/internal/atomicfile"
 )
 
-// Settings are what a node must remember of how it became a member.
+// Settings are the membership settings that a node persists.
 type Settings struct {
 	// Listen is the address of the control port.
 	Listen netip.AddrPort `json:"listen"`
-	// Advertise is the address at which others reach the control port.
+	// Advertise is the address at which other nodes reach the control port.
 	Advertise netip.AddrPort `json:"advertise"`
-	// DataPath is the address of the tunnel end.
+	// DataPath is the address of the tunnel endpoint.
 	DataPath netip.Addr `json:"data_path"`
 	// Managers are the control addresses known when the node joined.
 	Managers []string `json:"managers,omitempty"`
-	// Copy is set once another machine has proved to be this node at Advertise.
+	// Copy is set once another host has authenticated as this node at Advertise.
 	Copy bool `json:"copy,omitempty"`
 }
 
-// ListenHost is the address to listen on, empty for all of them. Written as
-// [::], all of them are refused by a kernel without IPv6, but for net.Listen.
+// ListenHost returns the address to listen on, or "" for all addresses. A kernel without IPv6
+// rejects the wildcard [::], except through net.Listen.
 func (s Settings) ListenHost() string {
 	if a := s.Listen.Addr(); !a.IsUnspecified() {
 		return a.String()
@@ -59,7 +59,7 @@ func Load(dir string) (Settings, error) {
 	return s, nil
 }
 
-// Save writes the settings so that a crash leaves the old file or the new one.
+// Save writes the settings atomically.
 func (s Settings) Save(dir string) error {
 	data, err := json.MarshalIndent(s, "", "  ")
 	if err == nil {
@@ -80,7 +80,7 @@ func Remove(dir string) error {
 	return err
 }
 
-// ExplainListen adds the remedy to an error of opening the control port.
+// ExplainListen adds a remedy to an error from opening the control port.
 func (s Settings) ExplainListen(err error) error {
 	if errors.Is(err, unix.EAFNOSUPPORT) {
 		return fmt.Errorf("cannot listen on %s: this host has no IPv6: choose another address with --listen-addr: %w", s.Listen, errdefs.ErrFailedPrecondition)

@@ -7,26 +7,27 @@ import (
 	auditpb "github.com/muster/muster/proto/audit/v1"
 )
 
-// One caller may fill one part in allowanceParts of a series in an allowancePeriod.
+// One caller may fill 1/allowanceParts of a series per allowancePeriod.
 const allowanceParts, allowancePeriod = 8, 24 * time.Hour
 
-// allowance keeps one caller from pushing the records of others, and its own earlier ones,
-// out of a series. Its zero value allows everything.
+// allowance is a per-caller quota. It keeps one caller from evicting other callers' records, or its
+// own earlier records, from a series. The zero value allows everything.
 type allowance struct {
 	each  int64 // bytes
 	since time.Time
 	spent map[string]int64
 }
 
-// take reports whether a record of so many bytes is within the allowance of its caller.
+// take charges size bytes to the record's caller and reports whether the caller is within its
+// quota.
 func (a *allowance) take(r *auditpb.Record, size int) bool {
 	who := r.GetCall().GetUser()
 	switch {
 	case a.each == 0:
 		return true
 	case r.GetCopiedAt() != nil:
-		who = r.GetNode() // which could name any user
-	case who == "", who == audit.Root: // who could as well remove the files
+		who = r.GetNode() // the node could claim any user
+	case who == "", who == audit.Root: // root could delete the files anyway
 		return true
 	}
 	if time.Since(a.since) >= allowancePeriod {

@@ -35,7 +35,7 @@ func TestFloodOfAUserPushesOutNoEarlierRecord(t *testing.T) {
 			defer start(t, l)()
 			add := func(user, recordID string) {
 				r := &auditpb.Record{Time: timestamppb.Now(), Id: recordID, Call: &callpb.Attribution{User: user}, Error: strings.Repeat("x", each)}
-				if name == copies { // of a node that makes up users
+				if name == copies { // from a node that forges users
 					r.CopiedAt, r.Node, r.Call.User = r.GetTime(), user, recordID
 				}
 				l.add(name, r)

@@ -16,21 +16,21 @@ import (
 	auditpb "github.com/muster/muster/proto/audit/v1"
 )
 
-// maxFile bounds a file, in bytes: tail reads one whole.
+// maxFile is the maximum file size in bytes, because tail reads an entire file into memory.
 const maxFile = 4 << 20
 
-// files are those of one series, numbered from 1. Only the newest grows, none is renamed or
-// truncated, and none is kept open, so an operator may copy or remove any of them.
+// files manages the files of one series, numbered from 1. Only the newest file grows. No file is
+// renamed, truncated or kept open, so an operator may copy or remove any of them.
 type files struct {
 	dir, name string
-	limit     int64 // of all together, in bytes
+	limit     int64 // total size limit, in bytes
 }
 
 func (f files) path(number uint64) string {
 	return filepath.Join(f.dir, fmt.Sprintf("%s-%08d.jsonl", f.name, number))
 }
 
-// each is the size at which a file is full.
+// each returns the size at which a file is full.
 func (f files) each() int64 { return min(f.limit/8, maxFile) }
 
 // list returns the numbers of the files, oldest first.
@@ -49,7 +49,7 @@ func (f files) list() (numbers []uint64, err error) {
 	return numbers, err
 }
 
-// append writes lines durably, and returns how many of them are whole in the files.
+// append writes lines durably and returns how many were written completely.
 func (f files) append(lines [][]byte) (written int, err error) {
 	for err == nil && written < len(lines) {
 		var n int
@@ -68,7 +68,7 @@ func (f files) fill(lines [][]byte) (written int, err error) {
 	var data []byte
 	if last := []byte{'\n'}; size > 0 {
 		if _, err := file.ReadAt(last, size-1); err != nil || last[0] != '\n' {
-			data = []byte{'\n'} // ends the line that a crash or a full disk has torn
+			data = []byte{'\n'} // terminates a line torn by a crash or a full disk
 		}
 	}
 	start := len(data)
@@ -82,7 +82,7 @@ func (f files) fill(lines [][]byte) (written int, err error) {
 	return bytes.Count(data[start:max(n, start)], []byte{'\n'}), errors.Join(err, file.Sync(), file.Close())
 }
 
-// open returns the newest file if it has room for so many bytes, and else the next.
+// open returns the newest file if it has space for room more bytes, and otherwise a new file.
 func (f files) open(room int) (file *os.File, size int64, err error) {
 	numbers, err := f.list()
 	if err != nil {
@@ -102,12 +102,12 @@ func (f files) open(room int) (file *os.File, size int64, err error) {
 	}
 	file, err = os.OpenFile(f.path(number), os.O_RDWR|os.O_APPEND|os.O_CREATE, 0o600)
 	if err == nil && size == 0 {
-		_ = atomicfile.SyncDir(f.dir) // makes the new name durable, as far as the file system can
+		_ = atomicfile.SyncDir(f.dir) // best effort to make the new name durable
 	}
 	return file, size, err
 }
 
-// size is 0 for a file that is gone.
+// size returns the size of a file, or 0 if it no longer exists.
 func (f files) size(number uint64) int64 {
 	info, err := os.Stat(f.path(number))
 	if err != nil {
@@ -116,7 +116,7 @@ func (f files) size(number uint64) int64 {
 	return info.Size()
 }
 
-// trim removes the oldest files until a new one of that size is within the limit.
+// trim removes the oldest files until a new file of the given size fits within the limit.
 func (f files) trim(numbers []uint64, size int64) error {
 	for _, number := range slices.Backward(numbers) {
 		if size += f.size(number); size > f.limit {

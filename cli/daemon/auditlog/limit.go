@@ -9,25 +9,25 @@ import (
 	callpb "github.com/muster/muster/proto/call/v1"
 )
 
-// limitPeriod is the time for which a limit holds.
+// limitPeriod is the rate limit window.
 const limitPeriod = time.Minute
 
-// limit bounds the records that each caller adds to a series, and counts the rest.
+// limit rate-limits the records that each caller adds to a series, and counts the dropped records.
 type limit struct {
-	// each is how many records a caller gets in a period. Beyond so many callers, all
-	// further ones count as one.
+	// each is the number of records allowed per caller and period. callers is the number of callers
+	// tracked separately; all additional callers share one limit.
 	each, callers int
 
 	mu     sync.Mutex
 	counts map[caller]*count
 }
 
-// caller is a user or a node by its name, or a stranger by its address.
+// caller identifies a user or a node by name, or an unauthenticated client by address.
 type caller struct{ user, source string }
 
 type count struct {
 	n    int
-	over time.Time // when the limit was passed
+	over time.Time // when the limit was exceeded
 }
 
 func (l *limit) allow(who caller) bool {
@@ -49,7 +49,7 @@ func (l *limit) allow(who caller) bool {
 	return c.n <= l.each
 }
 
-// reset begins the next period, and returns a gap for each caller that was over the limit.
+// reset starts the next period and returns a gap record for each caller that exceeded the limit.
 func (l *limit) reset(log *Log) (gaps []*auditpb.Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	auditpb "github.com/muster/muster/proto/audit/v1"
 )
 
-// maxLine is more than any record takes that has been through audit.Bound, in bytes.
+// maxLine exceeds the size in bytes of any record that has passed through audit.Bound.
 const maxLine = 512 << 10
 
 // encode returns a record as one line of JSON.
@@ -20,7 +20,7 @@ func encode(r *auditpb.Record) ([]byte, error) {
 		return nil, err
 	}
 	var line bytes.Buffer
-	err = json.Compact(&line, data) // protojson varies its spaces on purpose
+	err = json.Compact(&line, data) // protojson deliberately varies its white space
 	line.WriteByte('\n')
 	return line.Bytes(), err
 }
@@ -34,7 +34,7 @@ func decode(line []byte) *auditpb.Record {
 	return r
 }
 
-// timeOf returns the time of a line without decoding the rest, if it stands first.
+// timeOf returns the time of a line without decoding the rest, if time is the first field.
 func timeOf(line []byte) (t time.Time, ok bool) {
 	rest, ok := bytes.CutPrefix(line, []byte(`{"time":"`))
 	stamp, _, _ := bytes.Cut(rest, []byte(`"`))

@@ -1,5 +1,5 @@
-// Package auditlog keeps the audit log of one node: it records the calls that come in,
-// writes records to files without making anybody wait, and reads them back. See DESIGN.md.
+// Package auditlog implements the audit log of one node: it records incoming calls, writes the
+// records to files without blocking callers, and reads them back. See DESIGN.md.
 package auditlog
 
 import (
@@ -19,7 +19,7 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-// What a log may take on disk, in bytes.
+// Limits for the size of a log on disk, in bytes.
 const (
 	MinSize     = 16 << 20
 	DefaultSize = 256 << 20
@@ -27,39 +27,39 @@ const (
 )
 
 const (
-	// maxQueued bounds the bytes of one series that wait for the disk.
+	// maxQueued limits the bytes queued for the disk per series.
 	maxQueued = 4 << 20
-	// retryPeriod is the pause after a write that failed.
+	// retryPeriod is the delay after a failed write.
 	retryPeriod = time.Second
-	// flushTimeout is how long a reader, or a daemon that stops, waits for the disk.
+	// flushTimeout is how long a reader or a stopping daemon waits for the disk.
 	flushTimeout = 2 * time.Second
 )
 
-// The series of a log. Each has its own files, queue and share of the size, so that
-// records of one kind never push out those of another.
+// The series of a log. Each has its own files, queue and share of the size limit, so that records
+// of one kind never evict records of another.
 const (
 	changes   = "changes"   // committed changes
-	calls     = "calls"     // other calls of users that went through
-	copies    = "copies"    // of other nodes' calls and denials
-	refusals  = "refusals"  // calls of users that were denied or failed
-	workers   = "workers"   // calls of workers
-	strangers = "strangers" // refusals of callers without an identity
-	excess    = "excess"    // what is beyond its caller's allowance in another series
+	calls     = "calls"     // other successful calls by users
+	copies    = "copies"    // copies of other nodes' calls and denials
+	refusals  = "refusals"  // denied or failed calls by users
+	workers   = "workers"   // calls by workers
+	strangers = "strangers" // rejected calls by unauthenticated clients
+	excess    = "excess"    // records over their caller's quota in another series
 )
 
 var errSlow = errors.New("the disk does not answer")
 
-// series is one of them, with what waits to be written.
+// series holds the files and the write queue of one series.
 type series struct {
 	files files
 
 	// Guarded by Log.mu.
 	queue   [][]byte // lines
-	queued  int      // their bytes
-	lost    uint64   // records for which the queue had no room, since lostAt
+	queued  int      // total bytes in queue
+	lost    uint64   // records dropped since lostAt because the queue was full
 	lostAt  time.Time
-	failure error           // of the last write
-	applied *auditpb.Record // the newest that was made of a raft log entry
+	failure error           // error from the last write
+	applied *auditpb.Record // newest record created from a raft log entry
 	allowed allowance
 }
 
@@ -72,12 +72,12 @@ type Log struct {
 	write  func(files, [][]byte) (int, error) // files.append, except in tests
 
 	mu             sync.Mutex
-	taken, written uint64        // count lines
-	changed        chan struct{} // closed when the writer has been through all series
+	taken, written uint64        // line counts
+	changed        chan struct{} // closed after each write pass over all series
 }
 
-// New returns the log in dir of the node with that host name. It takes about size bytes at
-// most, DefaultSize if 0, and touches no file until it is used.
+// New returns the log in dir for the node with the given host name. The log uses at most about size
+// bytes, or DefaultSize if size is 0. It touches no file until it is used.
 func New(dir, node string, size int64, log *slog.Logger) *Log {
 	l := &Log{node: node, log: log, wake: make(chan struct{}, 1), write: files.append, changed: make(chan struct{})}
 	for _, s := range []struct {
@@ -97,8 +97,8 @@ func (l *Log) named(name string) *series {
 	return l.series[slices.IndexFunc(l.series, func(s *series) bool { return s.files.name == name })]
 }
 
-// Applying returns what takes the records of each raft log entry that a manager applies.
-// That function never blocks, and skips the entries which the log has already.
+// Applying returns a function that receives the records of each raft log entry that a manager
+// applies. The function never blocks and skips entries that are already in the log.
 func (l *Log) Applying(ctx context.Context) func([]*auditpb.Record) {
 	for _, name := range []string{changes, copies} {
 		s := l.named(name)
@@ -107,7 +107,7 @@ func (l *Log) Applying(ctx context.Context) func([]*auditpb.Record) {
 			l.log.WarnContext(ctx, "the audit log may get records twice", "err", err)
 		}
 		l.mu.Lock()
-		// One from a clock that was ahead would make all entries of the next cluster look old.
+		// A record from a clock that was ahead would make all entries of the next cluster look old.
 		if s.applied = cmp.Or(s.applied, last); committed(s.applied).After(time.Now()) {
 			s.applied = nil
 		}
@@ -126,8 +126,8 @@ func (l *Log) Applying(ctx context.Context) func([]*auditpb.Record) {
 	}
 }
 
-// advance reports whether r is of an entry that s has not seen. A lower index with a later
-// time is one: the cluster was restored, or is another.
+// advance reports whether r belongs to an entry that s has not seen. An entry with a lower index
+// but a later time is new: the cluster was restored or is a different cluster.
 func (l *Log) advance(s *series, r *auditpb.Record) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -138,10 +138,10 @@ func (l *Log) advance(s *series, r *auditpb.Record) bool {
 	return true
 }
 
-// committed returns the time of the entry that r was made of.
+// committed returns the time of the entry from which r was created.
 func committed(r *auditpb.Record) time.Time { return cmp.Or(r.GetCopiedAt(), r.GetTime()).AsTime() }
 
-// add queues a record that has been through [audit.Bound], or counts it as lost.
+// add queues a record that has passed through [audit.Bound], or counts it as lost.
 func (l *Log) add(name string, r *auditpb.Record) {
 	s := l.named(name)
 	line, err := encode(r)
@@ -150,7 +150,8 @@ func (l *Log) add(name string, r *auditpb.Record) {
 	if !s.allowed.take(r, len(line)) {
 		s = l.named(excess)
 	}
-	// Once one is lost, all are until the gap is queued: it must stand where they are missing.
+	// After one record is lost, drop all records until the gap record is queued, so that it appears
+	// where they are missing.
 	if err == nil && s.lost == 0 && s.queued+len(line) <= maxQueued {
 		l.enqueue(s, line)
 	} else if s.lost++; s.lost == 1 {
@@ -162,18 +163,19 @@ func (l *Log) add(name string, r *auditpb.Record) {
 	}
 }
 
-// enqueue needs l.mu.
+// enqueue requires l.mu to be held.
 func (l *Log) enqueue(s *series, line []byte) {
 	s.queue, s.queued = append(s.queue, line), s.queued+len(line)
 	l.taken++
 }
 
-// gap returns the record of so many that were not written from a time on.
+// gap returns a gap record for the records that were lost since from.
 func (l *Log) gap(from time.Time, lost uint64, why string) *auditpb.Record {
 	return &auditpb.Record{Time: timestamppb.New(from), Id: id.New(), Node: l.node, Result: audit.Gap, Lost: lost, Error: why}
 }
 
-// run writes records until ctx is done, and then what is left, unless the disk hangs.
+// run writes records until ctx is done. It then flushes the remaining records, unless the disk
+// hangs.
 func (l *Log) run(ctx context.Context) {
 	done := make(chan struct{})
 	go func() {
@@ -201,7 +203,7 @@ func (l *Log) run(ctx context.Context) {
 	}
 }
 
-// writeAll writes what waits, and reports whether the disk took all of it.
+// writeAll writes all queued records and reports whether every write succeeded.
 func (l *Log) writeAll(ctx context.Context) (ok bool) {
 	ok = true
 	for _, s := range l.series {
@@ -236,13 +238,13 @@ func (l *Log) writeQueue(ctx context.Context, s *series) (ok bool) {
 	return err == nil
 }
 
-// writeGap records what was lost, now that the disk works again.
+// writeGap records the number of lost records once the disk works again.
 func (l *Log) writeGap(ctx context.Context, s *series) (ok bool) {
 	l.mu.Lock()
 	lost := s.lost
 	if lost > 0 {
 		why := fmt.Sprintf("the disk was full or too slow for %s until %s", s.files.name, time.Now().UTC().Format(time.RFC3339))
-		line, _ := encode(l.gap(s.lostAt, lost, why)) // it has no text from outside
+		line, _ := encode(l.gap(s.lostAt, lost, why)) // contains no external input
 		l.enqueue(s, line)
 		s.lost = 0
 	}
@@ -262,7 +264,7 @@ func (l *Log) progress() (taken, written uint64, changed <-chan struct{}) {
 	return l.taken, l.written, l.changed
 }
 
-// flush waits until the records taken so far are in the files. The error says why not.
+// flush waits until all records queued so far are written. On timeout, the error gives the cause.
 func (l *Log) flush(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
 	defer cancel()
@@ -276,7 +278,7 @@ func (l *Log) flush(ctx context.Context) error {
 	return nil
 }
 
-// backlog tells of the records that are not in the files; nil if there are none.
+// backlog returns an error that describes the unwritten records, or nil if there are none.
 func (l *Log) backlog() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -26,7 +26,7 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
-// reports counts what would go to the leader.
+// reports counts the node events that would be sent to the leader.
 type reports struct{ atomic.Int32 }
 
 func (*reports) Task(string) *clusterpb.Task { return nil }
@@ -39,7 +39,7 @@ func start(t *testing.T, l *Log) (stop func()) {
 	return NewRecorder(l, new(reports)).Start(t.Context())
 }
 
-// change is the record of the entry with that index, committed so many seconds after 1970.
+// change returns the record of the entry at index, committed at the given Unix time.
 func change(index, seconds int) []*auditpb.Record {
 	return []*auditpb.Record{{Time: &timestamppb.Timestamp{Seconds: int64(seconds)}, Id: strconv.Itoa(seconds), Index: uint64(index), Result: audit.OK}}
 }
@@ -224,8 +224,8 @@ func TestLargestRecordCanBeRead(t *testing.T) {
 	}
 }
 
-// FuzzRead: whatever a file holds, and wherever a cursor points, reading ends and finds the
-// record that is appended, and a filter only ever leaves records out.
+// FuzzRead checks that reading terminates and finds an appended record, for any file content and
+// cursor. It also checks that a filter only removes records.
 func FuzzRead(f *testing.F) {
 	line, _ := encode(change(1, 1)[0])
 	f.Add(line, uint64(0), "result=ok")

@@ -16,10 +16,10 @@ import (
 	auditpb "github.com/muster/muster/proto/audit/v1"
 )
 
-// pageBytes is how much a page decodes at most, but for its last record.
+// pageBytes is the maximum number of bytes decoded per page, excluding its last record.
 const pageBytes = 1 << 20
 
-// query is what a reader asks for.
+// query is a read request with its parsed filter.
 type query struct {
 	*auditpb.ReadAuditRequest
 	filter audit.Filter
@@ -88,10 +88,10 @@ type scanner struct {
 
 	file   *os.File
 	reader *bufio.Reader
-	// number and offset are where head begins, or where the next record will.
+	// number and offset are the position of head, or of the next record to be written.
 	number, offset uint64
 	head           *auditpb.Record // nil at the end
-	length         int             // of head's line
+	length         int             // length of head's line
 	warnings       []string
 }
 
@@ -113,7 +113,7 @@ func (sc *scanner) start(at *auditpb.Position) (err error) {
 	return sc.advance()
 }
 
-// open goes to sc.offset in the next file. One that is gone by now counts as empty.
+// open seeks to sc.offset in the next file. A file that has been removed counts as empty.
 func (sc *scanner) open() (err error) {
 	sc.close()
 	sc.number, sc.later = sc.later[0], sc.later[1:]
@@ -131,11 +131,11 @@ func (sc *scanner) open() (err error) {
 
 func (sc *scanner) close() {
 	if sc.file != nil {
-		_ = sc.file.Close() // it was only read
+		_ = sc.file.Close() // read-only
 	}
 }
 
-// advance moves head to the next record of a time that is asked for.
+// advance moves head to the next record in the requested time range.
 func (sc *scanner) advance() error {
 	for sc.head = nil; sc.head == nil; {
 		sc.offset, sc.length = sc.offset+uint64(sc.length), 0
@@ -152,7 +152,7 @@ func (sc *scanner) advance() error {
 		case !errors.Is(err, io.EOF):
 			return err
 		case len(sc.later) == 0:
-			return nil // a line without its end may be being written
+			return nil // an unterminated line may still be being written
 		default:
 			if length > 0 {
 				sc.warnDamaged()
@@ -166,7 +166,7 @@ func (sc *scanner) advance() error {
 	return nil
 }
 
-// line returns the next line and its length. One that is too long for a record is cut.
+// line returns the next line and its length. It truncates a line that is too long to be a record.
 func (sc *scanner) line() (line []byte, length int, err error) {
 	for err = bufio.ErrBufferFull; errors.Is(err, bufio.ErrBufferFull); {
 		var part []byte

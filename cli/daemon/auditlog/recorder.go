@@ -23,15 +23,15 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// Cluster is what a recorder needs of the cluster that its node may be in. No method blocks.
+// Cluster is a recorder's interface to the node's cluster, if there is one. No method blocks.
 type Cluster interface {
-	// Task returns a task, or nil if this node does not know it.
+	// Task returns a task, or nil if it is unknown on this node.
 	Task(taskID string) *clusterpb.Task
-	// Report queues a note for the leader.
+	// Report queues a node event for the leader.
 	Report(*eventspb.Note)
 }
 
-// Recorder records the calls that come in at a node's gates.
+// Recorder records the calls that arrive at a node's listeners.
 type Recorder struct {
 	Log *Log
 
@@ -42,7 +42,7 @@ type Recorder struct {
 
 var _ mtls.Auditor = (*Recorder)(nil)
 
-// NewRecorder returns a recorder that writes nothing until it is run.
+// NewRecorder returns a recorder that writes nothing until it is started.
 func NewRecorder(log *Log, cluster Cluster) *Recorder {
 	return &Recorder{Log: log, cluster: cluster, limits: map[string]*limit{
 		refusals:  {each: 120, callers: 1000},
@@ -70,7 +70,7 @@ func (r *Recorder) Start(ctx context.Context) (stop func()) {
 	}
 }
 
-// count records after each period, and at the end, what the limits have kept out.
+// count writes gap records for rate-limited calls after each period and on shutdown.
 func (r *Recorder) count(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {
@@ -102,19 +102,19 @@ func (r *Recorder) Refuse(ctx context.Context, who call.Principal, server, why s
 	})
 }
 
-// outcome is how far a call has come.
+// outcome is the current state or result of a call.
 type outcome struct {
 	method string
-	// request decodes the first message, if there was one. A flood does not get that far.
+	// request decodes the first message, if there was one. It is not called for rate-limited calls.
 	request func() proto.Message
 	err     error
-	// stream is the same in both records of a stream that has started; else empty.
+	// stream is the ID shared by both records of a started stream, and empty otherwise.
 	stream   string
 	running  bool
 	exitCode *int32
 }
 
-// record adds the record of a call, if it is due one.
+// record adds a record for a call if the call must be audited.
 func (r *Recorder) record(ctx context.Context, o outcome) {
 	rule, _ := call.Lookup(o.method)
 	err := rpcerror.FromWire(o.err)
@@ -130,7 +130,7 @@ func (r *Recorder) record(ctx context.Context, o outcome) {
 	if who.GetUser() == audit.Anonymous {
 		key.source = who.GetSource()
 	}
-	// Clients repeat a write while there is no leader, and a node that leaves polls its drain.
+	// Clients retry a write while there is no leader, and a leaving node polls its drain.
 	repeated := errdefs.IsUnavailable(err) && o.stream == "" && (name == refusals || name == calls) && who.GetRequestId() != ""
 	if repeated || err == nil && o.method == memberpb.MemberService_Drain_FullMethodName {
 		if _, due := r.retries.Pass(who.GetUser() + " " + o.method + " " + result + " " + who.GetRequestId()); !due {
@@ -154,27 +154,27 @@ func (r *Recorder) record(ctx context.Context, o outcome) {
 	}
 	audit.Bound(rec)
 	r.Log.add(name, rec)
-	// Strangers and nodes must not make the managers write, and neither must a typing error.
+	// Unauthenticated clients, nodes and typos must not cause writes on the managers.
 	byHand := p.Kind == call.Local || p.Kind == call.Person || rule.Permission != "" && result != audit.Denied
 	if byHand && (name == calls || name == refusals && result == audit.Denied) {
 		r.cluster.Report(audit.ToNote(rec))
 	}
 }
 
-// seriesOf returns the series that takes the record of a call.
+// seriesOf returns the series for a call's record.
 func seriesOf(p call.Principal, result string, started bool) string {
 	switch known := isKnown(p); {
 	case !known && result != audit.OK:
 		return strangers
-	case !known, p.Kind == call.Worker: // the first has joined with a token
+	case !known, p.Kind == call.Worker: // an unknown caller has joined with a token
 		return workers
 	case result == audit.OK, started:
 		return calls
 	case result == audit.Unknown && p.Kind != call.Manager:
-		return calls // or whoever hangs up at once could act beyond the limit of refusals
+		return calls // else a caller that disconnects immediately could act unrecorded past the refusals limit
 	}
 	return refusals
 }
 
-// isKnown reports whether a caller has proven to be root, a node or a user.
+// isKnown reports whether a caller has authenticated as root, a node or a user.
 func isKnown(p call.Principal) bool { return p.Kind&(call.Local|call.AnyNode) != 0 || p.User != "" }

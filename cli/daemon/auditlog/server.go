@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// waitTimeout is how long a follower's call is held while nothing happens.
+	// waitTimeout is how long a follow request waits for new records.
 	waitTimeout = 10 * time.Second
-	// maxReaders bounds the calls that read files at once. On a disk that hangs, each
-	// takes a thread for good.
+	// maxReaders limits the calls that read files concurrently. On a hung disk, each one blocks a
+	// thread permanently.
 	maxReaders = 16
 )
 
@@ -33,7 +33,7 @@ type Server struct {
 	readers atomic.Int32
 }
 
-// ListAuditNodes names the logs that a reader should ask for.
+// ListAuditNodes returns the nodes whose logs a reader should request.
 func (s *Server) ListAuditNodes(context.Context, *auditpb.ListAuditNodesRequest) (*auditpb.ListAuditNodesResponse, error) {
 	r := &auditpb.ListAuditNodesResponse{Names: make(map[string]string), Alone: s.Managers == nil}
 	if s.Managers != nil {
@@ -43,7 +43,8 @@ func (s *Server) ListAuditNodes(context.Context, *auditpb.ListAuditNodesRequest)
 	return r, nil
 }
 
-// ReadAudit returns a page. The first has what was recorded before the call.
+// ReadAudit returns a page of records. The first request flushes the log, so it covers everything
+// recorded before the call.
 func (s *Server) ReadAudit(ctx context.Context, r *auditpb.ReadAuditRequest) (*auditpb.ReadAuditResponse, error) {
 	filter, err := audit.ParseFilter(r.GetFilters())
 	if err != nil {

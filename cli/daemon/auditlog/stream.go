@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	// maxExit is more than a session's last message takes, in bytes.
+	// maxExit exceeds the size of a session's last message, in bytes.
 	maxExit = 1 << 10
-	// requestTimeout is how long a refusal is held back for the request to arrive.
+	// requestTimeout is how long a rejection is delayed to wait for the request message.
 	requestTimeout = 100 * time.Millisecond
 )
 
-// Stream implements [mtls.Auditor]. It also sees single calls that this node hands on.
+// Stream implements [mtls.Auditor]. It also receives the unary calls that this node forwards.
 func (r *Recorder) Stream(in grpc.ServerStream, method string, serve func(grpc.ServerStream) error) error {
 	ctx := in.Context()
 	if call.IsForwarded(ctx) {
@@ -37,31 +37,32 @@ func (r *Recorder) Stream(in grpc.ServerStream, method string, serve func(grpc.S
 	s := &stream{RecordedStream: call.RecordedStream{ServerStream: in}, recorder: r, method: method}
 	if rule.Audited {
 		d := call.Describe(method)
-		// A call for the leader is checked there, and a session answers once its process runs.
+		// A call for the leader is checked on the leader, and a session responds once its process is
+		// running.
 		s.startsOnSend, s.startsOnRecv = d.IsStreamingServer(), d.IsStreamingClient() && !rule.Leader && !s.isSession()
 	}
 	err := serve(s)
-	inLog := rule.Leader && s.Recorded() // any other call may have been answered by a worker
+	inLog := rule.Leader && s.Recorded() // a worker may have served any other call
 	if o := s.end(err); err != nil || !inLog || o.stream != "" {
 		r.record(ctx, o)
 	}
 	return err
 }
 
-// stream watches the messages of a call, which are frames if the call is handed on.
+// stream observes the messages of a call. They are raw frames if the call is forwarded.
 type stream struct {
 	call.RecordedStream
 	recorder *Recorder
 	method   string
-	// These say which message shows that the call has passed all checks: the first that is
-	// sent, or the second that its handler asks for.
+	// These select the message that proves the call has passed all checks: the first message sent, or
+	// the second message that the handler tries to receive.
 	startsOnSend, startsOnRecv bool
 
 	mu    sync.Mutex
-	id    string // set by the start
+	id    string // set by start
 	asked bool   // RecvMsg was called
 	ended bool
-	first []byte // the request; nil until it has come
+	first []byte // the request; nil until received
 	last  []byte // the newest response of a session, if it may be the exit
 }
 
@@ -108,7 +109,7 @@ func (s *stream) SendMsg(m any) error {
 	return s.ServerStream.SendMsg(m)
 }
 
-// start records that the stream is under way, once.
+// start records, once, that the stream has started.
 func (s *stream) start() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -126,7 +127,8 @@ func (s *stream) end(err error) outcome {
 	return outcome{method: s.method, request: s.request(), err: err, stream: s.id, exitCode: s.exitCode()}
 }
 
-// request returns what decodes the request. It needs s.mu, as exitCode does; its result does not.
+// request returns a function that decodes the request. Like exitCode, it requires s.mu to be held;
+// the returned function does not.
 func (s *stream) request() func() proto.Message {
 	first, unread := s.first, !s.asked && s.ended && isKnown(call.From(s.Context()))
 	return func() proto.Message {
@@ -141,7 +143,7 @@ func (s *stream) request() func() proto.Message {
 	}
 }
 
-// newRequest returns an empty request of a method, or nil if there is no such method.
+// newRequest returns an empty request message for a method, or nil if there is no such method.
 func newRequest(fullMethod string) proto.Message {
 	method := call.Describe(fullMethod)
 	if method == nil {
@@ -154,8 +156,8 @@ func newRequest(fullMethod string) proto.Message {
 	return kind.New().Interface()
 }
 
-// receiveLate gets the request of a call that was refused unread: the record should say
-// what was tried. The goroutine ends with the call.
+// receiveLate receives the request of a call that was rejected before it was read, so that the
+// record shows the attempted operation. The goroutine exits when the call ends.
 func (s *stream) receiveLate(m proto.Message) proto.Message {
 	received := make(chan error, 1)
 	go func() { received <- s.ServerStream.RecvMsg(m) }()
@@ -177,7 +179,7 @@ func (s *stream) exitCode() *int32 {
 	return &r.GetExit().Code
 }
 
-// wire returns a copy of a message or a frame as it is sent; nil if that exceeds limit bytes.
+// wire returns a copy of the wire encoding of a message or frame, or nil if it exceeds limit bytes.
 func wire(m any, limit int) []byte {
 	data, err := forward.Codec().Marshal(m)
 	if err != nil {

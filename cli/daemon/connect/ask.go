@@ -16,16 +16,15 @@ import (
 )
 
 const (
-	// askPause is how long to wait before the next manager is asked.
+	// askPause is the delay before trying the next manager.
 	askPause = 200 * time.Millisecond
-	// connectTimeout bounds connecting: a machine that is gone does not refuse,
-	// and another manager may answer.
+	// connectTimeout limits a connection attempt: a host that is down does not refuse the connection,
+	// and another manager may be available.
 	connectTimeout = 2 * time.Second
 )
 
-// AskAny makes a call to the managers known at the time, one after the other and
-// over again while none can answer, until ctx is done: then it tells why none
-// could. There must be one.
+// AskAny tries a call on each currently known manager in turn, and keeps retrying while none is
+// available. When ctx is done it returns the last error. managers must return at least one address.
 func (c Connector) AskAny(ctx context.Context, managers func() []string, call func(context.Context, *grpc.ClientConn) error) error {
 	var why error
 	for i := 0; ; i++ {
@@ -46,7 +45,7 @@ func (c Connector) AskAny(ctx context.Context, managers func() []string, call fu
 	}
 }
 
-// pause waits before the next attempt; false when ctx is done.
+// pause waits before the next attempt. It returns false if ctx is done.
 func pause(ctx context.Context) bool {
 	select {
 	case <-ctx.Done():
@@ -56,9 +55,9 @@ func pause(ctx context.Context) bool {
 	}
 }
 
-// ask makes a call to the first manager that is reached. Unavailable means that
-// none was, or that it had no leader to ask or took so long that another one
-// should be asked.
+// ask sends a call to the first manager that it reaches. Unavailable means that no manager was
+// reached, that the manager had no leader, or that it took so long that another manager should be
+// tried.
 func (c Connector) ask(ctx context.Context, managers []string, call func(context.Context, *grpc.ClientConn) error) error {
 	conn, addr, err := c.Reach(ctx, managers)
 	if err != nil {
@@ -73,8 +72,7 @@ func (c Connector) ask(ctx context.Context, managers []string, call func(context
 	return errors.Join(err, conn.Close())
 }
 
-// share is what one manager may take of the time that is left: a half, so that
-// there is time to ask another one.
+// share limits one manager to half of the remaining time, which leaves time to try another.
 func share(ctx context.Context) (context.Context, context.CancelFunc) {
 	end, ok := ctx.Deadline()
 	if !ok {
@@ -83,8 +81,8 @@ func share(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, time.Until(end)/2)
 }
 
-// Reach connects to the managers beside each other and returns the first that
-// is there, or why the one asked first is not.
+// Reach connects to the managers concurrently and returns the first connection that succeeds. If
+// none does, it returns the first manager's error.
 func (c Connector) Reach(ctx context.Context, managers []string) (conn *grpc.ClientConn, addr string, err error) {
 	for a := range agent.Beside(ctx, managers, c.connected, func(conn *grpc.ClientConn) { _ = conn.Close() }) {
 		if a.Err == nil {
@@ -100,8 +98,8 @@ func (c Connector) Reach(ctx context.Context, managers []string) (conn *grpc.Cli
 	return nil, "", err
 }
 
-// connected returns the connection to the manager at addr once it is made or has
-// failed; the first call tells why it failed.
+// connected returns the connection to the manager at addr once it is established or has failed. If
+// it failed, the first call on it returns the cause.
 func (c Connector) connected(ctx context.Context, addr string) (*grpc.ClientConn, error) {
 	conn, err := c.To(addr, mtls.AnyManager())
 	if err != nil {

@@ -22,8 +22,8 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// managersAt is a network in which some managers answer, and the others are
-// silent: what is frozen takes connections, and what is gone does not refuse.
+// managersAt is a network in which only some managers respond. The others hang: a frozen manager
+// accepts connections, and a missing host does not reject them.
 type managersAt struct {
 	answer map[string]*bufconn.Listener
 	dialed *sync.Map // the addresses
@@ -38,13 +38,13 @@ func (n managersAt) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return nil, ctx.Err()
 }
 
-// asking returns what asks the managers, of which those given answer.
+// asking returns a Connector and a network in which only the given managers respond.
 func asking(t *testing.T, answer ...string) (Connector, managersAt) {
 	t.Helper()
 	return askingOf(t, func(grpc.ServiceRegistrar) {}, answer...)
 }
 
-// askingOf is asking, of managers that serve what is registered.
+// askingOf is like asking, but the managers serve the services that register adds.
 func askingOf(t *testing.T, register func(grpc.ServiceRegistrar), answer ...string) (Connector, managersAt) {
 	t.Helper()
 	ca := mtlstest.New(t, "c1")
@@ -69,7 +69,7 @@ func askingOf(t *testing.T, register func(grpc.ServiceRegistrar), answer ...stri
 	return Connector{Dial: n.Dial, Credentials: func() *mtls.Credentials { return own }}, n
 }
 
-// target is the address that a connection is to.
+// target returns the address of a connection's peer.
 func target(conn *grpc.ClientConn) string { return conn.Target()[len("passthrough:"):] }
 
 const first, second, third = "192.0.2.1:2377", "192.0.2.2:2377", "192.0.2.3:2377"
@@ -95,8 +95,8 @@ func TestAskTellsWhichManagerWasSilent(t *testing.T) {
 	})
 }
 
-// TestAskPassesBySilentManagers: those that are frozen or gone do not take the
-// time that a user waits.
+// TestAskPassesBySilentManagers checks that frozen or missing managers do not use up the user's
+// timeout.
 func TestAskPassesBySilentManagers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := asking(t, third)
@@ -117,8 +117,8 @@ func TestAskPassesBySilentManagers(t *testing.T) {
 	})
 }
 
-// TestAskGoesOnToTheNextManager: one that was reached and then falls silent
-// leaves time to ask another.
+// TestAskGoesOnToTheNextManager checks that there is time to try another manager when one connects
+// and then stops responding.
 func TestAskGoesOnToTheNextManager(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := asking(t, first, second)

@@ -1,5 +1,5 @@
-// Package connect is how a node calls the control ports of others: a certain node, or
-// whichever manager answers.
+// Package connect connects a node to the control ports of other nodes: either a specific node or
+// any available manager.
 package connect
 
 import (
@@ -24,36 +24,36 @@ import (
 type Connector struct {
 	// Dial opens a TCP connection to HOST:PORT.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
-	// Credentials returns those that the node has now.
+	// Credentials returns the node's current credentials.
 	Credentials func() *mtls.Credentials
 	// Renewed is [mtls.Holder.Renewed]; nil if the credentials never change.
 	Renewed func() <-chan struct{}
 }
 
-// To prepares a connection to the control port at addr, which must be that of
-// a node that want describes; it is made by the first call. Errors come as
-// their errdefs kinds.
+// To returns a connection to the control port at addr, whose node must match want. It dials on the
+// first call. Calls return errdefs errors.
 func (c Connector) To(addr string, want mtls.Peer) (*grpc.ClientConn, error) {
 	return c.client(addr, want, rpcerror.DialOptions()...)
 }
 
-// Node is a connection to the node of that id.
+// Node returns a connection to the node with the given ID.
 func (c Connector) Node(nodeID, addr string) (*grpc.ClientConn, error) {
 	return c.To(addr, mtls.Peer{NodeID: nodeID})
 }
 
-// Forwarding is a connection to a manager that hands calls on as they are.
+// Forwarding returns a connection for forwarding calls unchanged to a manager.
 func (c Connector) Forwarding(addr string) (*grpc.ClientConn, error) {
 	return c.asManager().client(addr, mtls.AnyManager())
 }
 
-// Relaying is a connection to the node of that id that hands calls on as they are.
+// Relaying returns a connection for forwarding calls unchanged to the node with the given ID.
 func (c Connector) Relaying(nodeID, addr string) (*grpc.ClientConn, error) {
 	return c.asManager().client(addr, mtls.Peer{NodeID: nodeID})
 }
 
-// asManager fails to connect once the node has a worker's certificate, as a demoted one has
-// just before it restarts. The calls that it hands on would be taken for its own.
+// asManager returns a Connector that fails to connect once the node has a worker certificate, as a
+// demoted node does just before it restarts. Otherwise its forwarded calls would be attributed to
+// the node itself.
 func (c Connector) asManager() Connector {
 	current := c.Credentials
 	c.Credentials = func() *mtls.Credentials {
@@ -65,7 +65,7 @@ func (c Connector) asManager() Connector {
 	return c
 }
 
-// Raft opens a raft stream to the manager of that id at addr.
+// Raft opens a raft stream to the manager with the given ID at addr.
 func (c Connector) Raft(ctx context.Context, nodeID, addr string) (net.Conn, error) {
 	dial := func(ctx context.Context) (net.Conn, <-chan struct{}, error) {
 		renewed := c.nextRenewal()
@@ -100,24 +100,24 @@ func (c Connector) client(addr string, want mtls.Peer, opts ...grpc.DialOption) 
 	return conn, nil
 }
 
-// Peers keeps one connection to each node that this one asks for content.
+// Peers keeps one connection to each node from which this node fetches content.
 type Peers struct {
 	// Dial opens a TCP connection to HOST:PORT.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 
 	mu          sync.Mutex
-	credentials *mtls.Holder // nil while in no cluster
+	credentials *mtls.Holder // nil while not in a cluster
 	conns       map[string]*grpc.ClientConn
 }
 
-// Use makes connections from now on with these credentials.
+// Use sets the credentials for new connections.
 func (p *Peers) Use(credentials *mtls.Holder) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.credentials, p.conns = credentials, make(map[string]*grpc.ClientConn)
 }
 
-// Close ends every connection.
+// Close closes all connections.
 func (p *Peers) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -129,7 +129,7 @@ func (p *Peers) Close() error {
 	return errors.Join(errs...)
 }
 
-// Node returns a client of the node at addr, for content it holds.
+// Node returns a client for fetching content from the node at addr.
 func (p *Peers) Node(addr string) (nodepb.PeerServiceClient, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -13,16 +13,15 @@ import (
 )
 
 const (
-	// drainTimeout bounds how long a leaving node waits for its tasks to be
-	// running elsewhere.
+	// drainTimeout limits how long a leaving node waits for its tasks to run on other nodes.
 	drainTimeout = 2 * time.Minute
-	// forgetTimeout bounds telling the managers good-bye.
+	// forgetTimeout limits the Leave request to the managers.
 	forgetTimeout = 10 * time.Second
 )
 
-// Leave has the cluster forget this node. Whether it may is asked first, by
-// Drain: a node that has to stay keeps its tasks and the lead, which resign hands over.
-// With force the tasks are not waited for.
+// Leave removes this node from the cluster. It calls Drain first, which checks that the node may
+// leave, so a node that must stay keeps its tasks and its leadership. resign transfers leadership.
+// With force, Leave does not wait for the tasks.
 func (c Connector) Leave(ctx context.Context, managers func() []string, resign func(context.Context) error, force bool) error {
 	if force {
 		return errors.Join(resign(ctx), c.Forget(ctx, managers))
@@ -39,12 +38,11 @@ func (c Connector) Leave(ctx context.Context, managers func() []string, resign f
 	return nil
 }
 
-// staysDrained is what has become of a node that was drained and has not left.
+// staysDrained describes the state of a node that was drained but did not leave.
 const staysDrained = "this node stays drained until \"muster node update --availability active\""
 
-// Forget has the cluster forget the node that the credentials are of. The cluster
-// took it for a node of its own a moment ago: that it is none now is what an
-// earlier call achieved, whose answer was lost.
+// Forget removes the node that owns the credentials from the cluster. The cluster accepted the node
+// a moment ago, so a denial means that an earlier call succeeded and its response was lost.
 func (c Connector) Forget(ctx context.Context, managers func() []string) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, forgetTimeout, fmt.Errorf("no manager took note of the leave within %s: %w", forgetTimeout, errdefs.ErrUnavailable))
 	defer cancel()
@@ -58,7 +56,7 @@ func (c Connector) Forget(ctx context.Context, managers func() []string) error {
 	return err
 }
 
-// drain waits until none of this node's tasks runs any more.
+// drain waits until no tasks are running on this node.
 func (c Connector) drain(ctx context.Context, managers func() []string) error {
 	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()

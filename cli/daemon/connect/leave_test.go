@@ -16,7 +16,7 @@ import (
 	memberpb "github.com/muster/muster/proto/member/v1"
 )
 
-// leaving is a manager whose answers to Drain and Leave are given, in turn.
+// leaving is a manager that returns scripted responses to Drain and Leave, in order.
 type leaving struct {
 	memberpb.UnimplementedMemberServiceServer
 
@@ -51,8 +51,8 @@ func TestLeavingByWhatManagersAnswer(t *testing.T) {
 	tests := map[string]struct {
 		drain, leave answers
 		asked        []string
-		kind         func(error) bool // nil: it has left
-		drained      bool             // it says that the node stays so
+		kind         func(error) bool // nil: the node has left
+		drained      bool             // the error reports that the node stays drained
 	}{
 		"at once":                      {drain: answers{done}, leave: answers{done}, asked: []string{"drain", "leave"}},
 		"the answer is lost":           {drain: answers{done}, leave: answers{lost, removed}, asked: []string{"drain", "leave", "leave"}},
@@ -75,7 +75,7 @@ func TestLeavingByWhatManagersAnswer(t *testing.T) {
 				if !slices.Equal(manager.asked, tt.asked) {
 					t.Errorf("asked %q, want %q", manager.asked, tt.asked)
 				}
-				time.Sleep(time.Minute) // calls that are lost end
+				time.Sleep(time.Minute) // let lost calls finish
 			})
 		})
 	}

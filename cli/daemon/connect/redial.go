@@ -10,12 +10,12 @@ import (
 	"google.golang.org/grpc/resolver"
 )
 
-// A connection shows the certificate that it was made with, and peers refuse that once
-// it has expired or its root is replaced. So after a renewal new calls take a new
-// connection, while those in progress finish on the old one.
+// A connection presents the certificate that it was established with, and peers reject that
+// certificate once it expires or its root is replaced. After a renewal, new calls therefore use a
+// new connection, while in-flight calls finish on the old one.
 
-// redialer is a gRPC resolver for one address. It announces the address with another
-// attribute after each renewal, which makes gRPC drain the connection and dial again.
+// redialer is a gRPC resolver for one address. After each renewal it publishes the address with a
+// different attribute, which makes gRPC drain the connection and redial.
 type redialer struct {
 	addr    string
 	renewed func() <-chan struct{}
@@ -46,7 +46,7 @@ func (r redialer) Build(_ resolver.Target, cc resolver.ClientConn, _ resolver.Bu
 	return closed, nil
 }
 
-// redialing is a redialer at work, until it is closed.
+// redialing is the resolver that a redialer builds. It runs until it is closed.
 type redialing chan struct{}
 
 // ResolveNow implements resolver.Resolver. The address never changes.
@@ -89,7 +89,7 @@ func (c *raftConn) SetDeadline(t time.Time) error {
 // Close implements net.Conn.
 func (c *raftConn) Close() error {
 	c.mu.Lock()
-	c.closed = true // Conn is not replaced any more
+	c.closed = true // prevents Conn from being replaced
 	c.mu.Unlock()
 	return c.Conn.Close()
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// A key file is one of these lines, a payload, and the SHA-256 of both, which tells a
-// damaged file from a wrong unlock key. In a locked file the payload is sealed.
+// A key file consists of one of these header lines, a payload and the SHA-256 of both. The checksum
+// distinguishes a corrupt file from a wrong unlock key. In a locked file the payload is sealed.
 const (
 	openHeader   = "muster data keys 1\n"
 	lockedHeader = "muster locked data keys 1\n"
@@ -22,19 +22,19 @@ const (
 var errWrongKey = errdefs.ErrInvalidArgument.WithMessage(
 	"invalid key: this manager needs the unlock key that was current when it last ran, even if the key was rotated since")
 
-// keyFile is what the file says. The zero value stands for no file: nothing is sealed.
+// keyFile is the parsed key file. The zero value means that there is no file and nothing is sealed.
 type keyFile struct {
 	current *seal.Key
-	// earlier are keys that files may still be sealed with; nil stands for clear text.
+	// earlier lists keys that files may still be sealed with. A nil entry means cleartext.
 	earlier []*seal.Key
 	// lock is the unlock key, or nil. It is not written.
 	lock *seal.Key
-	// version is that of the latest Policy that was taken up.
+	// version is the version of the latest Policy that was accepted.
 	version uint64
 }
 
 type payload struct {
-	Keys    [][]byte `json:"keys"` // the current one first
+	Keys    [][]byte `json:"keys"` // current key first
 	Version uint64   `json:"version"`
 }
 
@@ -56,8 +56,8 @@ func (f keyFile) marshal() ([]byte, error) {
 	return append(data, sum[:]...), nil
 }
 
-// parseKeyFile reads what marshal wrote. The error is call.ErrLocked or errWrongKey if
-// lock does not open it; any other says how it is damaged.
+// parseKeyFile is the inverse of marshal. It returns call.ErrLocked or errWrongKey if lock does not
+// decrypt the file. Any other error describes the corruption.
 func parseKeyFile(data []byte, lock *seal.Key) (keyFile, error) {
 	end := len(data) - sha256.Size
 	if end < 0 || sha256.Sum256(data[:end]) != [sha256.Size]byte(data[end:]) {

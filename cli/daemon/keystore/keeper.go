@@ -11,24 +11,25 @@ import (
 	replicapb "github.com/muster/muster/proto/replica/v1"
 )
 
-// Keeper keeps the disk of a running node in line with the cluster's policy.
+// Keeper reconciles the on-disk encryption of a running node with the cluster's policy.
 type Keeper struct {
 	replicapb.UnimplementedLockServiceServer
 
 	Store *Store
-	// Files are all that the data key seals. They stay open while Run runs.
+	// Files lists every file sealed with the data key. They must stay open while Run is running.
 	Files []Resealer
-	// OnLock is called when keys were locked that had been on disk in clear.
+	// OnLock is called after keys that were on disk in cleartext have been locked.
 	OnLock func()
 	Log    *slog.Logger
 
 	mu      sync.Mutex
-	applied uint64        // the highest version of a policy that was applied
-	failure error         // of the last attempt
-	news    chan struct{} // closed after the next attempt; nil while nobody waits
+	applied uint64        // highest policy version applied
+	failure error         // error from the last attempt
+	news    chan struct{} // closed after the next attempt; nil if there are no waiters
 }
 
-// Run applies the policy, if it is known, now and whenever changed receives, until ctx is done.
+// Run applies the policy, if it is known, immediately and on each receive from changed, until ctx
+// is done.
 func (k *Keeper) Run(ctx context.Context, changed <-chan struct{}, policy func() (p Policy, known bool)) {
 	retry := backoff.NewExponentialBackOff()
 	for ctx.Err() == nil {
@@ -77,7 +78,7 @@ func (k *Keeper) Apply(p Policy) error {
 	return err
 }
 
-// Warnings tell the operator that the disk is not as the policy says.
+// Warnings returns a warning for the operator if the disk does not match the policy.
 func (k *Keeper) Warnings() []string {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -11,28 +11,28 @@ import (
 	"github.com/muster/muster/internal/seal"
 )
 
-// Policy is how the cluster wants a node's disk to be protected.
+// Policy is the cluster's desired protection for a node's disk.
 type Policy struct {
-	// Seal has a node that is not sealed yet seal its state. None ever goes back.
+	// Seal makes an unsealed node seal its state. Sealing is never undone.
 	Seal bool
 	// UnlockKey locks the keys; empty for none.
 	UnlockKey string
-	// Version is that of the cluster's secrets that UnlockKey is from. An older one than
-	// before is ignored: a manager sees all past keys again while it replays its log. It
-	// is 0 on a worker, which forgets the version: a cluster that was restored from a
-	// backup may promote it with an older one.
+	// Version is the version of the cluster secrets that contain UnlockKey. A version older than the
+	// previous one is ignored, because a manager sees all past keys again while it replays its log.
+	// On a worker it is 0, which resets the stored version: a cluster restored from a backup may
+	// promote the worker with an older version.
 	Version uint64
 }
 
-// Resealer is an open file, or several, sealed with a Store's Keys.
+// Resealer is one or more open files that are sealed with a Store's Keys.
 type Resealer interface {
-	// Reseal seals it with the current key, and leaves nothing that another key opens.
+	// Reseal seals the files with the current key and leaves nothing that another key can decrypt.
 	Reseal() error
 }
 
-// Apply brings the disk in line with p. files must be all that the data key seals.
-// Whenever the unlock key changes, so does the data key. After a failure or a crash at any
-// step everything can still be read, and the next call goes on.
+// Apply reconciles the disk with p. files must include everything sealed with the data key. The
+// data key is rotated whenever the unlock key changes. After a failure or crash at any step, all
+// data is still readable and the next call resumes the work.
 func (s *Store) Apply(p Policy, files ...Resealer) error {
 	lock, err := lockOf(p.UnlockKey)
 	if err != nil {
@@ -62,8 +62,9 @@ func (s *Store) Apply(p Policy, files ...Resealer) error {
 	return s.save(keyFile{current: s.file.current, lock: lock, version: p.Version})
 }
 
-// begin returns the key file for the time that files are resealed. A new lock is put on at
-// once. An old one stays on, so that no key that it has protected is ever written in clear.
+// begin returns the key file to use while files are being resealed. A new lock takes effect
+// immediately. A lock that is being removed stays in place, so that no key that it protected is
+// ever written in cleartext.
 func (f keyFile) begin(lock *seal.Key, version uint64) keyFile {
 	f.version = version
 	unchanged := f.current != nil && f.lock.Equal(lock)
@@ -80,7 +81,7 @@ func (f keyFile) begin(lock *seal.Key, version uint64) keyFile {
 func (s *Store) resealCredentials(sealed bool) error {
 	c, err := mtls.LoadWith(s.dir, s.openIdentity)
 	if errdefs.IsNotFound(err) {
-		return nil // a node that joins saves them last
+		return nil // a joining node saves its credentials last
 	}
 	if err != nil {
 		return err

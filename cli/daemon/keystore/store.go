@@ -1,5 +1,5 @@
-// Package keystore keeps a node's keys on its disk: the data key that seals its state, and
-// its TLS key. With autolock, the cluster's unlock key protects both. See DESIGN.md.
+// Package keystore stores a node's keys on disk: the data key that seals its state, and its TLS
+// key. With autolock, the cluster's unlock key protects both. See DESIGN.md.
 package keystore
 
 import (
@@ -22,13 +22,13 @@ import (
 
 const (
 	fileName = "data.key"
-	// identityHeader begins the file of the credentials if it is sealed.
+	// identityHeader is the first line of a sealed credentials file.
 	identityHeader = "muster sealed identity 1\n"
 )
 
 // Store is the directory of a node's keys. It is safe for concurrent use.
 type Store struct {
-	// Keys are the data keys as they are on disk. Only the Store sets them.
+	// Keys mirrors the data keys on disk. Only the Store sets them.
 	Keys seal.Keyring
 
 	dir string
@@ -54,7 +54,8 @@ func lockOf(unlockKey string) (lock *seal.Key, err error) {
 	return lock, nil
 }
 
-// Create makes the data key of a node that has no state, locked unless unlockKey is empty.
+// Create generates the data key for a node without state. The key is locked unless unlockKey is
+// empty.
 func (s *Store) Create(unlockKey string) error {
 	lock, err := lockOf(unlockKey)
 	if err != nil {
@@ -83,9 +84,9 @@ func (s *Store) use(f keyFile) {
 	s.Keys.Set(f.current, f.earlier...)
 }
 
-// Load reads the data keys, if the node has any, and returns its credentials. NotFound
-// means that it has no credentials. If the keys are locked, the error is [call.ErrLocked]
-// for an empty unlockKey and InvalidArgument for a wrong one. DataLoss says what is damaged.
+// Load reads the data keys, if the node has any, and returns its credentials. NotFound means that
+// it has no credentials. If the keys are locked, the error is [call.ErrLocked] for an empty
+// unlockKey and InvalidArgument for a wrong one. A DataLoss error names the corrupt file.
 func (s *Store) Load(unlockKey string) (*mtls.Credentials, error) {
 	lock, err := lockOf(unlockKey)
 	if err != nil {
@@ -104,7 +105,7 @@ func (s *Store) Load(unlockKey string) (*mtls.Credentials, error) {
 func (s *Store) loadKeys(lock *seal.Key) error {
 	data, err := os.ReadFile(s.path())
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // a node of state format 1, or else its files will not open
+		return nil // state format 1; otherwise its files will fail to open
 	}
 	if err != nil {
 		return fmt.Errorf("read the data key: %w", err)

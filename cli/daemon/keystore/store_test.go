@@ -56,7 +56,7 @@ type resealer func() error
 
 func (f resealer) Reseal() error { return f() }
 
-// opens reports whether the store admits a file that is sealed with k.
+// opens reports whether the store accepts a file that is sealed with k.
 func opens(s *Store, k *seal.Key) bool {
 	if k == nil {
 		return s.Keys.AdmitClear() == nil

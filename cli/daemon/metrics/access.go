@@ -16,23 +16,23 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// minToken is the length of the shortest token: nothing slows down who guesses.
+// minToken is the minimum token length, because guesses are not rate-limited.
 const minToken = 16
 
-// Config says where metrics are served and to whom, as the daemon's flags do. The
-// files are read for each use, so that they can be replaced without a restart.
+// Config holds the daemon's flags for the metrics address and client authentication. The files are
+// read on each use, so that they can be replaced without a restart.
 type Config struct {
-	// Addr is [IP]:PORT; empty serves no metrics.
+	// Addr is [IP]:PORT; empty disables metrics.
 	Addr string
-	// TokenFile holds a bearer token that admits a client; may be empty.
+	// TokenFile is an optional file with the bearer token that authenticates clients.
 	TokenFile string
-	// ClientCA is a PEM file of authorities whose certificates admit one; may be empty.
+	// ClientCA is an optional PEM file with the CAs whose certificates authenticate clients.
 	ClientCA string
 }
 
-// Port is the port of Addr; 0 if Addr is empty or not valid.
+// Port returns the port of Addr, or 0 if Addr is empty or invalid.
 func (c Config) Port() uint32 {
-	host, port, _ := net.SplitHostPort(c.Addr) // an error leaves no port
+	host, port, _ := net.SplitHostPort(c.Addr) // on error, port is empty
 	if _, err := netip.ParseAddr(host); err != nil && host != "" {
 		return 0
 	}
@@ -43,7 +43,7 @@ func (c Config) Port() uint32 {
 	return uint32(number)
 }
 
-// Validate refuses, as InvalidArgument, what admits everybody or nobody.
+// Validate returns InvalidArgument for a configuration that would allow all clients or none.
 func (c Config) Validate() error {
 	var err error
 	switch guarded := c.TokenFile != "" || c.ClientCA != ""; {
@@ -65,7 +65,7 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// token is empty if no token admits a client.
+// token returns the bearer token, which is empty if token authentication is disabled.
 func (c Config) token() ([]byte, error) {
 	if c.TokenFile == "" {
 		return nil, nil
@@ -81,8 +81,8 @@ func (c Config) token() ([]byte, error) {
 	return token, nil
 }
 
-// authorities is empty if no certificate admits a client, and never nil: TLS would
-// trust those of the system then.
+// authorities returns the client CA pool, which is empty if certificate authentication is disabled.
+// It is never nil, because TLS would then trust the system CAs.
 func (c Config) authorities() (*x509.CertPool, error) {
 	pool := x509.NewCertPool()
 	if c.ClientCA == "" {
@@ -98,7 +98,7 @@ func (c Config) authorities() (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// admits reports whether a client has shown a certificate that was verified, or the token.
+// admits reports whether a client has presented a verified certificate or the token.
 func (c Config) admits(r *http.Request) (bool, error) {
 	if len(r.TLS.VerifiedChains) > 0 {
 		return true, nil

@@ -26,7 +26,7 @@ import (
 
 const manyTasks = 500
 
-// BenchmarkScrape500Tasks is all of a scrape: handshake, measuring, encoding, gzip.
+// BenchmarkScrape500Tasks measures a complete scrape: handshake, collection, encoding and gzip.
 func BenchmarkScrape500Tasks(b *testing.B) {
 	e := start(b, Config{TokenFile: write(b, token)}, busyNode(b).Running)
 	const scrapes = 5
@@ -47,7 +47,7 @@ func BenchmarkScrape500Tasks(b *testing.B) {
 	}
 }
 
-// BenchmarkSample500Tasks is what keeping their history costs.
+// BenchmarkSample500Tasks measures the cost of keeping the usage history of 500 tasks.
 func BenchmarkSample500Tasks(b *testing.B) {
 	sampler := busyNode(b)
 	once, cancel := context.WithCancel(b.Context())
@@ -109,7 +109,8 @@ func busyNode(b *testing.B) *stats.Sampler {
 	return sampler
 }
 
-// makeCgroup makes one in each hierarchy that is read, until the benchmark ends.
+// makeCgroup creates a cgroup in each hierarchy that is read, and removes it when the benchmark
+// ends.
 func makeCgroup(b *testing.B, cgroup string) (dirs []string) {
 	b.Helper()
 	hierarchies := []string{"cpu", "cpuacct", "memory", "blkio", "pids"}

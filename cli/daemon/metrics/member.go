@@ -10,35 +10,36 @@ import (
 	statspb "github.com/muster/muster/proto/stats/v1"
 )
 
-// Member is where the figures of a node in a cluster come from. All but Manager is required.
+// Member is the source of metrics for a node in a cluster. All fields except Manager are required.
 type Member struct {
 	Name, Version string
 	Credentials   func() *mtls.Credentials
-	// Figures returns those of the node now.
+	// Figures returns the node's current metrics.
 	Figures func() Figures
 	// Manager is nil on a worker.
 	Manager Manager
 }
 
-// Manager exports the figures of a control plane; manager/metrics has one.
+// Manager exports control plane metrics. Package manager/metrics implements it.
 type Manager interface {
-	// Run counts until ctx is done.
+	// Run updates the metrics until ctx is done.
 	Run(ctx context.Context) error
 	Collect(out metric.Out)
 }
 
-// Figures are those that every node has.
+// Figures holds the metrics that every node has.
 type Figures struct {
-	// Troubles counts what keeps the node from its work, Warnings what else is wrong.
+	// Troubles counts the node conditions that keep the node from working. Warnings counts all other
+	// problems.
 	Troubles, Warnings int
-	// Unrecorded is how many statuses of tasks wait for a manager.
+	// Unrecorded is the number of task statuses that no manager has recorded yet.
 	Unrecorded int
-	// MeshIndex is the log index that the kernel holds, MeshRepairs how many things had
-	// drifted there, and MeshSyncs how long it took to change it.
+	// MeshIndex is the log index that is programmed in the kernel. MeshRepairs counts the kernel
+	// objects that had drifted. MeshSyncs is the time taken to program the kernel.
 	MeshIndex, MeshRepairs uint64
 	MeshSyncs              histogram.Counts
 	DNS                    dns.Stats
-	// Tasks are those that run, ordered by id.
+	// Tasks lists the running tasks, ordered by ID.
 	Tasks []*statspb.TaskStats
 }
 

@@ -22,7 +22,7 @@ import (
 	"github.com/muster/muster/internal/repeat"
 )
 
-// Bounds of what clients take of the daemon.
+// Limits on the daemon resources that clients can use.
 const (
 	maxConnections, maxConnectionsEach = 128, 16
 	maxScrapes                         = 4
@@ -34,7 +34,7 @@ const (
 type Server struct {
 	cfg    Config
 	log    *slog.Logger
-	member atomic.Pointer[Member] // nil while the node is in no cluster
+	member atomic.Pointer[Member] // nil while the node is not in a cluster
 	warned repeat.Filter
 }
 
@@ -46,7 +46,7 @@ func New(cfg Config, log *slog.Logger) *Server {
 	return &Server{cfg: cfg, log: log}
 }
 
-// Export has the metrics of m served until ctx is done.
+// Export serves the metrics of m until ctx is done.
 func (s *Server) Export(ctx context.Context, m Member) error {
 	s.member.Store(&m)
 	defer s.member.Store(nil)
@@ -57,7 +57,7 @@ func (s *Server) Export(ctx context.Context, m Member) error {
 	return nil
 }
 
-// Run listens and answers until ctx is done.
+// Run listens and serves until ctx is done.
 func (s *Server) Run(ctx context.Context) error {
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", s.cfg.Addr)
 	if err != nil {
@@ -72,9 +72,10 @@ func (s *Server) serve(ctx context.Context, l net.Listener) error {
 	server := &http.Server{
 		Handler:           mux,
 		ReadHeaderTimeout: readTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout, MaxHeaderBytes: maxHeader,
-		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug), // anybody can fail a handshake
+		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug), // any client can fail a handshake
 	}
-	// A certificate is verified once for a connection, which would outlast its expiry.
+	// A certificate is verified only once per connection, so a kept-alive connection could outlast
+	// its expiry.
 	server.SetKeepAlivesEnabled(false)
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()
@@ -130,7 +131,7 @@ func (s *Server) guard(next http.Handler) http.HandlerFunc {
 	}
 }
 
-// warn logs why a file cannot be used, but not each time: any request reads it.
+// warn logs why a file cannot be used. It suppresses repeats, because every request reads the file.
 func (s *Server) warn(err error) {
 	if err == nil {
 		return

@@ -61,7 +61,7 @@ func start(t testing.TB, cfg Config, tasks func() []*statspb.TaskStats) endpoint
 	return e
 }
 
-// scrape asks as Prometheus does, with a certificate if there is an issuer.
+// scrape sends a request as Prometheus does, with a client certificate if issuer is not nil.
 func (e endpoint) scrape(bearer string, issuer *mtlstest.CA) (string, error) {
 	c := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "muster-node"}
 	c.RootCAs.AppendCertsFromPEM(e.cluster.RootPEM)

@@ -6,7 +6,8 @@ import (
 	"github.com/muster/muster/proto/usage"
 )
 
-// collectTasks exports what tasks use. Names follow cAdvisor's where it has one.
+// collectTasks exports the resource usage of tasks. Names follow cAdvisor's where an equivalent
+// exists.
 func collectTasks(out metric.Out, tasks []*statspb.TaskStats) {
 	labels := []string{"service", "slot", "task_id", "node"}
 	var (
@@ -34,7 +35,8 @@ func collectTasks(out metric.Out, tasks []*statspb.TaskStats) {
 		written.Set(float64(s.GetWrittenBytes()), of...)
 		received.Set(float64(s.GetReceivedBytes()), of...)
 		sent.Set(float64(s.GetSentBytes()), of...)
-		// A ratio to a limit is thus absent for a task without one, and not infinite.
+		// Omit these for a task without a limit, so that a usage/limit ratio is absent instead of
+		// infinite.
 		if s.GetCpuPeriods() > 0 {
 			periods.Set(float64(s.GetCpuPeriods()), of...)
 			throttledPeriods.Set(float64(s.GetThrottledPeriods()), of...)

@@ -16,19 +16,18 @@ import (
 	"github.com/muster/muster/proto/file"
 )
 
-// managers are the control addresses of the managers known now.
+// managers returns the control addresses of the currently known managers.
 func (m *member) managers() []string { return m.gossip.managers() }
 
-// ask makes a call to a manager, and again to the next one while none can
-// answer, such as during an election, until ctx is done. It asks managers that
-// are not this node if there are any: what it is for must not depend on this
-// node.
+// ask sends a call to a manager. While none is available, for example during an election, it
+// retries with the next manager until ctx is done. It uses managers other than this node if there
+// are any, because these calls must not depend on this node.
 func (m *member) ask(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error {
 	return m.connect.AskAny(ctx, m.others, call)
 }
 
-// newUplink returns the way from a worker's socket to the managers. Each new connection
-// tries another one first: the last may be up, but cut off from the leader.
+// newUplink returns the route from a worker's socket to the managers. Each new connection starts
+// with a different manager, because the previous one may be up but partitioned from the leader.
 func newUplink(m *member) *forward.Uplink {
 	var turn atomic.Uint64
 	return &forward.Uplink{Reach: func(ctx context.Context) (*grpc.ClientConn, error) {
@@ -39,7 +38,7 @@ func newUplink(m *member) *forward.Uplink {
 	}}
 }
 
-// others are the managers but this node, unless there is no other.
+// others returns the managers except this node, or this node if there are no others.
 func (m *member) others() []string {
 	own := m.settings.Advertise.String()
 	others := slices.DeleteFunc(slices.Clone(m.managers()), func(a string) bool { return a == own })
@@ -49,16 +48,15 @@ func (m *member) others() []string {
 	return others
 }
 
-// inventoryTimeout bounds asking the managers: a user waits, or a task, which is
-// tried again.
+// inventoryTimeout limits a request to the managers. It blocks a user, or a task, which is retried.
 const inventoryTimeout = 5 * time.Second
 
-// ImageUsers asks the managers why an image of this node has to stay. In no
-// cluster nothing needs it. Unavailable means that no manager could say.
+// ImageUsers queries the managers for the objects that still need an image on this node. Outside a
+// cluster nothing needs it. Unavailable means that no manager could respond.
 func ImageUsers(ctx context.Context, n *Node, r *dispatchpb.FindImageUsersRequest) (users *dispatchpb.FindImageUsersResponse, err error) {
 	m := n.member.Load()
 	if m == nil {
-		return nil, n.halted.err() // the zero message says that nothing needs it
+		return nil, n.halted.err() // the zero message means that nothing needs it
 	}
 	err = askInventory(ctx, m, inventoryTimeout, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {
 		users, err = c.FindImageUsers(ctx, r)
@@ -67,8 +65,8 @@ func ImageUsers(ctx context.Context, n *Node, r *dispatchpb.FindImageUsersReques
 	return users, err
 }
 
-// FetchFile asks the managers for what is in a secret or config that a task of
-// this node has. Unavailable means that none could answer yet.
+// FetchFile fetches the content of a secret or config that a task on this node uses. Unavailable
+// means that no manager could respond yet.
 func FetchFile(ctx context.Context, n *Node, r *dispatchpb.FetchFileRequest) (got *dispatchpb.FetchFileResponse, err error) {
 	m := n.member.Load()
 	if m == nil {

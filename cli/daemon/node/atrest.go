@@ -26,16 +26,16 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// reportTimeout bounds telling the others that this node halts.
+// reportTimeout limits the time for notifying the cluster that this node is halting.
 const reportTimeout = 3 * time.Second
 
-// stateGuard looks after what a member stores: that it is sealed as the cluster asks,
-// and on a manager that it is the same as the others'.
+// stateGuard monitors a member's stored state. It keeps the state sealed according to the cluster's
+// policy and, on a manager, checks that it matches the other managers' state.
 type stateGuard struct {
 	member  *member
 	keeper  keystore.Keeper
 	watcher divergence.Watcher // idle on workers
-	news    chan struct{}      // holds a token once managers have sent settings
+	news    chan struct{}      // signaled when managers have sent settings
 }
 
 func newStateGuard(m *member, workerState keystore.Resealer) *stateGuard {
@@ -51,7 +51,7 @@ func newStateGuard(m *member, workerState keystore.Resealer) *stateGuard {
 	return g
 }
 
-// register registers what a manager answers about its own copy of the state.
+// register registers the services that report on a manager's own copy of the state.
 func (g *stateGuard) register(s grpc.ServiceRegistrar) {
 	replicapb.RegisterLockServiceServer(s, &g.keeper)
 	replicapb.RegisterDigestServiceServer(s, &g.watcher)
@@ -61,7 +61,7 @@ func (g *stateGuard) warnings() []string {
 	return slices.Concat(g.keeper.Warnings(), g.watcher.Warnings())
 }
 
-// run guards until ctx is done.
+// run monitors the state until ctx is done.
 func (g *stateGuard) run(ctx context.Context) error {
 	store := g.member.store
 	if store == nil {
@@ -76,7 +76,7 @@ func (g *stateGuard) run(ctx context.Context) error {
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		if finding := g.watcher.Run(ctx); finding != "" {
-			go g.halt(ctx, finding) // it waits for this goroutine
+			go g.halt(ctx, finding) // halt waits for this goroutine
 		}
 	})
 	g.keeper.Run(ctx, changes.C, func() (keystore.Policy, bool) {
@@ -93,23 +93,23 @@ func managerPolicy(st *state.State) (p keystore.Policy, known bool) {
 	}, st.Secrets() != nil
 }
 
-// replaceTLSKey has the certificate renewed, since deleted blocks may still hold its key
-// in clear. A node that is still joining has not saved one.
+// replaceTLSKey triggers a certificate renewal, because deleted disk blocks may still contain the
+// TLS key in cleartext. A node that is still joining has not saved a key yet.
 func (g *stateGuard) replaceTLSKey() {
 	if g.member.node.member.Load() == g.member {
 		signal(g.member.renew)
 	}
 }
 
-// lockBeforeJoining locks the keys of a new manager before it is sent the log, which
-// holds the unlock key and all other secrets.
+// lockBeforeJoining locks the keys of a new manager before it receives the raft log, which contains
+// the unlock key and all other secrets.
 func (g *stateGuard) lockBeforeJoining(ctx context.Context, manager grpc.ClientConnInterface) error {
 	if len(g.member.store.Members()) > 0 {
 		return nil
 	}
 	r, err := controlpb.NewClusterServiceClient(manager).GetUnlockKey(ctx, &controlpb.GetUnlockKeyRequest{})
 	if errdefs.IsPermissionDenied(err) {
-		return nil // how a manager of the previous release answers a method it does not know
+		return nil // the previous release returns this for an unknown method
 	}
 	if err != nil {
 		return err
@@ -117,7 +117,7 @@ func (g *stateGuard) lockBeforeJoining(ctx context.Context, manager grpc.ClientC
 	return g.keeper.Apply(keystore.Policy{Seal: r.GetKey() != "", UnlockKey: r.GetKey(), Version: r.GetVersion()})
 }
 
-// halt stops a member whose state has diverged. The daemon stays, to say so.
+// halt stops a member whose state has diverged. The daemon keeps running to report the error.
 func (g *stateGuard) halt(ctx context.Context, finding string) {
 	m, n := g.member, g.member.node
 	end, err := n.begin(ctx)
@@ -141,7 +141,7 @@ func (g *stateGuard) halt(ctx context.Context, finding string) {
 	}
 }
 
-// reportHalt returns the call by which the cluster records that a daemon of this node halts.
+// reportHalt returns a call that records in the cluster that a daemon of this node is halting.
 func reportHalt(action, reason string) func(context.Context, *grpc.ClientConn) error {
 	return func(ctx context.Context, conn *grpc.ClientConn) error {
 		notes := []*eventspb.Note{{Type: event.Node, Action: action, Reason: reason}}
@@ -150,8 +150,8 @@ func reportHalt(action, reason string) func(context.Context, *grpc.ClientConn) e
 	}
 }
 
-// halted holds why a node that is in a cluster runs no member: it is locked, its state
-// has diverged, or it is a copy of another machine. Its containers run on.
+// halted holds the reason why a node in a cluster is not running a member: it is locked, its state
+// has diverged, or it is a copy of another host. Its containers keep running.
 type halted struct{ reason atomic.Pointer[error] }
 
 func (h *halted) set(reason error) { h.reason.Store(&reason) }
@@ -164,7 +164,7 @@ func (h *halted) err() error {
 	return nil
 }
 
-// refuse returns the reason, unless the call of ctx shows it or leads out of it.
+// refuse returns the halt reason, unless the call in ctx is needed to inspect or recover the node.
 func (h *halted) refuse(ctx context.Context) error {
 	switch method, _ := grpc.Method(ctx); method {
 	case nodepb.LocalService_GetStatus_FullMethodName, nodepb.LocalService_DescribeMachine_FullMethodName,
@@ -172,14 +172,14 @@ func (h *halted) refuse(ctx context.Context) error {
 		backuppb.StaleBackupService_CreateStaleBackup_FullMethodName:
 		return nil
 	case recoverypb.RecoveryService_Recover_FullMethodName:
-		if err := h.err(); err != nil && !call.IsLocked(err) { // its advice would destroy what may be the last state
+		if err := h.err(); err != nil && !call.IsLocked(err) { // the error's advice could destroy the last copy of the state
 			return fmt.Errorf(`%w; if it has the last state of the cluster, first save that with "muster swarm backup --stale", for "muster swarm restore"`, err)
 		}
 	}
 	return h.err()
 }
 
-// Unlock starts a manager that is locked.
+// Unlock starts a locked manager.
 func (l *Local) Unlock(ctx context.Context, r *nodepb.UnlockRequest) (*nodepb.UnlockResponse, error) {
 	n := l.Node
 	end, err := n.begin(ctx)
@@ -203,7 +203,7 @@ func (l *Local) Unlock(ctx context.Context, r *nodepb.UnlockRequest) (*nodepb.Un
 	return &nodepb.UnlockResponse{}, nil
 }
 
-// abandon is how a node leaves that has halted. It cannot tell the cluster.
+// abandon makes a halted node leave its cluster. It cannot notify the cluster.
 func (n *Node) abandon(ctx context.Context) error {
 	machine, err := n.cfg.Machine(func(uint64) {}, func(uint64) {})
 	if err != nil {

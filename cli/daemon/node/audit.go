@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// newRecorder returns what keeps the node's audit log, which outlives its memberships.
+// newRecorder returns the recorder for the node's audit log, which outlives cluster memberships.
 func newRecorder(n *Node) *auditlog.Recorder {
 	log := auditlog.New(filepath.Join(n.cfg.StateDir, "audit"), n.cfg.Name, n.cfg.AuditSize, n.log.With("part", "audit"))
 	return auditlog.NewRecorder(log, audited{n})
@@ -22,7 +22,7 @@ func Refuse(ctx context.Context, n *Node, who call.Principal, server, why string
 	n.audit.Refuse(ctx, who, server, why)
 }
 
-// audited implements [auditlog.Cluster] by the member that the node is, if it is one.
+// audited implements [auditlog.Cluster] with the node's current member, if any.
 type audited struct{ node *Node }
 
 func (a audited) Task(id string) *clusterpb.Task {
@@ -45,8 +45,8 @@ func (a audited) Report(note *eventspb.Note) {
 	}
 }
 
-// auditServer reads the node's audit log. A manager names the others as raft knows them:
-// after a restart without a quorum, its state may be empty.
+// auditServer returns the server for the node's audit log. A manager lists its peers from the raft
+// membership, because its state may be empty after a restart without a quorum.
 func auditServer(m *member) *auditlog.Server {
 	s := &auditlog.Server{Log: m.node.audit.Log, Self: m.identity().NodeID}
 	if m.store != nil {

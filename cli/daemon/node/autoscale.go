@@ -13,8 +13,8 @@ import (
 	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
 )
 
-// Wake tells the managers that this node holds connections to services, so that those
-// without replicas get one. Unavailable means that no manager could be told.
+// Wake notifies the managers that this node has waiting connections to services, so that services
+// without replicas get one. Unavailable means that no manager could be notified.
 func Wake(ctx context.Context, n *Node, serviceIDs []string) error {
 	m := n.member.Load()
 	if m == nil {
@@ -28,7 +28,7 @@ func Wake(ctx context.Context, n *Node, serviceIDs []string) error {
 	})
 }
 
-// trafficServer tells the leader's autoscaler how much this node's tasks are called.
+// trafficServer reports the traffic of this node's tasks to the leader's autoscaler.
 type trafficServer struct {
 	autoscalepb.UnimplementedTrafficServiceServer
 	machine *Machine

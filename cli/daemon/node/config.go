@@ -29,30 +29,29 @@ import (
 	"github.com/muster/muster/worker/volumes"
 )
 
-// Config is what a node stands on. Fields are required unless they say
-// otherwise.
+// Config holds a node's settings and dependencies. Fields are required unless documented otherwise.
 type Config struct {
-	// Name, Version and Labels are what the node says of itself.
+	// Name, Version and Labels are reported in the node's description.
 	Name, Version string
 	Labels        map[string]string
-	// Installed is the program that an upgrade restarts the daemon into.
+	// Installed is the binary that the daemon restarts into on upgrade.
 	Installed program.Installed
 	// Generic are the generic resources that the node offers to tasks; may be nil.
 	Generic []*clusterpb.GenericResource
-	// StateDir keeps what must survive a reboot.
+	// StateDir holds the state that must survive a reboot.
 	StateDir string
-	// AuditSize bounds the audit log in StateDir, in bytes; auditlog.DefaultSize when 0.
+	// AuditSize limits the audit log in StateDir, in bytes. Zero means auditlog.DefaultSize.
 	AuditSize int64
 	// PluginDir holds the sockets of secret drivers; used by managers.
 	PluginDir string
 	// Memory is where raft keeps its log instead of StateDir; nil except in
 	// tests.
 	Memory *raftstore.Memory
-	// Raft tunes the replicated store: its snapshots and time-outs. What it says
-	// of identity, place and transport is overwritten. May be left zero.
+	// Raft tunes the snapshots and timeouts of the replicated store. Its identity, location and
+	// transport fields are overwritten. May be left zero.
 	Raft raftstore.Config
 
-	// Network is how the node reaches others and is reached.
+	// Network provides the node's inbound and outbound connections.
 	Network Network
 	// HTTPPorts are the TCP ports on which the daemon serves HTTP. No service may
 	// publish them.
@@ -61,17 +60,17 @@ type Config struct {
 	GossipPort uint16
 	// Gossip joins the membership gossip.
 	Gossip func(gossip.Config) (Gossip, error)
-	// Machine takes the machine into service, once for each membership. Its
-	// plane must call applied with the index of each [ingress.Want] that the
-	// kernel holds, its names named with that of each update that they answer by.
+	// Machine creates the host components, once per membership. The data plane must call applied with
+	// the index of each [ingress.Want] that is programmed in the kernel. The resolver must call named
+	// with the index of each update that it serves.
 	Machine func(applied, named func(index uint64)) (*Machine, error)
-	// Content answers other nodes that ask for content.
+	// Content serves content to other nodes.
 	Content nodepb.PeerServiceServer
-	// Images finds out what image references stand for.
+	// Images resolves image references.
 	Images service.Images
-	// KeepStats has tasks measured every few seconds, not only when somebody asks.
+	// KeepStats samples task statistics every few seconds instead of only on demand.
 	KeepStats bool
-	// Metrics serves the figures of the node while it is a member; may be nil.
+	// Metrics serves the node's metrics while it is a member; may be nil.
 	Metrics *metrics.Server
 
 	Log *slog.Logger
@@ -79,53 +78,53 @@ type Config struct {
 	keys *keystore.Store // set by New
 }
 
-// Network is how a node reaches others and is reached: TCP.
+// Network provides a node's inbound and outbound TCP connections.
 type Network interface {
-	// Host tells which addresses and networks this node has.
+	// Host returns this node's addresses and networks.
 	Host() (address.Host, error)
-	// Listen opens a port, HOST:PORT; without a host on all addresses.
+	// Listen listens on HOST:PORT. An empty host means all addresses.
 	Listen(addr string) (net.Listener, error)
-	// Dial connects to a port of this node or of another, HOST:PORT.
+	// Dial connects to HOST:PORT on this or another node.
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// Gossip is a node's part in the membership gossip; [gossip.Gossip] is one.
+// Gossip is a node's participant in the membership gossip. [gossip.Gossip] implements it.
 type Gossip interface {
-	// Run takes part until ctx is done.
+	// Run gossips until ctx is done.
 	Run(ctx context.Context) error
 	// SetKeys replaces the keys that traffic is encrypted with.
 	SetKeys(keys [][]byte) error
-	// View is what is believed of each node, by node id.
+	// View returns the observed state of each node, by node ID.
 	View() map[string]gossip.Member
-	// Changed tells its one reader that the view changed.
+	// Changed signals its single reader when the view changes.
 	Changed() <-chan struct{}
 }
 
-// Plane is a node's data plane; [ingress.Plane] is one.
+// Plane is a node's data plane. [ingress.Plane] implements it.
 type Plane interface {
 	worker.Plane
-	// Run makes the kernel hold what was last set until ctx is done.
+	// Run reconciles the kernel with the latest desired state until ctx is done.
 	Run(ctx context.Context) error
-	// Diff lists what the kernel holds and should not, and the reverse.
+	// Diff lists the differences between the kernel and the desired state.
 	Diff(ctx context.Context) ([]string, error)
-	// Probe asks along the ways that requests take and lists what is wrong.
+	// Probe tests the routes that requests take and lists the problems found.
 	Probe(ctx context.Context) []ingress.Finding
-	// Index is that of the last [ingress.Want] which the kernel held all of, 0
-	// before.
+	// Index returns the index of the last [ingress.Want] that was fully programmed in the kernel, or
+	// 0 if there is none yet.
 	Index() uint64
-	// Repairs is how many things had drifted and were put right.
+	// Repairs returns the number of drifted objects that were repaired.
 	Repairs() uint64
-	// Remove takes everything of ours out of the kernel. Run has ended then.
+	// Remove removes all of muster's state from the kernel. Run must have returned.
 	Remove(ctx context.Context) error
 }
 
-// Names is the resolver of a node's tasks.
+// Names is the DNS resolver for a node's tasks.
 type Names interface {
 	worker.Names
-	// Probe asks for names in tasks and lists what is wrong.
+	// Probe sends DNS queries from inside tasks and lists the problems found.
 	Probe(ctx context.Context) []string
-	// LookUp returns the addresses that a task finds by a name, none where nobody
-	// knows it. The error is that nobody could tell.
+	// LookUp returns the addresses that a name resolves to for a task, or none if the name does not
+	// exist. An error means that the lookup itself failed.
 	LookUp(ctx context.Context, taskID, name string) ([]netip.Addr, error)
 }
 
@@ -135,42 +134,43 @@ var (
 	_ Gossip        = (*gossip.Gossip)(nil)
 )
 
-// Machine is what a member runs on: the kernel and the containers of a node.
+// Machine holds the host components that a member runs on: the node's kernel and containers.
 type Machine struct {
-	// Plane is the data plane, Executor runs tasks that are attached to it.
+	// Plane is the data plane. Executor runs the tasks that are attached to it.
 	Plane    Plane
 	Executor executor.Executor
-	// Inside lets users into those tasks.
+	// Inside gives users access to the containers of those tasks.
 	Inside executor.Inside
-	// Trace finds out what becomes of connections of its tasks.
+	// Trace traces the connections of the node's tasks.
 	Trace examine.Trace
-	// Traffic tells how much addresses of its tasks are called, as [traffic.Meter.Measure] does.
+	// Traffic measures the traffic to task addresses, as [traffic.Meter.Measure] does.
 	Traffic func(ctx context.Context, addrs []netip.Addr) (map[netip.Addr]traffic.Traffic, error)
 	// Conflicts checks ports against the node's listening sockets, as [ingress.Conflicts] does; may be nil.
 	Conflicts func(ports []ingress.Port) ([]string, error)
-	// Names is what tasks look up names by; nil when they cannot.
+	// Names is the tasks' DNS resolver; nil if they have none.
 	Names Names
-	// Images is the image store; nil when the node offers none to others.
+	// Images is the image store; nil if the node offers no images to other nodes.
 	Images worker.Images
-	// Meter tells what its tasks use.
+	// Meter measures the resource usage of tasks.
 	Meter stats.Meter
-	// MeshSyncs and DNSStats are figures of Plane and Names; needed only with Config.Metrics.
+	// MeshSyncs and DNSStats return the metrics of Plane and Names. They are needed only with
+	// Config.Metrics.
 	MeshSyncs func() histogram.Counts
 	DNSStats  func() dns.Stats
-	// Volumes are what outlives tasks.
+	// Volumes stores the node's volumes, which outlive tasks.
 	Volumes *volumes.Store
-	// Disk tells what takes space.
+	// Disk reports disk usage.
 	Disk diskusage.Server
 	// Logs are the logs of the node's tasks; nil when it keeps none.
 	Logs worker.Logs
-	// Troubles finds out what keeps the machine from its work.
+	// Troubles detects conditions that keep the host from working.
 	Troubles *trouble.Watch
-	// Describe tells what the machine is, beside what is given.
+	// Describe returns the node description: the given values plus details of the host.
 	Describe func(ctx context.Context, given describe.Given) (*clusterpb.NodeDescription, error)
-	// Run runs what belongs to the machine only while the node is a member,
-	// until ctx is done.
+	// Run runs the host components that are active only while the node is a member, until ctx is
+	// done.
 	Run func(ctx context.Context) error
-	// Release frees what only containers need, once none is left because the
-	// node has left its cluster.
+	// Release frees the resources that only containers need, after the node has left its cluster and
+	// no containers remain.
 	Release func(ctx context.Context) error
 }

@@ -16,11 +16,11 @@ import (
 	"github.com/muster/muster/proto/event"
 )
 
-// A machine with a copy of a node's state directory must run no member. That of a manager
-// would vote and lead beside the original, with an older log; and any that leaves would
-// have the cluster forget the original. The original is the one that has the address.
+// A host with a copy of a node's state directory must not run a member. A copy of a manager would
+// vote and lead alongside the original, with an older log. Any copy that left the cluster would
+// remove the original from it. The original is the host that has the node's address.
 
-// errCopy is why such a machine has halted.
+// errCopy is the halt reason for such a host.
 var errCopy = errdefs.ErrFailedPrecondition.WithMessage(
 	`this machine has a copy of its state directory; run "muster swarm leave --force" here, which does not affect that node, and join with a token`)
 
@@ -28,8 +28,8 @@ func copyRefusal(s address.Settings, id mtls.Identity) error {
 	return fmt.Errorf("node %s is another machine, at %s: %w", id.NodeID, s.Advertise, errCopy)
 }
 
-// originalAnswers reports whether this machine lacks the node's address, and whoever has it
-// proves to be the node.
+// originalAnswers reports whether this host is missing the node's address and the host at that
+// address authenticates as the node.
 func originalAnswers(ctx context.Context, n *Node, s address.Settings, credentials *mtls.Credentials) bool {
 	if h, err := n.cfg.Network.Host(); err != nil || !h.Lost(s) {
 		return false
@@ -42,13 +42,13 @@ func originalAnswers(ctx context.Context, n *Node, s address.Settings, credentia
 	return forward.Connect(ctx, conn, probeTimeout) && conn.GetState() == connectivity.Ready
 }
 
-// connectAs calls other nodes while no member runs.
+// connectAs returns a Connector for calling other nodes while no member is running.
 func connectAs(n *Node, credentials *mtls.Credentials) connect.Connector {
 	return connect.Connector{Dial: n.cfg.Network.Dial, Credentials: func() *mtls.Credentials { return credentials }}
 }
 
-// refuseCopy returns an errCopy if this machine is one. It tells the cluster, and notes that
-// on disk: a copy must not take over when the original is away for a moment.
+// refuseCopy returns an errCopy if this host is a copy. It notifies the cluster and records the
+// result on disk, because a copy must not take over when the original is briefly unavailable.
 func refuseCopy(ctx context.Context, n *Node, s address.Settings, credentials *mtls.Credentials) error {
 	if !s.Copy {
 		if !originalAnswers(ctx, n, s, credentials) {
@@ -66,8 +66,8 @@ func refuseCopy(ctx context.Context, n *Node, s address.Settings, credentials *m
 	return copyRefusal(s, credentials.Identity)
 }
 
-// haltCopy stops a member whose original was away when it started, and reports whether it has
-// halted. It asks again once the port is closed: a router may lead the address to this machine.
+// haltCopy stops a member whose original was unavailable at startup, and reports whether it halted.
+// It checks again after closing the port, because a router may forward the address to this host.
 func haltCopy(ctx context.Context, m *member) bool {
 	n := m.node
 	end, err := n.begin(ctx)

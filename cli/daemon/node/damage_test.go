@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/cli/daemon/address"
 )
 
-// TestLostIdentity resumes without the file that says who the node is.
+// TestLostIdentity resumes without the node's identity file.
 func TestLostIdentity(t *testing.T) {
 	n := New(Config{Network: struct{ Network }{}, StateDir: t.TempDir(), Log: slog.New(slog.DiscardHandler)})
 	settings, raft := filepath.Join(n.cfg.StateDir, address.SettingsFile), filepath.Join(n.cfg.raftDir(), "raft.db")
@@ -25,7 +25,7 @@ func TestLostIdentity(t *testing.T) {
 	if _, err := os.Stat(raft); err != nil {
 		t.Errorf("its state: %v", err)
 	}
-	// A founding that broke off leaves no settings.
+	// An interrupted bootstrap leaves no settings.
 	if err := errors.Join(os.Remove(settings), n.resume(t.Context())); err != nil {
 		t.Error(err)
 	}

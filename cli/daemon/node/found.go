@@ -8,7 +8,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// found makes this node the first manager of a new cluster.
+// found bootstraps a new cluster with this node as its first manager.
 func (n *Node) found(ctx context.Context, r *nodepb.InitClusterRequest) (*nodepb.InitClusterResponse, error) {
 	end, err := n.begin(ctx)
 	if err != nil {
@@ -44,7 +44,7 @@ func (n *Node) found(ctx context.Context, r *nodepb.InitClusterRequest) (*nodepb
 	return initResponse(s, f.Node.GetId(), f.Cluster.GetRootCa(), f.Cluster)
 }
 
-// initResponse tells how others join.
+// initResponse returns the response with the tokens and address that other nodes use to join.
 func initResponse(s address.Settings, nodeID string, rootCA []byte, secrets founding.Secrets) (*nodepb.InitClusterResponse, error) {
 	worker, manager, err := founding.Tokens(rootCA, secrets)
 	if err != nil {

@@ -15,17 +15,17 @@ import (
 	"github.com/muster/muster/proto/network"
 )
 
-// gossiper runs the membership gossip with the keys and the nodes that the
-// managers sent, and tells this node's manager of nodes that do not answer.
+// gossiper runs the membership gossip with the keys and peers sent by the managers, and reports
+// unresponsive nodes to this node's manager.
 type gossiper struct {
 	member *member
-	news   chan struct{} // holds one token if what was heard changed
+	news   chan struct{} // signaled when the gossip keys change
 
 	mu       sync.Mutex
 	settings *dispatchpb.Settings
 	seeds    []string
 	running  Gossip
-	// broken is why this node does not gossip now.
+	// broken is the error that currently keeps this node from gossiping.
 	broken error
 }
 
@@ -33,7 +33,7 @@ func newGossiper(m *member) *gossiper {
 	return &gossiper{member: m, news: make(chan struct{}, 1)}
 }
 
-// heard takes what managers tell; it does not wait.
+// heard stores the settings and peers sent by the managers. It does not block.
 func (g *gossiper) heard(s *dispatchpb.Settings, peers []*dispatchpb.Peer) {
 	seeds := make([]string, 0, len(peers))
 	for _, p := range peers {
@@ -56,7 +56,7 @@ func (g *gossiper) last() (*dispatchpb.Settings, []string) {
 	return g.settings, g.seeds
 }
 
-// managers are the control addresses of the managers known now.
+// managers returns the control addresses of the currently known managers.
 func (g *gossiper) managers() []string {
 	s, _ := g.last()
 	epoch, announced := g.member.survivor.recovery()
@@ -69,10 +69,10 @@ func (g *gossiper) managers() []string {
 	return g.member.settings.Managers
 }
 
-// encrypted reports whether nodes encrypt all that they send each other, as far as
-// managers have told.
+// encrypted reports whether all traffic between nodes is encrypted, according to the latest
+// settings from the managers.
 func (g *gossiper) encrypted() bool {
-	if store := g.member.store; store != nil { // this is one
+	if store := g.member.store; store != nil { // this node is a manager
 		n, _ := store.State().Network(network.Ingress)
 		return n.GetEncrypted()
 	}
@@ -80,7 +80,7 @@ func (g *gossiper) encrypted() bool {
 	return slices.ContainsFunc(s.GetNetworks(), func(n *dispatchpb.Network) bool { return n.GetId() == network.Ingress && n.GetEncrypted() })
 }
 
-// view tells what gossip says of each node, this one included.
+// view returns the gossip liveness of each node, including this one.
 func (g *gossiper) view() map[string]string {
 	g.mu.Lock()
 	running := g.running
@@ -95,11 +95,11 @@ func (g *gossiper) view() map[string]string {
 	return said
 }
 
-// gossipRetry bounds the pauses before this node tries to gossip again.
+// gossipRetry is the maximum backoff before this node restarts gossip.
 const gossipRetry = time.Minute
 
-// run waits for the first keys, then gossips until ctx is done. What keeps it
-// from that keeps the node from nothing else: gossip is a hint.
+// run waits for the first keys, then gossips until ctx is done. A gossip failure does not affect
+// the rest of the node, because gossip is only a hint.
 func (g *gossiper) run(ctx context.Context) error {
 	retry := backoff.NewExponentialBackOff()
 	retry.MaxInterval = gossipRetry
@@ -131,14 +131,14 @@ func (g *gossiper) run(ctx context.Context) error {
 	}
 }
 
-// note keeps what gossips now, or why nothing does.
+// note stores the running Gossip, or the error that stopped it.
 func (g *gossiper) note(running Gossip, broken error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.running, g.broken = running, broken
 }
 
-// warnings are why this node does not gossip.
+// warnings returns the reason why this node is not gossiping, if any.
 func (g *gossiper) warnings() []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -185,8 +185,8 @@ func (g *gossiper) gossip(ctx context.Context, s *dispatchpb.Settings) error {
 	return group.Wait()
 }
 
-// hint tells this node's manager of nodes that do not answer. It looks after
-// their sessions sooner then; only if it leads that has an effect.
+// hint reports unresponsive nodes to this node's manager, which then checks their sessions sooner.
+// This has an effect only on the leader.
 func (g *gossiper) hint(running Gossip) {
 	if g.member.manager == nil {
 		return

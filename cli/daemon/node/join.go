@@ -14,7 +14,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// join makes this node a member by a join token.
+// join joins this node to a cluster with a join token.
 func (n *Node) join(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.JoinClusterResponse, error) {
 	end, err := n.begin(ctx)
 	if err != nil {
@@ -40,7 +40,7 @@ func (n *Node) join(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.
 	}
 	remote := address.WithPort(r.GetRemoteAddr())
 	s.Managers = []string{remote}
-	// A port that is taken must be found before the cluster knows this node.
+	// Detect a port conflict before the cluster registers this node.
 	if err := probe(n.cfg.Network, s); err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func (n *Node) join(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.
 	return &nodepb.JoinClusterResponse{NodeId: id.NodeID, Role: id.Role}, nil
 }
 
-// probe finds out whether the control port is free.
+// probe checks that the control port is free.
 func probe(network Network, s address.Settings) error {
 	port, err := network.Listen(s.Listen.String())
 	if err != nil {
@@ -73,8 +73,8 @@ func probe(network Network, s address.Settings) error {
 	return port.Close()
 }
 
-// takeBack has the cluster forget a node that it gave a certificate to and
-// that then could not become a member.
+// takeBack removes a node from the cluster that was issued a certificate but then failed to become
+// a member.
 func (n *Node) takeBack(ctx context.Context, manager string, credentials *mtls.Credentials) {
 	ctx = context.WithoutCancel(ctx)
 	err := connectAs(n, credentials).Forget(ctx, func() []string { return []string{manager} })
@@ -84,10 +84,10 @@ func (n *Node) takeBack(ctx context.Context, manager string, credentials *mtls.C
 	}
 }
 
-// introduceTimeout bounds telling the managers of the availability.
+// introduceTimeout limits the request that reports the availability to the managers.
 const introduceTimeout = 10 * time.Second
 
-// introduce tells the managers which availability this node begins with.
+// introduce sends this node's initial availability to the managers.
 func (n *Node) introduce(ctx context.Context, a clusterpb.NodeSpec_Availability) error {
 	ctx, cancel := context.WithTimeout(ctx, introduceTimeout)
 	defer cancel()

@@ -19,12 +19,11 @@ import (
 	"github.com/muster/muster/worker/volumes"
 )
 
-// emptyTimeout bounds removing the containers that are left.
+// emptyTimeout limits the time for removing the remaining containers.
 const emptyTimeout = 30 * time.Second
 
-// leave hands this node's work over, has the cluster forget the node, and
-// removes all it has as a member. With force it does not wait for the others
-// and cannot fail because of them.
+// leave hands over this node's work, removes the node from the cluster and deletes all of its
+// member state. With force it does not wait for other nodes and cannot fail because of them.
 func (n *Node) leave(ctx context.Context, force bool) error {
 	end, err := n.begin(ctx)
 	if err != nil {
@@ -49,17 +48,17 @@ func (n *Node) leave(ctx context.Context, force bool) error {
 		n.log.WarnContext(ctx, "this node leaves the cluster with data", "detail", warning)
 	}
 	n.member.Store(nil)
-	ctx = context.WithoutCancel(ctx) // a node that has left by half is of no use
+	ctx = context.WithoutCancel(ctx) // do not stop halfway through leaving
 	return errors.Join(m.stop(), empty(ctx, m.machine), m.machine.Plane.Remove(ctx), n.cfg.wipe())
 }
 
-// PreviewLeave names the volumes with data on this node, and their services.
+// PreviewLeave lists the volumes with data on this node, and their services.
 func (l *Local) PreviewLeave(context.Context, *nodepb.PreviewLeaveRequest) (*nodepb.PreviewLeaveResponse, error) {
 	warnings, err := volumeWarnings(l.Node)
 	return &nodepb.PreviewLeaveResponse{Warnings: warnings}, err
 }
 
-// volumeWarnings uses only local information, because the node may be cut off or halted.
+// volumeWarnings uses only local information, because the node may be partitioned or halted.
 func volumeWarnings(n *Node) ([]string, error) {
 	m := n.member.Load()
 	if m == nil && n.halted.err() == nil {
@@ -80,14 +79,14 @@ func volumeWarnings(n *Node) ([]string, error) {
 		return volume.LeftBehind(hostname, names, nil), nil
 	}
 	warnings := volume.LeftBehind(hostname, names, volumeUsers(m, hostname))
-	if m.store != nil && alone(m.store) { // the cluster ends, and no service is left to wait
+	if m.store != nil && alone(m.store) { // the cluster ends, so no service is left waiting
 		return warnings, nil
 	}
 	settings, _ := m.gossip.last()
 	return append(warnings, volume.RemovalAdvice(settings.GetFormat() >= format.Third)), nil
 }
 
-// volumeUsers maps volume names to services. A worker has only its own tasks to go by.
+// volumeUsers maps volume names to services. A worker can use only its own tasks for this.
 func volumeUsers(m *member, hostname string) map[string][]string {
 	if m.store != nil {
 		return m.store.State().VolumeUsers()
@@ -102,7 +101,7 @@ func volumeUsers(m *member, hostname string) map[string][]string {
 	return users
 }
 
-// farewell makes the cluster ready to be without this node.
+// farewell prepares the cluster for this node's departure.
 func (n *Node) farewell(ctx context.Context, m *member, force bool) error {
 	if originalAnswers(ctx, n, m.settings, m.holder.Current()) { // a copy that has not halted yet
 		if !force {
@@ -121,19 +120,19 @@ func (n *Node) farewell(ctx context.Context, m *member, force bool) error {
 		n.log.WarnContext(ctx, "the cluster was not told that this node leaves", "err", err)
 		return nil
 	}
-	if err != nil && !errdefs.IsFailedPrecondition(err) { // where the quorum objects, --force is bad advice
+	if err != nil && !errdefs.IsFailedPrecondition(err) { // --force is bad advice if leaving would break the quorum
 		return fmt.Errorf("%w; with --force this node leaves without the cluster's help", err)
 	}
 	return err
 }
 
-// alone reports whether the store has no member but this one.
+// alone reports whether this node is the store's only member.
 func alone(s *raftstore.Store) bool {
 	members := s.Members()
 	return len(members) == 1 && members[0].ID == s.ID()
 }
 
-// resign hands leadership over if this node leads: another is to take its vote.
+// resign transfers leadership if this node is the leader, so that another leader removes its vote.
 func (m *member) resign(ctx context.Context) error {
 	if m.manager == nil || !m.store.IsLeader() {
 		return nil
@@ -153,7 +152,7 @@ func empty(ctx context.Context, on *Machine) error {
 		return err
 	}
 	var errs []error
-	for _, t := range slices.Backward(traces) { // the main container of a pod goes last
+	for _, t := range slices.Backward(traces) { // remove a pod's main container last
 		if t.Running {
 			errs = append(errs, on.Executor.Kill(ctx, t.TaskID))
 		}

@@ -26,18 +26,18 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Answers are what a node answers to the clients of its machine by itself.
+// Answers groups the services that a node itself serves to local clients.
 type Answers interface {
 	nodepb.LocalServiceServer
 	controlpb.ImageServiceServer
 }
 
-// ServeLocal answers the clients of this machine on a listener that only root
-// can reach, until ctx is done: s answers what concerns the node, this node's
-// manager the rest. Whoever can open the socket is trusted with everything.
+// ServeLocal serves local clients on a listener that only root can reach, until ctx is done. s
+// handles the calls that concern the node, and this node's manager handles the rest. Any client
+// that can open the socket has full access.
 func (n *Node) ServeLocal(ctx context.Context, l net.Listener, s Answers) error {
 	select {
-	case <-n.resumed: // clients that connected meanwhile were kept waiting
+	case <-n.resumed: // clients that connect earlier wait until then
 	case <-ctx.Done():
 		return l.Close()
 	}
@@ -57,22 +57,23 @@ func (n *Node) ServeLocal(ctx context.Context, l net.Listener, s Answers) error 
 	return listen.Serve(ctx, server, listen.Local(l))
 }
 
-// socket is the side of a node that the clients of its machine call.
+// socket is the node's interface for local clients.
 type socket struct{ *Node }
 
-// principal is who calls over the socket: this node's root, or a user it acts for.
+// principal returns the caller on the socket: this node's root, or a user that root acts for.
 func (n socket) principal(ctx context.Context) (call.Principal, error) {
 	p, err := mtls.PeerPrincipal(ctx)
 	if err != nil {
 		return p, err
 	}
-	p.Addr = call.UserAddr(ctx) // that of a unix socket says nothing
-	// Every call passes here: none is to find the node in no cluster while it restarts.
+	p.Addr = call.UserAddr(ctx) // a unix socket's peer address is meaningless
+	// Every call passes through here. Wait out a restart, so that no call sees the node as outside a
+	// cluster.
 	m, err := n.member.Await(ctx)
 	if err != nil {
 		return p, err
 	}
-	if err := n.halted.refuse(ctx); err != nil { // a restart may end so
+	if err := n.halted.refuse(ctx); err != nil { // a restart may end in a halt
 		return p, err
 	}
 	if person, named := call.PersonOf(ctx); named {
@@ -86,7 +87,7 @@ func (n socket) principal(ctx context.Context) (call.Principal, error) {
 	return p, err
 }
 
-// toCluster hands what a user asks of the cluster to whoever answers it.
+// toCluster forwards a user's cluster request to the node that serves it.
 func (n socket) toCluster(srv any, stream grpc.ServerStream) error {
 	m, err := n.member.Await(stream.Context())
 	if err != nil {
@@ -115,7 +116,7 @@ type Local struct {
 	Node *Node
 }
 
-// GetStatus tells about the node and its place in a cluster.
+// GetStatus returns the status of the node and its cluster membership.
 func (l *Local) GetStatus(ctx context.Context, _ *nodepb.GetStatusRequest) (*nodepb.GetStatusResponse, error) {
 	resp := &nodepb.GetStatusResponse{
 		State:   nodepb.GetStatusResponse_STATE_INACTIVE,
@@ -148,17 +149,17 @@ func (l *Local) InitCluster(ctx context.Context, r *nodepb.InitClusterRequest) (
 	return l.Node.found(ctx, r)
 }
 
-// JoinCluster makes this node a member.
+// JoinCluster joins this node to a cluster.
 func (l *Local) JoinCluster(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.JoinClusterResponse, error) {
 	return l.Node.join(ctx, r)
 }
 
-// MoveNode makes this member known at another address.
+// MoveNode changes this member's advertised address.
 func (l *Local) MoveNode(ctx context.Context, r *nodepb.MoveNodeRequest) (*nodepb.MoveNodeResponse, error) {
 	return move(ctx, l.Node, r)
 }
 
-// LeaveCluster stops this node's tasks and forgets the cluster.
+// LeaveCluster stops this node's tasks and deletes its cluster state.
 func (l *Local) LeaveCluster(ctx context.Context, r *nodepb.LeaveClusterRequest) (*nodepb.LeaveClusterResponse, error) {
 	return &nodepb.LeaveClusterResponse{}, l.Node.leave(ctx, r.GetForce())
 }
@@ -166,7 +167,7 @@ func (l *Local) LeaveCluster(ctx context.Context, r *nodepb.LeaveClusterRequest)
 // ResolveImage resolves a tag to a digest. Docker's clients write the result into the spec
 // and cannot receive a warning here, so a fallback is an error. They then send the bare tag.
 func (l *Local) ResolveImage(ctx context.Context, r *nodepb.ResolveImageRequest) (*nodepb.ResolveImageResponse, error) {
-	known := state.NewState() // which leaves it to the registry
+	known := state.NewState() // with an empty state, only the registry is used
 	if store := l.Node.Store(); store != nil {
 		known = store.State()
 	}
@@ -177,7 +178,7 @@ func (l *Local) ResolveImage(ctx context.Context, r *nodepb.ResolveImageRequest)
 	return &nodepb.ResolveImageResponse{Image: found.Image}, err
 }
 
-// Diagnose compares the kernel with what it should hold.
+// Diagnose compares the kernel with the desired state.
 func (l *Local) Diagnose(ctx context.Context, _ *nodepb.DiagnoseRequest) (*nodepb.DiagnoseResponse, error) {
 	m := l.Node.member.Load()
 	if m == nil {

@@ -36,16 +36,16 @@ import (
 	"github.com/muster/muster/worker/stats"
 )
 
-// leadTimeout bounds how long the first manager waits for its own election.
+// leadTimeout limits how long the first manager waits for its own election.
 const leadTimeout = 30 * time.Second
 
-// member is this node as a member of a cluster: everything that runs only then.
+// member holds the components that run only while this node is in a cluster.
 type member struct {
 	node     *Node
 	log      *slog.Logger
 	settings address.Settings
 	holder   *mtls.Holder
-	renew    chan struct{} // a token has the certificate renewed at once
+	renew    chan struct{} // signal to renew the certificate immediately
 	wanted   *mtls.Wanted
 	connect  connect.Connector
 	fence    legacy.Fence
@@ -57,7 +57,7 @@ type member struct {
 	machine *Machine
 	gossip  *gossiper
 	roles   *roleFollower
-	// The audit records have a queue of their own, so that neither kind holds up the other.
+	// Audit records and events have separate queues, so that neither delays the other.
 	events, records *notes.Recorder
 
 	stats *stats.Sampler
@@ -66,16 +66,15 @@ type member struct {
 	survivor *survivor
 
 	listener *listen.Listener
-	targets  *forward.Inside // answers the calls that name this node
-	uplink   *forward.Uplink // takes reads from the socket to a manager; used by workers
+	targets  *forward.Inside // serves the calls that target this node
+	uplink   *forward.Uplink // forwards reads from the socket to a manager; used by workers
 
 	cancel context.CancelFunc
 	ended  chan error
 }
 
-// startMember makes this node run as a member, in a new cluster if f is
-// given, which it leads on return. ctx bounds only the start: the member
-// runs until stop is called.
+// startMember starts this node as a member. If f is not nil, it bootstraps a new cluster and is the
+// leader on return. ctx applies only to startup: the member runs until stop is called.
 func (n *Node) startMember(ctx context.Context, s address.Settings, credentials *mtls.Credentials, f *founding.Founding) (*member, error) {
 	m := &member{node: n, log: n.log, settings: s, holder: &mtls.Holder{}, renew: make(chan struct{}, 1), ended: make(chan error, 1)}
 	m.holder.Set(credentials)
@@ -98,7 +97,7 @@ func (n *Node) startMember(ctx context.Context, s address.Settings, credentials 
 	go func() {
 		err := run(runCtx)
 		m.ended <- err
-		if runCtx.Err() == nil { // nobody asked for it
+		if runCtx.Err() == nil { // unexpected exit
 			n.failed <- fmt.Errorf("this node can no longer be a member: %w", err)
 		}
 	}()
@@ -110,7 +109,7 @@ func (n *Node) startMember(ctx context.Context, s address.Settings, credentials 
 	return m, nil
 }
 
-// assemble makes the parts and returns what runs them all.
+// assemble creates the components and returns a function that runs them all.
 func (m *member) assemble(ctx context.Context) (run func(context.Context) error, err error) {
 	m.gossip, m.roles, m.uplink = newGossiper(m), newRoleFollower(m), newUplink(m)
 	if m.survivor, err = newSurvivor(m); err != nil {
@@ -144,7 +143,7 @@ func (m *member) assemble(ctx context.Context) (run func(context.Context) error,
 	}, nil
 }
 
-// assembleManager makes the control plane of a node that votes.
+// assembleManager creates the control plane of a voting node.
 func (m *member) assembleManager(ctx context.Context) error {
 	cfg := m.node.cfg.raft(m.identity().NodeID)
 	cfg.Stream = transport.New(m.fence.Listener(m.listener.For(listen.ProtocolRaft)), m.settings.Advertise.String(), m.fence.Dialer(m.connect.Raft))
@@ -181,7 +180,7 @@ func (m *member) closeStore(ctx context.Context) error {
 	return m.store.Run(ctx)
 }
 
-// assembleWorker makes the agent, and opens its memory.
+// assembleWorker creates the agent and opens its task database.
 func (m *member) assembleWorker() (*state.DB, error) {
 	dir := m.node.cfg.workerDir()
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -200,14 +199,14 @@ func (m *member) assembleWorker() (*state.DB, error) {
 	return db, nil
 }
 
-// run runs every part until ctx is done or one fails. The worker says
-// good-bye while the manager still serves, and the port stays open longest.
+// run runs all components until ctx is done or one of them fails. The worker disconnects gracefully
+// while the manager is still serving, and the port closes last.
 func (m *member) run(ctx context.Context) error {
 	inner, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	base, _ := errgroup.WithContext(inner)
 	g, gctx := errgroup.WithContext(ctx)
-	// Before the listener runs, which reads whom to serve.
+	// Register these before the listener runs, because it reads the registrations.
 	calls, server := m.listener.For(listen.ProtocolGRPC), controlPort{m}.server(ofNodes())        //nolint:contextcheck // each call has its own
 	asked, strangers := m.listener.ForStrangers(), controlPort{m}.server(ofStrangers())           //nolint:contextcheck // each call has its own
 	known, users := m.listener.ForUsers(controlPort{m}.users()), controlPort{m}.server(ofUsers()) //nolint:contextcheck // each call has its own
@@ -230,7 +229,8 @@ func (m *member) run(ctx context.Context) error {
 	if exporter := m.node.cfg.Metrics; exporter != nil {
 		g.Go(func() error { return exporter.Export(gctx, exported(m)) })
 	}
-	// The manager outlives the worker, whose good-bye it may be the one to record.
+	// The manager outlives the worker, because it may have to record the worker's graceful
+	// disconnect.
 	managing, resign := context.WithCancel(context.WithoutCancel(gctx))
 	g.Go(func() error {
 		defer resign()
@@ -249,13 +249,13 @@ func (m *member) run(ctx context.Context) error {
 	return errors.Join(err, base.Wait(), m.node.peers.Close())
 }
 
-// stop ends all parts and waits for them. Containers run on.
+// stop stops all components and waits for them. Containers keep running.
 func (m *member) stop() error {
 	m.cancel()
 	return <-m.ended
 }
 
-// found puts the new cluster into the empty store.
+// found bootstraps the empty store with the new cluster.
 func (m *member) found(ctx context.Context, f *founding.Founding) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, leadTimeout, fmt.Errorf("the new cluster has no leader after %s: %w", leadTimeout, errdefs.ErrUnavailable))
 	defer cancel()
@@ -268,12 +268,12 @@ func (m *member) found(ctx context.Context, f *founding.Founding) error {
 	return m.store.Propose(ctx, f.Changes()...)
 }
 
-// voteTimeout bounds how long a new manager waits to be made a voter: the
-// others send it the whole log first.
+// voteTimeout limits how long a new manager waits to become a voter. It must receive the entire log
+// first.
 const voteTimeout = 45 * time.Second
 
-// askForVote asks managers to make this one a voter, or to know it at another
-// address if it is one.
+// askForVote requests that the managers add this node as a voter, or update its address if it
+// already is one.
 func (m *member) askForVote(ctx context.Context, managers func() []string) error {
 	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
 	defer cancel()
@@ -281,7 +281,7 @@ func (m *member) askForVote(ctx context.Context, managers func() []string) error
 		if err := m.guard.lockBeforeJoining(ctx, conn); err != nil {
 			return err
 		}
-		// In all of the time: the log may be long. Keepalive finds who is silent.
+		// Use the full timeout, because the log may be long. Keepalive detects an unresponsive manager.
 		_, err := memberpb.NewMemberServiceClient(conn).AddManager(ctx, &memberpb.AddManagerRequest{Addr: m.settings.Advertise.String(), MaxFormat: format.Newest})
 		return err
 	})
@@ -291,8 +291,8 @@ func (m *member) askForVote(ctx context.Context, managers func() []string) error
 	return nil
 }
 
-// registrationTimeout bounds how long a new member waits for its first session. It allows
-// for an election, and for the lease of a former node with the same address to expire.
+// registrationTimeout limits how long a new member waits for its first session. It allows for an
+// election, and for the lease of a former node with the same address to expire.
 const registrationTimeout = 20 * time.Second
 
 // awaitRegistration returns an error if the leader does not accept this node as a worker.
@@ -306,13 +306,12 @@ func (m *member) awaitRegistration(ctx context.Context) error {
 	return nil
 }
 
-// routingTimeout bounds how long a new member is waited for.
+// routingTimeout limits the wait for a new member to start routing.
 const routingTimeout = 5 * time.Second
 
-// awaitRouting waits until this node has registered with a manager and routes as
-// it says, so that a script's next command finds the node ready, the images it
-// holds, and the cluster's ports on it. A node that cannot get there is a member
-// all the same.
+// awaitRouting waits until this node has registered with a manager and applied its routes. A
+// script's next command then finds the node ready, with its images reported and the cluster's ports
+// published. A node that times out is still a member.
 func (m *member) awaitRouting(ctx context.Context) {
 	select {
 	case <-m.worker.Routing():
@@ -325,10 +324,10 @@ func (m *member) identity() mtls.Identity { return m.holder.Current().Identity }
 
 func (m *member) isManager() bool { return m.identity().Role == clusterpb.NodeRole_NODE_ROLE_MANAGER }
 
-// trouble is what keeps this node from working, or nil.
+// trouble returns the condition that keeps this node from working, or nil.
 func (m *member) trouble() error { return m.holder.Current().Check(time.Now()) }
 
-// exported is where /metrics finds the figures of a member's parts.
+// exported returns the source of /metrics for a member's components.
 func exported(m *member) metrics.Member {
 	e := metrics.Member{Name: m.node.cfg.Name, Version: m.node.cfg.Version, Credentials: m.holder.Current}
 	e.Figures = func() metrics.Figures {

@@ -17,9 +17,8 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// move makes the member that n is known at another address of its machine. Tasks
-// and their connections go on as over a restart of the daemon. When it fails,
-// the member is as it was.
+// move changes the member's advertised address to another address of its host. Tasks and their
+// connections survive, as across a daemon restart. On failure the member is unchanged.
 func move(ctx context.Context, n *Node, r *nodepb.MoveNodeRequest) (*nodepb.MoveNodeResponse, error) {
 	end, err := n.begin(ctx)
 	if err != nil {
@@ -52,7 +51,7 @@ func move(ctx context.Context, n *Node, r *nodepb.MoveNodeRequest) (*nodepb.Move
 	return &nodepb.MoveNodeResponse{Addr: next.Advertise.String()}, nil
 }
 
-// checkMove rejects a move to or from loopback that would cut the node off.
+// checkMove rejects a move to or from loopback that would make the node unreachable.
 func checkMove(m *member, next address.Settings, r *nodepb.MoveNodeRequest) error {
 	if r.GetListenAddr() == "" && next.Listen.Addr().IsLoopback() && next.Advertise.Addr() != next.Listen.Addr() {
 		return fmt.Errorf("this node listens on %s only: change that too, with --listen-addr: %w", next.Listen, errdefs.ErrInvalidArgument)
@@ -87,14 +86,14 @@ func moved(m *member, r *nodepb.MoveNodeRequest) (next address.Settings, err err
 	return next, nil
 }
 
-// settle starts the member at its new address and has the cluster know it.
+// settle starts the member at its new address and registers that address with the cluster.
 func settle(ctx context.Context, n *Node, s address.Settings, credentials *mtls.Credentials) (*member, error) {
 	m, err := n.startMember(ctx, s, credentials, nil)
 	if err != nil {
 		return nil, err
 	}
 	if m.manager != nil {
-		// Any manager may lead, or come to: a lone one only after a moment.
+		// Any manager may be or become the leader. A single manager needs a moment to elect itself.
 		err = m.askForVote(ctx, func() []string { return s.Managers })
 	}
 	if err == nil {
@@ -107,23 +106,23 @@ func settle(ctx context.Context, n *Node, s address.Settings, credentials *mtls.
 }
 
 const (
-	// addressPeriod is how often a node looks whether it still has its address.
+	// addressPeriod is how often a node checks that it still has its address.
 	addressPeriod = 15 * time.Second
-	// moveRetry is the pause after a move that failed, which has restarted the member twice.
+	// moveRetry is the delay after a failed move, which restarts the member twice.
 	moveRetry = 10 * time.Minute
-	// probeTimeout bounds each question to another machine before a move.
+	// probeTimeout limits each request to another host before a move.
 	probeTimeout = 2 * time.Second
 )
 
-// addressWatch moves a node whose machine has got another address in the same network, and
-// halts one that turns out to be a copy.
+// addressWatch moves a node whose host has a new address in the same network, and halts a node that
+// turns out to be a copy.
 type addressWatch struct {
 	node *Node
-	// seen is the new address at the last look: one counts when it is seen twice in a row.
+	// seen is the new address from the last check. An address must be seen twice in a row.
 	seen netip.Addr
 }
 
-// look moves the node if that is due, and returns when to look again.
+// look moves the node if necessary and returns the delay until the next check.
 func (w *addressWatch) look(ctx context.Context) time.Duration {
 	m, before := w.node.member.Load(), w.seen
 	if m != nil && originalAnswers(ctx, w.node, m.settings, m.holder.Current()) {
@@ -144,7 +143,7 @@ func (w *addressWatch) look(ctx context.Context) time.Duration {
 	return addressPeriod
 }
 
-// successor is the address that the member, which may be nil, should move to, if any.
+// successor returns the address that the member should move to, if any. m may be nil.
 func (w *addressWatch) successor(m *member) (none netip.Addr) {
 	if m == nil {
 		return none
@@ -157,8 +156,8 @@ func (w *addressWatch) successor(m *member) (none netip.Addr) {
 	return next
 }
 
-// canAnnounce reports whether there is a leader to tell. Without one a manager's move would
-// keep its socket waiting, just when an operator needs it.
+// canAnnounce reports whether there is a leader to notify. Without one, a manager's move would
+// block its socket just when an operator needs it.
 func canAnnounce(ctx context.Context, m *member) bool {
 	if m.store == nil || m.store.IsLeader() {
 		return true

@@ -23,27 +23,28 @@ import (
 	"github.com/muster/muster/raftstore"
 )
 
-// Node is one node, in a cluster or not yet.
+// Node is one node, which may or may not be in a cluster.
 type Node struct {
 	cfg   Config
 	log   *slog.Logger
 	peers *connect.Peers
 	audit *auditlog.Recorder
 
-	// changing holds a token while the node founds, joins or leaves a cluster.
+	// changing holds a token while the node bootstraps, joins or leaves a cluster.
 	changing chan struct{}
-	member   membership // nil while in no cluster
+	member   membership // nil while not in a cluster
 	halted   halted
-	// recovered is for the member that a recovery starts. It belongs to who holds the token.
+	// recovered is passed to the member that a recovery starts. The holder of the changing token owns
+	// it.
 	recovered *raftstore.Recovered
-	// resumed is closed once the node is the member that it was. No command is
-	// answered before: it would be told that the node is in no cluster.
+	// resumed is closed once the node has resumed its previous membership. No command is served
+	// before then, because the node would appear not to be in a cluster.
 	resumed chan struct{}
-	// failed receives why a member ended that nobody stopped.
+	// failed receives the error of a member that exited unexpectedly.
 	failed chan error
-	// roleChanged holds a token once the member has a certificate of another role.
+	// roleChanged is signaled when the member gets a certificate for a different role.
 	roleChanged chan struct{}
-	// superseded holds a token once a manager has been told of a recovery without it.
+	// superseded is signaled when a manager is notified of a recovery that excluded it.
 	superseded chan struct{}
 }
 
@@ -59,9 +60,8 @@ func New(cfg Config) *Node {
 	return n
 }
 
-// Run resumes the membership found in the state directory, and keeps whatever
-// membership there is until ctx is done. Containers run on. It fails when the
-// node can no longer be the member that it is.
+// Run resumes the membership stored in the state directory and maintains the current membership
+// until ctx is done. Containers keep running. It fails if the node can no longer run as its member.
 func (n *Node) Run(ctx context.Context) error {
 	defer n.audit.Start(ctx)()
 	if err := n.resume(ctx); err != nil {
@@ -83,7 +83,7 @@ func (n *Node) Run(ctx context.Context) error {
 			look.Reset(addresses.look(ctx))
 		}
 	}
-	n.changing <- struct{}{} // for good: no new membership begins
+	n.changing <- struct{}{} // never released, so no new membership can start
 	n.member.stopping.Store(true)
 	if m := n.member.Swap(nil); m != nil {
 		err = errors.Join(err, m.stop())
@@ -91,9 +91,9 @@ func (n *Node) Run(ctx context.Context) error {
 	return err
 }
 
-// Evacuate has the cluster move or stop this node's tasks, since the machine
-// shuts down, and waits until none runs here, or ctx is done. Nothing else
-// changes: started again, the node takes tasks as before.
+// Evacuate has the cluster move or stop this node's tasks because the host is shutting down. It
+// waits until no tasks run here or ctx is done. Nothing else changes: after a restart the node
+// accepts tasks as before.
 func (n *Node) Evacuate(ctx context.Context) error {
 	if m := n.member.Load(); m != nil {
 		return m.worker.Evacuate(ctx)
@@ -101,14 +101,15 @@ func (n *Node) Evacuate(ctx context.Context) error {
 	return nil
 }
 
-// Peer returns a client of the node at addr, for content that it holds.
+// Peer returns a client for fetching content from the node at addr.
 func (n *Node) Peer(addr string) (nodepb.PeerServiceClient, error) { return n.peers.Node(addr) }
 
-// Resumed is closed once the node is the member that it was, if it was one.
+// Resumed returns a channel that is closed once the node has resumed its previous membership, if
+// any.
 func (n *Node) Resumed() <-chan struct{} { return n.resumed }
 
-// Store is this node's member of the replicated store, for tests that look at
-// the cluster from inside; nil while the node is no manager.
+// Store returns this node's replica of the store, for tests that inspect cluster internals. It
+// returns nil if the node is not a manager.
 func (n *Node) Store() *raftstore.Store {
 	if m := n.member.Load(); m != nil {
 		return m.store
@@ -116,8 +117,8 @@ func (n *Node) Store() *raftstore.Store {
 	return nil
 }
 
-// begin waits until no other change of membership is under way. The change
-// ends with the function it returns.
+// begin waits until no other membership change is in progress and starts a new one. Call end to
+// finish it.
 func (n *Node) begin(ctx context.Context) (end func(), err error) {
 	select {
 	case n.changing <- struct{}{}:
@@ -127,7 +128,7 @@ func (n *Node) begin(ctx context.Context) (end func(), err error) {
 	}
 }
 
-// resume makes the node the member that it was, unless it is locked or has halted.
+// resume resumes the node's previous membership, unless the node is locked or halted.
 func (n *Node) resume(ctx context.Context) error {
 	end, err := n.begin(ctx)
 	if err != nil {
@@ -143,14 +144,14 @@ func (n *Node) resume(ctx context.Context) error {
 	return err
 }
 
-// load starts the member that the state directory holds, if it holds one.
+// load starts the member stored in the state directory, if there is one.
 func (n *Node) load(ctx context.Context, unlockKey string) error {
 	credentials, err := n.cfg.keys.Load(unlockKey)
 	if errdefs.IsNotFound(err) {
 		if err := n.cfg.mustHaveLostNothing(); err != nil {
 			return err
 		}
-		// What a founding, join or restore that broke off has left is of no use.
+		// Discard the leftovers of an interrupted bootstrap, join or restore.
 		return n.cfg.wipe()
 	}
 	notice, noticeErr := recovery.ReadNotice(n.cfg.StateDir)
@@ -175,8 +176,8 @@ func (n *Node) load(ctx context.Context, unlockKey string) error {
 	return nil
 }
 
-// origin is where a new member's state comes from. Without founding and restore, that is
-// from other managers.
+// origin is the source of a new member's state. If neither founding nor restore is set, the state
+// comes from other managers.
 type origin struct {
 	// format is the state format of the cluster.
 	format   uint32
@@ -187,8 +188,8 @@ type origin struct {
 	unlockKey string
 }
 
-// become makes the node a member with new credentials. The credentials are
-// saved last: a node without them is none. On an error nothing is left.
+// become makes the node a member with new credentials. The credentials are saved last, because a
+// node without them is not a member. On error it leaves no state behind.
 func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls.Credentials, from origin) (err error) {
 	if err := n.cfg.wipe(); err != nil {
 		return err
@@ -206,11 +207,12 @@ func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls
 	if err := n.cfg.prepare(from); err != nil {
 		return err
 	}
-	// The member outlives the request that begins it.
+	// The member outlives the request that starts it.
 	if m, err = n.startMember(context.WithoutCancel(ctx), s, credentials, from.founding); err != nil {
 		return err
 	}
-	// Before a manager gets its vote: the quorum must not depend on a node that is wiped again.
+	// Register before a manager gets its vote: the quorum must not depend on a node that may be wiped
+	// again.
 	if from.restore == nil {
 		if err := m.awaitRegistration(context.WithoutCancel(ctx)); err != nil {
 			return err
@@ -231,13 +233,13 @@ func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls
 		return err
 	}
 	n.member.Store(m)
-	if from.restore == nil { // else there is no leader yet
+	if from.restore == nil { // after a restore there is no leader yet
 		m.awaitRouting(ctx)
 	}
 	return nil
 }
 
-// mustBeAlone refuses to found or join when this node is a member already.
+// mustBeAlone rejects a bootstrap or join if this node is already a member.
 func (n *Node) mustBeAlone() error {
 	if m := n.member.Load(); m != nil {
 		return fmt.Errorf("this node is part of cluster %s already: run \"muster swarm leave\" first: %w",

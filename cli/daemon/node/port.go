@@ -25,17 +25,17 @@ import (
 	"github.com/muster/muster/worker/volumes"
 )
 
-// controlPort is the side of a member that other machines call.
+// controlPort is the member's interface for other hosts.
 type controlPort struct{ *member }
 
-// standing tells what a node is by now. Workers know by what managers told them
-// which nodes were removed.
+// standing returns a node's current effective role. Workers rely on the list of removed nodes that
+// the managers sent.
 func (m controlPort) standing(nodeID string, kind call.Callers) (call.Callers, error) {
 	if m.manager != nil {
 		may, err := m.manager.Standing(nodeID, kind)
 		if may == call.Worker {
-			// Every method for readers goes on to the leader, whose own gate checks the
-			// grant. This manager may be behind.
+			// Every method for readers is forwarded to the leader, which checks the grant itself. This
+			// manager may be behind.
 			may |= call.Reader
 		}
 		return may, err
@@ -46,7 +46,7 @@ func (m controlPort) standing(nodeID string, kind call.Callers) (call.Callers, e
 	return kind, nil
 }
 
-// survivorStanding is standing for SurvivorService, which a manager that nobody knows may call.
+// survivorStanding is like standing, for SurvivorService, which an unknown manager may call.
 func (m controlPort) survivorStanding(nodeID string, kind call.Callers) (call.Callers, error) {
 	if m.manager != nil {
 		return m.manager.SurvivorStanding(nodeID, kind)
@@ -54,7 +54,8 @@ func (m controlPort) survivorStanding(nodeID string, kind call.Callers) (call.Ca
 	return m.standing(nodeID, kind)
 }
 
-// standingFor is standing, for a protocol. Of gRPC it is the most that any method allows.
+// standingFor returns the standing function for a protocol. For gRPC it is the most permissive one
+// that any method uses.
 func (m controlPort) standingFor(protocol string) mtls.Standing {
 	if protocol == listen.ProtocolRaft && m.manager != nil {
 		return m.roles.raftStanding
@@ -62,8 +63,7 @@ func (m controlPort) standingFor(protocol string) mtls.Standing {
 	return m.survivorStanding
 }
 
-// entrance is how the control port proves who this node is and finds out who
-// calls.
+// entrance returns the control port's TLS settings, which authenticate this node and its callers.
 func (m controlPort) entrance() mtls.Server {
 	protocols := map[string]call.Callers{listen.ProtocolGRPC: call.Anyone | call.Person}
 	if m.isManager() {
@@ -77,13 +77,13 @@ func (m controlPort) users() authz.Guard {
 	return authz.Guard{Store: func() *raftstore.Store { return m.store }, Forwards: true}
 }
 
-// stands returns why the node or user at the other end may keep a connection no longer, or nil.
+// stands returns an error if the peer node or user may no longer keep its connection.
 func (m controlPort) stands(cs tls.ConnectionState) error {
 	if credentialID, ok := mtls.UserKey(cs); ok {
 		return m.users().Valid(credentialID)
 	}
-	// When its root is replaced, a gRPC connection may finish the calls in progress, and the
-	// gate refuses new ones. Raft has no gate.
+	// When its root is replaced, a gRPC connection may finish its in-flight calls, and the gate
+	// rejects new calls. Raft has no gate.
 	if cs.NegotiatedProtocol == listen.ProtocolRaft {
 		if err := m.holder.Current().CheckRoot(cs.PeerCertificates); err != nil {
 			return err
@@ -98,28 +98,28 @@ func (m controlPort) isNode(ip string) bool {
 	return slices.ContainsFunc(peers, func(addr string) bool { return call.Host(addr) == ip })
 }
 
-// maxStreams is how many calls may be under way on one connection of a node:
-// another manager hands on those of all its callers over one.
+// maxStreams is the maximum number of concurrent calls on one connection from a node. Another
+// manager forwards the calls of all its clients over a single connection.
 const maxStreams = 1000
 
-// ofNodes are the limits of connections of nodes.
+// ofNodes returns the limits for connections from nodes.
 func ofNodes() []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.MaxRecvMsgSize(call.MaxMessage),
 		grpc.MaxConcurrentStreams(maxStreams),
-		// A peer that lost its power says nothing; what waits for it ends.
+		// A peer that loses power sends nothing. Keepalive ends the calls that wait for it.
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 10 * time.Second, Timeout: 3 * time.Second}),
 	}
 }
 
-// ofUsers are those of nodes, but for the size of a request: the largest is a stack, which
-// has to fit into one command.
+// ofUsers returns the limits for users. They match ofNodes except for the request size: the largest
+// request is a stack, which must fit into one command.
 func ofUsers() []grpc.ServerOption {
 	return append(ofNodes(), grpc.MaxRecvMsgSize(4*state.MaxCommand), grpc.MaxHeaderListSize(16<<10))
 }
 
-// ofStrangers are the limits of connections of whoever comes: a node that joins
-// asks for the root and for a certificate, which takes some KiB and seconds.
+// ofStrangers returns the limits for unauthenticated clients. A joining node requests the root and
+// a certificate, which takes a few KiB and a few seconds.
 func ofStrangers() []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.MaxRecvMsgSize(16 << 10),
@@ -134,8 +134,7 @@ func ofStrangers() []grpc.ServerOption {
 	}
 }
 
-// server is the gRPC side of the control port, for peers of which little or much
-// is taken.
+// server returns a gRPC server for the control port with the given limits.
 func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
 	gate := mtls.Gate{Peer: m.holder.Peer, Standing: m.standing, Users: m.users(), Auditor: m.node.audit, StandingFor: map[string]mtls.Standing{
 		recoverypb.SurvivorService_Probe_FullMethodName:            m.survivorStanding,
@@ -148,7 +147,7 @@ func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
 		m.fence.ServerOption(),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 		grpc.ForceServerCodecV2(forward.Codec()),
-		grpc.UnknownServiceHandler(route(m.member, errdefs.ErrNotImplemented)), // by which a joining node knows a worker
+		grpc.UnknownServiceHandler(route(m.member, errdefs.ErrNotImplemented)), // lets a joining node recognize a worker
 	)
 	s := legacy.NewServer(listen.ServerCredentials(), opts...)
 	nodepb.RegisterPeerServiceServer(s, m.node.cfg.Content)

@@ -36,7 +36,7 @@ type recoverer struct {
 	node *Node
 }
 
-// Recover makes this manager the only one, with all that its disk holds.
+// Recover makes this manager the only manager, with all the state on its disk.
 func (r recoverer) Recover(ctx context.Context, req *recoverypb.RecoverRequest) (*recoverypb.RecoverResponse, error) {
 	end, err := r.node.begin(ctx)
 	if err != nil {
@@ -46,7 +46,8 @@ func (r recoverer) Recover(ctx context.Context, req *recoverypb.RecoverRequest) 
 	return r.recover(ctx, req)
 }
 
-// forceNewCluster is Docker's way to ask for a forced recovery. The caller has called begin.
+// forceNewCluster handles Docker's form of a forced recovery request. The caller must have called
+// begin.
 func (r recoverer) forceNewCluster(ctx context.Context, req *nodepb.InitClusterRequest) (*nodepb.InitClusterResponse, error) {
 	done, err := r.recover(ctx, &recoverypb.RecoverRequest{
 		AdvertiseAddr: req.GetAdvertiseAddr(), ListenAddr: req.GetListenAddr(), DataPathAddr: req.GetDataPathAddr(), Force: true,
@@ -96,8 +97,8 @@ func (r recoverer) recover(ctx context.Context, req *recoverypb.RecoverRequest) 
 	return &recoverypb.RecoverResponse{Preview: plan.Preview, NodeId: c.Self}, nil
 }
 
-// recoveredSettings are the member's, with the addresses that are asked for or that its
-// machine has by now.
+// recoveredSettings returns the member's settings with the requested addresses, or else the host's
+// current addresses.
 func recoveredSettings(ctx context.Context, m *member, req *recoverypb.RecoverRequest) (address.Settings, error) {
 	h, err := m.node.cfg.Network.Host()
 	if err != nil {
@@ -124,8 +125,8 @@ func recoveredSettings(ctx context.Context, m *member, req *recoverypb.RecoverRe
 	return s, err
 }
 
-// rewrite changes the disk of a manager that is stopped. The settings go first: with the
-// old log at a new address it can be recovered again.
+// rewrite rewrites the disk of a stopped manager. It saves the settings first, because a manager
+// with the old log at a new address can be recovered again.
 func (r recoverer) rewrite(ctx context.Context, c recovery.Case, old, next address.Settings) error {
 	cfg := &r.node.cfg
 	notice, err := recovery.ReadNotice(cfg.StateDir)
@@ -144,8 +145,8 @@ func (r recoverer) rewrite(ctx context.Context, c recovery.Case, old, next addre
 	return nil
 }
 
-// write makes the raft directory that of the only manager. It plans again, since the log
-// may have grown until the store was closed.
+// write rewrites the raft directory for a single manager. It plans again, because the log may have
+// grown before the store was closed.
 func (r recoverer) write(ctx context.Context, c recovery.Case, from *state.State) (err error) {
 	c.Now = time.Now()
 	r.node.log.WarnContext(ctx, "this node recovers the cluster as its only manager", "from_backup", from != nil)
@@ -159,15 +160,16 @@ func caseOf(self string, s address.Settings) recovery.Case {
 	return recovery.Case{Self: self, Addr: s.Advertise.String(), DataAddr: s.DataPath.String(), Now: time.Now()}
 }
 
-// mode is what both kinds of request say.
+// mode holds the options that both request types share.
 type mode interface {
 	GetDryRun() bool
 	GetForce() bool
 }
 
-// preview plans a recovery, and returns its refusal unless the mode overrides that.
+// preview plans a recovery. It returns an error if the plan is rejected, unless the mode overrides
+// that.
 func (r recoverer) preview(ctx context.Context, st *state.State, c recovery.Case, dial recovery.Dial, how mode) (recovery.Plan, error) {
-	if ctx.Err() != nil { // no node has answered, and that says nothing about them
+	if ctx.Err() != nil { // the missing responses prove nothing about the nodes
 		return recovery.Plan{}, context.Cause(ctx)
 	}
 	plan, err := recovery.Decide(st, c)
@@ -185,7 +187,7 @@ func (r recoverer) preview(ctx context.Context, st *state.State, c recovery.Case
 	return *plan, nil
 }
 
-// awaitRecovered makes the only manager the leader, and waits until it takes writes.
+// awaitRecovered makes the only manager the leader and waits until it accepts writes.
 func awaitRecovered(ctx context.Context, m *member) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, leadTimeout,
 		fmt.Errorf("the cluster is recovered, but has no leader after %s: %w", leadTimeout, errdefs.ErrUnavailable))
@@ -196,11 +198,12 @@ func awaitRecovered(ctx context.Context, m *member) error {
 	return m.store.AwaitLeadership(ctx)
 }
 
-// routesGrace is how long a restore waits for the routes of its node, once that is connected.
-// Those of a large cluster take seconds, and the cluster does not need them.
+// routesGrace is how long a restore waits for its node's routes after the node has connected. In a
+// large cluster the routes take seconds, and the cluster does not need them.
 const routesGrace = 500 * time.Millisecond
 
-// awaitRestored is [member.awaitRouting] for a node that the state has not seen connected before.
+// awaitRestored is like [member.awaitRouting], for a node that the state has never recorded as
+// connected.
 func awaitRestored(ctx context.Context, m *member) {
 	ctx, cancel := context.WithTimeout(ctx, routingTimeout)
 	defer cancel()
@@ -220,8 +223,8 @@ func awaitRestored(ctx context.Context, m *member) {
 	m.awaitRouting(ctx)
 }
 
-// recorded is the state that this node's disk holds, for a stale backup. A manager that has
-// halted has no other way to hand it on.
+// recorded returns the state on this node's disk, for a stale backup. A halted manager has no other
+// way to export it.
 func (r recoverer) recorded(ctx context.Context) (*state.State, error) {
 	n := r.node
 	if store := n.Store(); store != nil {
@@ -239,7 +242,7 @@ func (r recoverer) recorded(ctx context.Context) (*state.State, error) {
 	if call.IsLocked(reason) {
 		return nil, reason
 	}
-	if n.cfg.keys.Keys.Current() == nil { // in clear, or locked as well
+	if n.cfg.keys.Keys.Current() == nil { // the keys are in cleartext, or also locked
 		if _, err := n.cfg.keys.Load(""); err != nil {
 			return nil, reason
 		}
@@ -268,7 +271,7 @@ func (r recoverer) Restore(stream recoverypb.RecoveryService_RestoreServer) erro
 	if err := cmp.Or(text.Check(opts), r.node.mustBeAlone()); err != nil {
 		return err
 	}
-	// Before begin: a client that sends slowly must not keep the daemon from stopping.
+	// Read before begin, so that a slow client cannot keep the daemon from stopping.
 	var archive bytes.Buffer
 	head, _, err := backup.ReadHead(io.TeeReader(chunk.Receive(stream.Recv), &archive))
 	if err != nil {
@@ -281,7 +284,7 @@ func (r recoverer) Restore(stream recoverypb.RecoveryService_RestoreServer) erro
 	return stream.SendAndClose(resp)
 }
 
-// restore goes on from an archive whose checksum is right. head is its [backup.ReadHead].
+// restore restores from an archive whose checksum has been verified. head is its [backup.ReadHead].
 func (r recoverer) restore(ctx context.Context, head *state.State, archive io.Reader, opts *recoverypb.RestoreOptions) (*recoverypb.RestoreResponse, error) {
 	n := r.node
 	end, err := n.begin(ctx)
@@ -299,7 +302,7 @@ func (r recoverer) restore(ctx context.Context, head *state.State, archive io.Re
 	if err != nil {
 		return nil, fmt.Errorf("make this node's certificate with the root in the backup: %w", err)
 	}
-	// Nodes that are gone take as long to say nothing as a large state takes to read.
+	// Survey concurrently: dead nodes take as long to time out as a large state takes to read.
 	var surveying sync.WaitGroup
 	dial := connectAs(n, credentials).Node
 	if !c.Isolated {
@@ -315,7 +318,7 @@ func (r recoverer) restore(ctx context.Context, head *state.State, archive io.Re
 		return resp, err
 	}
 	err = n.become(ctx, s, credentials, origin{
-		format:    format.Second, // the recovery raises it that far at least
+		format:    format.Second, // the recovery raises the format at least this far
 		unlockKey: st.Secrets().GetUnlockKey(),
 		restore:   func() error { return r.write(ctx, c, st) },
 	})
@@ -330,7 +333,7 @@ func (r recoverer) restore(ctx context.Context, head *state.State, archive io.Re
 	return resp, nil
 }
 
-// restoredSettings are those of a machine that can be a manager of that state.
+// restoredSettings returns this host's settings after checking that it can be a manager for st.
 func (r recoverer) restoredSettings(st *state.State, opts *recoverypb.RestoreOptions) (s address.Settings, err error) {
 	if err := r.node.mustBeAlone(); err != nil {
 		return s, err

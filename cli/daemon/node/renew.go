@@ -27,15 +27,16 @@ func (m *member) renewer() *mtls.Renewer {
 	}
 }
 
-// certify asks a manager for a certificate. None answers a node whose own is
-// not valid: it looks whether its clock is the cause, and a manager helps itself.
+// certify requests a certificate from a manager. Managers reject a node whose own certificate is
+// invalid. Such a node checks whether clock skew is the cause and, if it is a manager, reissues its
+// own certificate.
 func (m *member) certify(ctx context.Context, csr []byte) (resp *capb.IssueNodeCertificateResponse, err error) {
 	if m.trouble() != nil {
 		skew := mtls.CheckClock(ctx, m.others(), grpc.WithContextDialer(m.connect.Dial))
 		if m.manager == nil {
 			return nil, cmp.Or(skew, errors.New("managers accept only a valid certificate"))
 		}
-		if skew != nil { // anybody may have said so, which must not keep a manager out
+		if skew != nil { // unauthenticated, so it must not lock a manager out
 			m.log.ErrorContext(ctx, "this manager's certificate is not valid by its clock", "err", skew)
 		}
 		return m.manager.Reissue(ctx, csr)
@@ -47,9 +48,9 @@ func (m *member) certify(ctx context.Context, csr []byte) (resp *capb.IssueNodeC
 	return resp, err
 }
 
-// rejoin gets a member whose certificate is not valid a new one by a join token. It stays
-// the node that it was, with its tasks. A listen address is let pass, because Docker's
-// client always sends one.
+// rejoin uses a join token to get a new certificate for a member whose certificate is invalid. The
+// node keeps its identity and its tasks. A listen address is ignored, because Docker's client
+// always sends one.
 func (m *member) rejoin(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.JoinClusterResponse, error) {
 	if r.GetAdvertiseAddr() != "" || r.GetDataPathAddr() != "" || r.GetAvailability() > clusterpb.NodeSpec_AVAILABILITY_ACTIVE {
 		return nil, fmt.Errorf("this node is a member that only needs a new certificate, and keeps its addresses and availability: leave those out: %w",

@@ -9,17 +9,17 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// membership holds the running member: nil while the node is in no cluster, and
-// for the moment of a restart.
+// membership holds the running member. It is nil while the node is not in a cluster, and briefly
+// during a restart.
 type membership struct {
 	atomic.Pointer[member]
 	// restarted is closed when the latest restart is over; nil before the first.
 	restarted atomic.Pointer[chan struct{}]
-	// stopping is set before the member is taken away because the daemon ends.
+	// stopping is set before the member is removed on daemon shutdown.
 	stopping atomic.Bool
 }
 
-// Await is Load that waits for a restart to end, so that nil means "in no cluster".
+// Await is like Load, but waits for a restart to finish, so that nil means "not in a cluster".
 func (s *membership) Await(ctx context.Context) (*member, error) {
 	var awaited *chan struct{}
 	for {
@@ -44,13 +44,13 @@ func (m *member) startAgain(ctx context.Context) (*member, error) {
 	return m.node.startMember(ctx, m.settings, m.holder.Current(), nil)
 }
 
-// restart stops m and puts in its place the member that next starts, after it has
-// changed the state directory as it needs. Tasks and their connections go on as over a
-// restart of the daemon. If next fails, the node starts again with m's settings and
-// credentials; if that fails too, the daemon ends. The caller has called begin, and
-// is none of m's own goroutines, which are waited for.
+// restart stops m and replaces it with the member that next starts. next may change the state
+// directory first. Tasks and their connections survive, as across a daemon restart. If next fails,
+// the node restarts with m's settings and credentials; if that also fails, the daemon exits. The
+// caller must have called begin, and must not be one of m's goroutines, because restart waits for
+// them.
 func (n *Node) restart(ctx context.Context, m *member, next func(context.Context) (*member, error)) (*member, error) {
-	ctx = context.WithoutCancel(ctx) // a node that has restarted by half is of no use
+	ctx = context.WithoutCancel(ctx) // do not stop halfway through a restart
 	restarted := make(chan struct{})
 	defer close(restarted)
 	n.member.restarted.Store(&restarted)
@@ -67,7 +67,7 @@ func (n *Node) restart(ctx context.Context, m *member, next func(context.Context
 	if startErr != nil {
 		select {
 		case n.failed <- startErr:
-		default: // the daemon is ending already
+		default: // the daemon is already exiting
 		}
 	}
 	n.member.Store(back)

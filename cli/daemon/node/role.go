@@ -16,17 +16,17 @@ import (
 	"github.com/muster/muster/raftstore"
 )
 
-// Bounds of the pause before the managers are asked again for a certificate or a vote.
+// Backoff limits for requesting a certificate or a vote from the managers.
 const roleRetryMin, roleRetryMax = time.Second, 30 * time.Second
 
-// roleFollower does a member's part in a change of its role. What managers tell in the
-// session may be out of date, so it only prompts the member to ask: the certificate that
-// it gets decides. See manager/membership/DESIGN.md.
+// roleFollower performs the member's side of a role change. The role that managers send in the
+// session may be stale, so it only triggers a certificate request. The issued certificate
+// determines the role. See manager/membership/DESIGN.md.
 type roleFollower struct {
 	member *member
-	news   chan struct{} // holds a token if told has changed
+	news   chan struct{} // signaled when told changes
 	told   atomic.Pointer[dispatchpb.Settings]
-	// refusal is why the last request for a vote failed.
+	// refusal is the error from the last vote request.
 	refusal atomic.Pointer[string]
 }
 
@@ -34,7 +34,7 @@ func newRoleFollower(m *member) *roleFollower {
 	return &roleFollower{member: m, news: make(chan struct{}, 1)}
 }
 
-// heard takes what managers tell; it does not wait.
+// heard stores the settings sent by the managers. It does not block.
 func (f *roleFollower) heard(s *dispatchpb.Settings) {
 	old := f.told.Swap(s)
 	if !slices.Equal(old.GetManagerIds(), s.GetManagerIds()) || !slices.Equal(old.GetVoterIds(), s.GetVoterIds()) {
@@ -42,7 +42,7 @@ func (f *roleFollower) heard(s *dispatchpb.Settings) {
 	}
 }
 
-// signal leaves a token in a channel with a buffer of one.
+// signal does a nonblocking send on a channel with a buffer of one.
 func signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -50,9 +50,9 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// run asks for what the member lacks until ctx is done.
+// run requests any missing certificate or vote until ctx is done.
 func (f *roleFollower) run(ctx context.Context) error {
-	// A founding or a join that has started this member sees to its vote itself.
+	// Wait for the bootstrap or join that started this member, which obtains the vote itself.
 	if end, err := f.member.node.begin(ctx); err == nil {
 		end()
 	}
@@ -73,7 +73,7 @@ func (f *roleFollower) run(ctx context.Context) error {
 	return nil
 }
 
-// ask asks for the certificate or the vote that the member lacks, and reports whether it lacked one.
+// ask requests the member's missing certificate or vote, and reports whether either was missing.
 func (f *roleFollower) ask(ctx context.Context) bool {
 	m, told := f.member, f.told.Load()
 	self, known := m.identity().NodeID, len(told.GetManagerIds()) > 0
@@ -92,7 +92,7 @@ func (f *roleFollower) ask(ctx context.Context) bool {
 	return true
 }
 
-// warnings are why this manager has no vote.
+// warnings returns the reason why this manager has no vote, if any.
 func (f *roleFollower) warnings() []string {
 	if refusal := f.refusal.Load(); refusal != nil {
 		return []string{*refusal}
@@ -100,9 +100,9 @@ func (f *roleFollower) warnings() []string {
 	return nil
 }
 
-// raftStanding is the manager's, but a member without a vote hears present managers only.
-// With its empty log it would otherwise elect a former one that still counts on the vote
-// which this node once had. Nor is one from before a recovery heard.
+// raftStanding is like the manager's RaftStanding, but a nonvoting member accepts raft traffic only
+// from current managers. With its empty log it would otherwise elect a former manager that still
+// counts on this node's old vote. Managers from before a recovery are also rejected.
 func (f *roleFollower) raftStanding(nodeID string, kind call.Callers) (call.Callers, error) {
 	store, managers := f.member.store, f.told.Load().GetManagerIds()
 	votes := slices.ContainsFunc(store.Members(), func(m raftstore.Member) bool { return m.Voter && m.ID == store.ID() })
@@ -112,7 +112,7 @@ func (f *roleFollower) raftStanding(nodeID string, kind call.Callers) (call.Call
 	return f.member.manager.RaftStanding(nodeID, kind)
 }
 
-// role is what the member runs as. Its certificate may name the next role already.
+// role returns the role that the member runs as. Its certificate may already name the next role.
 func (m *member) role() clusterpb.NodeRole {
 	if m.manager != nil {
 		return role.Manager
@@ -120,7 +120,7 @@ func (m *member) role() clusterpb.NodeRole {
 	return role.Worker
 }
 
-// Role is what the node runs as; unspecified while it runs no member.
+// Role returns the role that the node runs as. It is unspecified while no member is running.
 func (n *Node) Role() clusterpb.NodeRole {
 	if m := n.member.Load(); m != nil {
 		return m.role()

@@ -20,8 +20,7 @@ func (c *Config) identityDir() string { return filepath.Join(c.StateDir, "identi
 func (c *Config) raftDir() string     { return filepath.Join(c.StateDir, "raft") }
 func (c *Config) workerDir() string   { return filepath.Join(c.StateDir, "worker") }
 
-// raft is how this node's member of the replicated store is set up, but for
-// its way to the others.
+// raft returns the configuration for this node's replica of the store, without the transport.
 func (c *Config) raft(nodeID string) raftstore.Config {
 	r := c.Raft
 	r.ID, r.Dir, r.Memory, r.Log = nodeID, c.raftDir(), c.Memory, c.Log.With("part", "raft")
@@ -32,14 +31,15 @@ func (c *Config) raft(nodeID string) raftstore.Config {
 	return r
 }
 
-// unfinishedFile is there from before a new member has any state until it has its credentials.
+// unfinishedFile returns the path of a marker that exists from before a new member has any state
+// until it has its credentials.
 func (c *Config) unfinishedFile() string { return filepath.Join(c.StateDir, "unfinished") }
 
 func (c *Config) unmarkUnfinished() error { return os.RemoveAll(c.unfinishedFile()) }
 
-// prepare gives a new member its data key, and the state that it starts with.
+// prepare creates a new member's data key and initial state.
 func (c *Config) prepare(from origin) error {
-	if from.format >= format.Second { // before that, the previous version must read this disk
+	if from.format >= format.Second { // with an older format, the previous version must be able to read this disk
 		if err := c.keys.Create(from.unlockKey); err != nil {
 			return err
 		}
@@ -50,11 +50,11 @@ func (c *Config) prepare(from origin) error {
 	return from.restore()
 }
 
-// mustHaveLostNothing refuses to wipe the state of a manager whose identity
-// alone is gone: it may be the only copy.
+// mustHaveLostNothing prevents wiping the state of a manager that has lost only its identity,
+// because the state may be the only copy.
 func (c *Config) mustHaveLostNothing() error {
 	if _, err := os.Stat(c.unfinishedFile()); err == nil {
-		return nil // it never had one
+		return nil // it never had an identity
 	}
 	settings := filepath.Join(c.StateDir, address.SettingsFile)
 	for _, path := range []string{settings, c.raftDir()} {
@@ -66,7 +66,7 @@ func (c *Config) mustHaveLostNothing() error {
 		c.identityDir(), c.raftDir(), settings, errdefs.ErrDataLoss)
 }
 
-// wipe removes all that a node has as a member. The credentials go first.
+// wipe removes all of a node's member state, starting with the credentials.
 func (c *Config) wipe() error {
 	store := c.raft("")
 	return errors.Join(

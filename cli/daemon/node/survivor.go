@@ -19,20 +19,21 @@ import (
 	"github.com/muster/muster/raftstore"
 )
 
-// survivor is a member's part in a recovery by another node, and implements
-// SurvivorService. See manager/recovery/DESIGN.md.
+// survivor implements SurvivorService, the member's side of a recovery run by another node. See
+// manager/recovery/DESIGN.md.
 type survivor struct {
 	recoverypb.UnimplementedSurvivorServiceServer
 
 	member    *member
 	notice    atomic.Pointer[recovery.Notice]
-	announced chan struct{} // holds a token when the worker is to look for other managers
+	announced chan struct{} // signals the worker to look for other managers
 
 	mu      sync.Mutex // held while a notice is saved
 	stopped bool
 }
 
-// newSurvivor reads the last notice, and discards a log that it has outdated.
+// newSurvivor reads the last recovery notice and discards the raft log if the notice marks it as
+// outdated.
 func newSurvivor(m *member) (*survivor, error) {
 	cfg := &m.node.cfg
 	notice, err := recovery.ReadNotice(cfg.StateDir)
@@ -54,14 +55,15 @@ func newSurvivor(m *member) (*survivor, error) {
 	return s, nil
 }
 
-// stop ends the saving of notices: the directory is the next member's.
+// stop prevents further notices from being saved, because the directory now belongs to the next
+// member.
 func (s *survivor) stop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stopped = true
 }
 
-// epoch is that of the last recovery which this node knows of in any way.
+// epoch returns the epoch of the latest recovery known to this node from any source.
 func (s *survivor) epoch() uint64 {
 	told, _ := s.member.gossip.last()
 	epoch := max(s.notice.Load().Epoch, told.GetEpoch())
@@ -76,20 +78,20 @@ func (s *survivor) recovery() (epoch uint64, managers []string) {
 	return s.epoch(), s.notice.Load().Managers
 }
 
-// hearsRaft reports whether a manager may speak raft to this one: not if it may still lead
-// or vote by a log from before the last recovery.
+// hearsRaft reports whether to accept raft traffic from a manager. It rejects a manager that may
+// still lead or vote with a log from before the last recovery.
 func (s *survivor) hearsRaft(nodeID string) bool {
 	store, epoch := s.member.store, s.epoch()
 	if told, _ := s.member.gossip.last(); epoch == 0 || told.GetEpoch() == epoch && slices.Contains(told.GetManagerIds(), nodeID) {
 		return true
 	}
-	if index, _ := raftstore.LastEntry(store); index < epoch { // its own members are outdated
+	if index, _ := raftstore.LastEntry(store); index < epoch { // its own member list is outdated
 		return false
 	}
 	return slices.ContainsFunc(store.Members(), func(m raftstore.Member) bool { return m.ID == nodeID }) || !recovery.Untold(store.State(), nodeID)
 }
 
-// progress is how far this node has come.
+// progress returns this node's recovery epoch and log position.
 func (s *survivor) progress() *recoverypb.ProbeResponse {
 	m := s.member
 	r := &recoverypb.ProbeResponse{Epoch: s.epoch(), Index: m.machine.Plane.Index()}
@@ -131,7 +133,7 @@ func (s *survivor) ListLoggedEvents(_ context.Context, req *recoverypb.ListLogge
 	return &recoverypb.ListLoggedEventsResponse{Events: events[max(0, len(events)-recovery.MaxEvents):]}, err
 }
 
-// maxAnnounced bounds the managers in an announcement.
+// maxAnnounced is the maximum number of managers in an announcement.
 const maxAnnounced = 100
 
 // Announce implements SurvivorService.
@@ -143,7 +145,7 @@ func (s *survivor) Announce(ctx context.Context, req *recoverypb.AnnounceRequest
 	m, notice := s.member, recovery.Notice{Epoch: req.GetEpoch(), At: req.GetAt().AsTime(), Managers: req.GetManagers()}
 	if m.store != nil {
 		index, _ := raftstore.LastEntry(m.store)
-		// A removed manager keeps its log, which nobody has asked for, until it leaves.
+		// A removed manager keeps its log until it leaves, because no one has requested discarding it.
 		notice.Removed = req.GetRemoved() && index < notice.Epoch
 		notice.Outdated = !req.GetRemoved() && 0 < index && index < notice.Epoch
 	}
@@ -163,7 +165,7 @@ func (s *survivor) Announce(ctx context.Context, req *recoverypb.AnnounceRequest
 	return &recoverypb.AnnounceResponse{}, nil
 }
 
-// keep saves a notice, unless this node knows a later epoch.
+// keep saves a notice, unless this node has seen a later epoch.
 func (s *survivor) keep(notice recovery.Notice) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -180,9 +182,9 @@ func (s *survivor) keep(notice recovery.Notice) error {
 	return nil
 }
 
-// stepAside takes a former manager out of its raft group. It starts again with an empty log,
-// as a newly promoted node does, or halts if it was removed. The notice is on disk, so a
-// daemon that crashes meanwhile does the same.
+// stepAside removes a former manager from its raft group. It restarts with an empty log, like a
+// newly promoted node, or halts if it was removed. The notice is on disk, so a daemon that crashes
+// in between does the same.
 func stepAside(ctx context.Context, n *Node) {
 	end, err := n.begin(ctx)
 	if err != nil {

@@ -32,8 +32,8 @@ import (
 	"github.com/muster/muster/worker/inside"
 )
 
-// registerTargets registers what this node answers to calls that name it,
-// whether they come from its own socket or through a manager.
+// registerTargets registers the services for calls that target this node, whether they arrive on
+// its own socket or through a manager.
 func registerTargets(s grpc.ServiceRegistrar, m *member) {
 	insidepb.RegisterFinderServiceServer(s, finder(m))
 	insidepb.RegisterInsideServiceServer(s, m.inside)
@@ -45,9 +45,9 @@ func registerTargets(s grpc.ServiceRegistrar, m *member) {
 	registerWhy(s, m)
 }
 
-// route returns the handler of the calls that neither socket nor port answer
-// themselves: those for a certain node, and those for the leader. A worker
-// refuses what is not for itself with an error of that kind.
+// route returns the handler for calls that neither the socket nor the port serves itself: calls for
+// a specific node and calls for the leader. A worker rejects calls that do not target it with an
+// error of the given kind.
 func route(m *member, kind error) grpc.StreamHandler {
 	relay := forward.Relay{Self: m.identity().NodeID, Inside: m.targets.Conn, Dial: m.connect.Relaying}
 	if m.manager == nil {
@@ -59,7 +59,7 @@ func route(m *member, kind error) grpc.StreamHandler {
 		if n, ok := m.store.State().Node(nodeID); ok {
 			return n, nil
 		}
-		for _, peer := range m.store.Members() { // after a restart without a quorum, only raft knows them
+		for _, peer := range m.store.Members() { // after a restart without a quorum, only raft has the members
 			if peer.ID == nodeID {
 				return &clusterpb.Node{Description: &clusterpb.NodeDescription{Hostname: nodeID, ControlAddr: peer.Addr}}, nil
 			}
@@ -69,7 +69,7 @@ func route(m *member, kind error) grpc.StreamHandler {
 	return relay.Handler(m.manager.Handler())
 }
 
-// finder resolves the names of tasks and images by what this node knows.
+// finder resolves task and image names from this node's local state.
 func finder(m *member) inside.Finder {
 	if m.store == nil {
 		return inside.Finder{
@@ -98,8 +98,8 @@ func finder(m *member) inside.Finder {
 	}
 }
 
-// containerServer shows this node's containers. On a manager it also locates those of
-// all nodes that are not down.
+// containerServer returns the server for this node's containers. On a manager it also locates the
+// containers on all nodes that are not down.
 func containerServer(m *member) *containers.Server {
 	return &containers.Server{
 		NodeName: m.node.cfg.Name, Controllers: m.worker.Controllers, Networks: m.worker.Networks,
@@ -118,7 +118,7 @@ func containerServer(m *member) *containers.Server {
 	}
 }
 
-// registerWhy registers what answers the "why" commands and "swarm health".
+// registerWhy registers the services behind the "why" commands and "swarm health".
 func registerWhy(s grpc.ServiceRegistrar, m *member) {
 	nodes := why.Nodes{
 		Self: m.identity().NodeID, Local: examiner(m), Client: m.connect.Node, Dial: m.node.cfg.Network.Dial, Credentials: m.holder.Current,
@@ -134,7 +134,7 @@ func registerWhy(s grpc.ServiceRegistrar, m *member) {
 	}
 }
 
-// examiner finds out what is wrong with this node.
+// examiner returns the server that diagnoses this node.
 func examiner(m *member) *examine.Server {
 	s := &examine.Server{
 		Plane: m.machine.Plane, Names: m.machine.Names, Logs: m.machine.Logs, Failures: m.machine.Troubles.Failures, Conflicts: m.machine.Conflicts,
@@ -152,7 +152,7 @@ func examiner(m *member) *examine.Server {
 	return s
 }
 
-// programServer is this node's part in an upgrade.
+// programServer returns the server for this node's side of an upgrade.
 func programServer(m *member) *program.Server {
 	return &program.Server{Version: m.node.cfg.Version, Installed: m.node.cfg.Installed, Format: func() uint32 {
 		if m.store == nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/muster/muster/worker/volumes"
 )
 
-// newWorker makes the agent that runs tasks.
+// newWorker creates the agent that runs tasks.
 func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 	cfg := worker.Config{
 		NodeID:   m.identity().NodeID,

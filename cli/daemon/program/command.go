@@ -23,22 +23,23 @@ const (
 	// validated is read by other versions of muster, so it must never change.
 	validated      = "configuration OK: muster %s reads state formats up to %d\n"
 	inspectTimeout = 15 * time.Second
-	// maxOutput is how many bytes of the installed program's output are used.
+	// maxOutput is the number of bytes used from the installed binary's output.
 	maxOutput = 500
 )
 
-// Validated is the line by which this program tells a running daemon what it is.
+// Validated returns the line with which this binary reports its version and newest state format to
+// a running daemon.
 func Validated(version string) string { return fmt.Sprintf(validated, version, format.Newest) }
 
-// command is the daemon's command line. Its first word is looked up at each use, so that
-// a symbolic link that was changed leads to the new version.
+// command is the daemon's command line. The executable is looked up on each use, so that a changed
+// symbolic link resolves to the new version.
 type command struct {
 	args []string
 	stop context.CancelFunc
 }
 
-// Run runs daemon. If that stops because of [Installed.Restart], Run replaces the process
-// by the installed program, which works alike under any service manager or none.
+// Run runs daemon. If daemon stops because of [Installed.Restart], Run replaces the process with
+// the installed binary. This works the same under any service manager or none.
 func Run(ctx context.Context, daemon func(context.Context, Installed) error) error {
 	running, stop := context.WithCancel(ctx)
 	defer stop()

@@ -1,5 +1,5 @@
-// Package program is a node's part in an upgrade. It reports the running and the
-// installed version of muster, and restarts the daemon into the installed one.
+// Package program implements a node's side of an upgrade. It reports the running and the installed
+// version of muster, and restarts the daemon into the installed version.
 package program
 
 import (
@@ -13,11 +13,11 @@ import (
 	upgradepb "github.com/muster/muster/proto/upgrade/v1"
 )
 
-// Installed is the program that the daemon's next start runs.
+// Installed is the binary that the daemon runs on its next start.
 type Installed interface {
-	// Inspect returns its version, or why the daemon would not start with it.
+	// Inspect returns the binary's version, or an error if the daemon would not start with it.
 	Inspect(ctx context.Context) (*upgradepb.Program, error)
-	// Restart has the daemon stop and run it. It returns at once.
+	// Restart stops the daemon and runs the binary. It returns immediately.
 	Restart()
 }
 
@@ -25,7 +25,7 @@ type Installed interface {
 type Server struct {
 	upgradepb.UnimplementedProgramServiceServer
 
-	// Version is the one that runs.
+	// Version is the running version.
 	Version   string
 	Installed Installed
 	// Format returns the state format of this node's replica; 0 on a worker.

@@ -16,8 +16,8 @@ import (
 //go:embed static third_party/*/* third_party/SHA256SUMS
 var files embed.FS
 
-// Version changes whenever a file does. It is part of their URLs, so browsers can
-// cache them for good.
+// Version changes whenever a file changes. It is part of the asset URLs, so browsers can cache them
+// indefinitely.
 var Version = sync.OnceValue(func() string {
 	own, _ := fs.Glob(files, "static/*") // the pattern is valid
 	sum := sha256.New()
@@ -34,7 +34,7 @@ type Asset struct {
 	Content, Gzip []byte
 }
 
-// cache has each file compressed once: anybody may ask for them, without a session.
+// cache compresses each file only once, because any client may request assets without a session.
 var cache = struct {
 	sync.Mutex
 	assets map[string]Asset
@@ -59,7 +59,7 @@ func Get(name string) (a Asset, ok bool) {
 	return cache.assets[name], true
 }
 
-// mediaType does without package mime, which goes by the tables of the machine.
+// mediaType avoids package mime, which depends on the host's MIME tables.
 func mediaType(name string) string {
 	switch path.Ext(name) {
 	case ".css":

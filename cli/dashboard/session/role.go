@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// Role is what a session may do. Each role includes the lower ones.
+// Role is a session's permission level. Each role includes the lower roles.
 type Role int
 
 // The roles, lowest first.
 const (
-	// Viewer reads.
+	// Viewer has read-only access.
 	Viewer Role = iota + 1
-	// Operator also controls what exists, but cannot run code of their own.
+	// Operator can also control existing objects, but cannot run arbitrary code.
 	Operator
-	// Admin does everything, which amounts to root on every node.
+	// Admin has full access, which is equivalent to root on every node.
 	Admin
 )
 

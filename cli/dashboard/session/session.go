@@ -1,5 +1,5 @@
-// Package session keeps who is signed in to a dashboard: one-time tokens, and the
-// sessions that they start. Both live in memory, limited in number and in time.
+// Package session stores a dashboard's one-time tokens and the sessions that they start. Both are
+// kept in memory and are limited in number and lifetime.
 package session
 
 import (
@@ -17,13 +17,13 @@ import (
 const (
 	// TokenLifetime is how long a token can be redeemed.
 	TokenLifetime = 5 * time.Minute
-	// IdleTimeout ends a session that has no request in progress.
+	// IdleTimeout is how long a session lasts without a request in progress.
 	IdleTimeout = 30 * time.Minute
-	// Lifetime ends any session.
+	// Lifetime is the maximum age of a session.
 	Lifetime = 12 * time.Hour
-	// limit bounds the tokens, and the sessions. The oldest makes room for a new one.
+	// limit is the maximum number of tokens, and of sessions. A new one evicts the oldest.
 	limit = 64
-	// limitEach bounds the sessions of one user, who could end all others otherwise.
+	// limitEach limits the sessions of one user, who could otherwise evict all other sessions.
 	limitEach = 4
 )
 
@@ -45,10 +45,11 @@ type token struct {
 
 // Session is one browser that has signed in.
 type Session struct {
-	// ID is the secret in the cookie, CSRF the one that scripts add.
+	// ID is the secret in the cookie. CSRF is the secret that scripts add to requests.
 	ID, CSRF string
 	Role     Role
-	// User and CredentialID are who signed in with a token of the cluster; empty after a link.
+	// User and CredentialID identify a user who signed in with a cluster token. They are empty for a
+	// link.
 	User, CredentialID string
 	// Requests is for the server to count a user's requests in progress.
 	Requests atomic.Int32
@@ -60,7 +61,7 @@ type Session struct {
 	lastUsed time.Time
 }
 
-// Name is the user of a session, or else its role.
+// Name returns the session's user, or else its role.
 func (s *Session) Name() string { return cmp.Or(s.User, s.Role.String()) }
 
 // HasCSRF reports whether secret is the session's CSRF token.
@@ -82,8 +83,8 @@ func (st *Store) Issue(role Role) string {
 	return t.secret
 }
 
-// Redeem uses a token up and starts its session. It returns nil for a token that is
-// unknown, used or expired.
+// Redeem consumes a token and starts its session. It returns nil for a token that is unknown, used
+// or expired.
 func (st *Store) Redeem(secret string) *Session {
 	st.mu.Lock()
 	defer st.mu.Unlock()

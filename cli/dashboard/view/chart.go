@@ -14,13 +14,13 @@ import (
 // A chart is chartSteps wide and 100 high; the browser stretches it.
 const chartSteps = 60
 
-// series is a quantity at even steps in time. The last is now.
+// series holds values at equal time intervals. The last value is the current one.
 type series [chartSteps + 1]float64
 
-// use is what tasks used together.
+// use is the combined resource usage of tasks.
 type use struct {
 	cores, memory, received, sent, read, written series
-	// measured is false at the steps of which no task has samples.
+	// measured is false at the steps for which no task has samples.
 	measured [chartSteps + 1]bool
 }
 
@@ -30,12 +30,12 @@ func totals(tasks []*statspb.TaskStats, window time.Duration, now time.Time) *us
 	for _, t := range tasks {
 		end, samples := now, t.GetSamples()
 		if !t.GetEnded() {
-			end = usage.Latest(t).GetAt().AsTime() // now, by the clock of its node
+			end = usage.Latest(t).GetAt().AsTime() // now, according to the node's clock
 		}
 		for step := range u.measured {
 			at := end.Add(-window * time.Duration(chartSteps-step) / chartSteps)
 			i, exact := slices.BinarySearchFunc(samples, at, func(s *statspb.Sample, at time.Time) int { return s.GetAt().AsTime().Compare(at) })
-			if i > 0 && i < len(samples) || exact && len(samples) == 1 { // one sample has no rate, but memory
+			if i > 0 && i < len(samples) || exact && len(samples) == 1 { // a single sample gives memory but no rate
 				u.add(step, usage.Between(samples[max(i-1, 0)], samples[i]), samples[i].GetMemoryBytes())
 			}
 		}
@@ -67,7 +67,7 @@ type line struct {
 }
 
 func charts(u *use) []chart {
-	// least is the smallest scale, so that the noise of an idle task looks like none.
+	// least is the minimum scale, so that an idle task's noise appears flat.
 	draw := func(title string, format func(float64) string, least float64, lines ...line) chart {
 		top := least
 		for _, l := range lines {
@@ -91,7 +91,7 @@ func charts(u *use) []chart {
 	}
 }
 
-// path leaves a gap where nothing was measured.
+// path returns the SVG path data for values, with gaps where nothing was measured.
 func (u *use) path(values *series, top float64) string {
 	var d strings.Builder
 	for step, value := range values {

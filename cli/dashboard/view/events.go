@@ -19,9 +19,9 @@ var Events = Content{template: "events", load: loadEvents, Refresh: refreshSlow}
 
 type events struct {
 	Rows []eventRow
-	// Gap is set if older events were asked for and are no longer kept.
+	// Gap is set if the requested older events are no longer retained.
 	Gap *eventspb.Gap
-	// More tells that there may be more than were asked for.
+	// More indicates that there may be more events than were requested.
 	More bool
 }
 

@@ -9,18 +9,18 @@ import (
 // pageSize is how many rows a list shows at a time.
 const pageSize = 50
 
-// list is a part of a list. First and Last count rows from 1; Previous and Next are
-// URLs, empty at the ends.
+// list is one page of a list. First and Last are 1-based row numbers. Previous and Next are URLs,
+// empty on the first and last page.
 type list[T any] struct {
 	Rows               []T
 	First, Last, Total int
 	Previous, Next     string
 }
 
-// paginate returns the page that the parameter "page" names, or the nearest there is:
-// a live list may shrink under its reader.
+// paginate returns the page selected by the "page" parameter, or the nearest existing page, because
+// a live list may shrink while it is viewed.
 func paginate[T any](r *Request, all []T) list[T] {
-	number, _ := strconv.Atoi(r.Param("page")) // 0 if it is none
+	number, _ := strconv.Atoi(r.Param("page")) // 0 if missing or invalid
 	pages := (len(all) + pageSize - 1) / pageSize
 	number = max(min(number, pages), 1)
 	l := list[T]{First: (number-1)*pageSize + 1, Last: min(number*pageSize, len(all)), Total: len(all)}
@@ -34,7 +34,7 @@ func paginate[T any](r *Request, all []T) list[T] {
 	return l
 }
 
-// search pages the rows whose texts have every word of the parameter "q", in any case.
+// search paginates the rows that contain every word of the "q" parameter, ignoring case.
 func search[T interface{ texts() []string }](r *Request, all []T) list[T] {
 	for word := range strings.FieldsSeq(strings.ToLower(r.Param("q"))) {
 		all = slices.DeleteFunc(all, func(row T) bool {

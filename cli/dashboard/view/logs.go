@@ -25,21 +25,21 @@ import (
 // and "tail" are --grep and so on of "service logs", but tail counts all tasks together.
 var Logs = Content{template: "logs", load: loadLogs, Refresh: refreshFast}
 
-// maxLine is how many characters of a line are shown.
+// maxLine is the maximum number of characters shown per line.
 const maxLine = 2000
 
-// colours matches the escape sequences by which programs colour their output.
+// colours matches the escape sequences that color terminal output.
 var colours = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\x1b\[[0-9;]*m`) })
 
 type logs struct {
 	Lines    []logLine
 	Warnings []string
-	// More tells that there may be earlier lines.
+	// More indicates that there may be earlier lines.
 	More bool
 }
 
 type logLine struct {
-	// Key tells the browser which lines it has already.
+	// Key lets the browser identify the lines that it already has.
 	Key             string
 	At              *timestamppb.Timestamp
 	Task            link
@@ -53,7 +53,8 @@ func loadLogs(ctx context.Context, r *Request, s *Subject) (any, error) {
 	if err != nil {
 		return data, err
 	}
-	// Each task sends a tail of its own. What is older than a full page cannot be on the next.
+	// Each task sends its own tail. Skip lines older than the last full page, which cannot appear on
+	// the next.
 	if r.oldestLine.AsTime().After(asked.since.AsTime()) {
 		asked.since, r.oldestLine = r.oldestLine, nil
 	}
@@ -86,7 +87,7 @@ func logLines(messages []*logspb.LogMessage, tasks []*clusterpb.Task) (lines []l
 	for _, t := range tasks {
 		names[t.GetId()] = pod.ShortName(t)
 	}
-	seen := make(map[int64]int) // lines that were written together have one time
+	seen := make(map[int64]int) // lines written together share a timestamp
 	for _, m := range messages {
 		at := m.GetAt().AsTime().UnixNano()
 		seen[at]++
@@ -99,7 +100,7 @@ func logLines(messages []*logspb.LogMessage, tasks []*clusterpb.Task) (lines []l
 	return lines
 }
 
-// legible makes a bounded line of text of any bytes.
+// legible converts arbitrary bytes to a printable line of limited length.
 func legible(data []byte) string {
 	line := strings.ToValidUTF8(colours().ReplaceAllString(string(data), ""), "\uFFFD")
 	line = strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    ")

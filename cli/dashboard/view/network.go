@@ -13,8 +13,8 @@ import (
 )
 
 var (
-	// Topology draws networks as vertical lines, and services as horizontal ones that
-	// join them. Unlike a graph that stays legible with hundreds of services.
+	// Topology draws networks as vertical lines and services as horizontal lines that join them.
+	// Unlike a graph, this layout stays legible with hundreds of services.
 	Topology = Content{template: "topology", load: loadTopology, Refresh: refreshSlow}
 	// Members lists the tasks in a network.
 	Members = Content{template: "members", load: loadMembers, Refresh: refreshSlow}
@@ -22,7 +22,7 @@ var (
 
 type topology struct {
 	Networks list[networkRow]
-	// Columns are the networks that the services of this page are in.
+	// Columns lists the networks that the services on this page are attached to.
 	Columns  []string
 	Services list[topologyRow]
 }
@@ -81,8 +81,8 @@ func loadTopology(ctx context.Context, r *Request, _ *Subject) (any, error) {
 	return data, nil
 }
 
-// connected returns the services that name a network or publish a port, with those of
-// the same networks next to each other.
+// connected returns the services that attach to a network or publish a port, grouped by their
+// networks.
 func connected(services []serviceRow) (rows []topologyRow) {
 	for _, svc := range services {
 		row := topologyRow{serviceRow: svc}

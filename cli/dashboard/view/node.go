@@ -19,13 +19,13 @@ import (
 	whypb "github.com/muster/muster/proto/why/v1"
 )
 
-// Nodes lists the nodes with what runs on them.
+// Nodes lists the nodes and their tasks.
 var Nodes = Content{template: "nodes", load: loadNodes, Refresh: refreshSlow}
 
 const (
-	// A page draws at most so many tasks, and so many of one node.
+	// The maximum number of tasks drawn per page and per node.
 	tasksOfPage, tasksOfNode = 1200, 120
-	// namedTasks is how many tasks a node may have for them to be shown by name.
+	// namedTasks is the maximum number of tasks on a node for which their names are shown.
 	namedTasks = 8
 )
 
@@ -33,7 +33,7 @@ type nodeRow struct {
 	Link                             link
 	Role, Address, Capacity, Message string
 	Status                           status
-	// Tasks are those that need most attention; More counts the rest.
+	// Tasks holds the tasks that most need attention; More counts the rest.
 	Tasks []taskRow
 	More  int
 	Named bool
@@ -61,7 +61,7 @@ func (s *Subject) nodeRow(v *controlpb.NodeView) nodeRow {
 	return row
 }
 
-// nodeRows returns all nodes without their tasks, those that need attention first.
+// nodeRows returns all nodes without their tasks. Nodes that need attention come first.
 func nodeRows(s *Subject) (rows []nodeRow) {
 	for _, v := range s.nodes {
 		rows = append(rows, s.nodeRow(v))
@@ -79,7 +79,7 @@ func tasksOn(ctx context.Context, r *Request, nodeIDs ...string) ([]*clusterpb.T
 	return command.Tasks(ctx, controlpb.NewTaskServiceClient(r.Conn), &controlpb.ListTasksRequest{NodeIds: nodeIDs})
 }
 
-// addTasks gives rows the tasks that have not ended.
+// addTasks adds each node's active tasks to its row.
 func addTasks(ctx context.Context, r *Request, s *Subject, rows []nodeRow) error {
 	var nodeIDs []string
 	for _, row := range rows {

@@ -8,10 +8,10 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
-// Overview shows the cluster at a glance, with what needs attention first.
+// Overview shows the cluster at a glance, with problems first.
 var Overview = Content{template: "overview", load: loadOverview, Refresh: refreshSlow}
 
-// overviewRows is how much of each list the overview shows.
+// overviewRows is the number of rows that the overview shows from each list.
 const overviewRows = 8
 
 type overview struct {
@@ -21,7 +21,7 @@ type overview struct {
 	Events   []eventRow
 }
 
-// count is how many things of a kind are well.
+// count is the number of healthy and total objects of one kind.
 type count struct {
 	Label       string
 	Well, Total int
@@ -53,7 +53,7 @@ func counts(allServices []serviceRow, allNodes []nodeRow) []count {
 	services, tasks := count{Label: "Services healthy"}, count{Label: "Tasks running"}
 	for _, row := range allServices {
 		services.add(!row.Status.Troubled())
-		// A surplus of one service must not hide what another lacks.
+		// Surplus tasks of one service must not hide missing tasks of another.
 		tasks.Well += int(min(row.view.GetRunning(), row.view.GetDesired()))
 		tasks.Total += int(row.view.GetDesired())
 	}

@@ -1,8 +1,8 @@
-// Package view makes the dashboard's pages: it asks the cluster and renders HTML. It
-// changes nothing, and knows neither HTTP nor sessions.
+// Package view builds the dashboard's pages: it queries the cluster and renders HTML. It is
+// read-only and independent of HTTP and sessions.
 //
-// A page is a [Subject], which is its heading, and a [Content] below that. All that
-// selects what it shows is in its URL.
+// A page consists of a [Subject], which is its heading, and a [Content] below it. The URL fully
+// determines the page's selection of data.
 package view
 
 import (
@@ -20,30 +20,30 @@ import (
 )
 
 const (
-	// subjectTimeout outlasts an election.
+	// subjectTimeout is longer than an election.
 	subjectTimeout = 8 * time.Second
-	// contentTimeout outlasts the slowest call, Why.
+	// contentTimeout is longer than the slowest call, Why.
 	contentTimeout = 25 * time.Second
 
-	// Ages, measurements and lines of logs change without an event.
+	// Ages, metrics and log lines change without an event.
 	refreshFast = time.Second
 	refreshSlow = 5 * time.Second
 )
 
-// Request asks for a page.
+// Request is a request for a page.
 type Request struct {
 	Conn grpc.ClientConnInterface
 	URL  *url.URL
 	// Name is the object that the path names, if any.
 	Name string
-	// Role names who is signed in, by user or role, and Allows reports what that may request.
+	// Role is the signed-in user or role name. Allows reports whether the session may send a request.
 	Role   string
 	Allows func(method, path string) bool
-	// Admin says that the session has that role. One that began with a link calls with root's
-	// rights, so the cluster keeps nothing from it.
+	// Admin is set if the session has the admin role. A session started with a link calls with root's
+	// permissions, so the cluster hides nothing from it.
 	Admin bool
-	// Verified says that the request came with the CSRF token, and not with the cookie
-	// alone, which may leak. Only then are plans made and values of variables shown.
+	// Verified is set if the request included the CSRF token and not just the cookie, which may leak.
+	// Only then are plans computed and variable values shown.
 	Verified bool
 
 	// oldestLine is the time of the first line of a full page of logs, from the last load.
@@ -68,35 +68,34 @@ func (r *Request) Services() controlpb.ServiceServiceClient {
 // Nodes returns a client for nodes.
 func (r *Request) Nodes() controlpb.NodeServiceClient { return controlpb.NewNodeServiceClient(r.Conn) }
 
-// Content is what a page shows of its subject.
+// Content is the part of a page below its subject.
 type Content struct {
-	// Refresh is how often to load it again in the absence of events; 0 if the page is
-	// not live at all.
+	// Refresh is the reload interval in the absence of events, or 0 if the page is not live.
 	Refresh time.Duration
 
 	template string
 	load     func(context.Context, *Request, *Subject) (any, error)
-	// leaderless content is loaded even if its subject could not be.
+	// leaderless content is loaded even if its subject failed to load.
 	leaderless bool
 }
 
-// Missing is the content of a path that leads nowhere.
+// Missing is the content for an unknown path.
 var Missing = Content{load: func(_ context.Context, r *Request, _ *Subject) (any, error) {
 	return nil, fmt.Errorf("no page %.100q: %w", r.URL.Path, errdefs.ErrNotFound)
 }}
 
-// Page is what the templates render.
+// Page is the data that the templates render.
 type Page struct {
 	*Request
 	Content
 	Subject *Subject
-	// Data is what the content has loaded. With an error it is nil, or what it takes to
-	// show the form in which the user can mend the error.
+	// Data is the loaded content. On error it is nil, or holds the data for the form in which the
+	// user can correct the error.
 	Data any
 	Err  error
 }
 
-// Load asks the cluster for a page. A page that has an error still renders.
+// Load queries the cluster for a page's data. A page with an error still renders.
 func Load(ctx context.Context, r *Request, find Finder, content Content) *Page {
 	p := &Page{Request: r, Content: content}
 	findCtx, cancel := context.WithTimeout(ctx, subjectTimeout)
@@ -110,7 +109,7 @@ func Load(ctx context.Context, r *Request, find Finder, content Content) *Page {
 	return p
 }
 
-// Message is an error as a line for the user.
+// Message formats an error as one line for the user.
 func Message(err error) string {
 	if errdefs.IsDeadlineExceeded(err) {
 		return "the cluster did not answer in time; its managers may have no quorum"
@@ -118,5 +117,5 @@ func Message(err error) string {
 	return command.Text(err)
 }
 
-// TimedOut reports whether the cluster left the page without an answer.
+// TimedOut reports whether the page's request to the cluster timed out.
 func (p *Page) TimedOut() bool { return errdefs.IsDeadlineExceeded(p.Err) }

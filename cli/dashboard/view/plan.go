@@ -19,13 +19,13 @@ import (
 	"github.com/muster/muster/proto/docker"
 )
 
-// Plan shows what the parameter "options", which are those of "service update", would
-// do to a service. It is not live: what is applied is what was read.
+// Plan shows how the "service update" flags in the "options" parameter would change a service. It
+// is not live, so the user applies exactly the plan that was displayed.
 var Plan = Content{template: "plan", load: loadPlan}
 
-// offered are the options of "service update" that a browser may give, each with those
-// whose names go on after a hyphen. It lists what is allowed because some others read
-// files, which would be those of the machine that serves the dashboard.
+// offered lists the "service update" flags that a browser may use. Each entry also covers the flags
+// that extend its name after a hyphen. It is an allow list because some other flags read files,
+// which would come from the host that serves the dashboard.
 var offered = []string{
 	"image", "args", "entrypoint", "replicas", "env-add", "env-rm", "label", "limit", "reserve", "constraint", "publish",
 	"network", "secret", "config", "health", "restart", "stop", "update", "rollback",
@@ -76,7 +76,7 @@ func UpdateRequest(svc *clusterpb.Service, options string) (*controlpb.UpdateSer
 	}
 	set := pflag.NewFlagSet("update", pflag.ContinueOnError)
 	set.SetOutput(io.Discard)
-	edits := edit.ForUpdate(set, func(string) (string, bool) { return "", false }) // nor is our environment the user's
+	edits := edit.ForUpdate(set, func(string) (string, bool) { return "", false }) // do not expose the server's environment either
 	err = set.ParseAll(args, func(f *pflag.Flag, value string) error {
 		if !slices.ContainsFunc(offered, func(name string) bool { return strings.HasPrefix(f.Name+"-", name+"-") }) {
 			return fmt.Errorf("--%s is available on the command line only", f.Name)

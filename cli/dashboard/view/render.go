@@ -40,8 +40,8 @@ func (p *Page) Document() ([]byte, error) { return p.render("document") }
 // Main renders the part of the page that changes: the inside of its main element.
 func (p *Page) Main() ([]byte, error) { return p.render("main") }
 
-// Body renders the content. It is for the layout, since a template cannot call another
-// by a name that is data.
+// Body renders the content. The layout calls it, because a template cannot invoke another template
+// by a dynamic name.
 func (p *Page) Body() (template.HTML, error) {
 	if p.Data == nil {
 		return "", nil
@@ -56,7 +56,7 @@ func (p *Page) render(name string) ([]byte, error) {
 	return html.Bytes(), err
 }
 
-// Notice is a page that shows nothing of the cluster.
+// Notice is a page without cluster data.
 type Notice struct {
 	Text string
 	// Continue is a path to offer as a link.
@@ -65,7 +65,7 @@ type Notice struct {
 	Token string
 	// AskToken offers to sign in with a user's token, unless there is a Token.
 	AskToken bool
-	// CSRF is the token that the browser is to keep before it continues.
+	// CSRF is the token that the browser must store before it continues.
 	CSRF string
 }
 

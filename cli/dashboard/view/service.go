@@ -52,7 +52,7 @@ func serviceRowOf(v *controlpb.ServiceView) serviceRow {
 	}
 }
 
-// serviceRows returns all services, those that need attention first.
+// serviceRows returns all services. Services that need attention come first.
 func serviceRows(ctx context.Context, r *Request) (rows []serviceRow, err error) {
 	all, err := command.Services(ctx, r.Services())
 	for _, v := range all {
@@ -92,7 +92,7 @@ func Service(ctx context.Context, r *Request) (*Subject, error) {
 		Section: "Services", Title: r.Name, Path: "/services/" + url.PathEscape(r.Name), kind: whypb.Kind_KIND_SERVICE,
 		Tabs: []string{"Slots", "Tasks", "Logs", "Stats", "Events", "Why", "Spec", "Update"},
 	}
-	// Only this call has the history, and waits for a leader.
+	// Only this call returns the history and waits for a leader.
 	found, err := r.Services().GetService(ctx, &controlpb.GetServiceRequest{Service: r.Name})
 	if err != nil {
 		return s, err
@@ -118,8 +118,8 @@ func Service(ctx context.Context, r *Request) (*Subject, error) {
 	return s, s.loadNodes(ctx, r)
 }
 
-// serviceActions returns what can be done to a service as it is now. They go by id, so
-// none reaches a later service of the same name.
+// serviceActions returns the actions available for a service in its current state. They use the
+// service ID, so they never affect a later service with the same name.
 func serviceActions(svc *clusterpb.Service) (all []action) {
 	offer := func(possible bool, verb string, a action) {
 		if possible {

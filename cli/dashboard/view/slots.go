@@ -8,7 +8,7 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// Slots shows a service's rollout: what runs in each slot, and what is leaving it.
+// Slots shows a service's rollout: the current and outgoing tasks of each slot.
 var Slots = Content{template: "slots", load: loadSlots, Refresh: refreshFast}
 
 type slots struct {
@@ -18,7 +18,7 @@ type slots struct {
 
 type slotRow struct {
 	progress.Slot
-	// Task fills the slot. Others have not ended yet; they serve on, or drain.
+	// Task occupies the slot. Others are its other tasks that are still serving or draining.
 	Task   *taskRow
 	Others []taskRow
 }
@@ -43,7 +43,7 @@ func loadSlots(_ context.Context, r *Request, s *Subject) (any, error) {
 	for i, row := range data.Rows {
 		if t := filling[row.TaskID]; t != nil {
 			data.Rows[i].Task, data.Rows[i].Others = new(s.taskRow(t)), others[t.GetSlot()]
-			delete(others, t.GetSlot()) // not once more beside its canary
+			delete(others, t.GetSlot()) // do not repeat them next to the canary
 		}
 	}
 	return data, nil

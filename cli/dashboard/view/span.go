@@ -12,10 +12,10 @@ import (
 	"github.com/muster/muster/cli/logprint"
 )
 
-// A page shows so many lines or events.
+// The default and maximum number of lines or events on a page.
 const defaultTail, maxTail = 100, 1000
 
-// span is the part of a log, or of the events, that a page asks for.
+// span is the range of logs or events that a page requests.
 type span struct {
 	since, until *timestamppb.Timestamp
 	tail         int64
@@ -37,7 +37,7 @@ func timeParam(r *Request, key string) (*timestamppb.Timestamp, error) {
 	if r.Param(key) == "" {
 		return nil, nil //nolint:nilnil // no bound
 	}
-	t, err := logprint.ParseTime(r.Param(key)+"Z", time.Now()) // without a zone it is UTC, as the page shows
+	t, err := logprint.ParseTime(r.Param(key)+"Z", time.Now()) // a time without a zone is UTC, as on the page
 	if err != nil {
 		t, err = logprint.ParseTime(r.Param(key), time.Now())
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/proto/usage"
 )
 
-// Stats shows what the tasks of its subject use: together over the time that the
-// parameter "range" names, and each of them now.
+// Stats shows the resource usage of its subject's tasks: the total over the period in the "range"
+// parameter, and the current usage of each task.
 var Stats = Content{template: "stats", load: loadStats, Refresh: refreshSlow}
 
 type stats struct {

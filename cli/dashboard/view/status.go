@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// tone is how much attention something needs, most first.
+// tone is the severity of a status, most severe first.
 type tone int
 
 const (
@@ -22,16 +22,16 @@ const (
 	idle
 )
 
-// String returns the class that the style sheet has for the tone.
+// String returns the CSS class for the tone.
 func (t tone) String() string { return [...]string{"bad", "warn", "busy", "good", "idle"}[t] }
 
-// status is a state in a word or two, so that no meaning rests on colour alone.
+// status describes a state in a word or two, so that meaning never depends on color alone.
 type status struct {
 	Text string
 	Tone tone
 }
 
-// Troubled reports whether somebody should have a look.
+// Troubled reports whether the status needs an operator's attention.
 func (s status) Troubled() bool { return s.Tone <= warn }
 
 func serviceStatus(v *controlpb.ServiceView) status {
@@ -73,7 +73,7 @@ func jobStatus(svc *clusterpb.Service) status {
 	return status{"idle", idle}
 }
 
-// taskStatus judges a task on its node n, which is nil if it has none.
+// taskStatus returns the status of a task on its node n, which is nil if the task has no node.
 func taskStatus(t *clusterpb.Task, n *clusterpb.Node) status {
 	switch state := t.GetStatus().GetState(); {
 	case lifecycle.IsFailure(state):

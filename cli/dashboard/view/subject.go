@@ -13,10 +13,10 @@ import (
 	whypb "github.com/muster/muster/proto/why/v1"
 )
 
-// Subject is what a page is about: a section, or an object in one.
+// Subject is the topic of a page: a section, or an object in a section.
 type Subject struct {
 	Section, Title string
-	// Path is that of the object's first tab; empty for a section.
+	// Path is the path of the object's first tab; empty for a section.
 	Path    string
 	Tabs    []string
 	Status  status
@@ -27,7 +27,7 @@ type Subject struct {
 
 	kind  whypb.Kind
 	nodes map[string]*controlpb.NodeView // by id
-	// tasks are those of a service or a node, or the task itself.
+	// tasks holds the tasks of a service or a node, or the task itself.
 	tasks []*clusterpb.Task
 	// serviceIDs and taskIDs select its logs and its stats.
 	serviceIDs, taskIDs []string
@@ -36,8 +36,8 @@ type Subject struct {
 	network             *controlpb.GetNetworkResponse
 }
 
-// Finder looks up the subject that a request names. Beside an error it returns as much
-// as is known without the cluster.
+// Finder looks up the subject that a request names. On error it also returns the fields that are
+// known without the cluster.
 type Finder func(context.Context, *Request) (*Subject, error)
 
 // Section is the subject of a page about the whole cluster.
@@ -57,7 +57,7 @@ func (s *Subject) loadNodes(ctx context.Context, r *Request) error {
 	return err
 }
 
-// link is a text, which leads somewhere if it has a path.
+// link is text that is rendered as a hyperlink if it has a path.
 type link struct {
 	Text, Path string
 	Current    bool
@@ -65,7 +65,7 @@ type link struct {
 
 func serviceLink(name string) link { return link{Text: name, Path: "/services/" + name} }
 
-// nodeLink goes by id: host names need not be unique.
+// nodeLink links to a node by ID, because host names need not be unique.
 func (s *Subject) nodeLink(nodeID string) link {
 	v := s.nodes[nodeID]
 	if v == nil {
@@ -74,7 +74,7 @@ func (s *Subject) nodeLink(nodeID string) link {
 	return link{Text: cmp.Or(v.GetNode().GetDescription().GetHostname(), id.Short(nodeID)), Path: "/nodes/" + nodeID}
 }
 
-// fact is a property in the heading. One without a value is not shown.
+// fact is a property in the heading. It is hidden if it has no value.
 type fact struct {
 	Name  string
 	Value link
@@ -88,7 +88,7 @@ type action struct {
 	Field, Value string
 	// Editable shows the field as a number.
 	Editable bool
-	// Confirm is a question to ask first.
+	// Confirm is the confirmation prompt shown before posting.
 	Confirm string
 }
 

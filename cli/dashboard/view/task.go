@@ -21,7 +21,7 @@ import (
 )
 
 var (
-	// Tasks lists the tasks of a service or a node, those that have ended last.
+	// Tasks lists the tasks of a service or a node, with ended tasks last.
 	Tasks = Content{template: "tasks", load: loadTasks, Refresh: refreshSlow}
 	// Containers shows the containers of a task.
 	Containers = Content{template: "containers", load: loadPod, Refresh: refreshFast}

@@ -40,7 +40,7 @@ func TestLegible(t *testing.T) {
 	}
 }
 
-// TestChartsAddTasksUp has two tasks on nodes with different clocks, and one that ended.
+// TestChartsAddTasksUp uses two tasks on nodes with different clocks, and one exited task.
 func TestChartsAddTasksUp(t *testing.T) {
 	halfACore := func(from, to int64, ended bool) *statspb.TaskStats {
 		return &statspb.TaskStats{Ended: ended, Samples: []*statspb.Sample{

@@ -13,14 +13,14 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// specUpdate is a swarm.Spec that tells whether autolock was named. Docker turns it off
-// when it is not, so that a script which changes another setting unlocks all managers.
+// specUpdate is a swarm.Spec that records whether autolock was specified. Docker disables autolock
+// when it is omitted, so a script that changes another setting unlocks all managers.
 type specUpdate struct {
 	swarm.Spec
 	EncryptionConfig struct{ AutoLockManagers *bool }
 }
 
-// over returns the spec, with autolock as in current unless it was named.
+// over returns the spec. Autolock keeps its value from current unless it was specified.
 func (u specUpdate) over(current *clusterpb.ClusterSpec) swarm.Spec {
 	u.Spec.EncryptionConfig.AutoLockManagers = current.GetAutolock()
 	if on := u.EncryptionConfig.AutoLockManagers; on != nil {
@@ -40,7 +40,7 @@ func (h handlers) turnAutolockOn(ctx context.Context) error {
 	return err
 }
 
-// unlockKey waits for the managers, because clients ask right after they changed the key.
+// unlockKey waits for the managers, because clients request the key right after changing it.
 func (h handlers) unlockKey(ctx context.Context, c *rest.Call) error {
 	r, err := h.cluster.GetUnlockKey(ctx, &controlpb.GetUnlockKeyRequest{Confirm: true})
 	if err != nil {

@@ -12,7 +12,8 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// setCAConfig replaces the external CAs in next, and the counter of rotations unless it is 0.
+// setCAConfig replaces the external CAs in next. It also replaces the rotation counter, unless the
+// new value is 0.
 func setCAConfig(next *clusterpb.ClusterSpec, in swarm.CAConfig) error {
 	if in.ForceRotate != 0 {
 		next.ForceRotate = in.ForceRotate
@@ -30,8 +31,8 @@ func setCAConfig(next *clusterpb.ClusterSpec, in swarm.CAConfig) error {
 	return nil
 }
 
-// putSpec writes the settings next in place of current, with a rotation of the root if in
-// brings one or has changed the counter.
+// putSpec replaces the settings current with next. It also rotates the root CA if in supplies a new
+// root or the rotation counter has changed.
 func (h handlers) putSpec(ctx context.Context, version uint64, current, next *clusterpb.ClusterSpec, in swarm.CAConfig) error {
 	if in.SigningCACert == "" && in.SigningCAKey == "" && next.GetForceRotate() == current.GetForceRotate() {
 		_, err := h.cluster.UpdateCluster(ctx, &controlpb.UpdateClusterRequest{Version: version, Spec: next})

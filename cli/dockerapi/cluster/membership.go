@@ -38,7 +38,7 @@ func (h handlers) initSwarm(ctx context.Context, c *rest.Call) error {
 	return c.JSON(http.StatusOK, r.GetNodeId())
 }
 
-// join tries one manager after the other until one answers.
+// join tries each manager in turn until one responds.
 func (h handlers) join(ctx context.Context, c *rest.Call) error {
 	var body swarm.JoinRequest
 	if err := c.Decode(&body); err != nil {
@@ -69,7 +69,8 @@ func (h handlers) join(ctx context.Context, c *rest.Call) error {
 	return c.Status(http.StatusOK)
 }
 
-// mustBeAlone anticipates the daemon's refusal of a member, in the words that scripts look for.
+// mustBeAlone fails if the node is already in a cluster. The daemon checks this too, but scripts
+// match on Docker's error message.
 func (h handlers) mustBeAlone(ctx context.Context) error {
 	status, err := h.local.GetStatus(ctx, &nodepb.GetStatusRequest{})
 	if status.GetNodeId() != "" {

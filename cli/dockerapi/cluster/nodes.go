@@ -44,8 +44,8 @@ func (h handlers) inspectNode(ctx context.Context, c *rest.Call) error {
 	return c.JSON(http.StatusOK, convert(r.GetNode()))
 }
 
-// nodeConverter adds to nodes the root that they trust, which "docker node ls" compares with
-// the cluster's. A worker may not ask for it, and leaves it out.
+// nodeConverter returns a converter that adds each node's trusted root, which "docker node ls"
+// compares with the cluster's. A worker may not query the root and omits it.
 func (h handlers) nodeConverter(ctx context.Context) (func(*controlpb.NodeView) docker.Node, error) {
 	r, err := h.cluster.GetCluster(ctx, &controlpb.GetClusterRequest{})
 	if call.IsOnWorker(err) {

@@ -37,8 +37,8 @@ func initRequest(in swarm.InitRequest) (out *nodepb.InitClusterRequest, err erro
 	return out, err
 }
 
-// clusterSpec returns current, which may be nil, changed as in says. A zero keeps a setting,
-// as in Docker. So does the value that was shown for it, which leaves a default a default.
+// clusterSpec applies in to a copy of current, which may be nil. A zero value keeps a setting, as
+// in Docker. So does the setting's effective value, so a default remains a default.
 func clusterSpec(in swarm.Spec, current *clusterpb.ClusterSpec) (*clusterpb.ClusterSpec, error) {
 	if err := checkSupported(in); err != nil {
 		return nil, err
@@ -83,8 +83,8 @@ func checkSupported(in swarm.Spec) error {
 	return nil
 }
 
-// nodeSpec returns the spec that in asks for. The labels are replaced. What else is left
-// out is kept: Docker's clients do not know taints.
+// nodeSpec returns the spec requested by in. The labels are replaced. Other omitted fields are
+// kept, because Docker's clients do not support taints.
 func nodeSpec(in docker.NodeSpec, current *clusterpb.Node) (*clusterpb.NodeSpec, error) {
 	if in.Name != "" && in.Name != current.GetDescription().GetHostname() {
 		return nil, rest.Unsupportedf("Name %s: a muster node is named by its daemon's --name", text.Quote(in.Name))
@@ -106,7 +106,7 @@ func nodeSpec(in docker.NodeSpec, current *clusterpb.Node) (*clusterpb.NodeSpec,
 	return next, nil
 }
 
-// availabilityOf is unspecified for "".
+// availabilityOf parses word. It returns the unspecified availability for "".
 func availabilityOf(word swarm.NodeAvailability) (a clusterpb.NodeSpec_Availability, err error) {
 	if word == "" {
 		return a, nil

@@ -19,7 +19,7 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
-// statPath describes the file at the parameter "path" in a header.
+// statPath sets a response header that describes the file named by the "path" parameter.
 func (a api) statPath(ctx context.Context, c *rest.Call, v view) error {
 	name := c.Query.Get("path")
 	if err := v.checkRunning(); err != nil {
@@ -39,8 +39,8 @@ func (a api) statPath(ctx context.Context, c *rest.Call, v view) error {
 	return err
 }
 
-// archiveName is what an archive calls the file at a path. "DIR/." and the root stand for
-// their content.
+// archiveName returns the name of a path within an archive. "DIR/." and the root denote their
+// contents.
 func archiveName(name string) string {
 	if base := path.Base(path.Join("/", name)); base != "/" && path.Base(name) != "." {
 		return base
@@ -60,9 +60,9 @@ func (a api) readArchive(ctx context.Context, c *rest.Call, v view) error {
 	return c.Tar(chunk.Receive(stream.Recv))
 }
 
-// writeArchive never lets a file and a directory replace each other, whatever
-// noOverwriteDirNonDir says. Files keep the owners that the archive names, which is what
-// Docker does by default and what it documents for copyUIDGID.
+// writeArchive never replaces a file with a directory or the reverse, regardless of
+// noOverwriteDirNonDir. Files keep the owners recorded in the archive. That is Docker's default and
+// its documented behavior for copyUIDGID.
 func (a api) writeArchive(ctx context.Context, c *rest.Call, v view) error {
 	if err := a.statPath(ctx, c, v); err != nil {
 		return err
@@ -80,7 +80,7 @@ func (a api) writeArchive(ctx context.Context, c *rest.Call, v view) error {
 	if err == nil {
 		err = chunk.Copy(func(data []byte) error { return stream.Send(&insidepb.WriteArchiveRequest{Data: data}) }, archive)
 	}
-	if err != nil && !errors.Is(err, io.EOF) { // after io.EOF the answer says why the node stopped reading
+	if err != nil && !errors.Is(err, io.EOF) { // after io.EOF, the response carries the node's error
 		return rest.Invalidf("read the archive: %v", err)
 	}
 	_, err = stream.CloseAndRecv()

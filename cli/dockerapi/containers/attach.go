@@ -9,7 +9,7 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// attach sends what the container has printed (logs), and then connects to it (stream).
+// attach sends the container's past output (logs) and then attaches to it (stream).
 func (a api) attach(ctx context.Context, c *rest.Call, v view) error {
 	keys, err := parseDetachKeys(c.Query.Get("detachKeys"), v.spec().GetTty())
 	if err != nil {
@@ -18,7 +18,7 @@ func (a api) attach(ctx context.Context, c *rest.Call, v view) error {
 	wanted := streams{stdin: c.Bool("stdin") && v.spec().GetStdin(), stdout: c.Bool("stdout"), stderr: c.Bool("stderr"), detachKeys: keys}
 	live := c.Bool("stream") && (v.running() || !c.Bool("logs"))
 	var s session
-	if live { // before the log is read, so that nothing falls between the two
+	if live { // attach before reading the log, so that no output is lost
 		begin := &insidepb.Start{ContainerId: v.id(), Kind: &insidepb.Start_Attach{Attach: &insidepb.Attach{}}}
 		if s, err = openSession(ctx, a.inside, begin, wanted); err != nil {
 			return err

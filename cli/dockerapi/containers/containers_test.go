@@ -62,7 +62,7 @@ func TestStatusText(t *testing.T) {
 	}
 }
 
-// TestCPULoad computes it as the docker CLI does.
+// TestCPULoad computes the CPU load as the docker CLI does.
 func TestCPULoad(t *testing.T) {
 	var s container.StatsResponse
 	for _, sample := range []*statspb.Sample{
@@ -76,7 +76,7 @@ func TestCPULoad(t *testing.T) {
 	}
 }
 
-// filterCases are filters, separated by spaces, by what they say of the example.
+// filterCases holds space-separated filters, keyed by their result for the example.
 var filterCases = map[string][]string{
 	"true": {
 		"", "ancestor=nginx:1.29", "ancestor=abcd", "since=older", "expose=50-60/udp", "publish=8080", "health=healthy", "id=task0", "is-task=true",
@@ -116,7 +116,7 @@ func TestFilters(t *testing.T) {
 	}
 }
 
-// FuzzFilters: a filter that is given twice means what it means once.
+// FuzzFilters checks that repeating a filter does not change its result.
 func FuzzFilters(f *testing.F) {
 	for _, written := range filterCases["true"] {
 		f.Add(written)
@@ -129,7 +129,7 @@ func FuzzFilters(f *testing.F) {
 	})
 }
 
-// FuzzExec: a body is either refused or can be sent to a node.
+// FuzzExec checks that a body is either rejected or can be sent to a node.
 func FuzzExec(f *testing.F) {
 	f.Add([]byte(`{"Cmd":["sh"],"Env":["A","B=1"],"Tty":true,"DetachKeys":"ctrl-a,x","ConsoleSize":[24,80]}`))
 	f.Add([]byte(`{"Cmd":["sh"],"ConsoleSize":[4294967297,1],"hijack":true}`))

@@ -21,7 +21,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// killTimeout bounds the wait for a killed container to be gone.
+// killTimeout limits the wait for a killed container to exit.
 const killTimeout = 30 * time.Second
 
 func start(_ context.Context, c *rest.Call, v view) error {
@@ -31,7 +31,8 @@ func start(_ context.Context, c *rest.Call, v view) error {
 	return rest.Unsupportedf("only its service starts a container, and never twice; \"docker service update --force %s\" starts new ones", v.GetTask().GetServiceName())
 }
 
-// kill returns at once, except after SIGKILL: then the container has ended, as in Docker.
+// kill returns immediately, except that after SIGKILL it waits for the container to exit, as in
+// Docker.
 func (a api) kill(ctx context.Context, c *rest.Call, v view) error {
 	name := cmp.Or(c.Query.Get("signal"), "KILL")
 	signal, err := spec.Signal(name)
@@ -46,7 +47,7 @@ func (a api) kill(ctx context.Context, c *rest.Call, v view) error {
 	return noContent(c, err)
 }
 
-// stop ends the process. What follows is up to the service's restart policy, as in Swarm.
+// stop terminates the process. The service's restart policy then applies, as in Swarm.
 func (a api) stop(ctx context.Context, c *rest.Call, v view) error {
 	grace, err := gracePeriod(c, v)
 	if err != nil {
@@ -55,7 +56,7 @@ func (a api) stop(ctx context.Context, c *rest.Call, v view) error {
 	if !v.running() {
 		return c.Status(http.StatusNotModified)
 	}
-	// A client that goes away must not leave the container half stopped.
+	// A client disconnect must not leave the container half stopped.
 	ctx = context.WithoutCancel(ctx)
 	err = a.terminate(ctx, v, cmp.Or(c.Query.Get("signal"), v.spec().GetStopSignal(), "TERM"), grace)
 	if errdefs.IsDeadlineExceeded(err) {
@@ -64,7 +65,7 @@ func (a api) stop(ctx context.Context, c *rest.Call, v view) error {
 	return noContent(c, err)
 }
 
-// gracePeriod reads the parameter t, in seconds. A negative one has no end in practice.
+// gracePeriod reads the parameter t, in seconds. A negative value is effectively unlimited.
 func gracePeriod(c *rest.Call, v view) (time.Duration, error) {
 	if c.Query.Get("t") == "" {
 		return spec.StopGracePeriod(v.spec()), nil
@@ -76,14 +77,15 @@ func gracePeriod(c *rest.Call, v view) (time.Duration, error) {
 	return time.Duration(seconds) * time.Second, err
 }
 
-// terminate sends a signal and waits for the container's end. DeadlineExceeded if it runs on.
+// terminate sends a signal and waits for the container to exit. It returns DeadlineExceeded if the
+// container keeps running.
 func (a api) terminate(ctx context.Context, v view, signal string, patience time.Duration) error {
 	_, err := a.inside.KillContainer(ctx, &insidepb.KillContainerRequest{ContainerId: v.id(), Signal: signal})
 	if err == nil && v.state() == container.StatePaused {
-		// A frozen process takes no signal. Thawing fails if SIGKILL has ended it all the same.
+		// A frozen process does not handle signals. Thawing fails if SIGKILL has already killed it.
 		_, _ = a.inside.PauseTask(ctx, &insidepb.PauseTaskRequest{TaskId: pod.TaskID(v.id()), Paused: false})
 	}
-	if err == nil || errdefs.IsFailedPrecondition(err) { // it may be ending already
+	if err == nil || errdefs.IsFailedPrecondition(err) { // it may already be exiting
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
 		_, err = a.containers.WaitContainer(ctx, &containerspb.WaitContainerRequest{ContainerId: v.id()})
@@ -94,7 +96,8 @@ func (a api) terminate(ctx context.Context, v view, signal string, patience time
 	return err
 }
 
-// restart has the managers replace the task, which then stops as its service says.
+// restart requests that the managers replace the task. The task stops with its service's stop
+// settings.
 func (a api) restart(ctx context.Context, c *rest.Call, v view) error {
 	grace, err := gracePeriod(c, v)
 	if err = cmp.Or(err, v.checkMain(), v.checkRunning()); err != nil {
@@ -129,7 +132,7 @@ func noContent(c *rest.Call, err error) error {
 	return c.Status(http.StatusNoContent)
 }
 
-// wait takes next-exit for not-running: a container of a task exits only once.
+// wait treats next-exit as not-running, because a task's container exits only once.
 func (a api) wait(ctx context.Context, c *rest.Call, v view) error {
 	request := &containerspb.WaitContainerRequest{ContainerId: v.id()}
 	switch condition := c.Query.Get("condition"); container.WaitCondition(condition) {
@@ -139,7 +142,7 @@ func (a api) wait(ctx context.Context, c *rest.Call, v view) error {
 	default:
 		return rest.Invalidf("invalid condition %s: must be not-running, next-exit or removed", text.Quote(condition))
 	}
-	out := c.JSONStream() // clients do not go on before they have the headers
+	out := c.JSONStream() // clients block until they have the headers
 	r, err := a.containers.WaitContainer(ctx, request)
 	if err == nil && !pod.Ended(r.GetStatus()) {
 		err = errors.New("the task has ended, and the container has left no exit status")

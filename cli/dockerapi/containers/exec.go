@@ -19,17 +19,17 @@ import (
 )
 
 const (
-	// exitUnknown is the exit status of a command that could not start or whose session
-	// was lost. Clients take a missing one for 0.
+	// exitUnknown is the exit status of a command that could not start or whose session was lost.
+	// Clients treat a missing status as 0.
 	exitUnknown = 126
-	// startTimeout bounds how long a resize waits for the command to start, as in Docker.
+	// startTimeout limits how long a resize waits for the command to start, as in Docker.
 	startTimeout = 10 * time.Second
 )
 
 // execRequest is the body that creates an exec.
 type execRequest struct {
 	container.ExecCreateRequest
-	// Clients repeat here what the path and the start say.
+	// Clients repeat these values from the URL path and the start request.
 	Container, ID string
 	Detach        bool
 }
@@ -68,8 +68,8 @@ func newExec(r container.ExecCreateRequest, v view) (*exec, error) {
 	}, cmp.Or(keysErr, sizeErr)
 }
 
-// startRequest is the body that starts an exec, of which Detach, Tty and ConsoleSize count.
-// Older clients repeat what they created it with, and dockerode adds its own options.
+// startRequest is the body that starts an exec. Only Detach, Tty and ConsoleSize are used. Older
+// clients repeat the fields of the create request, and dockerode adds its own options.
 type startRequest struct {
 	execRequest
 	Hijack, Stdin bool
@@ -100,7 +100,7 @@ func (a api) startExec(ctx context.Context, c *rest.Call) error {
 		}
 		wanted = e.streams
 	}
-	// The session may outlive the call, so that the exit status can be asked for later.
+	// The session may outlive the call, so that the exit status can be queried later.
 	life, hangUp := context.WithCancel(call.To(context.WithoutCancel(ctx), e.nodeID))
 	s, err := openSession(life, a.inside, &insidepb.Start{
 		ContainerId: e.containerID, Size: cmp.Or(size, e.size), Kind: &insidepb.Start_Exec{Exec: &insidepb.Exec{Command: e.command}},
@@ -122,16 +122,16 @@ func (a api) startExec(ctx context.Context, c *rest.Call) error {
 	if r.Detach {
 		return nil
 	}
-	// Clients that ask for no upgrade often close at once and then poll for the exit status.
-	// Their command runs on, unless it would wait for input.
+	// Clients that request no upgrade often disconnect immediately and then poll for the exit status.
+	// Their command keeps running, unless it would wait for input.
 	if err = s.serve(ctx, client, ended); err != nil && (e.stdin || c.Request.Header.Get("Upgrade") != "") {
 		hangUp()
 	}
 	return err
 }
 
-// reportNotStarted tells an attached client as a shell would, so that it goes on to ask
-// for the exit status.
+// reportNotStarted prints the error to an attached client, as a shell would, so that the client
+// goes on to query the exit status.
 func reportNotStarted(client rest.Stdio, err error) error {
 	if client.Err == nil {
 		return err

@@ -23,10 +23,10 @@ import (
 // predicate selects containers.
 type predicate func(view) bool
 
-// filter reads one value of a key of "docker ps --filter".
+// filter parses one value of a "docker ps --filter" key.
 type filter func(value string) (predicate, error)
 
-// filters returns them by key. lookUp finds the container that before or since names.
+// filters returns the filters by key. lookUp finds the container named by "before" or "since".
 func filters(lookUp func(name string) (view, error)) map[string]filter {
 	relative := func(order int) filter {
 		return func(name string) (predicate, error) {
@@ -52,8 +52,8 @@ func filters(lookUp func(name string) (view, error)) map[string]filter {
 	}
 }
 
-// compile joins the values of a key by or, and keys by and. Labels are joined by and too.
-// All keys of values must be known.
+// compile combines the values of one key with OR, and different keys with AND. Labels are also
+// combined with AND. Every key in values must be in known.
 func compile(known map[string]filter, values render.Filters) (predicate, error) {
 	var groups [][]predicate
 	for _, key := range slices.Sorted(maps.Keys(values)) {
@@ -78,7 +78,7 @@ func compile(known map[string]filter, values render.Filters) (predicate, error) 
 	}, nil
 }
 
-// plain is a filter that takes any value.
+// plain returns a filter that accepts any value.
 func plain(match func(v view, value string) bool) filter {
 	return func(value string) (predicate, error) { return func(v view) bool { return match(v, value) }, nil }
 }
@@ -121,8 +121,7 @@ func byIsTask(value string) (predicate, error) {
 	return func(view) bool { return wanted }, nil
 }
 
-// hasImage reports whether name is the image that the service names, its digest, or the
-// beginning of that.
+// hasImage reports whether name is the service's image, its digest, or a prefix of the digest.
 func hasImage(v view, name string) bool {
 	own, _ := image.Parse(v.image())
 	switch ref, err := image.Parse(name); {

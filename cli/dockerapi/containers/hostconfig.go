@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/proto/logdriver"
 )
 
-// hostConfigOf moves the settings of a task to where Docker has them in a container.
+// hostConfigOf maps a task's settings to Docker's container HostConfig.
 func hostConfigOf(v view, t docker.TaskSpec) *container.HostConfig {
 	c, log := t.ContainerSpec, v.GetTask().GetSpec().GetLog()
 	out := &container.HostConfig{

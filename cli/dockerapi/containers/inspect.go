@@ -15,14 +15,14 @@ import (
 	"github.com/muster/muster/proto/docker"
 )
 
-// details is what inspect answers.
+// details is the inspect response.
 type details struct {
 	container.InspectResponse
 	*taskFields
 }
 
-// taskFields are added to a main container. It has the id of its task, and "docker inspect
-// TASK" asks for a container first: templates such as {{.NodeID}} must work all the same.
+// taskFields are added to a main container. That container has its task's ID, and "docker inspect
+// TASK" looks up a container first. Templates such as {{.NodeID}} must still work.
 type taskFields struct {
 	TaskID               string `json:"ID"`
 	ServiceID, NodeID    string
@@ -62,7 +62,7 @@ func detailsOf(v view) details {
 	return d
 }
 
-// timeText is the year 1 for what has not happened, as in Docker.
+// timeText formats t. An unset time is the year 1, as in Docker.
 func timeText(t *timestamppb.Timestamp) string {
 	if t == nil {
 		return time.Time{}.Format(time.RFC3339)

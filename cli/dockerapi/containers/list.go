@@ -20,7 +20,7 @@ import (
 	containerspb "github.com/muster/muster/proto/containers/v1"
 )
 
-// List returns all containers of the node, the newest first; with size, also their sizes.
+// List returns all containers on the node, newest first. If size is set, it includes their sizes.
 func List(ctx context.Context, conn grpc.ClientConnInterface, size bool) ([]container.Summary, error) {
 	all, err := fetch(ctx, containerspb.NewContainerServiceClient(conn), size)
 	list := make([]container.Summary, len(all))
@@ -86,7 +86,7 @@ func summaryOf(v view, now time.Time) container.Summary {
 	return s
 }
 
-// quoteCommand joins words as Docker does: for people, not for a shell.
+// quoteCommand joins words as Docker does: for display, not for a shell.
 func quoteCommand(words []string) string {
 	quoted := slices.Clone(words)
 	for i, word := range words {

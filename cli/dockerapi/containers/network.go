@@ -18,8 +18,8 @@ func networkMode(v view) string {
 	return cmp.Or(network.Instead(v.GetTask().GetSpec()), dockernetwork.NetworkDefault)
 }
 
-// endpoints returns the container's networks by name. It has addresses only while it
-// runs: afterwards they may be another's.
+// endpoints returns the container's networks by name. Addresses are included only while the
+// container runs, because they may be reassigned afterwards.
 func endpoints(v view, task docker.Task) map[string]*dockernetwork.EndpointSettings {
 	all := make(map[string]*dockernetwork.EndpointSettings)
 	if name := network.Instead(v.GetTask().GetSpec()); name != "" {
@@ -41,7 +41,7 @@ func endpoints(v view, task docker.Task) map[string]*dockernetwork.EndpointSetti
 	return all
 }
 
-// exposedPorts leaves out what is no port: an image may declare anything.
+// exposedPorts skips invalid ports, because an image may declare any string.
 func exposedPorts(v view) (list []dockernetwork.Port) {
 	for _, written := range v.GetExposedPorts() {
 		if p, err := dockernetwork.ParsePort(written); err == nil {
@@ -51,8 +51,8 @@ func exposedPorts(v view) (list []dockernetwork.Port) {
 	return list
 }
 
-// ports returns the ports of a running container: those published on its node, and those
-// that its image declares. As in Docker, ports of the routing mesh are the service's.
+// ports returns the ports of a running container: those published on its node, and those that its
+// image declares. As in Docker, routing mesh ports belong to the service.
 func ports(v view) []container.PortSummary {
 	list := []container.PortSummary{}
 	if !v.running() {

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// registryBytes bounds the memory of all execs. Each counts as execOverhead plus its
-	// command, so there are about 4,000 at most.
+	// registryBytes limits the memory of all execs. Each counts as execOverhead plus its command, so
+	// there are at most about 4,000.
 	registryBytes = 16 << 20
 	execOverhead  = 4 << 10
 )
@@ -41,7 +41,7 @@ type exec struct {
 
 func (e *exec) running() bool { return e.claimed.Load() && e.exitCode.Load() == nil }
 
-// shownTo reports whether a caller may know of the exec: its command may hold a password.
+// shownTo reports whether the caller may see the exec. Its command may contain a password.
 func (e *exec) shownTo(ctx context.Context) bool {
 	caller := call.ActingCredential(ctx)
 	return caller == "" || caller == e.owner
@@ -49,7 +49,7 @@ func (e *exec) shownTo(ctx context.Context) bool {
 
 func (e *exec) bytes() int { return execOverhead + proto.Size(e.command) + len(e.detachKeys) }
 
-// finish records the exit status, or the one that stands for err.
+// finish records the exit status, or the status that corresponds to err.
 func (e *exec) finish(code int, err error) {
 	if failure, ok := errors.AsType[notExecuted](err); ok {
 		code = int(failure.GetCode())
@@ -65,8 +65,8 @@ func (e *exec) fail(err error) {
 	close(e.opened)
 }
 
-// registry remembers execs. Clients never delete one, so when it is full it forgets the
-// oldest that are not running, of the owner who has the most of those.
+// registry stores execs. Clients never delete an exec, so a full registry evicts the oldest
+// non-running execs of the owner with the most of them.
 type registry struct {
 	mu    sync.Mutex
 	execs []*exec // oldest first
@@ -88,7 +88,7 @@ func (r *registry) add(e *exec) error {
 	return nil
 }
 
-// surplus returns the index of the exec to forget next, or -1 if all are running.
+// surplus returns the index of the next exec to evict, or -1 if all are running.
 func (r *registry) surplus() int {
 	bytes, most := make(map[string]int), ""
 	for _, e := range r.execs {
@@ -112,7 +112,7 @@ func (r *registry) get(ctx context.Context, id string) (*exec, error) {
 	return nil, rest.Missing(errdefs.ErrNotFound, "exec instance", id)
 }
 
-// claim returns an exec to the one caller that may start it, which must finish it.
+// claim returns an exec to the only caller that may start it. That caller must finish it.
 func (r *registry) claim(ctx context.Context, id string) (*exec, error) {
 	e, err := r.get(ctx, id)
 	if err == nil && e.claimed.Swap(true) {
@@ -121,7 +121,7 @@ func (r *registry) claim(ctx context.Context, id string) (*exec, error) {
 	return e, err
 }
 
-// runningIn returns the ids of the execs that run in a container and are shown to the caller.
+// runningIn returns the IDs of a container's running execs that are visible to the caller.
 func (r *registry) runningIn(ctx context.Context, containerID string) (ids []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -1,5 +1,6 @@
-// Package containers serves /containers and /exec of the Engine API for the containers of
-// tasks. Their node answers, so all but restart works on a worker and without a quorum.
+// Package containers serves /containers and /exec of the Engine API for task containers. The
+// container's node handles the request, so everything except restart works on a worker and without
+// a quorum.
 package containers
 
 import (
@@ -17,7 +18,7 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
-// lookupTimeout bounds finding a container, also in calls that have no time limit.
+// lookupTimeout limits a container lookup, even in calls that have no timeout.
 const lookupTimeout = time.Minute
 
 type api struct {
@@ -63,7 +64,7 @@ func Routes(conn grpc.ClientConnInterface) []rest.Route {
 	)
 }
 
-// handler answers a call about one container. Calls made with ctx go to its node.
+// handler handles a call for one container. Calls made with ctx are routed to its node.
 type handler func(ctx context.Context, c *rest.Call, v view) error
 
 // on finds the container that a call names, and passes it to h.

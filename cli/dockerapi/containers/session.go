@@ -18,17 +18,17 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
-// probePeriod is how often a hijacked connection is checked for a client that has gone.
+// probePeriod is how often a hijacked connection is checked for a client disconnect.
 const probePeriod = time.Second
 
-// streams say which of a process's streams a client wants.
+// streams selects the process streams that a client attaches to.
 type streams struct {
 	stdin, stdout, stderr bool
-	// detachKeys end the input of a terminal; there are none without one.
+	// detachKeys end a terminal's input. They are empty without a terminal.
 	detachKeys []byte
 }
 
-// only discards the output that is not wanted.
+// only discards the output streams that were not requested.
 func (s streams) only(client rest.Stdio) rest.Stdio {
 	if !s.stdout {
 		client.Out = io.Discard
@@ -50,7 +50,7 @@ func parseDetachKeys(written string, tty bool) ([]byte, error) {
 	return keys, nil
 }
 
-// notExecuted is the error of a command whose program could not be run.
+// notExecuted is the error for a command whose binary could not be executed.
 type notExecuted struct{ *insidepb.Exit }
 
 func (e notExecuted) Error() string { return "exec failed: " + e.GetErr() }
@@ -62,13 +62,13 @@ type session struct {
 	call insidepb.InsideService_OpenSessionClient
 }
 
-// openSession returns once the process runs. It is hung up when ctx is done.
+// openSession returns once the process is running. The session is closed when ctx is done.
 func openSession(ctx context.Context, node insidepb.InsideServiceClient, begin *insidepb.Start, wanted streams) (s session, err error) {
 	s.streams, begin.Stdin = wanted, wanted.stdin
 	if s.call, err = node.OpenSession(ctx); err != nil {
 		return s, err
 	}
-	_ = s.call.Send(&insidepb.OpenSessionRequest{Kind: &insidepb.OpenSessionRequest_Start{Start: begin}}) // if it fails, Recv says why
+	_ = s.call.Send(&insidepb.OpenSessionRequest{Kind: &insidepb.OpenSessionRequest_Start{Start: begin}}) // on failure, Recv returns the cause
 	for s.id == "" {
 		r, err := s.call.Recv()
 		if err != nil {
@@ -82,8 +82,8 @@ func openSession(ctx context.Context, node insidepb.InsideServiceClient, begin *
 	return s, nil
 }
 
-// copyOutput returns the exit status. Output that cannot be written is dropped: the
-// process may outlive its client.
+// copyOutput copies the output to client and returns the exit status. Output that cannot be written
+// is dropped, because the process may outlive its client.
 func (s session) copyOutput(client rest.Stdio) (int, error) {
 	for {
 		r, err := s.call.Recv()
@@ -102,8 +102,8 @@ func (s session) copyOutput(client rest.Stdio) (int, error) {
 	}
 }
 
-// copyInput passes on the client's input up to its end, or until it fails. The detach
-// keys are a mobyterm.EscapeError.
+// copyInput forwards the client's input until EOF or an error. The detach keys produce a
+// mobyterm.EscapeError.
 func (s session) copyInput(in io.Reader) error {
 	if len(s.detachKeys) > 0 {
 		in = mobyterm.NewEscapeProxy(in, s.detachKeys)
@@ -111,14 +111,14 @@ func (s session) copyInput(in io.Reader) error {
 	_, err := io.Copy(chunk.Writer(func(data []byte) error {
 		return s.call.Send(&insidepb.OpenSessionRequest{Kind: &insidepb.OpenSessionRequest_Stdin{Stdin: data}})
 	}), in)
-	if err == nil || errors.Is(err, io.EOF) { // of Send: the process has ended
+	if err == nil || errors.Is(err, io.EOF) { // EOF from Send: the process has exited
 		return s.call.CloseSend()
 	}
 	return err
 }
 
-// serve passes on input until ended receives or the client detaches. An error is that of
-// ended, or says that the client has gone.
+// serve forwards input until a value arrives on ended or the client detaches. An error either comes
+// from ended or means that the client has disconnected.
 func (s session) serve(ctx context.Context, client rest.Stdio, ended <-chan error) error {
 	input := make(chan error, 1)
 	if s.stdin {

@@ -15,8 +15,8 @@ import (
 // statsPeriod is the time between two samples, as in Docker.
 const statsPeriod = time.Second
 
-// stats sends samples until the container has ended, or only one. Clients compute the CPU
-// load from a sample and the one before, so a single one takes two, unless it is one-shot.
+// stats streams samples until the container exits, or sends a single sample. Clients compute CPU
+// usage from two consecutive samples, so a single response measures twice unless it is one-shot.
 func (a api) stats(ctx context.Context, c *rest.Call, v view) error {
 	stream := !c.Query.Has("stream") || c.Bool("stream")
 	if stream && c.Bool("one-shot") {
@@ -39,8 +39,8 @@ func (a api) stats(ctx context.Context, c *rest.Call, v view) error {
 	}
 }
 
-// nextSample measures a period after the previous sample, if there is one. The sample of
-// a container that does not run has only its name and id.
+// nextSample takes a sample one period after the previous sample, if there is one. The sample of a
+// container that is not running has only its name and ID.
 func (a api) nextSample(ctx context.Context, v view, previous container.StatsResponse) (container.StatsResponse, error) {
 	if !previous.Read.IsZero() {
 		select {
@@ -62,13 +62,13 @@ func statsOf(v view, r *containerspb.MeasureContainerResponse, previous containe
 		ID: v.dockerID(), Name: v.name(), Read: s.GetAt().AsTime(), PreRead: previous.Read, PreCPUStats: previous.CPUStats,
 		CPUStats: container.CPUStats{
 			CPUUsage: container.CPUUsage{TotalUsage: s.GetCpuNanos()},
-			// All time of all cores. Only differences count, so it begins with the container.
+			// Total time of all cores. Only differences matter, so it counts from the container's start.
 			SystemUsage: uint64(uptime) * uint64(r.GetNodeCpus()), OnlineCPUs: r.GetNodeCpus(),
 			ThrottlingData: container.ThrottlingData{Periods: s.GetCpuPeriods(), ThrottledPeriods: s.GetThrottledPeriods(), ThrottledTime: s.GetThrottledNanos()},
 		},
 		MemoryStats: container.MemoryStats{
 			Usage: s.GetMemoryBytes(), Limit: uint64(cmp.Or(limits.GetMemoryBytes(), r.GetNodeMemoryBytes())),
-			// Clients subtract one of these to get the working set, which Usage is already.
+			// Clients subtract one of these to get the working set, but Usage already is the working set.
 			Stats: map[string]uint64{"cache": 0, "inactive_file": 0},
 		},
 		PidsStats: container.PidsStats{Current: s.GetPids(), Limit: uint64(max(0, limits.GetPids()))},

@@ -13,7 +13,7 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
-// top lists processes with the pids that they have on the node, as Docker does.
+// top lists processes with their host PIDs, as Docker does.
 func (a api) top(ctx context.Context, c *rest.Call, v view) error {
 	if args := c.Query.Get("ps_args"); args != "" && args != "-ef" {
 		return rest.Unsupportedf("ps_args %s: muster runs no ps, and always shows the columns of -ef", text.Quote(args))

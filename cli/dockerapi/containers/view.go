@@ -17,10 +17,10 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// view is a container as its node describes it, read in Docker's terms.
+// view presents a container, as reported by its node, in Docker's terms.
 type view struct{ *containerspb.Container }
 
-// id is what the node knows it by, and dockerID what clients are told.
+// id returns the ID that the node uses. dockerID returns the ID that clients see.
 func (v view) id() string { return v.GetTask().GetId() }
 
 func (v view) dockerID() string { return pod.DistinctID(v.id()) }
@@ -45,7 +45,7 @@ func (v view) state() container.ContainerState {
 	switch task := v.GetTask().GetStatus(); {
 	case pod.Ended(v.status()):
 		return container.StateExited
-	case lifecycle.Ended(task.GetState()): // how the process ended is not known
+	case lifecycle.Ended(task.GetState()): // the exit status is unknown
 		return container.StateDead
 	case v.status().GetState() == pod.Waiting:
 		return container.StateCreated
@@ -73,7 +73,7 @@ func (v view) health() container.HealthStatus {
 	}
 }
 
-// labels are the container's own and those by which tools find its task and service.
+// labels returns the container's own labels plus those that tools use to find its task and service.
 func (v view) labels() map[string]string {
 	t, all := v.GetTask(), maps.Collect(maps.All(v.spec().GetLabels()))
 	maps.Copy(all, map[string]string{
@@ -88,7 +88,7 @@ func (v view) labels() map[string]string {
 	return all
 }
 
-// task is the container's task in Docker's shape, as if it had no other container.
+// task returns the container's task in Docker's format, as if it had no other container.
 func (v view) task() docker.Task {
 	networks := make(map[string]*clusterpb.Network)
 	for _, n := range v.GetNetworks() {
@@ -97,7 +97,7 @@ func (v view) task() docker.Task {
 	return docker.TaskOf(v.GetTask(), networks)
 }
 
-// checkRunning refuses a container without a process, in the words that tools match on.
+// checkRunning rejects a container that is not running, with the message that tools match on.
 func (v view) checkRunning() error {
 	if !v.running() {
 		return rest.Errorf(http.StatusConflict, "container %s is not running", v.dockerID())
@@ -105,7 +105,7 @@ func (v view) checkRunning() error {
 	return nil
 }
 
-// checkMain refuses a sidecar where only a whole task can be meant.
+// checkMain rejects a sidecar in operations that apply to the entire task.
 func (v view) checkMain() error {
 	if !v.isMain() {
 		return rest.Invalidf("this applies to all containers of a task: name the main one, %s", pod.Name(v.GetTask()))

@@ -51,8 +51,8 @@ func containerSpec(r *reader, c swarm.ContainerSpec) *clusterpb.ContainerSpec {
 	return out
 }
 
-// environment leaves out names without a value. "docker stack deploy" sends them for
-// variables that are to come from the user's shell and are not set there.
+// environment omits names without a value. "docker stack deploy" sends them for variables that
+// should come from the user's shell but are not set there.
 func environment(r *reader, list []string) (out []string) {
 	for _, entry := range list {
 		if strings.Contains(entry, "=") {
@@ -110,7 +110,7 @@ func healthCheck(r *reader, h container.HealthConfig) *clusterpb.HealthCheck {
 	})
 }
 
-// hosts makes a line for each name of "IP NAME [ALIAS...]".
+// hosts returns one line for each name in "IP NAME [ALIAS...]".
 func hosts(r *reader, lines []string) (out []string) {
 	for _, line := range lines {
 		words := strings.Fields(line)

@@ -18,7 +18,7 @@ import (
 	"github.com/muster/muster/proto/file"
 )
 
-// noEffect are the fields that a conversion may pass over, by the end of their paths.
+// noEffect lists the fields that a conversion may ignore, by path suffix.
 var noEffect = map[string]string{
 	".SecretID":               "the handler checks it and fills in the name",
 	".ConfigID":               "the handler checks it and fills in the name",
@@ -27,9 +27,9 @@ var noEffect = map[string]string{
 	".CheckDuplicate":         "names are always unique",
 }
 
-// TestEveryFieldCounts sets each field of Docker's requests in turn. That must change the
-// result, or bring an error or a warning that names the field. So a field that a new
-// version of Docker's types adds fails here until it is dealt with.
+// TestEveryFieldCounts sets each field of Docker's requests in turn. That must change the result,
+// or cause an error or warning that names the field. A field added by a new version of Docker's
+// types therefore fails here until it is handled.
 func TestEveryFieldCounts(t *testing.T) {
 	report := slices.Concat(
 		probe(t, "service", func(s ServiceSpec) (*controlpb.CreateServiceRequest, []string, error) {
@@ -59,7 +59,7 @@ func quiet[T, M any](convert func(T) (M, error)) func(T) (M, []string, error) {
 	}
 }
 
-// typeMounts gives mounts the type that their options are for.
+// typeMounts sets each mount's type to match its options.
 func typeMounts(list []mount.Mount) {
 	for i, m := range list {
 		for kind, is := range map[mount.Type]bool{
@@ -72,7 +72,7 @@ func typeMounts(list []mount.Mount) {
 	}
 }
 
-// probe returns a line for each field of T that was not simply taken.
+// probe returns a line for each field of T that caused an error or warning.
 func probe[T any, M proto.Message](t *testing.T, name string, convert func(T) (M, []string, error)) (report []string) {
 	t.Helper()
 	var request T
@@ -101,7 +101,7 @@ func probe[T any, M proto.Message](t *testing.T, name string, convert func(T) (M
 	return report
 }
 
-// eachField visits the innermost fields of v. Only the way to that field is set meanwhile.
+// eachField visits the leaf fields of v. During a visit, only the path to that field is set.
 func eachField(v reflect.Value, path string, visit func(string, reflect.Value)) {
 	defer v.SetZero()
 	switch {
@@ -127,7 +127,7 @@ func hasFields(t reflect.Type) bool {
 	return t.Kind() == reflect.Struct && t.NumField() > 0 && t.PkgPath() != "net/netip"
 }
 
-// allocate gives a pointer or a slice one element, and returns that.
+// allocate allocates one element for a pointer or slice and returns the element.
 func allocate(v reflect.Value) reflect.Value {
 	if v.Kind() == reflect.Pointer {
 		v.Set(reflect.New(v.Type().Elem()))

@@ -8,16 +8,15 @@ import (
 	"github.com/muster/muster/proto/docker"
 )
 
-// CreateFile returns the request that creates a secret or a config. Docker's spec of a
-// config has a subset of the fields of a secret's.
+// CreateFile returns the request that creates a secret or a config. Docker's config spec has a
+// subset of the fields of its secret spec.
 func CreateFile(kind clusterpb.FileKind, s swarm.SecretSpec) (*controlpb.CreateFileRequest, error) {
 	r := new(reader)
 	request := &controlpb.CreateFileRequest{Spec: fileSpec(r, kind, s), Content: s.Data}
 	return request, r.err
 }
 
-// UpdateFile returns the request that gives old other labels and, unlike in Docker,
-// other data.
+// UpdateFile returns the request that replaces the labels of old and, unlike in Docker, its data.
 func UpdateFile(old *clusterpb.File, s swarm.SecretSpec) (*controlpb.UpdateFileRequest, error) {
 	r, was := new(reader), old.GetSpec()
 	is := fileSpec(r, was.GetKind(), s)

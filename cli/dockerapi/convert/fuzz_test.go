@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// fuzz checks that no JSON makes convert panic, or fail with another error than a 400.
+// fuzz checks that no JSON makes convert panic or fail with an error other than a 400.
 func fuzz[T any](f *testing.F, convert func(*testing.T, T) error, seeds ...string) {
 	f.Helper()
 	for _, seed := range seeds {
@@ -32,7 +32,7 @@ func fuzz[T any](f *testing.F, convert func(*testing.T, T) error, seeds ...strin
 	})
 }
 
-// FuzzService: sending a spec again, or sending back what was read, changes nothing.
+// FuzzService checks that resending a spec, or sending back the spec as read, changes nothing.
 func FuzzService(f *testing.F) {
 	everything, _ := json.Marshal(ShowService(beyondDocker(), Networks{}, false).Spec)
 	fuzz(f, func(t *testing.T, sent ServiceSpec) error {

@@ -5,8 +5,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// merge makes in dst the changes that lead from base to next, field by field. All three
-// are of one type. Afterwards dst shares values with next.
+// merge applies the difference between base and next to dst, field by field. All three have the
+// same type. Afterwards dst shares values with next.
 func merge(dst, base, next protoreflect.Message) {
 	fields := dst.Descriptor().Fields()
 	for i := range fields.Len() {

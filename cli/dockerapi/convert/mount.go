@@ -12,14 +12,14 @@ import (
 )
 
 func mountSpec(r *reader, m mount.Mount) *clusterpb.Mount {
-	// On Linux every mount is consistent, which meets all of these.
+	// On Linux every mount is consistent, which satisfies all of these values.
 	oneOf(r, "Mounts.Consistency", m.Consistency, "default", "consistent", "cached", "delegated")
 	out := &clusterpb.Mount{Target: m.Target, ReadOnly: m.ReadOnly}
 	kind := cmp.Or(mount.Type(strings.ToLower(string(m.Type))), mount.TypeBind)
 	switch kind {
 	case mount.TypeBind:
 		out.Source = &clusterpb.Mount_Bind{Bind: bindMount(r, m.Source, orZero(m.BindOptions))}
-	case mount.TypeVolume, mount.TypeCluster: // every named volume is known to the cluster
+	case mount.TypeVolume, mount.TypeCluster: // every named volume is registered in the cluster
 		out.Source = &clusterpb.Mount_Volume{Volume: volumeMount(r, m.Source, orZero(m.VolumeOptions))}
 	case mount.TypeTmpfs:
 		o := orZero(m.TmpfsOptions)

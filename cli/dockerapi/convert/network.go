@@ -16,7 +16,8 @@ import (
 	"github.com/muster/muster/proto/network"
 )
 
-// Networks are the cluster's networks. Our specs name them, Docker's have their ids.
+// Networks indexes the cluster's networks. muster's specs refer to networks by name, Docker's by
+// ID.
 type Networks struct{ byID, byName map[string]*clusterpb.Network }
 
 // NewNetworks indexes a list of networks.
@@ -29,7 +30,7 @@ func NewNetworks(list []*controlpb.NetworkView) Networks {
 	return out
 }
 
-// useIDs replaces names by ids. A network that is gone keeps its name.
+// useIDs replaces names with IDs. A network that no longer exists keeps its name.
 func (n Networks) useIDs(list []swarm.NetworkAttachmentConfig) {
 	for i, a := range list {
 		list[i].Target = cmp.Or(n.byName[a.Target].GetId(), a.Target)
@@ -55,11 +56,11 @@ func NetworkSpec(n Network) (*clusterpb.NetworkSpec, error) {
 	r.unsupported(orZero(n.ConfigFrom).Network != "", "ConfigFrom", "a network has one configuration for all nodes")
 	out := &clusterpb.NetworkSpec{
 		Name: n.Name, Labels: n.Labels, Options: make(map[string]string), Local: n.Driver != docker.DriverOverlay,
-		Ipv4: n.EnableIPv4, Ipv6: *cmp.Or(n.EnableIPv6, &n.Ingress), // published ports answer over IPv6 by default
+		Ipv4: n.EnableIPv4, Ipv6: *cmp.Or(n.EnableIPv6, &n.Ingress), // published ports are reachable over IPv6 by default
 		Internal: n.Internal, Attachable: n.Attachable, Ingress: n.Ingress,
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.Options)) {
-		option, _ := network.OptionNamed(name) // the managers refuse unknown ones
+		option, _ := network.OptionNamed(name) // the managers reject unknown options
 		out.Options[cmp.Or(option.Name, name)] = n.Options[name]
 	}
 	for _, c := range ipam.Config {

@@ -22,14 +22,14 @@ type reader struct {
 	warnings []string
 }
 
-// refuse records an error about a field, which is named as in Docker's JSON.
+// refuse records an error for a field, which is named as in Docker's JSON.
 func (r *reader) refuse(field, format string, args ...any) {
 	if r.err == nil {
 		r.err = fmt.Errorf("%s: %s: %w", field, fmt.Sprintf(format, args...), errdefs.ErrInvalidArgument)
 	}
 }
 
-// unsupported refuses a field if it is set.
+// unsupported rejects a field if it is set.
 func (r *reader) unsupported(isSet bool, field, why string) {
 	if isSet {
 		r.refuse(field, "not supported: %s", why)
@@ -40,15 +40,15 @@ func (r *reader) warn(field, format string, args ...any) {
 	r.warnings = append(r.warnings, field+": "+fmt.Sprintf(format, args...))
 }
 
-// oneOf refuses a value that is neither empty nor allowed.
+// oneOf rejects a value that is neither empty nor allowed.
 func oneOf[S ~string](r *reader, field string, value S, allowed ...string) {
 	if value != "" && !slices.Contains(allowed, string(value)) {
 		r.refuse(field, "%s is not supported: use %s", text.Quote(string(value)), strings.Join(allowed, ", "))
 	}
 }
 
-// enum returns the value that Docker's word stands for, ORDER_STOP_FIRST for
-// "stop-first". The empty word is the unspecified value.
+// enum returns the enum value for a Docker keyword, such as ORDER_STOP_FIRST for "stop-first". The
+// empty string maps to the unspecified value.
 func enum[E interface {
 	~int32
 	protoreflect.Enum
@@ -75,7 +75,7 @@ func count[N int | int64 | uint64](r *reader, field string, n N) uint32 {
 	return uint32(n)
 }
 
-// orZero reads an optional part of a request.
+// orZero dereferences an optional part of a request.
 func orZero[T any](p *T) (zero T) {
 	if p == nil {
 		return zero
@@ -92,7 +92,7 @@ func orNil[M proto.Message](m M) (none M) {
 	return m
 }
 
-// optionalDuration converts a duration of which 0 is a choice.
+// optionalDuration converts a duration for which 0 is an explicit value.
 func optionalDuration(d *time.Duration) *durationpb.Duration {
 	if d == nil {
 		return nil
@@ -100,5 +100,5 @@ func optionalDuration(d *time.Duration) *durationpb.Duration {
 	return durationpb.New(*d)
 }
 
-// duration converts a duration of which 0 asks for the default.
+// duration converts a duration for which 0 selects the default.
 func duration(d time.Duration) *durationpb.Duration { return orNil(durationpb.New(d)) }

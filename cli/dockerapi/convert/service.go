@@ -12,12 +12,11 @@ import (
 	"github.com/muster/muster/proto/logdriver"
 )
 
-// ServiceSpec is the body of a request that creates or updates a service. The caller
-// has put names in the place of the ids of networks, and checked those of secrets
-// and configs.
+// ServiceSpec is the body of a request that creates or updates a service. The caller has replaced
+// network IDs with names, and has checked the IDs of secrets and configs.
 type ServiceSpec struct {
 	swarm.ServiceSpec
-	// Networks is where old clients name networks. TaskTemplate.Networks goes first.
+	// Networks is the field that old clients use. TaskTemplate.Networks takes precedence.
 	Networks []swarm.NetworkAttachmentConfig
 }
 
@@ -48,8 +47,8 @@ func serviceSpec(r *reader, s ServiceSpec) *clusterpb.ServiceSpec {
 	return out
 }
 
-// setMode has Docker's defaults: one replica; in a job one task at a time, and as
-// many completions as run at a time.
+// setMode applies Docker's defaults: one replica; for a job, one concurrent task and as many
+// completions as concurrent tasks.
 func setMode(r *reader, out *clusterpb.ServiceSpec, m swarm.ServiceMode) {
 	one := new(uint64(1))
 	switch m {
@@ -76,7 +75,7 @@ func updateConfig(r *reader, field string, u *swarm.UpdateConfig) *clusterpb.Upd
 	if u == nil {
 		return nil
 	}
-	// By way of its digits: a float32 of 0.7 is below 0.7, and would not allow 7 of 10.
+	// Convert via decimal text: a float32 of 0.7 is below 0.7 and would not allow 7 of 10.
 	ratio, _ := strconv.ParseFloat(strconv.FormatFloat(float64(u.MaxFailureRatio), 'g', -1, 32), 64)
 	return &clusterpb.UpdateConfig{
 		Parallelism:     new(count(r, field+".Parallelism", u.Parallelism)),
@@ -163,7 +162,8 @@ func placement(r *reader, p swarm.Placement) *clusterpb.Placement {
 	return orNil(out)
 }
 
-// platforms are a fact about the image, so they stand beside the spec.
+// platforms returns the image's platforms. They describe the image, so they are not part of the
+// spec.
 func platforms(s ServiceSpec) (out []*clusterpb.Platform) {
 	for _, p := range orZero(s.TaskTemplate.Placement).Platforms {
 		out = append(out, &clusterpb.Platform{Os: p.OS, Architecture: p.Architecture})

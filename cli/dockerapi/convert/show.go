@@ -16,9 +16,9 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// Previous returns the spec that s had before its last update, which is what Docker
-// shows as PreviousSpec and rolls back to; nil if it was never updated, or the
-// update was rolled back automatically.
+// Previous returns the spec of s before its last update. Docker shows this spec as PreviousSpec and
+// rolls back to it. Previous returns nil if s was never updated or the update was rolled back
+// automatically.
 func Previous(s *clusterpb.Service) *clusterpb.SpecRecord {
 	if s.GetRepeatedSpec() {
 		return rollout.Present(s)
@@ -26,8 +26,8 @@ func Previous(s *clusterpb.Service) *clusterpb.SpecRecord {
 	return rollout.Previous(s)
 }
 
-// ShowService returns s as Docker would. With defaults, unset policies are shown with
-// the values that apply.
+// ShowService returns s in Docker's format. If defaults is set, unset policies are shown with their
+// effective values.
 func ShowService(s *clusterpb.Service, networks Networks, defaults bool) swarm.Service {
 	ours := docker.ServiceOf(s)
 	out := swarm.Service{
@@ -43,20 +43,21 @@ func ShowService(s *clusterpb.Service, networks Networks, defaults bool) swarm.S
 	if ours.JobStatus != nil {
 		out.JobStatus = &ours.JobStatus.JobStatus
 	}
-	// Docker forgets a rollout with the next update. Its CLI takes "completed" as the
-	// outcome of its own change, and would not wait for the replicas of a scale.
+	// Docker clears the rollout status on the next update. Its CLI treats "completed" as the result
+	// of its own change, and would not wait for the replicas of a scale.
 	if u := s.GetUpdate(); !rollout.IsOver(u.GetState()) || u.GetVersion() >= s.GetVersion() {
 		out.UpdateStatus = ours.UpdateStatus
 	}
-	// A pause outlasts a scale. Were it hidden, the CLI would wait forever for every task
-	// to be up to date. So it fails with this message, which must not blame the scale.
+	// A paused rollout stays paused after a scale. If it were hidden, the CLI would wait forever for
+	// every task to be up to date. Instead it fails with this message, which must not blame the
+	// scale.
 	if u := s.GetUpdate(); rollout.IsPaused(u.GetState()) && u.GetVersion() < s.GetVersion() {
 		out.UpdateStatus.Message = "the last change was applied, but an earlier rollout is still paused: " + u.GetMessage()
 	}
 	return out
 }
 
-// ShowTask returns t as Docker would.
+// ShowTask returns t in Docker's format.
 func ShowTask(t *clusterpb.Task, networks Networks) swarm.Task {
 	ours := docker.TaskOf(t, networks.byID)
 	out := ours.Task
@@ -67,8 +68,8 @@ func ShowTask(t *clusterpb.Task, networks Networks) swarm.Task {
 	if t.GetRun() > 0 && out.Slot > 0 {
 		out.Slot--
 	}
-	// Every task is in the ingress network. Proxies and Prometheus would take an address
-	// there for one that they can reach.
+	// Every task is in the ingress network. Proxies and Prometheus would mistake an ingress address
+	// for a reachable one.
 	if !slices.ContainsFunc(t.GetPorts(), port.IsMeshed) {
 		out.NetworksAttachments = slices.DeleteFunc(out.NetworksAttachments, func(a swarm.NetworkAttachment) bool {
 			return a.Network.ID == network.Ingress
@@ -77,7 +78,7 @@ func ShowTask(t *clusterpb.Task, networks Networks) swarm.Task {
 	return out
 }
 
-// showSpec names networks by their names.
+// showSpec returns r in Docker's format, with networks referenced by name.
 func showSpec(r *clusterpb.SpecRecord) swarm.ServiceSpec {
 	return plainSpec(docker.ServiceSpecOf(r.GetSpec(), r.GetImages(), r.GetFiles(), r.GetRestarts()), r.GetSpec(), false)
 }
@@ -135,7 +136,7 @@ func plainTaskSpec(t docker.TaskSpec, written *clusterpb.TaskSpec, defaults bool
 
 func plainContainerSpec(c docker.ContainerSpec, written *clusterpb.ContainerSpec, defaults bool) *swarm.ContainerSpec {
 	out := c.ContainerSpec
-	// Ansible compares what stands before the @ with the name that it has sent.
+	// Ansible compares the part before the @ with the name that it sent.
 	if !strings.HasPrefix(out.Image, written.GetImage()+"@") {
 		out.Image = written.GetImage()
 	}

@@ -13,12 +13,12 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// UpdateService returns the request that updates old for a client of API version
-// 1.minor, and warnings for the user.
+// UpdateService returns the request that updates old for a client of API version 1.minor, and
+// warnings for the user.
 //
-// The client sends a whole spec, but cannot express all of ours. So this is a
-// three-way merge: only what differs between s and what that client would read of
-// old is changed. Sidecars, schedules, canaries and the like stay as they are.
+// The client sends a complete spec but cannot express all of muster's fields. The update is
+// therefore a three-way merge: it changes only the fields that differ between s and that client's
+// view of old. Sidecars, schedules, canaries and similar settings are preserved.
 func UpdateService(old *clusterpb.Service, s ServiceSpec, minor int) (*controlpb.UpdateServiceRequest, []string, error) {
 	shown := showSpec(rollout.Present(old))
 	dropNewerFields(&shown.TaskTemplate, minor)
@@ -49,7 +49,7 @@ func UpdateService(old *clusterpb.Service, s ServiceSpec, minor int) (*controlpb
 		// Docker's nodes pull a tag for each new task, and deploy tools rely on that.
 		request.Resolve = controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS
 	}
-	// Platforms that were only sent back say nothing about an image that is yet to be resolved.
+	// Platforms that the client merely sent back do not describe an image that is still unresolved.
 	if ref.IsPinned() || !slices.Equal(orZero(s.TaskTemplate.Placement).Platforms, shown.TaskTemplate.Placement.Platforms) {
 		request.Platforms = platforms(s)
 	}
@@ -60,15 +60,15 @@ func UpdateService(old *clusterpb.Service, s ServiceSpec, minor int) (*controlpb
 	return request, r.warnings, nil
 }
 
-// isSpellingOf reports whether ref is other as Docker's Go client sends it back:
-// without docker.io, and with the default tag.
+// isSpellingOf reports whether ref equals other as Docker's Go client sends it back: without
+// docker.io, and with the default tag.
 func isSpellingOf(ref image.Ref, other string) bool {
 	o, err := image.Parse(other)
 	return err == nil && ref.Name() == o.Name() && ref.Digest == o.Digest
 }
 
-// dropNewerFields clears what a client of API version 1.minor does not know, and so
-// cannot send back. The versions are those of the API's change log.
+// dropNewerFields clears the fields that a client of API version 1.minor does not support and so
+// cannot send back. The versions come from the API's change log.
 func dropNewerFields(t *swarm.TaskSpec, minor int) {
 	c := t.ContainerSpec
 	t.Resources.SwapBytes, t.Resources.MemorySwappiness = nil, nil // 1.52
@@ -97,7 +97,8 @@ func dropNewerFields(t *swarm.TaskSpec, minor int) {
 	}
 }
 
-// mergeSpec returns old with the changes that lead from read to sent. It uses up both.
+// mergeSpec returns old with the difference between read and sent applied. It consumes read and
+// sent.
 func mergeSpec(old, read, sent *clusterpb.ServiceSpec) *clusterpb.ServiceSpec {
 	out := proto.CloneOf(old)
 	main := pod.Main(out.GetTask())
@@ -109,15 +110,15 @@ func mergeSpec(old, read, sent *clusterpb.ServiceSpec) *clusterpb.ServiceSpec {
 	if h := main.GetHealth(); len(h.GetTest()) > 0 {
 		h.Http, h.Tcp = "", 0 // a container has one kind of check
 	}
-	// A list that changed was replaced as a whole.
+	// A changed list was replaced entirely.
 	keepPortAccess(out.GetPorts(), old.GetPorts())
 	keepAddresses(out.GetTask().GetNetworks(), old.GetTask().GetNetworks())
 	return out
 }
 
-// keepPortAccess carries over who may call each port. A new or renumbered port inherits
-// from a restricted one with which it shares a number: the client cannot see the
-// restriction, and its edit must not open the target to everybody.
+// keepPortAccess preserves each port's access restrictions. A new or renumbered port inherits them
+// from a restricted port with which it shares a number. The client cannot see the restriction, and
+// its edit must not open the target to everyone.
 func keepPortAccess(next, old []*clusterpb.Port) {
 	if slices.ContainsFunc(next, isRestricted) {
 		return // the list was not replaced
@@ -160,8 +161,8 @@ func keepAddresses(next, old []*clusterpb.AttachmentSpec) {
 	}
 }
 
-// keepMounts puts back what the client could not read: the mounts of a pod, and the
-// subpaths of volumes if its API version has none.
+// keepMounts restores the settings that the client could not read: pod mounts, and volume subpaths
+// if its API version does not support them.
 func keepMounts(next, read, old *clusterpb.ContainerSpec) {
 	for _, m := range old.GetMounts() {
 		is, was := mountAt(next, m.GetTarget()), mountAt(read, m.GetTarget())

@@ -22,7 +22,7 @@ import (
 
 const latest = 51
 
-// beyondDocker is a service with much that Docker's clients cannot express.
+// beyondDocker returns a service with many settings that Docker clients cannot express.
 func beyondDocker() *clusterpb.Service {
 	svc := dockertest.Everything()
 	s, main := svc.GetSpec(), pod.Main(svc.GetSpec().GetTask())
@@ -167,7 +167,7 @@ func TestUpdateOfImageAndForce(t *testing.T) {
 	}
 }
 
-// Ansible reports a change unless it reads what it has sent.
+// Ansible reports a change unless it reads back the spec that it sent.
 func TestServiceReadsAsItWasSent(t *testing.T) {
 	sent := read(t, beyondDocker(), false)
 	c := sent.TaskTemplate.ContainerSpec

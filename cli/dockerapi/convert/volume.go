@@ -42,8 +42,8 @@ func CreateVolume(v mobyvolume.CreateRequest) (*controlpb.CreateVolumeRequest, e
 	return out, r.err
 }
 
-// UpdateVolume returns the request that changes the availability of old. The rest of s
-// must be empty, or as it was read.
+// UpdateVolume returns the request that changes the availability of old. The rest of s must be
+// empty or unchanged.
 func UpdateVolume(old *controlpb.VolumeView, s mobyvolume.ClusterVolumeSpec) (*controlpb.UpdateVolumeRequest, error) {
 	r, shown := new(reader), ShowVolume(old)
 	was, is := volumePolicy(r, shown.ClusterVolume.Spec), volumePolicy(r, s)

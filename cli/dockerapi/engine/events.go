@@ -21,13 +21,14 @@ import (
 // joinPeriod is how often a stream on a node outside any cluster checks whether it has joined one.
 const joinPeriod = time.Second
 
-// events streams events until the client goes, "until" has come, or the node leaves its cluster.
+// events streams events until the client disconnects, the "until" time is reached, or the node
+// leaves its cluster.
 func (h handlers) events(ctx context.Context, c *rest.Call) error {
 	request, filter, err := eventQuery(c)
 	if err != nil {
 		return err
 	}
-	// Clients take the headers to mean that they will miss nothing from now on.
+	// Once clients have the headers, they assume that they will miss no later event.
 	out := sync.OnceValue(c.JSONStream)
 	status, err := h.local.GetStatus(ctx, &nodepb.GetStatusRequest{})
 	if err == nil && status.GetNodeId() == "" {
@@ -39,7 +40,7 @@ func (h handlers) events(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	if status.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER {
-		request.Filters = []string{event.Node + "=" + status.GetNodeId()} // all that a worker may ask for
+		request.Filters = []string{event.Node + "=" + status.GetNodeId()} // a worker may query only its own events
 	}
 	err = eventstream.Follow(ctx, eventspb.NewEventServiceClient(h.conn), request, func(r *eventspb.WatchEventsResponse) error {
 		return sendEvents(out(), r.GetEvents(), status.GetNodeId(), filter)
@@ -68,7 +69,8 @@ func eventQuery(c *rest.Call) (request *eventspb.WatchEventsRequest, filter even
 	return request, filter, err
 }
 
-// awaitCluster returns the node's status once it is in a cluster, or until has come.
+// awaitCluster returns the node's status once the node is in a cluster or the until time is
+// reached.
 func (h handlers) awaitCluster(ctx context.Context, until *timestamppb.Timestamp) (*nodepb.GetStatusResponse, error) {
 	for {
 		status, err := h.local.GetStatus(ctx, &nodepb.GetStatusRequest{})

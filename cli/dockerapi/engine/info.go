@@ -28,8 +28,8 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// partTimeout bounds each part of info that needs a leader or containerd. People ask for
-// info when those are in trouble, so it answers without them.
+// partTimeout limits each part of info that needs a leader or containerd. Users run info when those
+// are failing, so it must respond without them.
 const partTimeout = 5 * time.Second
 
 func (h handlers) info(ctx context.Context, c *rest.Call) error {
@@ -70,7 +70,7 @@ func machineInfo(machine *nodepb.DescribeMachineResponse) system.Info {
 		ContainerdCommit: system.Commit{ID: d.Engine.ContainerdVersion},
 		SystemTime:       time.Now().Format(time.RFC3339Nano), NGoroutines: runtime.NumGoroutine(),
 
-		// What follows is the same on every node.
+		// The remaining fields are the same on every node.
 		Driver: "overlayfs", DriverStatus: [][2]string{{"driver-type", "io.containerd.snapshotter.v1"}},
 		Plugins:       system.PluginsInfo{Volume: []string{"local"}, Network: []string{"host", "null", "overlay"}, Log: logdriver.Names()},
 		LoggingDriver: logdriver.Name(nil), LiveRestoreEnabled: true, IPv4Forwarding: true,
@@ -81,7 +81,7 @@ func machineInfo(machine *nodepb.DescribeMachineResponse) system.Info {
 	}
 }
 
-// addCluster fills in what only the leader knows.
+// addCluster fills in the fields that require the leader.
 func (h handlers) addCluster(ctx context.Context, info *swarm.Info) error {
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
@@ -109,7 +109,7 @@ func (h handlers) addCounts(ctx context.Context, info *system.Info) error {
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
 	held, err := images.List(ctx, h.conn)
-	if err != nil && !errdefs.IsPermissionDenied(err) { // a user with a scope sees none
+	if err != nil && !errdefs.IsPermissionDenied(err) { // a scoped user sees no images
 		return err
 	}
 	all, err := containers.List(ctx, h.conn, false)

@@ -13,7 +13,7 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
-// localScope is Docker's word for the events that only their own node shows.
+// localScope is Docker's scope for events that are visible only on their own node.
 const localScope = "local"
 
 // dockerEvent is an event with Docker's action and labels.
@@ -23,7 +23,8 @@ type dockerEvent struct {
 	scope string
 }
 
-// translate returns e as Docker would show it on that node; false if it would not.
+// translate returns e as Docker would show it on the given node, or false if Docker would not show
+// it.
 func translate(e *eventspb.Event, nodeID string) (dockerEvent, bool) {
 	action, scope := dockerAction(e.GetType(), e.GetAction())
 	if action == "" || scope == localScope && e.GetNodeId() != nodeID {
@@ -43,7 +44,7 @@ func translate(e *eventspb.Event, nodeID string) (dockerEvent, bool) {
 	return out, true
 }
 
-// dockerAction returns Docker's word and scope for an action; "" if Docker has no such event.
+// dockerAction returns Docker's name and scope for an action, or "" if Docker has no such event.
 func dockerAction(kind, action string) (word, scope string) {
 	switch kind {
 	case event.Service, event.Node, event.Secret, event.Config:
@@ -81,7 +82,7 @@ func containerAction(action string) string {
 	return ""
 }
 
-// eventMessage has the fields that events of containers and images had until API 1.52.
+// eventMessage adds the fields that container and image events had until API 1.52.
 type eventMessage struct {
 	Status string `json:"status,omitempty"`
 	ID     string `json:"id,omitempty"`
@@ -99,8 +100,8 @@ func (e dockerEvent) message() eventMessage {
 	return m
 }
 
-// eventFilter matches by the rules of "muster events", but for the keys that translate
-// gives other values or that muster has no events for.
+// eventFilter matches like "muster events", except for keys whose values translate changes and keys
+// for which muster has no events.
 type eventFilter struct {
 	values render.Filters
 	others event.Filter

@@ -17,7 +17,7 @@ import (
 func (h handlers) auth(ctx context.Context, c *rest.Call) error {
 	var body struct {
 		credential.Login
-		// Clients send these along from their config.json. They mean nothing to Docker either.
+		// Clients send these from their config.json. Docker ignores them too.
 		Auth, Email string
 	}
 	if err := c.Decode(&body); err != nil {
@@ -32,7 +32,7 @@ func (h handlers) auth(ctx context.Context, c *rest.Call) error {
 	return c.JSON(http.StatusOK, registry.AuthResponse{Status: "Login Succeeded"})
 }
 
-// distribution tells the digest and platforms to which Docker's clients pin a service's image.
+// distribution returns the digest and platforms to which Docker's clients pin a service's image.
 func (h handlers) distribution(ctx context.Context, c *rest.Call) error {
 	login, err := c.RegistryAuth()
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package engine serves the operations of the Engine API that are about the daemon as a
-// whole: version, info, events, disk usage, and what it asks registries.
+// Package engine serves the daemon-wide operations of the Engine API: version, info, events, disk
+// usage and registry queries.
 package engine
 
 import (

@@ -22,7 +22,7 @@ import (
 	systempb "github.com/muster/muster/proto/system/v1"
 )
 
-// diskUsage is the answer as it was until API 1.52. Docker's module has only the later one.
+// diskUsage is the response format used until API 1.52. Docker's module has only the newer format.
 type diskUsage struct {
 	LayersSize int64
 	Images     []image.Summary
@@ -55,14 +55,15 @@ func (h handlers) diskUsage(ctx context.Context, c *rest.Call) (err error) {
 		}
 	}
 	for i := range usage.Images {
-		// Each image counts in full. With -1, "unknown", docker would call those in use reclaimable.
+		// Each image counts in full. With -1 ("unknown"), docker would report images in use as
+		// reclaimable.
 		usage.Images[i].SharedSize = 0
 		usage.LayersSize += usage.Images[i].Size
 	}
 	return c.JSON(http.StatusOK, usage)
 }
 
-// volumeUsage lists the named volumes on this node's disk. Only a manager knows them.
+// volumeUsage lists the named volumes on this node's disk. Only a manager can list them.
 func (h handlers) volumeUsage(ctx context.Context) ([]volume.Volume, error) {
 	list := []volume.Volume{}
 	status, err := h.local.GetStatus(ctx, &nodepb.GetStatusRequest{})

@@ -17,7 +17,7 @@ import (
 // with Docker's releases to choose features, so muster's own version would mislead them.
 const engineVersion = "28.3.0+muster"
 
-// ping tells clients the version of the API, as every answer does, and the node's role.
+// ping reports the node's role and, like every response, the API version.
 func (h handlers) ping(ctx context.Context, c *rest.Call) error {
 	status, err := h.local.GetStatus(ctx, &nodepb.GetStatusRequest{})
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 	"github.com/muster/muster/proto/file"
 )
 
-// api serves one kind. Docker's JSON of a config is that of a secret.
+// api serves either secrets or configs. Docker uses the same JSON for both.
 type api struct {
 	kind     clusterpb.FileKind
 	files    controlpb.FileServiceClient
@@ -77,7 +77,7 @@ func (a api) list(ctx context.Context, c *rest.Call) error {
 	return array.Close()
 }
 
-// withData adds the content of a config, which Docker's lists have.
+// withData adds a config's content, which Docker includes in lists.
 func (a api) withData(ctx context.Context, v *controlpb.FileView) (*controlpb.GetFileResponse, error) {
 	if a.kind == file.Secret {
 		return &controlpb.GetFileResponse{File: v}, nil
@@ -130,7 +130,7 @@ func (a api) update(ctx context.Context, c *rest.Call) error {
 	if request.Version, err = c.ObjectVersion(); err != nil {
 		return err
 	}
-	// Without data or other labels there is nothing to write, and no service is to be updated.
+	// Without data or changed labels there is nothing to write, and no service needs an update.
 	if was := old.GetFile().GetFile(); len(spec.Data) == 0 && request.GetVersion() == was.GetVersion() && maps.Equal(spec.Labels, was.GetSpec().GetLabels()) {
 		return c.Status(http.StatusOK)
 	}
@@ -143,7 +143,7 @@ func (a api) update(ctx context.Context, c *rest.Call) error {
 func (a api) remove(ctx context.Context, c *rest.Call) error {
 	ctx, cancel := context.WithTimeout(ctx, removal.Timeout)
 	defer cancel()
-	ref := c.Name // its id from the first answer on: the name may be given anew meanwhile
+	ref := c.Name // the ID after the first response, because the name may be reused
 	err := removal.Await(ctx, a.services, func() ([]*controlpb.FileUser, error) {
 		r, err := a.get(ctx, ref)
 		ref = r.GetFile().GetFile().GetId()

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// describe takes a name that no image can have for one that none has: "docker inspect"
-// goes on to services and nodes only after a 404.
+// describe treats a malformed image name as not found, because "docker inspect" tries services and
+// nodes only after a 404.
 func (a api) describe(ctx context.Context, name string) (imagecmd.Description, error) {
 	d, err := imagecmd.Describe(ctx, a.node, name)
 	if _, malformed := image.Parse(name); malformed != nil && errdefs.IsInvalidArgument(err) {

@@ -18,7 +18,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// List returns all images of the node, the newest first.
+// List returns all images on the node, newest first.
 func List(ctx context.Context, conn grpc.ClientConnInterface) ([]dockerimage.Summary, error) {
 	all, err := command.Images(ctx, controlpb.NewImageServiceClient(conn))
 	return summaries(all), err
@@ -38,7 +38,7 @@ func (a api) list(ctx context.Context, c *rest.Call) error {
 	return c.JSON(http.StatusOK, summaries(slices.DeleteFunc(found, func(i *controlpb.LocalImage) bool { return !noun.Selected(known, filters, i) })))
 }
 
-// summaries makes one entry of all names of an image.
+// summaries merges all names of an image into one entry.
 func summaries(all []*controlpb.LocalImage) []dockerimage.Summary {
 	byDigest := make(map[string][]*controlpb.LocalImage)
 	for _, i := range all {

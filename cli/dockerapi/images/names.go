@@ -44,8 +44,8 @@ func deletions(r *controlpb.RemoveImageResponse) (list []dockerimage.DeleteRespo
 	return list
 }
 
-// prune tries to remove each image that the filters select. The node refuses those that a
-// container or a service needs.
+// prune tries to remove each image that the filters select. The node rejects the removal of an
+// image that a container or a service needs.
 func (a api) prune(ctx context.Context, c *rest.Call) error {
 	filters, err := c.Filters("dangling", "label", "label!", "until")
 	if err != nil {
@@ -67,7 +67,7 @@ func (a api) prune(ctx context.Context, c *rest.Call) error {
 		}
 		name := i.ID
 		if keepTagged {
-			name = i.RepoDigests[0] // which the node refuses if the image has got a tag meanwhile
+			name = i.RepoDigests[0] // the node rejects this if the image has since been tagged
 		}
 		switch r, err := a.node.RemoveImage(ctx, &controlpb.RemoveImageRequest{Image: name}); {
 		case err == nil:

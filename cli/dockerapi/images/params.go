@@ -11,7 +11,8 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// checkPlatforms refuses all but the node's own. Each is OS[/ARCH[/VARIANT]], or that as JSON.
+// checkPlatforms rejects any platform other than the node's. Each is OS[/ARCH[/VARIANT]] or the
+// equivalent JSON.
 func checkPlatforms(list []string) error {
 	for _, written := range list {
 		p, err := platforms.Parse(written)
@@ -26,8 +27,8 @@ func checkPlatforms(list []string) error {
 	return nil
 }
 
-// reference joins a name and the parameter "tag", which may also be a digest, and which
-// replaces what the name has of either.
+// reference combines a name with the "tag" parameter. The parameter may also be a digest, and it
+// replaces any tag or digest in the name.
 func reference(name, tag string) (image.Ref, error) {
 	r, err := image.Parse(name)
 	switch {

@@ -9,7 +9,8 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// FuzzReference: no tag leads to another repository, which would be sent the login.
+// FuzzReference checks that no tag can select another repository, which would receive the
+// credentials.
 func FuzzReference(f *testing.F) {
 	for _, tag := range []string{"", "1", "5000/other", "sha256:" + strings.Repeat("a", 64), "1@sha256:" + strings.Repeat("a", 64)} {
 		f.Add("example.com/app:old", tag)
@@ -22,7 +23,7 @@ func FuzzReference(f *testing.F) {
 	})
 }
 
-// FuzzPlatform: what is refused is a mistake of the client, or not supported.
+// FuzzPlatform checks that every rejection is a client error or "not supported".
 func FuzzPlatform(f *testing.F) {
 	f.Add("linux/arm/v7")
 	f.Add(`{"os":"linux","architecture":"s390x"}`)

@@ -1,4 +1,5 @@
-// Package images serves /images of the Engine API: the images of the node that is asked.
+// Package images serves /images of the Engine API, for the images on the node that receives the
+// request.
 package images
 
 import (

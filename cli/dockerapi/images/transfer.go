@@ -30,14 +30,14 @@ func (a api) pull(ctx context.Context, c *rest.Call) error {
 	if ref.Tag == "" && !ref.IsPinned() {
 		return rest.Unsupportedf("muster does not pull all tags of a repository; name one, such as %s", image.Familiar(ref.Name()))
 	}
-	before, _ := imagecmd.Describe(ctx, a.node, ref.Exact()) // empty if it is not here
+	before, _ := imagecmd.Describe(ctx, a.node, ref.Exact()) // empty if the image is not present
 	stream, err := a.node.PullImage(ctx, &controlpb.PullImageRequest{Image: ref.Familiar(), RegistryAuth: auth})
 	if err != nil {
 		return err
 	}
 	bar := jsonstream.Message{ID: ref.FamiliarName(), Status: "Downloading"}
 	return relay(c, progressOf(stream.Recv), bar, func(i *clusterpb.NodeImage) []jsonstream.Message {
-		outcome := "Downloaded newer image" // scripts look for these words
+		outcome := "Downloaded newer image" // scripts match on this text
 		if i.GetDigest() == before.Digest {
 			outcome = "Image is up to date"
 		}
@@ -71,7 +71,8 @@ func (a api) push(ctx context.Context, c *rest.Call) error {
 	})
 }
 
-// load shows no progress: many clients read nothing before they have sent the whole archive.
+// load reports no progress, because many clients read nothing until they have sent the entire
+// archive.
 func (a api) load(ctx context.Context, c *rest.Call) error {
 	progress, err := imagecmd.Upload(ctx, a.node, c.Request.Body)
 	if err != nil {
@@ -94,7 +95,7 @@ func (a api) save(ctx context.Context, c *rest.Call) error {
 	return c.Tar(chunk.Receive(stream.Recv))
 }
 
-// reports returns a node's next report on a transfer, and io.EOF after the last.
+// reports returns a node's next progress report for a transfer, and io.EOF after the last.
 type reports func() (*controlpb.ImageProgress, error)
 
 func progressOf[R interface {
@@ -106,9 +107,9 @@ func progressOf[R interface {
 	}
 }
 
-// relay sends bar with the bytes of each report, unless it is empty, and in the end the
-// result for each image. It is silent until bytes move, so that an image that is missing
-// or denied is answered with a status.
+// relay sends bar, unless it is empty, with the byte counts of each report, and finally the result
+// for each image. It sends nothing until bytes are transferred, so that a missing or denied image
+// gets an HTTP error status.
 func relay(c *rest.Call, next reports, bar jsonstream.Message, result func(*clusterpb.NodeImage) []jsonstream.Message) error {
 	for {
 		p, err := next()

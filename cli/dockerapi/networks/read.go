@@ -49,7 +49,7 @@ func (a api) inspect(ctx context.Context, c *rest.Call) error {
 	if rest.IsNoManager(err) {
 		r, err = find(networksOf(containers), c.Name)
 	}
-	// With scope=swarm the CLI looks for networks that services can use, which all are.
+	// With scope=swarm the CLI looks for networks that services can use. Every network qualifies.
 	if scope := c.Query.Get("scope"); err == nil && scope != "" && scope != docker.ScopeSwarm && scope != docker.NetworkScope(r.GetNetwork()) {
 		err = errdefs.ErrNotFound
 	}
@@ -72,7 +72,7 @@ func (a api) inspect(ctx context.Context, c *rest.Call) error {
 	return c.JSON(http.StatusOK, shown)
 }
 
-// containers returns the main container of each task on this node that has not ended.
+// containers returns the main container of each non-terminal task on this node.
 func (a api) containers(ctx context.Context) ([]*containerspb.Container, error) {
 	all, err := command.Containers(ctx, containerspb.NewContainerServiceClient(a.conn), false)
 	return slices.DeleteFunc(all, func(c *containerspb.Container) bool {
@@ -81,7 +81,7 @@ func (a api) containers(ctx context.Context) ([]*containerspb.Container, error) 
 	}), err
 }
 
-// networksOf returns the networks that a worker knows of. Portainer's agent needs them.
+// networksOf returns the networks that are visible on a worker. Portainer's agent needs them.
 func networksOf(containers []*containerspb.Container) (out []*controlpb.NetworkView) {
 	for _, n := range network.Predefined() {
 		out = append(out, &controlpb.NetworkView{Network: n})
@@ -105,7 +105,7 @@ func find(all []*controlpb.NetworkView, idOrName string) (*controlpb.GetNetworkR
 	return nil, errdefs.ErrNotFound
 }
 
-// endpoints returns the containers that are in n, by their ids.
+// endpoints returns the containers attached to n, keyed by ID.
 func endpoints(containers []*containerspb.Container, n *clusterpb.Network) map[string]mobynetwork.EndpointResource {
 	out := make(map[string]mobynetwork.EndpointResource)
 	for _, c := range containers {

@@ -1,6 +1,6 @@
-// Package removal lets a network, secret or config be removed right after the services
-// that used it, as "docker stack rm" does. Docker takes it away from tasks that are
-// still stopping. muster refuses that, so the request waits for them.
+// Package removal lets a network, secret or config be removed right after the services that used
+// it, as "docker stack rm" does. Docker removes it while tasks are still stopping. muster rejects
+// that, so the request waits for the tasks.
 package removal
 
 import (
@@ -13,17 +13,17 @@ import (
 )
 
 const (
-	// patience bounds the wait for tasks to stop.
+	// patience limits the wait for tasks to stop.
 	patience = 2 * time.Minute
-	// Timeout bounds a whole request that waits, and then removes.
+	// Timeout limits the entire request: the wait and the removal.
 	Timeout = patience + time.Minute
 )
 
 // User is a service that uses an object, or whose tasks still do.
 type User interface{ GetServiceId() string }
 
-// Await waits for as long as all users of an object are services that were removed. It
-// fails only if it cannot ask: an object that is still in use is for the managers to refuse.
+// Await waits while all users of an object are removed services. It fails only if a query fails.
+// Rejecting the removal of an object that is still in use is left to the managers.
 func Await[U User](ctx context.Context, services controlpb.ServiceServiceClient, users func() ([]U, error)) error {
 	deadline := time.Now().Add(patience)
 	for delay := 50 * time.Millisecond; time.Now().Before(deadline); delay = min(delay*3/2, time.Second) {

@@ -9,10 +9,10 @@ import (
 
 const jsonType = "application/json"
 
-// Header returns the headers of the answer, which can be set until it begins.
+// Header returns the response headers, which can be set until the response starts.
 func (c *Call) Header() http.Header { return c.w.Header() }
 
-// Status answers without a body. It returns nil, so that a handler can end with it.
+// Status responds without a body. It returns nil, so that a handler can return its result.
 func (c *Call) Status(status int) error {
 	discardBody(c)
 	c.w.WriteHeader(status)
@@ -20,19 +20,19 @@ func (c *Call) Status(status int) error {
 	return nil
 }
 
-// JSON answers with v.
+// JSON responds with v.
 func (c *Call) JSON(status int, v any) error {
 	return newEncoder(c.document(status, jsonType)).Encode(v)
 }
 
-// Text answers 200 with plain text.
+// Text responds 200 with plain text.
 func (c *Call) Text(s string) error {
 	_, err := io.WriteString(c.document(http.StatusOK, "text/plain; charset=utf-8"), s)
 	return err
 }
 
-// List answers 200 with an array of what convert makes of each item; [] if there is none.
-// It holds one converted item at a time, however long the list is.
+// List responds 200 with an array of the converted items, or [] if there are none. It keeps one
+// converted item in memory at a time.
 func List[T, D any](c *Call, items []T, convert func(T) D) error {
 	array := NewArray(c.JSONWriter())
 	for _, item := range items {
@@ -43,7 +43,7 @@ func List[T, D any](c *Call, items []T, convert func(T) D) error {
 	return array.Close()
 }
 
-// document begins an answer that the client must read in bounded time.
+// document starts a response that the client must read before a deadline.
 func (c *Call) document(status int, contentType string) io.Writer {
 	discardBody(c)
 	_ = http.NewResponseController(c.w).SetWriteDeadline(time.Now().Add(transferTimeout)) // a closed connection fails the write too
@@ -57,7 +57,8 @@ func (c *Call) begin(status int, contentType string) {
 	c.finish = abortOnError
 }
 
-// abortOnError cuts the connection, so that half an answer is not taken for a whole one.
+// abortOnError aborts the connection, so that a truncated response is not mistaken for a complete
+// one.
 func abortOnError(err error) {
 	if err != nil {
 		panic(http.ErrAbortHandler)

@@ -7,8 +7,8 @@ import (
 	"net/http"
 )
 
-// JSONWriter returns the body of a 200 for JSON that is encoded already. The answer begins
-// with the first write: until then a handler's error has its own status.
+// JSONWriter returns the body of a 200 response for pre-encoded JSON. The response starts with the
+// first write. Until then, a handler's error determines the status.
 func (c *Call) JSONWriter() io.Writer { return jsonWriter{c} }
 
 type jsonWriter struct{ c *Call }
@@ -27,7 +27,7 @@ type Array struct {
 	begun   bool
 }
 
-// NewArray begins an array. It writes nothing to w yet.
+// NewArray starts an array. It writes nothing to w yet.
 func NewArray(w io.Writer) *Array {
 	buffer := bufio.NewWriterSize(w, 32<<10)
 	_ = buffer.WriteByte('[')
@@ -43,7 +43,7 @@ func (a *Array) Add(v any) error {
 	return a.encoder.Encode(v)
 }
 
-// Close ends the array and writes what is left of it.
+// Close ends the array and flushes it.
 func (a *Array) Close() error {
 	_, _ = a.w.WriteString("]\n")
 	return a.w.Flush()

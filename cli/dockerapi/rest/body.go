@@ -16,15 +16,15 @@ import (
 	"time"
 )
 
-// maxBody bounds a JSON body, in bytes. The largest are configs, in base64.
+// maxBody limits a JSON body, in bytes. The largest bodies are base64-encoded configs.
 const maxBody = 4 << 20
 
-// maxValues bounds the values of a body, counted by its commas and opening brackets: the
-// three bytes "{}," can become a large struct.
+// maxValues limits the number of values in a body, counted by commas and opening brackets. The
+// three bytes "{}," can decode to a large struct.
 const maxValues = 100_000
 
-// Decode reads the JSON body into the struct that v points to; see [Unmarshal]. Without a
-// body it leaves v as it is.
+// Decode reads the JSON body into the struct that v points to; see [Unmarshal]. Without a body it
+// leaves v unchanged.
 func (c *Call) Decode(v any) error {
 	data, err := c.Body()
 	if err != nil || len(data) == 0 {
@@ -33,13 +33,13 @@ func (c *Call) Decode(v any) error {
 	return Unmarshal(data, v)
 }
 
-// discardBody reads what is left of the body, for a moment. net/http does not if the
-// connection is to be closed, and a client that is still writing would then see a broken
-// pipe instead of the answer.
+// discardBody briefly drains the rest of the body. net/http does not drain it if the connection
+// will be closed, and a client that is still writing would see a broken pipe instead of the
+// response.
 func discardBody(c *Call) {
 	control := http.NewResponseController(c.w)
 	if c.Request.Close && control.SetReadDeadline(time.Now().Add(lingerTimeout)) == nil {
-		_, _ = io.CopyN(io.Discard, c.Request.Body, maxBody) // however it ends
+		_, _ = io.CopyN(io.Discard, c.Request.Body, maxBody) // best effort
 		_ = control.SetReadDeadline(time.Time{})
 	}
 }
@@ -66,16 +66,16 @@ func (c *Call) Body() ([]byte, error) {
 	return data, nil
 }
 
-// Unmarshal decodes JSON into the struct that v points to. Unlike Docker it refuses a
-// field that v does not have, unless its value is empty: clients send those without
-// meaning anything.
+// Unmarshal decodes JSON into the struct that v points to. Unlike Docker, it rejects unknown
+// fields. Unknown fields with empty values are allowed, because clients send them routinely.
 func Unmarshal(data []byte, v any) error {
 	err := json.Unmarshal(data, v)
 	if err == nil {
 		err = checkFields(data, reflect.TypeOf(v).Elem())
 	}
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		// The path has the names of embedded Go structs, so only its end is the client's.
+		// The path contains names of embedded Go structs, so only its last element is the client's
+		// field.
 		field := wrong.Field[strings.LastIndex(wrong.Field, ".")+1:]
 		return Invalidf("invalid JSON: %s: expected %s, got %s", cmp.Or(field, "the body"), expected(wrong.Type), wrong.Value)
 	}
@@ -85,7 +85,7 @@ func Unmarshal(data []byte, v any) error {
 	return nil
 }
 
-// expected says what JSON a value of type t is written as.
+// expected describes the JSON representation of type t.
 func expected(t reflect.Type) string {
 	switch v := reflect.Zero(t); {
 	case t.Kind() == reflect.Pointer:
@@ -109,7 +109,7 @@ func expected(t reflect.Type) string {
 	}
 }
 
-// checkFields decodes what is not empty in data once more, strictly.
+// checkFields strictly decodes the non-empty fields of data a second time.
 func checkFields(data []byte, t reflect.Type) error {
 	var fields map[string]any
 	loose := json.NewDecoder(bytes.NewReader(data))

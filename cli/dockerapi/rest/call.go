@@ -15,24 +15,24 @@ import (
 	"github.com/muster/muster/proto/credential"
 )
 
-// Call is one request and the means to answer it. The errors of its methods can be
-// returned by a handler as they are.
+// Call holds one request and its response writer. A handler can return the errors of its methods
+// unchanged.
 type Call struct {
-	// Request gives the headers, and a body that is not JSON, which is not bounded.
+	// Request provides the headers and any non-JSON body, which has no size limit.
 	Request *http.Request
-	// Version is the one that the client speaks.
+	// Version is the client's API version.
 	Version Version
-	// Name is what stands for the placeholder of the route.
+	// Name is the value of the route's placeholder.
 	Name string
 	// Query holds the parameters.
 	Query url.Values
 
 	w http.ResponseWriter
-	// finish ends an answer that has begun, given what the handler returned.
+	// finish completes a started response, given the handler's result.
 	finish func(error)
 }
 
-// parseTarget sets Name and Query. Text that is not UTF-8 could not be sent on by gRPC.
+// parseTarget sets Name and Query. It requires UTF-8, because gRPC cannot forward other text.
 func (c *Call) parseTarget(name string) (err error) {
 	c.Name = name
 	if c.Query, err = url.ParseQuery(c.Request.URL.RawQuery); err != nil {
@@ -54,7 +54,7 @@ func (c *Call) Bool(key string) bool {
 	return true
 }
 
-// Int reads a whole number, which is fallback if the parameter is missing or empty.
+// Int reads an integer parameter. It returns fallback if the parameter is missing or empty.
 func (c *Call) Int(key string, fallback int) (int, error) {
 	written := c.Query.Get(key)
 	if written == "" {
@@ -67,8 +67,8 @@ func (c *Call) Int(key string, fallback int) (int, error) {
 	return n, nil
 }
 
-// Time reads a moment, which clients write as SECONDS[.NANOSECONDS] since 1970. It is
-// the zero time if the parameter is missing, empty or 0.
+// Time reads a timestamp, which clients write as SECONDS[.NANOSECONDS] since 1970. It returns the
+// zero time if the parameter is missing, empty or 0.
 func (c *Call) Time(key string) (time.Time, error) {
 	written := c.Query.Get(key)
 	if written == "" || written == "0" {
@@ -81,8 +81,8 @@ func (c *Call) Time(key string) (time.Time, error) {
 	return t, nil
 }
 
-// ObjectVersion reads the parameter "version" of an update. It is never 0, which the
-// managers would take for "whichever is current".
+// ObjectVersion reads the "version" parameter of an update. It rejects 0, which the managers would
+// treat as the current version.
 func (c *Call) ObjectVersion() (uint64, error) {
 	written := c.Query.Get("version")
 	version, err := strconv.ParseUint(written, 10, 64)
@@ -92,8 +92,8 @@ func (c *Call) ObjectVersion() (uint64, error) {
 	return version, nil
 }
 
-// RegistryAuth returns the login in X-Registry-Auth in the form that the managers take.
-// It is "" without the header, and for the empty login that clients send in its place.
+// RegistryAuth returns the login in X-Registry-Auth in the format that the managers accept. It
+// returns "" if the header is missing or holds the empty login that clients send instead.
 func (c *Call) RegistryAuth() (string, error) {
 	login, err := credential.Parse(c.Request.Header.Get(registry.AuthHeader))
 	if user, secret := login.UserAndSecret(); err != nil || user == "" && secret == "" {

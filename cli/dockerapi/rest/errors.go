@@ -12,10 +12,10 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// maxMessage bounds the message of an error, in bytes: it may quote the request.
+// maxMessage limits an error message, in bytes, because it may quote the request.
 const maxMessage = 4 << 10
 
-// Docker's texts that tools match on.
+// Docker's error messages, which tools match on.
 const (
 	notInSwarm = `This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.`
 	notManager = "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node."
@@ -24,7 +24,7 @@ const (
 	nameTaken  = "rpc error: code = AlreadyExists desc = name conflicts with an existing object"
 )
 
-// Error is an answer with exactly this status and message.
+// Error is a response with exactly this status and message.
 type Error struct {
 	Status  int
 	Message string
@@ -33,7 +33,7 @@ type Error struct {
 // Error returns the message.
 func (e *Error) Error() string { return e.Message }
 
-// Errorf returns an [Error], for where tools depend on Docker's status or words.
+// Errorf returns an [Error]. Use it where tools depend on Docker's status or message.
 func Errorf(status int, format string, args ...any) error {
 	return &Error{status, text.Clean(fmt.Sprintf(format, args...), maxMessage)}
 }
@@ -43,13 +43,13 @@ func Invalidf(format string, args ...any) error {
 	return Errorf(http.StatusBadRequest, format, args...)
 }
 
-// Unsupportedf returns a 501, for a request that Docker would carry out and muster cannot.
+// Unsupportedf returns a 501, for a request that Docker supports and muster does not.
 func Unsupportedf(format string, args ...any) error {
 	return Errorf(http.StatusNotImplemented, format, args...)
 }
 
-// Missing puts a NotFound into Docker's words for that kind of object, such as "service"
-// or "container". It returns other errors, and nil, as they are.
+// Missing converts a NotFound to Docker's message for the kind of object, such as "service" or
+// "container". It returns other errors, and nil, unchanged.
 func Missing(err error, kind, name string) error {
 	if !errdefs.IsNotFound(err) {
 		return err
@@ -67,7 +67,7 @@ func Missing(err error, kind, name string) error {
 // IsNoManager reports whether a call failed because this node is a worker, or in no cluster.
 func IsNoManager(err error) bool { return call.IsOnWorker(err) || call.IsNoCluster(err) }
 
-// ErrorOf returns the answer to a call that failed with err.
+// ErrorOf returns the response for a call that failed with err.
 func ErrorOf(err error) *Error {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e
@@ -81,7 +81,7 @@ func ErrorOf(err error) *Error {
 	case call.IsLocked(err):
 		return &Error{http.StatusServiceUnavailable, locked}
 	case errdefs.IsConflict(err):
-		// Not 409: clients take that for a name that is in use, and retry on this.
+		// Not 409: clients treat that as a name conflict, whereas they retry on this error.
 		return &Error{http.StatusInternalServerError, stale + ": " + message}
 	case errdefs.IsAlreadyExists(err):
 		return &Error{http.StatusConflict, nameTaken + ": " + message}
@@ -109,8 +109,8 @@ func statusOf(err error) int {
 	case errdefs.IsDeadlineExceeded(err):
 		return http.StatusGatewayTimeout
 	default:
-		// Also a cluster without a leader, as in Docker: tools take 503 for "in no swarm",
-		// and Ansible would go on to create one.
+		// This includes a cluster without a leader, as in Docker. Tools treat 503 as "not in a swarm",
+		// and Ansible would then create one.
 		return http.StatusInternalServerError
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/muster/muster/cli/render"
 )
 
-// Filters reads the parameter "filters" and refuses keys other than the allowed ones.
+// Filters reads the "filters" parameter and rejects keys that are not allowed.
 func (c *Call) Filters(allowed ...string) (render.Filters, error) {
 	filters, err := parseFilters(c.Query.Get("filters"))
 	if err != nil {
@@ -24,8 +24,8 @@ func (c *Call) Filters(allowed ...string) (render.Filters, error) {
 	return filters, nil
 }
 
-// FiltersOf is [Call.Filters] for the filters of a list command, whose values it checks
-// too. noun.Selected applies them.
+// FiltersOf is [Call.Filters] for the filters of a list command. It also validates their values.
+// noun.Selected applies them.
 func FiltersOf[T any](c *Call, known []noun.Filter[T]) (render.Filters, error) {
 	keys := make([]string, len(known))
 	for i, f := range known {
@@ -49,7 +49,7 @@ func parseFilters(written string) (render.Filters, error) {
 	case written == "":
 	case json.Unmarshal([]byte(written), &sets) == nil:
 		for key, set := range sets {
-			filters[key] = slices.Sorted(maps.Keys(set)) // Docker does not look at the booleans either
+			filters[key] = slices.Sorted(maps.Keys(set)) // Docker ignores the booleans too
 		}
 	case json.Unmarshal([]byte(written), &lists) == nil:
 		maps.Copy(filters, lists)

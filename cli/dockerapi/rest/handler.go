@@ -12,14 +12,13 @@ import (
 )
 
 const (
-	// callTimeout bounds a call that is no stream. It leaves room for the 30 s that a
-	// call waits for a leader.
+	// callTimeout limits a non-streaming call. It allows for the 30 s that a call waits for a leader.
 	callTimeout = time.Minute
-	// transferTimeout bounds reading a JSON body, and writing an answer that is no stream.
+	// transferTimeout limits reading a JSON body and writing a non-streaming response.
 	transferTimeout = 30 * time.Second
 )
 
-// Handler answers requests by its routes.
+// Handler dispatches requests to its routes.
 type Handler struct {
 	Routes []Route
 	Log    *slog.Logger
@@ -48,7 +47,8 @@ func (h Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (h Handler) dispatch(ctx context.Context, c *Call) (err error) {
 	r := c.Request
 	defer func() {
-		// The HTTP server would log it among failed handshakes, and leave a hijacked connection open.
+		// The HTTP server would log the panic among failed handshakes, and leave a hijacked connection
+		// open.
 		if p := recover(); p != nil {
 			h.Log.ErrorContext(ctx, "handler panicked", "method", r.Method, "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
 			err = Errorf(http.StatusInternalServerError, "internal error: see the daemon's log")

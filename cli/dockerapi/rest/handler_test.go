@@ -41,7 +41,8 @@ func TestErrorOf(t *testing.T) {
 	}
 }
 
-// TestAnswerReachesAClientThatIsStillWriting: most clients read only once they have sent all.
+// TestAnswerReachesAClientThatIsStillWriting covers the common client that reads the response only
+// after sending the entire request.
 func TestAnswerReachesAClientThatIsStillWriting(t *testing.T) {
 	server := httptest.NewServer(handlerOf(func(_ context.Context, c *Call) error { return c.Status(http.StatusNoContent) }))
 	defer server.Close()
@@ -100,8 +101,8 @@ func TestHowFailuresReachTheClient(t *testing.T) {
 	}
 }
 
-// rawCall sends a request at once, closes the sending side after the headers of the answer,
-// and reads the rest.
+// rawCall sends a request in one write, half-closes the connection after the response headers, and
+// reads the rest.
 func rawCall(t *testing.T, h Handler, request string) (status int, body string, err error) {
 	t.Helper()
 	server := httptest.NewServer(h)

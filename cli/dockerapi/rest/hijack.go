@@ -13,23 +13,23 @@ import (
 	"github.com/moby/moby/api/pkg/stdcopy"
 )
 
-// lingerTimeout bounds the wait for a client to finish sending what nobody needs any more.
+// lingerTimeout limits the wait for a client to finish sending data that is no longer needed.
 const lingerTimeout = 2 * time.Second
 
-// Stdio is a hijacked connection as the streams of a process.
+// Stdio presents a hijacked connection as the standard streams of a process.
 type Stdio struct {
-	// In ends when the client closes its sending side or goes away.
+	// In ends when the client closes its sending side or disconnects.
 	In       io.Reader
 	Out, Err io.Writer
 
 	conn net.Conn
 }
 
-// Probe fails if the client has gone. Reading cannot tell that from the end of its input.
+// Probe fails if the client has disconnected. A read cannot distinguish that from the end of input.
 func (s Stdio) Probe() error {
 	conn := s.conn
 	if secure, ok := conn.(*tls.Conn); ok {
-		conn = secure.NetConn() // TLS passes no empty write on
+		conn = secure.NetConn() // TLS does not forward empty writes
 	}
 	_, err := conn.Write(nil)
 	return err
@@ -50,7 +50,7 @@ func (c *Call) Hijack(ctx context.Context, tty bool) (Stdio, error) {
 		writeFailure(conn, tty, err)
 		linger(conn)
 	}
-	// Clients that did not ask for an upgrade expect 200, and the others insist on 101.
+	// Clients that did not request an upgrade expect 200. The others require 101.
 	status := "200 OK"
 	c.Header().Set("Content-Type", c.outputType(tty))
 	if c.Request.Header.Get("Upgrade") != "" {
@@ -69,8 +69,8 @@ func (c *Call) Hijack(ctx context.Context, tty bool) (Stdio, error) {
 	}, buffered.Flush()
 }
 
-// linger closes conn after the client has. Closing it with unread input would reset it,
-// and the client could lose the end of the output.
+// linger closes conn after the client has closed its side. Closing with unread input would reset
+// the connection, and the client could lose the end of the output.
 func linger(conn net.Conn) {
 	defer conn.Close()
 	if half, ok := conn.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil {

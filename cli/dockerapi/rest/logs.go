@@ -15,7 +15,7 @@ import (
 // logTime is RFC 3339 with a fixed width.
 const logTime = "2006-01-02T15:04:05.000000000Z07:00"
 
-// LogOptions reads the parameters that select lines of a container, task or service.
+// LogOptions reads the parameters that select log lines of a container, task or service.
 func (c *Call) LogOptions() (*logspb.LogOptions, error) {
 	if !c.Bool("stdout") && !c.Bool("stderr") {
 		return nil, Invalidf("Bad parameters: you must choose at least one stream")
@@ -39,8 +39,8 @@ func (c *Call) LogOptions() (*logspb.LogOptions, error) {
 	return o, cmp.Or(errSince, errUntil)
 }
 
-// LogWriter begins the answer as [Call.Output] does. It returns what writes a message as
-// one frame, "[TIME ][KEY=VALUE,... ]DATA", if the client has asked for its stream.
+// LogWriter starts the response as [Call.Output] does. The returned function writes a message as
+// one frame, "[TIME ][KEY=VALUE,... ]DATA", if the client requested the message's stream.
 func (c *Call) LogWriter(tty bool) func(*logspb.LogMessage) error {
 	stdout, stderr := c.Output(tty)
 	return func(m *logspb.LogMessage) error {

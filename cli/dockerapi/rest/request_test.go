@@ -60,7 +60,7 @@ func FuzzPath(f *testing.F) {
 	})
 }
 
-var bodies = map[string]string{ // and what is wrong with them
+var bodies = map[string]string{ // body to expected error
 	`{"name":"web","Mode":{"replicated":{"Replicas":18446744073709551615}}}`: "",
 	`{"Old":null,"TaskTemplate":{"New":{"A":[],"B":0,"C":false,"D":""}}}`:    "",
 	`{"Name":"web","version":12}`:                                            "",

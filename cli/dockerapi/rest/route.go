@@ -1,5 +1,5 @@
-// Package rest holds the conventions of Docker's Engine API that all operations share:
-// routes, versions, parameters, bodies, filters, errors and streams. It knows no operation.
+// Package rest implements the conventions that all operations of Docker's Engine API share: routes,
+// versions, parameters, bodies, filters, errors and streams. It defines no operations.
 package rest
 
 import (
@@ -13,19 +13,19 @@ type Route struct {
 	// Pattern is the method and the path as swagger.yaml writes them, such as
 	// "GET /services/{id}". It has at most one placeholder, which becomes [Call.Name].
 	Pattern string
-	// Handle answers a call. An error that it returns before it has begun to answer is
-	// sent as [ErrorOf] says. A later one is sent within the stream if that has a way to
-	// say it, and otherwise cuts the connection.
+	// Handle serves a call. An error returned before the response has started is converted by
+	// [ErrorOf]. A later error is sent in the stream if its format allows that, and otherwise aborts
+	// the connection.
 	Handle func(ctx context.Context, c *Call) error
-	// Stream lifts the time limit, for calls that last as long as the client wants or
-	// move any amount of data.
+	// Stream disables the timeout, for calls whose duration is up to the client or that transfer
+	// unlimited data.
 	Stream bool
-	// Refusal is why the operation is not served, in a route without Handle.
+	// Refusal explains why the operation is not supported, in a route without Handle.
 	Refusal string
 }
 
-// Refuse returns routes that answer 501 with a reason: a sentence without a full stop
-// that says what to do instead. The reason also appears in docs/docker.md.
+// Refuse returns routes that respond 501 with a reason. The reason is a sentence without a final
+// period that names the alternative. It also appears in docs/docker.md.
 func Refuse(reason string, patterns ...string) []Route {
 	routes := make([]Route, len(patterns))
 	for i, pattern := range patterns {
@@ -34,9 +34,9 @@ func Refuse(reason string, patterns ...string) []Route {
 	return routes
 }
 
-// Find returns the route of a request, whose path may begin with a version, and what
-// stands for its placeholder. That may hold slashes, as the names of images do, which is
-// why http.ServeMux will not do. Of several routes the most literal one wins.
+// Find returns the route of a request and the value of its placeholder. The path may start with a
+// version. The value may contain slashes, as image names do, so http.ServeMux cannot be used. If
+// several routes match, the most literal one wins.
 func Find(routes []Route, method, path string) (found Route, name string, err error) {
 	_, path = cutVersion(path)
 	request := method + " " + path
@@ -54,7 +54,7 @@ func Find(routes []Route, method, path string) (found Route, name string, err er
 func match(pattern, request string) (name string, ok bool) {
 	before, placeholder, has := strings.Cut(pattern, "{")
 	if !has {
-		// Docker takes "/networks/" for "/networks".
+		// Docker treats "/networks/" as "/networks".
 		return "", pattern == strings.TrimSuffix(request, "/")
 	}
 	_, after, _ := strings.Cut(placeholder, "}")

@@ -14,14 +14,14 @@ import (
 	"github.com/moby/moby/api/types/jsonstream"
 )
 
-// stallTimeout bounds how long a client may leave a stream unread. It may be in a pager.
+// stallTimeout limits how long a client may leave a stream unread. The user may be in a pager.
 const stallTimeout = time.Hour
 
-// Stream answers 200 at once and returns the body, each write of which is sent at once.
-// The request's body can still be read.
+// Stream responds 200 immediately and returns the body, which flushes on every write. The request
+// body can still be read.
 func (c *Call) Stream(contentType string) io.Writer {
 	control := http.NewResponseController(c.w)
-	_ = control.EnableFullDuplex() // HTTP/1 has it, and nothing else is served
+	_ = control.EnableFullDuplex() // supported by HTTP/1, the only protocol served
 	c.begin(http.StatusOK, contentType)
 	_ = control.Flush() // the first write fails too
 	return flushing{c.w, control}
@@ -42,7 +42,7 @@ func (f flushing) Write(p []byte) (int, error) {
 	return n, f.control.Flush()
 }
 
-// Tar answers 200 with an archive. An error before its first byte has its own status.
+// Tar responds 200 with an archive. An error before the first byte determines the status instead.
 func (c *Call) Tar(archive io.Reader) error {
 	buffered := bufio.NewReaderSize(archive, 256<<10)
 	if _, err := buffered.Peek(1); err != nil {
@@ -52,11 +52,11 @@ func (c *Call) Tar(archive io.Reader) error {
 	return err
 }
 
-// JSONStream answers 200 at once with one JSON value a line, as events and stats do.
+// JSONStream responds 200 immediately with one JSON value per line, as used by events and stats.
 func (c *Call) JSONStream() *json.Encoder { return newEncoder(c.Stream(jsonType)) }
 
-// Progress sends one message of a pull, push or load. The first begins the answer: a
-// handler's error has its own status before that, and is the last message after it.
+// Progress sends one message of a pull, push or load. The first message starts the response. Before
+// that, a handler's error determines the status; afterwards, it is sent as the last message.
 func (c *Call) Progress(m jsonstream.Message) error {
 	encoder := newEncoder(flushing{c.w, http.NewResponseController(c.w)})
 	if c.finish == nil {
@@ -64,7 +64,7 @@ func (c *Call) Progress(m jsonstream.Message) error {
 		c.finish = func(err error) {
 			if err != nil {
 				message := ErrorOf(err).Message
-				// Older clients know only "error".
+				// Older clients read only "error".
 				_ = encoder.Encode(map[string]any{"errorDetail": jsonstream.Error{Message: message}, "error": message})
 			}
 		}
@@ -72,8 +72,8 @@ func (c *Call) Progress(m jsonstream.Message) error {
 	return encoder.Encode(m)
 }
 
-// Output answers 200 at once with the output of processes, as logs do: framed, or raw if
-// they have a terminal. Only one goroutine may write at a time.
+// Output responds 200 immediately with process output, as used by logs: framed, or raw for a
+// terminal. Only one goroutine may write at a time.
 func (c *Call) Output(tty bool) (stdout, stderr io.Writer) {
 	w := c.Stream(c.outputType(tty))
 	c.finish = func(err error) { writeFailure(w, tty, err) }
@@ -87,7 +87,7 @@ func (c *Call) outputType(tty bool) string {
 	return types.MediaTypeMultiplexedStream
 }
 
-// writeFailure ends the output of processes with err, if there is one.
+// writeFailure ends the process output with err, unless err is nil.
 func writeFailure(w io.Writer, tty bool, err error) {
 	if err != nil {
 		fmt.Fprintf(frame(w, tty, stdcopy.Systemerr), "%s\r\n", ErrorOf(err).Message)
@@ -102,7 +102,7 @@ func frame(w io.Writer, tty bool, stream stdcopy.StdType) io.Writer {
 	return framer{w, stream}
 }
 
-// framer makes one frame of each write: the stream, three zeros, the length, the data.
+// framer writes one frame per write: the stream, three zeros, the length, the data.
 type framer struct {
 	w      io.Writer
 	stream stdcopy.StdType
@@ -110,7 +110,7 @@ type framer struct {
 
 func (f framer) Write(p []byte) (int, error) {
 	if len(p) == 0 {
-		return 0, nil // some clients take an empty frame for the end
+		return 0, nil // some clients treat an empty frame as EOF
 	}
 	header := binary.BigEndian.AppendUint32([]byte{byte(f.stream), 0, 0, 0}, uint32(len(p)))
 	if _, err := f.w.Write(append(header, p...)); err != nil {

@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// Version is the minor number of a version of the API: 44 stands for 1.44.
+// Version is the minor number of an API version: 44 means 1.44.
 type Version int
 
-// The versions that are served. A path without one is answered as MaxVersion.
+// The supported API versions. A path without a version is served as MaxVersion.
 const (
 	MinVersion Version = 24
 	MaxVersion Version = 51
@@ -27,8 +27,8 @@ func cutVersion(path string) (version, rest string) {
 	return after[:len(after)-len(rest)], rest
 }
 
-// versionOf returns the version that a path asks for. Clients parse the errors, which
-// are Docker's word for word.
+// versionOf returns the API version that a path requests. The errors match Docker's exactly,
+// because clients parse them.
 func versionOf(path string) (Version, error) {
 	written, _ := cutVersion(path)
 	if written == "" {

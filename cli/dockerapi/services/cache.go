@@ -10,18 +10,18 @@ import (
 )
 
 const (
-	// cacheBytes bounds the cache: about 2,000 services and as many tasks.
+	// cacheBytes limits the cache size: about 2,000 services and as many tasks.
 	cacheBytes = 4 << 20
-	// entryBytes is what an entry is charged beside its key and its answer.
+	// entryBytes is the overhead charged per entry, in addition to its key and response.
 	entryBytes = 128
-	// maxListings is how many lists are made at a time, each with a page and a recording.
+	// maxListings limits how many lists are built concurrently. Each holds a page and a recording.
 	maxListings = 8
 )
 
-// cached returns a handler that answers from the cache for as long as nothing in the
-// cluster has changed. Proxies and dashboards poll the same long lists all day, and
-// encoding one costs many times more than sending it. Each request still asks the
-// leader, so no answer is stale, and none goes to a node that has lost the right to it.
+// cached returns a handler that serves from the cache while the cluster state is unchanged. Proxies
+// and dashboards constantly poll the same long lists, and encoding a list costs many times more
+// than sending it. Each request still queries the leader, so no response is stale or goes to a node
+// that is no longer authorized.
 func (a *api) cached(list func(context.Context, *rest.Call, io.Writer) error) func(context.Context, *rest.Call) error {
 	return func(ctx context.Context, c *rest.Call) error {
 		etag, err := command.StateETag(ctx, a.services)
@@ -36,7 +36,7 @@ func (a *api) cached(list func(context.Context, *rest.Call, io.Writer) error) fu
 				return err
 			}
 			defer a.listings.Release(1)
-			known, ok = a.lists.get(etag, key) // another request may have made it meanwhile
+			known, ok = a.lists.get(etag, key) // another request may have cached it meanwhile
 		}
 		if ok {
 			_, err := w.Write(known)
@@ -46,7 +46,7 @@ func (a *api) cached(list func(context.Context, *rest.Call, io.Writer) error) fu
 		if err := list(ctx, c, io.MultiWriter(w, &answer)); err != nil {
 			return err
 		}
-		// If the cluster has changed meanwhile, nobody asks with this etag again.
+		// If the cluster has changed meanwhile, no later request uses this etag.
 		if !answer.tooLong {
 			a.lists.put(etag, key, answer.data)
 		}
@@ -54,7 +54,7 @@ func (a *api) cached(list func(context.Context, *rest.Call, io.Writer) error) fu
 	}
 }
 
-// cache holds answers that were made from one state of the cluster.
+// cache holds responses built from one version of the cluster state.
 type cache struct {
 	mu      sync.Mutex
 	etag    string
@@ -62,7 +62,7 @@ type cache struct {
 	bytes   int
 }
 
-// advance drops the answers of another state.
+// advance drops the cached responses if etag has changed.
 func (c *cache) advance(etag string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -78,7 +78,8 @@ func (c *cache) get(etag, key string) (answer []byte, ok bool) {
 	return answer, ok && etag == c.etag
 }
 
-// put starts anew when the cache is full. A leader that gives no etag gets no caching.
+// put stores a response, clearing the cache first if it is full. Nothing is cached if the leader
+// returns no etag.
 func (c *cache) put(etag, key string, answer []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -93,7 +94,7 @@ func (c *cache) put(etag, key string, answer []byte) {
 	c.bytes += size
 }
 
-// recording keeps what is written to it, unless that would not fit into the cache.
+// recording buffers the data written to it, unless the data would not fit in the cache.
 type recording struct {
 	data    []byte
 	tooLong bool

@@ -43,15 +43,15 @@ func (a *api) copyLogs(ctx context.Context, c *rest.Call, spec *clusterpb.TaskSp
 	return err
 }
 
-// logSink writes the lines of tasks in Docker's format.
+// logSink writes task log lines in Docker's format.
 type logSink struct {
 	write   func(*logspb.LogMessage) error
 	follow  bool
 	last    *logspb.LogMessage
-	warning string // the first that was not written
+	warning string // the first unwritten warning
 }
 
-// Message adds the details from which Docker's CLI makes the prefix of a line.
+// Message adds the details from which Docker's CLI builds a line's prefix.
 func (s *logSink) Message(m *logspb.LogMessage) error {
 	m.Attrs = maps.Collect(maps.All(m.GetAttrs()))
 	m.Attrs["com.docker.swarm.node.id"] = m.GetNodeId()
@@ -64,14 +64,14 @@ func (s *logSink) Message(m *logspb.LogMessage) error {
 	return cmp.Or(s.write(m), s.warnFollower())
 }
 
-// Warning keeps text for the end of the stream, where the format has room for an error.
+// Warning saves text for the end of the stream, where the format allows an error.
 func (s *logSink) Warning(text string) {
 	s.warning = cmp.Or(s.warning, text)
 	_ = s.warnFollower() // the next message fails too
 }
 
-// warnFollower writes the warning into a stream that has no end. Docker's CLI takes only
-// lines of tasks, so it goes with the details of the last one.
+// warnFollower writes the warning into a followed stream, which never ends. Docker's CLI accepts
+// only task lines, so the warning reuses the details of the last line.
 func (s *logSink) warnFollower() error {
 	if !s.follow || s.warning == "" || s.last == nil {
 		return nil

@@ -50,8 +50,8 @@ func (a *api) nameNetworks(ctx context.Context, list []swarm.NetworkAttachmentCo
 	return nil
 }
 
-// fileName returns the name of a secret or config that is given by its whole id, by its
-// name, or by both, which must then agree.
+// fileName returns the name of a secret or config that is specified by full ID, by name, or by
+// both. If both are given, they must agree.
 func (a *api) fileName(ctx context.Context, kind clusterpb.FileKind, id, name string) (string, error) {
 	if id == "" {
 		return name, nil

@@ -48,7 +48,7 @@ func (a *api) update(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	// The request is merged with old, which must be what the client has read.
+	// The request is merged with old, which must be the version that the client read.
 	if old.GetVersion() != version {
 		return fmt.Errorf("service %s is at version %d, not %d: %w", old.GetSpec().GetName(), old.GetVersion(), version, errdefs.ErrConflict)
 	}
@@ -91,8 +91,8 @@ func (a *api) change(ctx context.Context, c *rest.Call, old *clusterpb.Service) 
 	return append(warnings, r.GetWarnings()...), err
 }
 
-// rollBack goes back to PreviousSpec, so that a second rollback undoes the first, as in
-// Docker. The API defines that the body does not count.
+// rollBack reverts to PreviousSpec, so a second rollback undoes the first, as in Docker. The API
+// specifies that the body is ignored.
 func (a *api) rollBack(ctx context.Context, old *clusterpb.Service) (warnings []string, err error) {
 	previous := convert.Previous(old)
 	switch {

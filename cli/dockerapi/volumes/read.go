@@ -15,7 +15,8 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// list is empty on a worker, not refused: Portainer's agent joins the lists of all nodes.
+// list returns an empty list on a worker instead of an error, because Portainer's agent merges the
+// lists of all nodes.
 func (a api) list(ctx context.Context, c *rest.Call) error {
 	known := filters.Volumes()
 	f, err := rest.FiltersOf(c, known)
@@ -45,7 +46,7 @@ func (a api) inspect(ctx context.Context, c *rest.Call) error {
 	return c.JSON(http.StatusOK, convert.ShowVolume(v))
 }
 
-// get takes a volume for gone once it is removed, though nodes may still have copies.
+// get treats a removed volume as not found, even if nodes still have copies.
 func (a api) get(ctx context.Context, name string) (*controlpb.VolumeView, error) {
 	r, err := a.volumes.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name})
 	if r.GetVolume().GetVolume().GetRemoved() {

@@ -55,7 +55,7 @@ func (a api) create(ctx context.Context, c *rest.Call) error {
 	}
 	r, err := a.volumes.CreateVolume(ctx, request)
 	v := r.GetVolume()
-	if errdefs.IsAlreadyExists(err) { // no error in Docker, and scripts rely on that
+	if errdefs.IsAlreadyExists(err) { // not an error in Docker, and scripts rely on that
 		if v, err = a.get(ctx, body.Name); err == nil && !satisfies(v.GetVolume(), request) {
 			return rest.Errorf(http.StatusConflict, "volume %s already exists with other labels or options", body.Name)
 		}
@@ -66,7 +66,7 @@ func (a api) create(ctx context.Context, c *rest.Call) error {
 	return c.JSON(http.StatusCreated, convert.ShowVolume(v))
 }
 
-// satisfies reports whether v has all that r asks for.
+// satisfies reports whether v has every setting requested by r.
 func satisfies(v *clusterpb.Volume, r *controlpb.CreateVolumeRequest) bool {
 	merged := proto.CloneOf(v.GetSpec())
 	proto.Merge(merged, r.GetSpec())
@@ -75,7 +75,7 @@ func satisfies(v *clusterpb.Volume, r *controlpb.CreateVolumeRequest) bool {
 
 func (a api) update(ctx context.Context, c *rest.Call) error {
 	var body struct{ Spec volume.ClusterVolumeSpec }
-	// Not ObjectVersion: a volume that only a service has named is at version 0.
+	// Not ObjectVersion: a volume that is only referenced by a service has version 0.
 	version, err := c.Int("version", 0)
 	if err := cmp.Or(err, c.Decode(&body)); err != nil {
 		return err
@@ -107,8 +107,8 @@ func (a api) remove(ctx context.Context, c *rest.Call) error {
 	return c.Status(http.StatusNoContent)
 }
 
-// awaitRemoval gives the nodes a few seconds to remove their copies, because the name
-// is taken until then and clients create it again at once.
+// awaitRemoval gives the nodes a few seconds to remove their copies. The name is in use until then,
+// and clients re-create it immediately.
 func (a api) awaitRemoval(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -124,7 +124,7 @@ func (a api) awaitRemoval(ctx context.Context, name string) {
 	}
 }
 
-// prune needs the filter all=true to remove anything, since anonymous volumes go with
+// prune removes nothing without the filter all=true, because anonymous volumes are removed with
 // their tasks.
 func (a api) prune(ctx context.Context, c *rest.Call) error {
 	f, err := c.Filters("all", "label", "label!")
@@ -159,8 +159,8 @@ func (a api) prune(ctx context.Context, c *rest.Call) error {
 	return c.JSON(http.StatusOK, report)
 }
 
-// ownVolumes returns the volumes of which no other node has a copy; none on a worker.
-// Docker's users expect a prune to touch the data of one node only.
+// ownVolumes returns the volumes that have no copy on another node. On a worker it returns none.
+// Docker users expect a prune to affect only one node's data.
 func (a api) ownVolumes(ctx context.Context) ([]*controlpb.VolumeView, error) {
 	self, err := a.local.GetStatus(ctx, &nodepb.GetStatusRequest{})
 	if err != nil {

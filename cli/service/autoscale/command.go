@@ -85,7 +85,7 @@ func run(ctx context.Context, env *command.Env, opts options) error {
 	return show(env, r.GetService(), r.GetStatus(), opts.format)
 }
 
-// set applies the options to the policy that svc has.
+// set applies the options to the current policy of svc.
 func set(ctx context.Context, env *command.Env, client autoscalepb.AutoscaleServiceClient, svc *clusterpb.Service, opts options) error {
 	request := &autoscalepb.SetAutoscaleRequest{Service: svc.GetId(), Version: svc.GetVersion()}
 	if !opts.off {
@@ -105,7 +105,7 @@ func set(ctx context.Context, env *command.Env, client autoscalepb.AutoscaleServ
 	return nil
 }
 
-// headline says whether and how a service is autoscaled.
+// headline describes whether and how a service is autoscaled.
 func headline(svc *clusterpb.Service) string {
 	name := svc.GetSpec().GetName()
 	if p := autoscale.Policy(svc); p != nil {

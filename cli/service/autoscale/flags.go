@@ -15,7 +15,7 @@ import (
 
 type policy = clusterpb.AutoscalePolicy
 
-// edits are what the flags do to a policy, in the order of the command line.
+// edits are the policy changes from the flags, in command line order.
 type edits []func(*policy)
 
 var (

@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// show writes a service's policy, what was measured by it, and what was decided.
+// show writes a service's policy, measurements and scaling decisions.
 func show(env *command.Env, svc *clusterpb.Service, status *autoscalepb.Status, format string) error {
 	if format != "" {
 		return render.Inspect(env.Out, format, []any{docker.AutoscaleOf(svc, status)})

@@ -9,7 +9,7 @@ import (
 	"github.com/muster/muster/proto/device"
 )
 
-// security defines what a container may do to its node.
+// security defines the flags for a container's privileges on its node.
 func security(e *Edits) {
 	flags.Repeatable(one(e, "cap-add", "", "add a Linux capability, or ALL", flags.Capability, func(s *Spec, v string) {
 		exclude(&container(s).CapDrop, v)
@@ -40,7 +40,7 @@ func removeDevice(s *Spec, path string) {
 	c.Devices = slices.DeleteFunc(c.Devices, func(d *clusterpb.Device) bool { return d.GetPath() == path })
 }
 
-// setGPUs replaces what the service asks for of any vendor's GPUs.
+// setGPUs replaces the service's GPU requests for all vendors.
 func setGPUs(s *Spec, want flags.GPURequest) {
 	isGPU := func(kind string) bool { return strings.HasSuffix(kind, "/gpu") && !device.IsPath(kind) }
 	c, r := container(s), reservations(s)
@@ -54,7 +54,7 @@ func setGPUs(s *Spec, want flags.GPURequest) {
 	}
 }
 
-// namespaces defines what a task shares with its node.
+// namespaces defines the flags for the namespaces that a task shares with its node.
 func namespaces(e *Edits) {
 	const private = "private"
 	e.byDefault(one(e, "pid", "", "whose processes the container sees: private or host", flags.Namespace,
@@ -69,8 +69,7 @@ func namespaces(e *Edits) {
 		flags.OneOf([]string{"host", "auto"}, map[string]bool{"host": false, "auto": true}), func(s *Spec, own bool) { task(s).Userns = own }), "host")
 }
 
-// kernel defines what few services need: settings of the kernel, and how it shares
-// out what there is too little of.
+// kernel defines rarely needed flags: kernel settings and the sharing of contended resources.
 func kernel(e *Edits) {
 	many(e, list{"sysctl", "", "kernel parameter in the container", "add or replace a kernel parameter in the container", "remove a kernel parameter by its key"}, flags.Pair,
 		func(s *Spec, kv [2]string) { put(&task(s).Sysctls, kv) },
@@ -95,7 +94,7 @@ func kernel(e *Edits) {
 	rate("device-write-iops", "writes a second to a device: PATH:COUNT", flags.CallsPerSecond, func(b *clusterpb.BlockLimit) *uint64 { return &b.WriteIops })
 }
 
-// memory defines what happens when memory runs out.
+// memory defines the flags for swap and out-of-memory behavior.
 func memory(e *Edits) {
 	one(e, "memory-swap", "", "swap that a task may use beside --limit-memory; -1 is unlimited", flags.Swap, func(s *Spec, n int64) { limits(s).SwapBytes = n })
 	one(e, "memory-swappiness", "", "how readily the kernel swaps a task's memory out, from 0 to 100; -1 is the node's own rule", flags.Int(-1, 100), func(s *Spec, n int64) {
@@ -109,7 +108,7 @@ func memory(e *Edits) {
 	e.toggle("oom-kill-disable", "", "hold processes that want more than --limit-memory, where the kernel would kill one", func(s *Spec, on bool) { limits(s).OomKillDisable = on })
 }
 
-// limitBlock sets one of the limits of a device, and forgets devices without any.
+// limitBlock sets one limit of a block device, and removes devices that have no limits.
 func limitBlock(s *Spec, r flags.DeviceRate, field func(*clusterpb.BlockLimit) *uint64) {
 	l := limits(s)
 	i := slices.IndexFunc(l.Blocks, func(b *clusterpb.BlockLimit) bool { return b.GetPath() == r.Path })

@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// mode makes a spec that asks for tasks by number one of a kind.
+// mode converts a replicated spec to the selected service mode.
 var mode = flags.OneOf(spec.Modes(), map[string]func(*Spec){
 	"replicated":     func(*Spec) {},
 	"global":         func(s *Spec) { s.Mode = &clusterpb.ServiceSpec_Global{Global: new(clusterpb.GlobalMode)} },
@@ -23,11 +23,11 @@ var mode = flags.OneOf(spec.Modes(), map[string]func(*Spec){
 	"global-job":     func(s *Spec) { s.Mode = &clusterpb.ServiceSpec_GlobalJob{GlobalJob: new(clusterpb.GlobalJobMode)} },
 })
 
-// service defines the flags of the service as a whole.
+// service defines the service-level flags.
 func (e *Edits) service() {
 	replicas := one(e, "replicas", "", "number of tasks to run; of a replicated-job, how many have to complete", flags.Count, spec.SetReplicas)
 	e.byDefault(replicas, "1")
-	if !e.update { // what a service is does not change later, as in Docker
+	if !e.update { // the mode cannot change later, as in Docker
 		const kinds = "kind of service: replicated (as many tasks as --replicas says), global (one on each node that fits), replicated-job or global-job (likewise, until they complete)"
 		e.byDefault(e.grouped(flags.Var(e.fs, "mode", "", kinds, mode, func(set func(*Spec)) {
 			e.first = append(e.first, set) // the others depend on it
@@ -47,8 +47,7 @@ func (e *Edits) service() {
 
 func addPorts(s *Spec, ports []*clusterpb.Port) {
 	for _, p := range ports {
-		// Adding what leads to the same target from the same port replaces it,
-		// so that running a command twice changes nothing.
+		// A port with the same target and published port is replaced, so the command is idempotent.
 		s.Ports = slices.DeleteFunc(s.Ports, func(old *clusterpb.Port) bool {
 			return old.GetTarget() == p.GetTarget() && old.GetPublished() == p.GetPublished() && port.Protocol(old) == port.Protocol(p)
 		})
@@ -63,14 +62,14 @@ func removePort(s *Spec, target *clusterpb.Port) {
 	})
 }
 
-// process defines what runs and how it is stopped.
+// process defines the flags for the container's process and how it is stopped.
 func (e *Edits) process() {
 	if e.update {
 		one(e, "image", "", "image to run", flags.Image, func(s *Spec, v string) { container(s).Image = v })
 		one(e, "args", "", "arguments for the command, split as by a shell", flags.Words, func(s *Spec, v []string) { container(s).Args = v })
 	}
 	one(e, "entrypoint", "", "command that replaces the image's entrypoint, split as by a shell", flags.Words, func(s *Spec, v []string) {
-		if len(v) == 0 { // "" takes the image's away, as in Docker
+		if len(v) == 0 { // "" clears the image's entrypoint, as in Docker
 			v = []string{""}
 		}
 		container(s).Command = v
@@ -124,7 +123,7 @@ func (e *Edits) environment() {
 	})))
 }
 
-// network defines the networks that tasks are in, and name resolution.
+// network defines the flags for network attachments and name resolution.
 func (e *Edits) network() {
 	e.networks()
 	resolver := func(name, what string, kind flags.Kind[string], of func(*Spec) *[]string) {
@@ -138,7 +137,7 @@ func (e *Edits) network() {
 	many(e, list{"host", "", "entry in /etc/hosts: NAME:IP", "add an entry to /etc/hosts: NAME:IP", "remove entries from /etc/hosts: NAME or NAME:IP"}, flags.ExtraHost,
 		func(s *Spec, line string) { include(&task(s).Hosts, line) },
 		func(s *Spec, key string) {
-			// NAME removes every address of it, NAME:IP just the one.
+			// NAME removes all its addresses. NAME:IP removes only that one.
 			line, err := flags.ExtraHost.Parse(key)
 			t := task(s)
 			t.Hosts = slices.DeleteFunc(t.Hosts, func(old string) bool {
@@ -147,7 +146,7 @@ func (e *Edits) network() {
 		})
 }
 
-// logs defines what is kept of what tasks print.
+// logs defines the log driver flags.
 func (e *Edits) logs() {
 	names := make(map[string]string)
 	for _, name := range logdriver.Names() {
@@ -159,7 +158,7 @@ func (e *Edits) logs() {
 		usage += "; its options begin anew"
 	}
 	e.byDefault(e.grouped(flags.Var(e.fs, "log-driver", "", usage, driver, func(name string) {
-		// First, so that options given beside it are its own, wherever they stand.
+		// Applied first, so that log options apply to the new driver regardless of flag order.
 		e.first = append(e.first, func(s *Spec) { task(s).Log = &clusterpb.LogDriver{Name: name} })
 	})), logdriver.Local)
 	flags.Repeatable(one(e, "log-opt", "", "option of the log driver, such as max-size=10m or syslog-address=tcp://HOST", flags.Pair,

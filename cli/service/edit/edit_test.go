@@ -44,7 +44,7 @@ func base() *clusterpb.ServiceSpec {
 	}
 }
 
-// changes lists what the arguments change, one "Field: from -> to" a line.
+// changes lists the differences between two specs, one "Field: from -> to" per line.
 func changes(from, to *clusterpb.ServiceSpec) []string {
 	var list []string
 	for _, c := range text.Diff(docker.ServiceSpecOf(from, nil, nil, 0), docker.ServiceSpecOf(to, nil, nil, 0)) {
@@ -173,8 +173,8 @@ func TestCreate(t *testing.T) {
 	}
 }
 
-// sameInUpdate checks that flags of create do the same in update, where those of
-// lists end in -add.
+// sameInUpdate checks that create flags have the same effect in update, where list flags end in
+// -add.
 func sameInUpdate(t *testing.T, args []string, want *clusterpb.ServiceSpec) {
 	t.Helper()
 	fs := pflag.NewFlagSet("update", pflag.ContinueOnError)
@@ -186,7 +186,7 @@ func sameInUpdate(t *testing.T, args []string, want *clusterpb.ServiceSpec) {
 		}
 		switch {
 		case arg == "--mode" || arg == "--env-file":
-			return // of create alone
+			return // create-only flags
 		case isFlag && fs.Lookup(name+"-add") != nil:
 			args[i] = "--" + name + "-add"
 		}
@@ -202,7 +202,7 @@ func sameInUpdate(t *testing.T, args []string, want *clusterpb.ServiceSpec) {
 	}
 }
 
-// TestJob: the mode and its numbers mean the same in any order.
+// TestJob checks that the mode and its counts can be given in any order.
 func TestJob(t *testing.T) {
 	want := &clusterpb.ReplicatedJobMode{Completions: 5, MaxConcurrent: 2}
 	for _, args := range []string{"--max-concurrent 2 --replicas 5 --mode replicated-job", "--mode replicated-job --replicas 5 --max-concurrent 2"} {
@@ -302,8 +302,7 @@ func TestUpdate(t *testing.T) {
 	}
 }
 
-// Removing what is not there must not count as a change: it would replace
-// every task.
+// Removing an absent entry must not count as a change, which would replace every task.
 func TestRemovalOfNothingIsNoChange(t *testing.T) {
 	e, err := flagsOf(t, true, strings.Fields("--dns-rm 192.0.2.1 --constraint-rm node.id==a --limit-memory 0 --health-interval 0s --host-rm a --env-rm A")...)
 	if err != nil {
@@ -358,8 +357,8 @@ func TestMisuse(t *testing.T) {
 	}
 }
 
-// TestWordsWithSpaces: rules for devices, and a profile of system calls, which is
-// compared by its digest.
+// TestWordsWithSpaces covers device cgroup rules and a seccomp profile, which is compared by its
+// digest.
 func TestWordsWithSpaces(t *testing.T) {
 	profile := filepath.Join(t.TempDir(), "seccomp.json")
 	if err := os.WriteFile(profile, []byte("{\n  \"defaultAction\": \"SCMP_ACT_ALLOW\"\n}\n"), 0o600); err != nil {

@@ -13,21 +13,21 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Spec is short for what all edits change.
+// Spec is short for the service spec that all edits change.
 type Spec = clusterpb.ServiceSpec
 
-// Edits are what the flags of one command line do to a spec. Removals go
-// first, then files, then single values in the order they were given, so that
-// "--env-rm A --env-add A=1" means the same in any order.
+// Edits holds the spec changes from the flags of one command line. Removals are applied first, then
+// files, then single values in the order given. "--env-rm A --env-add A=1" therefore has the same
+// effect in any order.
 type Edits struct {
 	fs     *pflag.FlagSet
 	update bool // the flags of update, not of create
 	lookup flags.Lookup
-	group  string // what the flags that are being defined stand under in help
+	group  string // help heading for the flags being defined
 
 	remove, first, set []func(*Spec)
 	leaving            []*clusterpb.AttachmentSpec
-	// missing tell what the last Apply was to remove in vain.
+	// missing has an error for each item that the last Apply could not find to remove.
 	missing []error
 }
 
@@ -45,7 +45,7 @@ func ForUpdate(fs *pflag.FlagSet, lookup flags.Lookup) *Edits {
 func newEdits(fs *pflag.FlagSet, lookup flags.Lookup, update bool) *Edits {
 	fs.SortFlags = false // help shows the groups in this order
 	e := &Edits{fs: fs, lookup: lookup, update: update}
-	for _, g := range []struct { // those that few need come last
+	for _, g := range []struct { // rarely needed groups come last
 		heading string
 		define  func()
 	}{
@@ -88,8 +88,8 @@ func (e *Edits) Apply(s *Spec) {
 	unset.restore(s)
 }
 
-// Missing tells what the last Apply was to remove and did not find, where Docker
-// refuses that. Of most lists it does not.
+// Missing returns an error if the last Apply did not find an item to remove, in the cases where
+// Docker rejects that. For most lists Docker does not.
 func (e *Edits) Missing() error {
 	return cmp.Or(e.missing...)
 }
@@ -118,14 +118,14 @@ func one[T any](e *Edits, name, short, usage string, kind flags.Kind[T], set fun
 	}))
 }
 
-// grouped puts a flag under the heading of those being defined.
+// grouped puts a flag under the current help heading.
 func (e *Edits) grouped(f *pflag.Flag) *pflag.Flag {
 	help.Group(f, e.group)
 	return f
 }
 
-// byDefault tells what holds for a service that is created without the flag;
-// an update changes nothing by a flag that is not given.
+// byDefault sets the default that help shows for "service create". In an update, an omitted flag
+// changes nothing.
 func (e *Edits) byDefault(f *pflag.Flag, text string) {
 	if !e.update {
 		flags.Default(f, text)
@@ -139,8 +139,8 @@ func (e *Edits) toggle(name, short, usage string, set func(*Spec, bool)) {
 	}))
 }
 
-// list is how the flags of a list are called and described: NAME for create,
-// NAME-add and NAME-rm for update. Only create has the shorthand, as in Docker.
+// list holds the names and help texts of a list's flags: NAME for create, NAME-add and NAME-rm for
+// update. Only create has the shorthand, as in Docker.
 type list struct {
 	name, short     string
 	create, add, rm string

@@ -8,15 +8,14 @@ import (
 	"github.com/muster/muster/proto/file"
 )
 
-// files defines the secrets and configs that the container has.
+// files defines the flags for the container's secrets and configs.
 func (e *Edits) files() {
 	for _, kind := range []clusterpb.FileKind{file.Secret, file.Config} {
 		word, at := file.Word(kind), file.Path(&clusterpb.FileReference{Kind: kind, Name: "NAME"})
 		const forms = ": NAME, or KEY=VALUE[,...] with the keys source, target, uid, gid and mode"
 		many(e, list{word, "", word + " to have as the file " + at + forms, "add or replace a " + word + forms, "remove a " + word + " by its name"}, flags.File(kind),
 			func(s *Spec, ref *clusterpb.FileReference) {
-				// What is to be at the same place replaces what is there, so that running a
-				// command twice changes nothing.
+				// A reference with the same target path is replaced, so the command is idempotent.
 				c := container(s)
 				if i := slices.IndexFunc(c.GetFiles(), func(old *clusterpb.FileReference) bool { return file.Path(old) == file.Path(ref) }); i >= 0 {
 					c.Files[i] = ref

@@ -30,8 +30,8 @@ func checkFlags(fs *pflag.FlagSet, check, off string) error {
 	return nil
 }
 
-// healthDuration is a duration of a health check, which runs no faster than
-// every millisecond; 0 is the default.
+// healthDuration is a health check duration. The minimum is one millisecond, and 0 selects the
+// default.
 var healthDuration = flags.Kind[*durationpb.Duration]{Name: "duration", Parse: func(text string) (*durationpb.Duration, error) {
 	d, err := flags.Duration.Parse(text)
 	if err == nil && d.AsDuration() > 0 && d.AsDuration() < time.Millisecond {
@@ -103,7 +103,7 @@ func readiness(e *Edits) {
 		func(s *Spec, n uint32) { of(s).Retries = n }), "3")
 }
 
-// setCheck makes one check the check and keeps its times.
+// setCheck selects the check's probe and keeps its timing settings.
 func setCheck(h *clusterpb.HealthCheck, test []string, http string, tcp uint32) {
 	h.Test, h.Http, h.Tcp = test, http, tcp
 }

@@ -8,15 +8,14 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// mounts defines what the container has beside what is in its image.
+// mounts defines the flags for the container's mounts.
 func (e *Edits) mounts() {
 	const forms = ": KEY=VALUE[,...] with the keys type (volume, bind, tmpfs, image or pod), source (a volume's name, a path of the node or an image), target, readonly, " +
 		"volume-subpath, volume-nocopy, volume-label, volume-opt, bind-propagation, bind-recursive, bind-create-src, tmpfs-size, tmpfs-mode and image-subpath"
 	manyKinds(e, list{"mount", "", "mount a volume or something else into the container" + forms, "add or replace a mount" + forms, "remove a mount by its target"},
 		once(flags.Mount, "mounts at", spec.MountPath),
 		func(s *Spec, m *clusterpb.Mount) {
-			// What is to be at the same place replaces what is there, so that running a
-			// command twice changes nothing.
+			// A mount with the same target is replaced, so the command is idempotent.
 			c := container(s)
 			if i := slices.IndexFunc(c.GetMounts(), func(old *clusterpb.Mount) bool { return spec.MountPath(old) == spec.MountPath(m) }); i >= 0 {
 				c.Mounts[i] = m

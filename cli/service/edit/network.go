@@ -10,7 +10,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// EndpointModes are the words of --endpoint-mode.
+// EndpointModes returns the valid values of --endpoint-mode.
 func EndpointModes() []string { return []string{"vip", "dnsrr"} }
 
 var endpointMode = flags.OneOf(EndpointModes(), map[string]clusterpb.ServiceSpec_EndpointMode{
@@ -18,17 +18,16 @@ var endpointMode = flags.OneOf(EndpointModes(), map[string]clusterpb.ServiceSpec
 	"dnsrr": clusterpb.ServiceSpec_ENDPOINT_MODE_DNSRR,
 })
 
-// Leaving returns the networks that are to be left, as the user calls them. Specs
-// know them by their names alone: who has those writes them there before Apply.
+// Leaving returns the networks to leave, as the user specified them. Specs refer to networks only
+// by name, so the caller must replace IDs with names before Apply.
 func (e *Edits) Leaving() []*clusterpb.AttachmentSpec { return e.leaving }
 
-// networks defines the networks that tasks are in.
+// networks defines the flags for network attachments.
 func (e *Edits) networks() {
 	const forms = ": NETWORK, or name=NETWORK[,alias=NAME...][,ip=ADDRESS] for further names of the service there, and the address that it answers at"
 	manyKinds(e, list{"network", "", "network to be in" + forms, "be in a network" + forms, "leave a network"}, once(flags.Attachment, "names network", (*clusterpb.AttachmentSpec).GetNetwork),
 		func(s *Spec, a *clusterpb.AttachmentSpec) {
-			// Adding one that is there replaces it in place, so that running a
-			// command twice changes nothing.
+			// An existing attachment is replaced in place, so the command is idempotent.
 			t := task(s)
 			if i := slices.IndexFunc(t.GetNetworks(), func(old *clusterpb.AttachmentSpec) bool { return old.GetNetwork() == a.GetNetwork() }); i >= 0 {
 				t.Networks[i] = a
@@ -64,8 +63,8 @@ func (e *Edits) networks() {
 		func(s *Spec, m clusterpb.ServiceSpec_EndpointMode) { s.EndpointMode = m }), "vip")
 }
 
-// once is a kind of value of which each is given once in a command: of two that differ
-// nobody knows which one is meant. does and key say what it would do twice.
+// once wraps kind to reject a second value with the same key in one command, because two different
+// values would be ambiguous. does and key describe the duplicate in the error.
 func once[T any](kind flags.Kind[T], does string, key func(T) string) flags.Kind[T] {
 	given := make(map[string]bool)
 	return flags.Kind[T]{Name: kind.Name, Parse: func(s string) (T, error) {

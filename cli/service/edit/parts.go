@@ -10,11 +10,11 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// The functions below return a part of a spec, making it where it is unset.
+// The functions below return a part of a spec, creating it if it is unset.
 
 func task(s *Spec) *clusterpb.TaskSpec { return part(&s.Task) }
 
-// container is the main one: what flags about a container mean.
+// container returns the main container, to which container flags apply.
 func container(s *Spec) *clusterpb.ContainerSpec {
 	t := task(s)
 	if pod.Main(t) == nil {
@@ -61,8 +61,8 @@ func unsetParts(s *Spec) parts {
 	}
 }
 
-// restore unsets parts again that edits made and left empty. An empty part
-// means the same as none, but would count as a change that replaces tasks.
+// restore unsets the parts that edits created and left empty. An empty part is equivalent to none,
+// but would count as a change that replaces tasks.
 func (p parts) restore(s *Spec) {
 	t, c := task(s), container(s)
 	drop(p.update, &s.Update)

@@ -55,8 +55,8 @@ func companion(e *Edits, role clusterpb.ContainerSpec_Role, l list) {
 		})
 }
 
-// parseCompanion reads the long form of a container. Its keys are the flags of "service
-// create", applied to a spec of their own, so that each means what it does there.
+// parseCompanion parses the long form of an init container or sidecar. Its keys are the flags of
+// "service create". They are applied to a separate spec, so each has the same meaning as there.
 func parseCompanion(text string, role clusterpb.ContainerSpec_Role, lookup flags.Lookup) (*clusterpb.ContainerSpec, error) {
 	reader := csv.NewReader(strings.NewReader(text))
 	reader.LazyQuotes = true // for args=sh -c "..."
@@ -108,8 +108,8 @@ func setKey(fs *pflag.FlagSet, field string) error {
 	return nil
 }
 
-// concernsTask reports whether an edit is about more than one container. It looks at which
-// parts of a spec the edit makes, since a value such as pid=private leaves no other trace.
+// concernsTask reports whether an edit affects more than a single container. It checks which parts
+// of a spec the edit creates, because a value such as pid=private leaves no other trace.
 func concernsTask(edit func(*Spec)) bool {
 	s := &Spec{}
 	edit(s)

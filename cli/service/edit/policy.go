@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// restart defines what happens when a task ends by itself.
+// restart defines the restart policy flags.
 func (e *Edits) restart() {
 	conditions := flags.OneOf([]string{"none", "on-failure", "any"}, map[string]clusterpb.RestartPolicy_Condition{
 		"none":       clusterpb.RestartPolicy_CONDITION_NONE,
@@ -83,7 +83,7 @@ func (e *Edits) placement() {
 	priority(e)
 }
 
-// priority defines which services get room that is scarce.
+// priority defines the flags that decide which services get scarce capacity.
 func priority(e *Edits) {
 	one(e, "priority", "", "from -1000 to 1000: if no node has room, tasks of services with a lower priority are preempted", flags.Int(-spec.MaxPriority, spec.MaxPriority),
 		func(s *Spec, n int64) { s.Priority = int32(n) })
@@ -96,7 +96,7 @@ func priority(e *Edits) {
 		}), "-1")
 }
 
-// sameCondition finds an affinity by its condition, whatever its weight.
+// sameCondition matches an affinity by its condition, regardless of its weight.
 func sameCondition(v string) func(string) bool {
 	return func(other string) bool { return constraint.Condition(other) == constraint.Condition(v) }
 }
@@ -115,8 +115,7 @@ func (e *Edits) updates() {
 	e.canary()
 }
 
-// rollbacks defines how a rollback is rolled out. One that fails is not rolled
-// back itself.
+// rollbacks defines how a rollback is rolled out. A failed rollback is not itself rolled back.
 func (e *Edits) rollbacks() {
 	e.rollout("rollback", rollbackOf, rolloutTexts{
 		parallelism:      "number of slots to roll back at a time; 0 is all",
@@ -134,8 +133,7 @@ type rolloutTexts struct {
 	parallelism, delay, monitor, maxFailureRatio, order, progressDeadline, failureAction string
 }
 
-// rollout defines the flags of an update or, likewise, of a rollback, and what
-// may be done when it fails.
+// rollout defines the flags of an update or a rollback. actions lists the allowed failure actions.
 func (e *Edits) rollout(prefix string, config func(*Spec) *clusterpb.UpdateConfig, texts rolloutTexts, actions ...string) {
 	name := func(s string) string { return prefix + "-" + s }
 	e.byDefault(one(e, name("parallelism"), "", texts.parallelism, flags.Count,
@@ -163,7 +161,7 @@ func (e *Edits) rollout(prefix string, config func(*Spec) *clusterpb.UpdateConfi
 		func(s *Spec, a clusterpb.UpdateConfig_FailureAction) { config(s).FailureAction = a }), "pause")
 }
 
-// canary defines the flags of an update that first runs beside the old tasks.
+// canary defines the flags for an update whose tasks first run alongside the old ones.
 func (e *Edits) canary() {
 	one(e, "update-canary", "", "number of new replicas to start beside the old ones first; as many as there are old ones makes a blue-green update, which moves all traffic in one step", flags.Count,
 		func(s *Spec, n uint32) { updateOf(s).Canary = n })

@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/proto/docker"
 )
 
-// securityText is the option, but for a profile of system calls its digest: it has
+// securityText formats a security option. A seccomp profile is shown as its digest, because it has
 // hundreds of lines.
 func securityText(o docker.SecurityOpt) string {
 	if profile, ok := strings.CutPrefix(string(o), "seccomp={"); ok {
@@ -55,7 +55,7 @@ func (p layout) confinement(c docker.Confinement) {
 	}
 }
 
-// shares writes the limits that are no amounts, as a section if there are any.
+// shares writes the limits other than plain resource amounts, as a section if there are any.
 func (p layout) shares(r *docker.ResourceRequirements) {
 	var lines strings.Builder
 	layout{&lines}.eachShare(r)

@@ -25,7 +25,7 @@ type Change struct {
 	From, To string
 }
 
-// Diff lists what differs between two specs, by path.
+// Diff lists the differences between two specs, sorted by path.
 func Diff(from, to docker.ServiceSpec) []Change {
 	a, b := flatten(from), flatten(to)
 	paths := slices.Sorted(maps.Keys(a))
@@ -44,8 +44,8 @@ func Diff(from, to docker.ServiceSpec) []Change {
 	return changes
 }
 
-// flatten maps the path of every field that is set to its text. Lists are
-// taken whole: their elements have no names, except for containers.
+// flatten maps the path of every set field to its text. A list is one value, because its elements
+// have no names. Containers are the exception.
 func flatten(s docker.ServiceSpec) map[string]string {
 	leaves := make(map[string]string)
 	var visit func(path string, v reflect.Value)
@@ -62,13 +62,13 @@ func flatten(s docker.ServiceSpec) map[string]string {
 			if v.Elem().Kind() == reflect.Struct {
 				visit(path, v.Elem())
 			} else {
-				leaves[path] = fmt.Sprint(v.Elem().Interface()) // also a zero that was asked for
+				leaves[path] = fmt.Sprint(v.Elem().Interface()) // including an explicit zero
 			}
 		case reflect.Struct:
 			for i := range v.NumField() {
 				name := "." + v.Type().Field(i).Name
 				if v.Type().Field(i).Anonymous {
-					name = "" // its fields are those of the struct
+					name = "" // embedded fields belong to the outer struct
 				}
 				visit(strings.TrimPrefix(path+name, "."), v.Field(i))
 			}
@@ -93,12 +93,12 @@ func flatten(s docker.ServiceSpec) map[string]string {
 	return leaves
 }
 
-// genericText is a generic resource that a task reserves: an amount, always.
+// genericText formats a generic resource reservation, which is always an amount.
 func genericText(r swarm.GenericResource) string {
 	return fmt.Sprintf("%s=%d", r.DiscreteResourceSpec.Kind, r.DiscreteResourceSpec.Value)
 }
 
-// list is the text of a list's elements; ports as people write them.
+// list formats a list's elements. Ports use their familiar notation.
 func list(v reflect.Value) string {
 	texts := make([]string, v.Len())
 	for i := range texts {

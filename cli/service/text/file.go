@@ -21,9 +21,9 @@ func path(kind clusterpb.FileKind, target string) string {
 	return file.Path(&clusterpb.FileReference{Kind: kind, Target: target})
 }
 
-// fileText is a secret or config with the revision that new tasks get, and where
-// they find it: "key (revision 2) at /run/secrets/key". Owner and mode are told
-// where they are not the usual ones.
+// fileText formats a secret or config with the revision that new tasks get and its path: "key
+// (revision 2) at /run/secrets/key". Owner and mode are shown only if they differ from the
+// defaults.
 func fileText(name, at, uid, gid string, mode os.FileMode, revision uint64) string {
 	text := name
 	if revision != 0 {

@@ -10,7 +10,7 @@ import (
 	"github.com/muster/muster/proto/job"
 )
 
-// writeJob writes when a job runs, and how its runs stand.
+// writeJob writes a job's schedule and the status of its runs.
 func writeJob(p layout, policy *docker.JobPolicy, status *clusterpb.JobStatus, now time.Time) {
 	p.section("Runs")
 	p.line(1, "Schedule", policy.Schedule)

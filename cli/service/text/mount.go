@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/proto/docker"
 )
 
-// mountText is a mount as --mount takes it.
+// mountText formats a mount in --mount syntax.
 func mountText(m mount.Mount) string {
 	parts := []string{"type=" + string(m.Type)}
 	add := func(isSet bool, format string, args ...any) {
@@ -46,7 +46,7 @@ func mountText(m mount.Mount) string {
 		add(true, "image-subpath=%s", o.Subpath)
 	}
 	var line strings.Builder
-	w := csv.NewWriter(&line) // what has a comma stands in quotes
+	w := csv.NewWriter(&line) // quotes fields that contain a comma
 	_ = w.Write(parts)        // to memory
 	w.Flush()
 	return strings.TrimSuffix(line.String(), "\n")

@@ -6,8 +6,8 @@ import (
 	"github.com/muster/muster/proto/docker"
 )
 
-// networkText is a network as --network takes it: in its long form when more is said
-// of it than its name.
+// networkText formats an attachment in --network syntax. It uses the long form if the attachment
+// has more than a name.
 func networkText(n docker.NetworkAttachment) string {
 	if len(n.Aliases)+len(n.Addresses) == 0 {
 		return n.Target

@@ -8,8 +8,8 @@ import (
 	"github.com/muster/muster/proto/docker"
 )
 
-// companions writes the init containers and sidecars. The sections of each are indented,
-// which tells them from those of the main container.
+// companions writes the init containers and sidecars. Their sections are indented to distinguish
+// them from the main container's.
 func companions(w io.Writer, list []docker.Container) {
 	for _, c := range list {
 		p := layout{w}
@@ -27,7 +27,7 @@ func companions(w io.Writer, list []docker.Container) {
 	}
 }
 
-// Pods writes the state of the containers of each pod for people.
+// Pods writes the state of each pod's containers in human-readable form.
 func Pods(w io.Writer, pods []docker.Pod) {
 	if len(pods) == 0 {
 		return

@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/proto/port"
 )
 
-// portText is the port as lists show it: "*:8111->80/tcp", with a mode other
-// than ingress and the clients that it is for behind it.
+// portText formats a port for lists: "*:8111->80/tcp", followed by the mode unless it is ingress,
+// and by the allowed clients.
 func portText(p docker.PortConfig) string {
 	s := fmt.Sprintf("%d/%s", p.TargetPort, p.Protocol)
 	if p.PublishedPort != 0 || p.HostIP != "" {
@@ -37,8 +37,8 @@ func Ports(list []*clusterpb.Port) string {
 	return strings.Join(portTexts(docker.PortsOf(list)), ", ")
 }
 
-// portTexts are the ports as people read them: a run of ports that were
-// published together is a range.
+// portTexts formats ports for display. Consecutive ports that were published together become a
+// range.
 func portTexts(list []docker.PortConfig) (texts []string) {
 	for i := 0; i < len(list); {
 		n := run(list[i:])
@@ -54,7 +54,7 @@ func portTexts(list []docker.PortConfig) (texts []string) {
 	return texts
 }
 
-// run is how many ports from the start follow each other.
+// run returns the number of consecutive ports at the start of list.
 func run(list []docker.PortConfig) int {
 	n := 1
 	for n < len(list) && list[0].PublishMode == swarm.PortConfigPublishModeIngress && list[0].PublishedPort != 0 {

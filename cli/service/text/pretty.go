@@ -20,7 +20,7 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// Pretty writes s for people.
+// Pretty writes s in human-readable form.
 func Pretty(w io.Writer, s *clusterpb.Service, now time.Time) {
 	p := layout{w}
 	v := docker.ServiceOf(s)

@@ -9,7 +9,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// Replicas is "RUNNING/DESIRED", with what else decides how many tasks a service has.
+// Replicas formats "RUNNING/DESIRED", followed by other settings that affect the service's task
+// count.
 func Replicas(v *controlpb.ServiceView) string {
 	svc := v.GetService()
 	replicas := fmt.Sprintf("%d/%d", v.GetRunning(), v.GetDesired())

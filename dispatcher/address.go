@@ -14,12 +14,12 @@ import (
 	"github.com/muster/muster/proto/resource"
 )
 
-// maxDescription is how long in bytes a node may describe itself: it is written
-// down whenever it changes.
+// maxDescription is the maximum size of a node description in bytes. The description is stored on
+// every change.
 const maxDescription = 128 << 10
 
-// maySay refuses what a node says of itself when that is too long, or when it is
-// where it cannot be: every other node would send to it what is for its tasks.
+// maySay rejects a node description that is too large or has an invalid address or key. Other nodes
+// would send the traffic for the node's tasks to that address.
 func (t *term) maySay(nodeID string, d *clusterpb.NodeDescription) error {
 	err := boundedDescription(d)
 	if err == nil {
@@ -34,7 +34,7 @@ func (t *term) maySay(nodeID string, d *clusterpb.NodeDescription) error {
 	return err
 }
 
-// boundedDescription refuses what no daemon would say of itself.
+// boundedDescription rejects a description that exceeds the limits a real daemon stays within.
 func boundedDescription(d *clusterpb.NodeDescription) error {
 	if n := proto.Size(d); n > maxDescription {
 		return fmt.Errorf("the node's description of itself takes %d KiB: at most %d, use fewer or shorter labels: %w",
@@ -43,8 +43,8 @@ func boundedDescription(d *clusterpb.NodeDescription) error {
 	return resource.CheckOffer(d.GetResources().GetGeneric())
 }
 
-// soundAddr refuses an address that cannot be a node's data-path address, or that
-// a node which is connected has. A node may say that it has none yet.
+// soundAddr rejects an address that is not a valid data-path address or that belongs to another
+// connected node. An empty address is allowed: the node may not have one yet.
 func soundAddr(nodes iter.Seq[*clusterpb.Node], nodeID, addr string) error {
 	if addr == "" {
 		return nil
@@ -56,8 +56,8 @@ func soundAddr(nodes iter.Seq[*clusterpb.Node], nodeID, addr string) error {
 	return nil
 }
 
-// soundKey refuses what is no key of WireGuard, or the one of another node: others
-// would send what is for that one elsewhere. A node may have none yet.
+// soundKey rejects an invalid WireGuard key or another node's key, which would misdirect that
+// node's traffic. An empty key is allowed: the node may not have one yet.
 func soundKey(nodes iter.Seq[*clusterpb.Node], nodeID string, key []byte) error {
 	const size = 32
 	switch len(key) {

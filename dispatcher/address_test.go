@@ -15,11 +15,11 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestNodeThatIsNowhere: a data-path address that cannot be a node's, or is
-// another's, gets into nobody's mesh, whenever the node says it.
+// TestNodeThatIsNowhere checks that an invalid data-path address, or another node's, never enters
+// the mesh, regardless of when the node reports it.
 func TestNodeThatIsNowhere(t *testing.T) {
 	tests := map[string]struct {
-		addr, says string // says "": it is taken
+		addr, says string // empty says: accepted
 	}{
 		"its own":             {"192.0.2.1", ""},
 		"none yet":            {"", ""},
@@ -69,19 +69,19 @@ func TestNodeThatIsNowhere(t *testing.T) {
 	}
 }
 
-// at says where a node is, and in which state.
+// at returns a change that sets a node's address and state.
 func at(id, hostname, addr string, s clusterpb.NodeStatus_State) *raftpb.Change {
 	return state.ObserveNode(&raftpb.ObserveNode{
 		Id: id, Description: &clusterpb.NodeDescription{Hostname: hostname, DataAddr: addr}, Status: &clusterpb.NodeStatus{State: s},
 	})
 }
 
-// TestNodeWithAnothersKey: what is encrypted for one node is for nobody else.
+// TestNodeWithAnothersKey checks that a node cannot use another node's WireGuard key.
 func TestNodeWithAnothersKey(t *testing.T) {
 	key := func(b byte, size int) []byte { return bytes.Repeat([]byte{b}, size) }
 	for name, tt := range map[string]struct {
 		key  []byte
-		says string // "": it is taken
+		says string // empty: accepted
 	}{
 		"its own":   {key(1, 32), ""},
 		"none":      {nil, ""},

@@ -2,26 +2,26 @@ package dispatcher
 
 import "time"
 
-// What is written down of what one node says, beside the states of its tasks:
-// news of it, and details of a task whose state is the same. Normal nodes have
-// little of either; each write goes to the disks of all managers.
+// Rate limit for the writes of one node other than task state changes: node updates, and status
+// details of a task whose state is unchanged. Healthy nodes send few of either. Each write goes to
+// the disks of all managers.
 const (
-	// allowedAtOnce is how many writes there may be in a row,
+	// allowedAtOnce is the burst size, in writes.
 	allowedAtOnce = 20
-	// allowedEvery how long it takes until there may be another,
+	// allowedEvery is the time to regain one write.
 	allowedEvery = 500 * time.Millisecond
-	// allowedBytes how many bytes count as one more.
+	// allowedBytes is the number of bytes that count as one additional write.
 	allowedBytes = 64 << 10
 )
 
-// allowance bounds the writes of one node, as a token bucket does. A large
-// write may take more than there is, and the next waits all the longer.
+// allowance is a token bucket that limits the writes of one node. A large write may overdraw the
+// bucket, which delays the next write accordingly.
 type allowance struct {
-	// full is when all is made up for. It moves on with each write.
+	// full is the time at which the bucket is full again. Each write advances it.
 	full time.Time
 }
 
-// wait returns how long the next write has to wait, 0 when it need not.
+// wait returns how long the next write must wait, or 0.
 func (a *allowance) wait(now time.Time) time.Duration {
 	if next := a.full.Add(-(allowedAtOnce - 1) * allowedEvery); next.After(now) {
 		return next.Sub(now)
@@ -29,7 +29,7 @@ func (a *allowance) wait(now time.Time) time.Duration {
 	return 0
 }
 
-// spend counts a write of so many bytes.
+// spend records a write of the given size.
 func (a *allowance) spend(now time.Time, bytes int) {
 	if a.full.Before(now) {
 		a.full = now

@@ -61,9 +61,9 @@ func twoTasks(t *testing.T) *state.State {
 		state.AssignTask("a", "n1", nil), state.AssignTask("b", "n2", nil))
 }
 
-// TestNodeThatSaysSomethingNewAllTheTime costs few writes, whatever it speaks
-// of; the newest is written down in the end, the states of its tasks and what
-// others say at once, and a warning names it.
+// TestNodeThatSaysSomethingNewAllTheTime checks that a node with constant updates of any kind
+// causes few writes. Its latest update is eventually written. Its task states and other nodes'
+// updates are written immediately, and a warning names the node.
 func TestNodeThatSaysSomethingNewAllTheTime(t *testing.T) {
 	const minute, gap = time.Minute, time.Millisecond
 	describe := func(q *statusQueue, i int) {
@@ -148,14 +148,15 @@ func TestNodeThatSaysSomethingNewAllTheTime(t *testing.T) {
 	}
 }
 
-// TestHeldNewsOfANodeThatGoesDown are dropped: they are older than that.
+// TestHeldNewsOfANodeThatGoesDown checks that rate-limited updates are dropped when their node goes
+// down, because they are stale.
 func TestHeldNewsOfANodeThatGoesDown(t *testing.T) {
 	q, now := newStatusQueue(), time.Unix(1000, 0)
 	for range 2 * allowedAtOnce {
 		q.putNode(isConnected("n1", "192.0.2.1:5", now))
 		q.take(stateOf(t), now)
 	}
-	q.putNode(isConnected("n2", "192.0.2.2:5", now)) // is written down right now
+	q.putNode(isConnected("n2", "192.0.2.2:5", now)) // not rate-limited
 	if len(q.nodes) != 2 {
 		t.Fatalf("news of %d nodes wait, want 2", len(q.nodes))
 	}
@@ -165,7 +166,8 @@ func TestHeldNewsOfANodeThatGoesDown(t *testing.T) {
 	}
 }
 
-// TestSessionsOfANodeWhoseNewsAreHeld: those that ended are forgotten.
+// TestSessionsOfANodeWhoseNewsAreHeld checks that closed sessions of a rate-limited node are
+// deleted from the queue.
 func TestSessionsOfANodeWhoseNewsAreHeld(t *testing.T) {
 	q, st, now := newStatusQueue(), twoTasks(t), time.Unix(1000, 0)
 	for i := range 1000 {
@@ -179,7 +181,8 @@ func TestSessionsOfANodeWhoseNewsAreHeld(t *testing.T) {
 	}
 }
 
-// TestStatusThatIsTooLong: managers keep it for as long as the task.
+// TestStatusThatIsTooLong checks the size limit on a status, which managers store for the task's
+// lifetime.
 func TestStatusThatIsTooLong(t *testing.T) {
 	st := stateOf(t,
 		state.CreateTask(&clusterpb.Task{

@@ -1,10 +1,9 @@
-// Package dispatcher is the managers' half of the wire between managers and
-// workers: it tells every node what it should be and writes down what the
-// nodes observe.
+// Package dispatcher is the manager side of the manager-worker protocol. It sends each node its
+// desired state and stores the status that nodes report.
 //
-// A [Server] answers on every manager. Only the one whose [Server.Lead] runs
-// has sessions; the others send workers on to the leader. What a node is told
-// is decided in dispatcher/plan, when a node is lost in dispatcher/lease, both
-// pure; here are the loops and sessions that act on it. The worker's half is
-// dispatcher/agent. DESIGN.md tells the protocol and why it is so.
+// A [Server] runs on every manager. Only the server whose [Server.Lead] is running has sessions;
+// the others redirect workers to the leader. Two pure packages make the decisions: dispatcher/plan
+// computes a node's assignments, and dispatcher/lease decides when a node is lost. This package has
+// the loops and sessions that act on them. The worker side is dispatcher/agent. DESIGN.md describes
+// the protocol and its rationale.
 package dispatcher

@@ -6,13 +6,13 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// due is why a session should look at the newest plan: its node's tasks or
-// what all nodes share may be others, or tasks on it wait for the low-water
-// mark that was reached.
+// due records why a session must check the latest plan: its node's tasks may have changed, the
+// state shared by all nodes may have changed, or the low-water mark reached an index that its tasks
+// wait for.
 type due struct{ tasks, shared, lowWater bool }
 
-// sendAssignments sends what changed since base, which is nil at first, and
-// returns the new base.
+// sendAssignments sends the changes since base and returns the new base. base is nil on the first
+// call.
 func (t *term) sendAssignments(str stream, s *session, base *plan.Set) (*plan.Set, error) {
 	d := s.takeDue()
 	if d == (due{}) {
@@ -22,8 +22,8 @@ func (t *term) sendAssignments(str stream, s *session, base *plan.Set) (*plan.Se
 	a, changed := message(base, next)
 	a.LowWaterMark, _ = t.nodes.currentLowWaterMark()
 	send := s.decide(a, next.Leaving(), changed, d.lowWater)
-	// The node is now known to be where the plan is, or to be on its way there:
-	// the low-water mark may rise.
+	// The node is now either up to date with the plan or about to be updated, so the low-water mark
+	// may rise.
 	wake(t.nodes.lowWaterDue)
 	if !send {
 		return next.At(base.Index()), nil
@@ -31,8 +31,8 @@ func (t *term) sendAssignments(str stream, s *session, base *plan.Set) (*plan.Se
 	return next, str.Send(&dispatchpb.SessionResponse{Kind: &dispatchpb.SessionResponse_Assignments{Assignments: a}})
 }
 
-// nextSet returns what the node should be by the newest plan, at no more work
-// than what is due needs.
+// nextSet returns the node's desired state according to the latest plan. It recomputes only the
+// parts that d marks as due.
 func (t *term) nextSet(nodeID string, base *plan.Set, d due) *plan.Set {
 	p := t.plan.Load()
 	switch {
@@ -44,7 +44,7 @@ func (t *term) nextSet(nodeID string, base *plan.Set, d due) *plan.Set {
 	return base
 }
 
-// message returns what leads from base to next, and whether that is anything.
+// message returns the assignments that update base to next, and reports whether anything changed.
 func message(base, next *plan.Set) (a *dispatchpb.Assignments, changed bool) {
 	if base == nil {
 		return next.Full(), true
@@ -52,7 +52,7 @@ func message(base, next *plan.Set) (a *dispatchpb.Assignments, changed bool) {
 	return next.Since(base)
 }
 
-// takeDue returns what is due, and counts it as being worked on.
+// takeDue returns the pending work and marks it as in progress.
 func (s *session) takeDue() due {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -61,9 +61,8 @@ func (s *session) takeDue() due {
 	return d
 }
 
-// decide ends the work on what was due and says whether a has to be sent:
-// something in it changed, or it brings a low-water mark that is waited for by
-// one of the tasks that leave the mesh.
+// decide completes the work in progress and reports whether a must be sent: either it contains a
+// change, or it carries a low-water mark that a task leaving the mesh waits for.
 func (s *session) decide(a *dispatchpb.Assignments, leaving []uint64, changed, lowWaterDue bool) (send bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

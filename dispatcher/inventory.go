@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// maxNames and maxNameSize bound what a node asks about at a time.
+	// maxNames and maxNameSize limit the image names in one request.
 	maxNames, maxNameSize = 1000, 512
-	// maxUsers is how many services are told by name.
+	// maxUsers is the maximum number of service names in a response.
 	maxUsers = 5
 )
 
@@ -25,14 +25,14 @@ type Inventory struct {
 	dispatchpb.UnimplementedInventoryServiceServer
 
 	Store Store
-	// Driver asks the driver of a secret for the content that a task is to have.
+	// Driver fetches a secret's content for a task from the secret driver.
 	Driver func(context.Context, *clusterpb.FileSpec, *clusterpb.Service, *clusterpb.Task) ([]byte, error)
 }
 
 var _ dispatchpb.InventoryServiceServer = (*Inventory)(nil)
 
-// FindImageUsers says why an image that the calling node holds has to stay.
-// InvalidArgument means that names or digest are none.
+// FindImageUsers returns the reasons why the calling node must keep an image. It returns
+// InvalidArgument if the names or the digest are malformed.
 func (i *Inventory) FindImageUsers(ctx context.Context, r *dispatchpb.FindImageUsersRequest) (*dispatchpb.FindImageUsersResponse, error) {
 	nodeID, err := call.Node(ctx)
 	if err != nil {

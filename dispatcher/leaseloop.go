@@ -11,7 +11,7 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// leaseLoop declares nodes down whose lease has ended, unless the leader itself has stalled.
+// leaseLoop marks nodes down when their lease expires, unless the leader itself has stalled.
 func (t *term) leaseLoop(ctx context.Context) error {
 	var warned time.Time
 	for ctx.Err() == nil {
@@ -34,7 +34,7 @@ func (t *term) leaseLoop(ctx context.Context) error {
 	return nil
 }
 
-// expire declares down whom the leases say, and returns when to look again.
+// expire marks the nodes with expired leases down and returns the time of the next check.
 func (t *term) expire(ctx context.Context, now time.Time) (next time.Time, err error) {
 	ids, silence, next := t.nodes.expired(now)
 	if len(ids) == 0 {
@@ -55,7 +55,7 @@ func (t *term) expire(ctx context.Context, now time.Time) (next time.Time, err e
 	return next, nil
 }
 
-// newBackOff returns the delays between retries towards raft.
+// newBackOff returns the backoff for retrying raft operations.
 func newBackOff() *backoff.ExponentialBackOff {
 	b := backoff.NewExponentialBackOff()
 	b.InitialInterval, b.Multiplier, b.MaxInterval = 50*time.Millisecond, 2, time.Second

@@ -6,9 +6,9 @@ import (
 	"github.com/muster/muster/dispatcher/lease"
 )
 
-// raiseLowWaterMark computes the low-water mark and wakes the sessions with
-// tasks that wait for it. Within a term it never falls: a node that comes back
-// later has no part in what was dropped before.
+// raiseLowWaterMark computes the low-water mark and wakes the sessions whose tasks wait for it. The
+// mark never decreases within a term: a node that reconnects later does not affect anything that
+// was already dropped.
 func (r *roster) raiseLowWaterMark(index uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -35,17 +35,16 @@ func (r *roster) raiseLowWaterMark(index uint64) {
 	}
 }
 
-// currentLowWaterMark returns the low-water mark and what is closed when it
-// rises.
+// currentLowWaterMark returns the low-water mark and a channel that is closed when it rises.
 func (r *roster) currentLowWaterMark() (mark uint64, risen <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.lowWater, r.risen
 }
 
-// LowWaterMark returns the lowest index of the state that the kernels of all
-// live nodes hold, and what is closed when it rises. While another manager
-// leads, it is 0 and does not rise.
+// LowWaterMark returns the lowest state index that all live nodes have programmed into their
+// kernels, and a channel that is closed when it rises. While another manager is the leader, the
+// mark is 0 and does not rise.
 func (s *Server) LowWaterMark() (mark uint64, risen <-chan struct{}) {
 	if t := s.leading(); t != nil {
 		return t.nodes.currentLowWaterMark()
@@ -53,9 +52,9 @@ func (s *Server) LowWaterMark() (mark uint64, risen <-chan struct{}) {
 	return 0, nil
 }
 
-// at returns the index that the node's kernel is known to hold, given that
-// the session was told of everything up to index that concerns it; false
-// before the node acknowledged anything in this session.
+// at returns the index that the node's kernel is known to have applied. It assumes that the session
+// was notified of all relevant changes up to index. It returns false until the node has sent an
+// acknowledgment in this session.
 func (s *session) at(index uint64) (uint64, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

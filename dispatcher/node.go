@@ -15,11 +15,11 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// daemon is one run of a daemon: where it connects from, and its instance (see
+// daemon identifies one run of a daemon by its source address and its instance (see
 // dispatchpb.Register).
 type daemon struct{ addr, instance string }
 
-// connected is the status of a node whose daemon by has a session, and says d of the node.
+// connected returns the status of a node with description d whose daemon, by, has a session.
 func connected(d *clusterpb.NodeDescription, by daemon, now time.Time) *clusterpb.NodeStatus {
 	s := &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_READY, Since: timestamppb.New(now), Addr: by.addr, Instance: by.instance}
 	s.Message = sentences(d.GetWarnings())
@@ -32,7 +32,7 @@ func connected(d *clusterpb.NodeDescription, by daemon, now time.Time) *clusterp
 	return s
 }
 
-// sentences joins texts for a place that holds one line.
+// sentences joins texts into a single line.
 func sentences(texts []string) string {
 	const most = 3
 	if more := len(texts) - most; more > 0 {
@@ -41,18 +41,18 @@ func sentences(texts []string) string {
 	return strings.Join(texts, "; ")
 }
 
-// images replaces the list of images a node holds.
+// images returns an update that replaces a node's image list.
 func images(id string, list []*clusterpb.NodeImage) *raftpb.ObserveNode {
 	return &raftpb.ObserveNode{Id: id, Images: &raftpb.NodeImages{Images: fitting(list)}}
 }
 
-// volumes says that the node has another list of volumes.
+// volumes returns an update that replaces a node's volume list.
 func volumes(id string, list []*clusterpb.NodeVolume) *raftpb.ObserveNode {
 	return &raftpb.ObserveNode{Id: id, Volumes: &raftpb.NodeVolumes{Volumes: fitting(list)}}
 }
 
-// fitting is as much of a list of images or volumes as fits a log entry: an entry that
-// is refused would tell of none.
+// fitting truncates a list of images or volumes to fit in a log entry. An oversized entry would be
+// rejected, and no item would be recorded.
 func fitting[T proto.Message](list []T) []T {
 	size := 0
 	for i, one := range list {
@@ -63,7 +63,7 @@ func fitting[T proto.Message](list []T) []T {
 	return list
 }
 
-// described replaces what the connected node n says of itself.
+// described returns an update that replaces the description of the connected node n.
 func described(n *clusterpb.Node, d *clusterpb.NodeDescription, now time.Time) *raftpb.ObserveNode {
 	was := n.GetStatus()
 	status := connected(d, daemon{was.GetAddr(), was.GetInstance()}, now)
@@ -73,7 +73,7 @@ func described(n *clusterpb.Node, d *clusterpb.NodeDescription, now time.Time) *
 	return &raftpb.ObserveNode{Id: n.GetId(), Description: d, Status: status}
 }
 
-// disconnected says that the node announced a restart of its daemon.
+// disconnected returns the update for a node that announced a daemon restart.
 func disconnected(id string, now time.Time) *raftpb.ObserveNode {
 	return &raftpb.ObserveNode{Id: id, Status: &clusterpb.NodeStatus{
 		State:   clusterpb.NodeStatus_STATE_DISCONNECTED,
@@ -99,7 +99,7 @@ func leaderWithoutWorker(id string, now time.Time) *raftpb.ObserveNode {
 	}}
 }
 
-// shutDown says that the node's machine is shut down.
+// shutDown returns the update for a node whose host was shut down.
 func shutDown(id string, now time.Time) *raftpb.ObserveNode {
 	return &raftpb.ObserveNode{Id: id, Status: &clusterpb.NodeStatus{
 		State:   clusterpb.NodeStatus_STATE_DOWN,
@@ -108,7 +108,7 @@ func shutDown(id string, now time.Time) *raftpb.ObserveNode {
 	}}
 }
 
-// lost says that the node's lease has ended.
+// lost returns the change for a node whose lease has expired.
 func lost(id string, silence time.Duration, now time.Time) *raftpb.Change {
 	return state.ObserveNode(&raftpb.ObserveNode{Id: id, Status: &clusterpb.NodeStatus{
 		State:   clusterpb.NodeStatus_STATE_DOWN,

@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestNodeWithVeryManyImages: what it tells of them fits a log entry.
+// TestNodeWithVeryManyImages checks that a node's image report fits in a log entry.
 func TestNodeWithVeryManyImages(t *testing.T) {
 	list := make([]*clusterpb.NodeImage, 20_000)
 	for i := range list {
@@ -28,8 +28,8 @@ func TestNodeWithVeryManyImages(t *testing.T) {
 	}
 }
 
-// TestNodeThatOffersNonsense: a node's generic resources are what its daemon would
-// have taken.
+// TestNodeThatOffersNonsense checks that a node's generic resources are validated as its daemon
+// would validate them.
 func TestNodeThatOffersNonsense(t *testing.T) {
 	offer := []*clusterpb.GenericResource{{Kind: "gpu", Names: []string{"a", "a"}}}
 	err := boundedDescription(&clusterpb.NodeDescription{Resources: &clusterpb.Resources{Generic: offer}})
@@ -38,8 +38,8 @@ func TestNodeThatOffersNonsense(t *testing.T) {
 	}
 }
 
-// TestNodeWithVeryManyLabels is refused in words: what it says of itself would
-// be written down with each change.
+// TestNodeWithVeryManyLabels checks that an oversized description is rejected with a clear error.
+// It would otherwise be written on every change.
 func TestNodeWithVeryManyLabels(t *testing.T) {
 	d := &clusterpb.NodeDescription{Hostname: "one", Labels: map[string]string{"zone": "a"}}
 	if err := boundedDescription(d); err != nil {

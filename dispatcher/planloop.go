@@ -7,12 +7,12 @@ import (
 	"github.com/muster/muster/raftstore"
 )
 
-// maxPause bounds how long news are held back under load.
+// maxPause limits how long changes are delayed under load.
 const maxPause = 20 * time.Millisecond
 
-// planLoop makes a plan of every state and wakes the sessions it concerns.
-// It acts at once when idle; under load it pauses for as long as the last
-// round took, so that changes gather and half the time is left to others.
+// planLoop computes a plan for each new state and wakes the affected sessions. When idle, it reacts
+// immediately. Under load, it sleeps for as long as the last round took, which batches changes and
+// leaves half the time for other work.
 func (t *term) planLoop(ctx context.Context, sub *raftstore.Subscription) error {
 	for {
 		select {

@@ -22,10 +22,10 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// fakeStore is a state that takes proposals, or not.
+// fakeStore is a store that can accept or reject proposals.
 type fakeStore struct {
 	st *state.State
-	// propose is asked about each proposal.
+	// propose is called for each proposal.
 	propose func(changes []*raftpb.Change) error
 
 	mu      sync.Mutex
@@ -55,7 +55,7 @@ func (s *fakeStore) triedTimes() int {
 	return s.tries
 }
 
-// termOf is a term in which nothing runs.
+// termOf returns a term whose loops are not running.
 func termOf(t *testing.T, s *fakeStore) *term {
 	t.Helper()
 	if s.st == nil {
@@ -103,7 +103,7 @@ func TestTrialsEndWithTheTerm(t *testing.T) {
 	})
 }
 
-// A node hears that its report is recorded when that is so, and not before.
+// A node's report is acknowledged as recorded only after it is written.
 func TestReportIsRecordedOnceItIsWritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hold := make(chan struct{})
@@ -140,7 +140,7 @@ func TestReportIsRecordedOnceItIsWritten(t *testing.T) {
 	})
 }
 
-// What is seen of a node in a short time is one change, of the newest of each.
+// Updates to a node within a short time merge into one change, with the latest value of each field.
 func TestNewsOfANodeAreGathered(t *testing.T) {
 	q, now := newStatusQueue(), time.Unix(1000, 0)
 	first := q.putNode(isConnected("n1", "192.0.2.1:5", now))
@@ -196,7 +196,7 @@ func TestWhatARegistrationChanges(t *testing.T) {
 	}
 }
 
-// A node that cannot be written down goes to look for another manager.
+// A node whose registration cannot be written tries another manager.
 func TestRegistrationThatIsNotWrittenIsUnavailable(t *testing.T) {
 	tests := map[string]struct {
 		during func(*term, context.CancelFunc)
@@ -234,11 +234,11 @@ func TestNoSessionBeginsInATermThatIsOver(t *testing.T) {
 	}
 }
 
-// A leader whose process stood still has not heard what was said meanwhile.
+// A leader whose process stalled has missed the heartbeats sent meanwhile.
 func TestLeaderForgivesWhatItMissed(t *testing.T) {
 	tests := map[string]struct {
 		late time.Duration
-		down bool // n1, which was heard three and a half periods ago
+		down bool // n1, last heartbeat 3.5 periods ago
 	}{
 		"it was on time":            {0, true},
 		"it was late within reason": {400 * time.Millisecond, true},

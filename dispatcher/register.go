@@ -14,7 +14,7 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// register writes down that the node is ready and what it says of itself.
+// register stores the node's ready status and its description.
 func (t *term) register(ctx context.Context, nodeID string, reg *dispatchpb.Register, by daemon) error {
 	n, ok := t.cfg.Store.State().Node(nodeID)
 	if !ok {
@@ -22,7 +22,7 @@ func (t *term) register(ctx context.Context, nodeID string, reg *dispatchpb.Regi
 	}
 	news := registered(n, reg, by, time.Now())
 	if news == nil {
-		return nil // a reconnect that brings no news costs no log entry
+		return nil // a reconnect without changes needs no log entry
 	}
 	t.warnContested(ctx, n, reg.GetDescription())
 	timeout := time.NewTimer(registerTimeout)
@@ -39,7 +39,7 @@ func (t *term) register(ctx context.Context, nodeID string, reg *dispatchpb.Regi
 	}
 }
 
-// mustBeCurrent refuses a node that follows a later recovery than this manager knows of.
+// mustBeCurrent rejects a node whose recovery epoch is newer than this manager's.
 func (t *term) mustBeCurrent(ctx context.Context, nodeID string, reg *dispatchpb.Register) error {
 	if reg.GetEpoch() <= t.cfg.Store.State().Cluster().GetRecovery().GetEpoch() {
 		return nil
@@ -48,8 +48,8 @@ func (t *term) mustBeCurrent(ctx context.Context, nodeID string, reg *dispatchpb
 	return fmt.Errorf("this manager is from before the recovery that node %s follows: %w", nodeID, errdefs.ErrFailedPrecondition)
 }
 
-// warnContested tells that the node listens for the cluster where services
-// publish: it is left out there, and says so itself.
+// warnContested logs a warning if the node listens for cluster traffic on a port that a service
+// publishes. The node does not publish that port, and also reports the conflict itself.
 func (t *term) warnContested(ctx context.Context, n *clusterpb.Node, d *clusterpb.NodeDescription) {
 	says := &clusterpb.Node{Description: d, RaftAddr: n.GetRaftAddr()}
 	for _, key := range t.cfg.Store.State().Contested(says) {
@@ -58,7 +58,7 @@ func (t *term) warnContested(ctx context.Context, n *clusterpb.Node, d *clusterp
 	}
 }
 
-// registered returns what a node's registration changes, or nil.
+// registered returns the update that a node's registration causes, or nil if nothing changes.
 func registered(n *clusterpb.Node, reg *dispatchpb.Register, by daemon, now time.Time) *raftpb.ObserveNode {
 	status, held, kept := connected(reg.GetDescription(), by, now), fitting(reg.GetImages()), fitting(reg.GetVolumes())
 	if n.GetStatus().GetState() == status.GetState() && n.GetStatus().GetInstance() == by.instance &&

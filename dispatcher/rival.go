@@ -11,20 +11,18 @@ import (
 )
 
 const (
-	// rivalAnswer is how long the daemon that has a node's session may take to
-	// show that it lives when another one comes with the node's identity. A
-	// machine that lost its power and is back waits that long.
+	// rivalAnswer is how long the daemon with a node's session has to respond when another daemon
+	// connects with the same identity. A host that reconnects after a power loss waits this long.
 	rivalAnswer = time.Second
-	// rivalReturn is how long the daemon that had the session last may take to
-	// come back before one at another address gets it. A living one looks for a
-	// manager more often than that, see dispatcher/agent.
+	// rivalReturn is how long the session's previous daemon has to reconnect before a daemon at
+	// another address gets the session. A live daemon retries more often than this; see
+	// dispatcher/agent.
 	rivalReturn = 2500 * time.Millisecond
 )
 
-// alone returns nil once no other daemon than by is the node: a machine that
-// has a copy of the node's state directory is refused for as long as the
-// original lives, instead of each taking the session from the other, and each
-// telling that the other's tasks are gone.
+// alone returns an error if a live daemon other than by uses this node's identity. A host with a
+// copy of the node's state directory is rejected while the original is alive. Otherwise each would
+// take the session from the other and report the other's tasks as gone.
 func (t *term) alone(ctx context.Context, nodeID string, by daemon) error {
 	rival := t.rival(ctx, nodeID, by)
 	if rival == nil || !rival.answers(ctx) {
@@ -36,12 +34,12 @@ func (t *term) alone(ctx context.Context, nodeID string, by daemon) error {
 		"empty that directory and join with a token, or stop the other machine: %w", nodeID, rival.by.addr, by.addr, errdefs.ErrFailedPrecondition)
 }
 
-// rival returns the session that another daemon has with the node's identity,
-// or nil. One that the state tells of may have a moment to come back.
+// rival returns the session of another daemon with the node's identity, or nil. A daemon that is
+// recorded in the state gets a short time to reconnect.
 func (t *term) rival(ctx context.Context, nodeID string, by daemon) *session {
 	n, _ := t.cfg.Store.State().Node(nodeID)
 	was := n.GetStatus()
-	// A daemon that comes back from the same address is the same machine's.
+	// A daemon that reconnects from the same address runs on the same host.
 	moved := was.GetInstance() != "" && was.GetInstance() != by.instance && call.Host(was.GetAddr()) != call.Host(by.addr)
 	ctx, cancel := context.WithTimeout(ctx, rivalReturn)
 	defer cancel()
@@ -63,10 +61,10 @@ func (t *term) rival(ctx context.Context, nodeID string, by daemon) *session {
 	}
 }
 
-// answers asks the node to say something, and reports whether it does.
+// answers probes the node with a heartbeat and reports whether it responds.
 func (s *session) answers(ctx context.Context) bool {
 	select {
-	case <-s.lives: // what it said before
+	case <-s.lives: // discard an earlier signal
 	default:
 	}
 	s.post(func(o *outbox) { o.heartbeats++ })

@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// as registers the node as that run of a daemon.
+// as registers the node with the given daemon instance ID.
 func (w *wire) as(instance string) {
 	w.t.Helper()
 	w.say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: &dispatchpb.Register{
@@ -22,7 +22,8 @@ func (w *wire) as(instance string) {
 	}}})
 }
 
-// live answers the manager's heartbeats, and says when the session ended.
+// live responds to the manager's heartbeats. The returned channel receives the error that ends the
+// session.
 func (w *wire) live(ctx context.Context) (ended <-chan error) {
 	c := make(chan error, 1)
 	go func() {
@@ -40,17 +41,17 @@ func (w *wire) live(ctx context.Context) (ended <-chan error) {
 	return c
 }
 
-// TestOneNodeTwoMachines: who has a copy of a node's state directory does not
-// take the session from the one that lives, whoever leads.
+// TestOneNodeTwoMachines checks that a daemon with a copy of a node's state directory cannot take
+// the session from the live daemon, under any leader.
 func TestOneNodeTwoMachines(t *testing.T) {
 	const second = "second"
 	tests := map[string]struct {
-		// elsewhere: the state tells of a daemon at another address.
+		// elsewhere means that the state records a daemon at another address.
 		elsewhere bool
-		// first is what the first daemon does: it "lives", is "silent", "comes" a
-		// second later, or is "gone".
+		// first is the first daemon's behavior: it "lives", is "silent", "comes" a second later, or is
+		// "gone".
 		first    string
-		instance string // of the second
+		instance string // of the second daemon
 		admitted bool
 	}{
 		"a copy while the node lives":         {first: "lives", instance: second},

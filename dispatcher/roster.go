@@ -14,20 +14,19 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// roster is the nodes as the leader sees them: who has a session, how long
-// each may be silent, and what all of them hold.
+// roster is the leader's table of nodes: their sessions, their leases and the low-water mark.
 type roster struct {
 	statuses *statusQueue
-	// lowWaterDue asks the plan loop to look at the low-water mark again.
+	// lowWaterDue signals the plan loop to recompute the low-water mark.
 	lowWaterDue chan struct{}
 
 	mu     sync.Mutex
 	byNode map[string]*session
-	// arrived is closed, and made anew, whenever a session is admitted.
+	// arrived is closed and replaced whenever a session is admitted.
 	arrived  chan struct{}
 	leases   *lease.Table
 	lowWater uint64
-	// risen is closed, and made anew, whenever lowWater rises.
+	// risen is closed and replaced whenever lowWater rises.
 	risen chan struct{}
 	// ownExpired is set once the lease of the leader's own node has expired in this term.
 	ownExpired bool
@@ -40,8 +39,8 @@ func newRoster(leases *lease.Table, statuses *statusQueue) *roster {
 	}
 }
 
-// session returns the node's session, nil if it has none, and what is closed
-// when a session is admitted.
+// session returns the node's session, or nil, and a channel that is closed when any session is
+// admitted.
 func (r *roster) session(nodeID string) (*session, <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -55,8 +54,8 @@ func (r *roster) len() int {
 	return len(r.byNode)
 }
 
-// admit makes s the node's session and ends the one it had. The node has the
-// status since it registered.
+// admit makes s the node's session and closes the previous one. status is the node's status since
+// it registered.
 func (r *roster) admit(s *session, status *clusterpb.NodeStatus) {
 	r.mu.Lock()
 	old := r.byNode[s.nodeID]
@@ -74,7 +73,7 @@ func (r *roster) admit(s *session, status *clusterpb.NodeStatus) {
 	}
 }
 
-// dismiss notes that s ended, unless the node has another session already.
+// dismiss records that s has closed, unless the node already has another session.
 func (r *roster) dismiss(s *session) {
 	r.statuses.leave(s)
 	r.mu.Lock()
@@ -86,8 +85,8 @@ func (r *roster) dismiss(s *session) {
 	}
 }
 
-// expel ends the lease and the session of a node that is down or gone. It may
-// still be connected and silent: it has to register anew. r.mu is held.
+// expel removes the lease and the session of a node that is down or deleted. The node may still be
+// connected but silent, and must register again. r.mu is held.
 func (r *roster) expel(nodeID string) {
 	r.leases.Forget(nodeID)
 	r.endSession(nodeID)
@@ -126,13 +125,13 @@ func (r *roster) suspect(nodeID string) {
 	s := r.byNode[nodeID]
 	r.mu.Unlock()
 	if connected && s != nil {
-		// A heartbeat that answers none asks the worker for one.
+		// An unsolicited heartbeat requests a heartbeat from the worker.
 		s.post(func(o *outbox) { o.heartbeats++ })
 	}
 }
 
-// goodbye notes a planned stop, unless the node is back already. Of a machine
-// that shuts down nothing is left to wait for.
+// goodbye records a graceful disconnect, unless the node has already reconnected. A host that is
+// shutting down gets no grace period.
 func (r *roster) goodbye(s *session) {
 	now := time.Now()
 	r.mu.Lock()
@@ -168,7 +167,7 @@ func (r *roster) tick(now time.Time) time.Duration {
 	return r.leases.Tick(now)
 }
 
-// spread wakes the sessions that a new plan of st concerns, and updates the leases.
+// spread wakes the sessions affected by a new plan of st, and updates the leases.
 func (r *roster) spread(s plan.Step, st *state.State) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -219,7 +218,7 @@ func (r *roster) expired(now time.Time) (ids []string, silence time.Duration, ne
 	return ids, silence, next
 }
 
-// lose ends the leases and sessions of nodes that were declared down.
+// lose removes the leases and sessions of nodes that were marked down.
 func (r *roster) lose(ids []string) {
 	r.mu.Lock()
 	for _, id := range ids {

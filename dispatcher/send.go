@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-// send tells the node what it should be until the session ends.
+// send streams the desired state to the node until the session closes.
 func (t *term) send(str stream, s *session, ended <-chan error) error {
 	period := t.nodes.period()
 	err := str.Send(&dispatchpb.SessionResponse{Kind: &dispatchpb.SessionResponse_Registered{Registered: &dispatchpb.Registered{
@@ -20,7 +20,7 @@ func (t *term) send(str stream, s *session, ended <-chan error) error {
 	if err != nil {
 		return err
 	}
-	var base *plan.Set // what the node was told
+	var base *plan.Set // the last set sent to the node
 	wake(s.wake)
 	for {
 		select {

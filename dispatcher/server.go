@@ -15,15 +15,14 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// registerTimeout bounds how long a worker may take to say who it is, and the
-// leader to write it down.
+// registerTimeout limits how long a worker may take to register, and how long the leader may take
+// to store the registration.
 const registerTimeout = 5 * time.Second
 
-// Config is what a Server needs. Store, Leader and Log are required.
+// Config configures a Server. Store, Leader and Log are required.
 type Config struct {
 	Store Store
-	// Leader returns the control address, HOST:PORT, of the manager that leads
-	// now, or "" when that is not known.
+	// Leader returns the control address (HOST:PORT) of the current leader, or "" if it is unknown.
 	Leader func() string
 	// Self is the ID of this manager's own node, which it never declares down.
 	Self string
@@ -40,15 +39,15 @@ type Server struct {
 	cfg Config
 
 	mu   sync.Mutex
-	term *term // nil while another manager leads
+	term *term // nil unless this manager is the leader
 }
 
 // New returns a Server that redirects until Lead is called.
 func New(cfg Config) *Server { return &Server{cfg: cfg} }
 
-// Lead serves the nodes' sessions until ctx is done, which is how leadership
-// ends. Call it after the raft barrier: State must hold everything earlier
-// leaders committed. It returns nil on cancel, once every session has ended.
+// Lead serves node sessions until ctx is done, which signals the loss of leadership. Call it after
+// the raft barrier: State must contain everything that earlier leaders committed. After
+// cancellation it returns nil once all sessions have closed.
 func (s *Server) Lead(ctx context.Context) error {
 	changes := s.cfg.Store.Subscribe() // before the term reads its first state
 	defer changes.Close()
@@ -66,7 +65,7 @@ func (s *Server) Lead(ctx context.Context) error {
 	s.mu.Lock()
 	s.term = nil
 	s.mu.Unlock()
-	t.close() // before the wait: a session may have found the term a moment ago
+	t.close() // before the wait: a session may have just obtained the term
 	t.sessions.Wait()
 	return err
 }
@@ -77,16 +76,16 @@ func (s *Server) leading() *term {
 	return s.term
 }
 
-// Suspect is gossip's hint that a node may be lost. It is never a verdict: it
-// makes the leader ask the node, or wait less for one whose stream broke.
+// Suspect takes a hint from gossip that a node may be lost. It never marks the node down. The
+// leader probes the node, or shortens the timeout if the node's stream is broken.
 func (s *Server) Suspect(nodeID string) {
 	if t := s.leading(); t != nil {
 		t.nodes.suspect(nodeID)
 	}
 }
 
-// SubscribeLogs hands a log subscription to a node's session. Unavailable
-// when the node is not connected or another manager leads.
+// SubscribeLogs passes a log subscription to a node's session. It returns Unavailable if the node
+// is not connected or this manager is not the leader.
 func (s *Server) SubscribeLogs(nodeID string, sub *dispatchpb.LogSubscription) error {
 	if t := s.leading(); t != nil {
 		if sess, _ := t.nodes.session(nodeID); sess != nil {
@@ -107,8 +106,8 @@ func (s *Server) Connected(nodeID string) bool {
 	return sess != nil
 }
 
-// Load returns how many nodes have a session, and how many statuses of tasks and nodes
-// wait to be proposed. Both are 0 while another manager leads.
+// Load returns the number of sessions and the number of task and node statuses waiting to be
+// proposed. Both are 0 unless this manager is the leader.
 func (s *Server) Load() (sessions, statuses int) {
 	t := s.leading()
 	if t == nil {
@@ -117,7 +116,7 @@ func (s *Server) Load() (sessions, statuses int) {
 	return t.nodes.len(), t.statuses.len()
 }
 
-// Session implements the wire; see dispatch.proto.
+// Session implements the Session RPC; see dispatch.proto.
 func (s *Server) Session(stream grpc.BidiStreamingServer[dispatchpb.SessionRequest, dispatchpb.SessionResponse]) error {
 	nodeID, err := call.Node(stream.Context())
 	if err != nil {

@@ -38,7 +38,7 @@ type cluster struct {
 	deposed func()
 }
 
-// run calls f inside a bubble, with managers m1 and m2, of which m1 leads.
+// run calls f inside a synctest bubble, with managers m1 (the leader) and m2.
 func run(t *testing.T, f func(*cluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -103,7 +103,7 @@ func (c *cluster) propose(changes ...*raftpb.Change) {
 	}
 }
 
-// join adds a node and runs its session; stop is the end of its daemon.
+// join adds a node and runs its session. stop simulates its daemon exiting.
 func (c *cluster) join(id string) (w *dispatchertest.Worker, stop func()) {
 	c.propose(known(id))
 	return c.start(id)
@@ -127,7 +127,7 @@ func (c *cluster) state(id string) clusterpb.NodeStatus_State {
 	return n.GetStatus().GetState()
 }
 
-// until waits, on the fake clock, and returns how long it took.
+// until waits for ok on the fake clock and returns how long it took.
 func (c *cluster) until(what string, ok func() bool) time.Duration {
 	c.t.Helper()
 	start := time.Now()
@@ -143,7 +143,7 @@ func (c *cluster) down(id string) func() bool {
 	return func() bool { return c.state(id) == clusterpb.NodeStatus_STATE_DOWN }
 }
 
-// runs makes a task that runs on the node.
+// runs creates a running task on the node.
 func (c *cluster) runs(id, node string) {
 	c.propose(
 		state.CreateTask(&clusterpb.Task{
@@ -258,7 +258,7 @@ func TestNewLeaderLosesNobody(t *testing.T) {
 		c.join("n2")
 		time.Sleep(5 * time.Second)
 		c.depose()
-		time.Sleep(30 * time.Second) // nobody leads
+		time.Sleep(30 * time.Second) // no leader
 		c.network.Stall("n2")
 		c.lead("m2")
 		if d := c.until("n2 to be down", c.down("n2")); d < 5*time.Second || d > 6*time.Second+10*time.Millisecond {
@@ -317,8 +317,8 @@ func TestStatusesAreRecordedOnceCommitted(t *testing.T) {
 	})
 }
 
-// TestLowWaterMarkHandshake: a task leaves the mesh; its node hears that it may stop
-// once every live node has acknowledged that, and not before.
+// TestLowWaterMarkHandshake removes a task from the mesh. Its node may stop it only after every
+// live node has acknowledged the removal.
 func TestLowWaterMarkHandshake(t *testing.T) {
 	run(t, func(c *cluster) {
 		w1, _ := c.join("n1")
@@ -333,7 +333,7 @@ func TestLowWaterMarkHandshake(t *testing.T) {
 		if f := w1.View().LowWaterMark; f >= task.GetDesiredIndex() {
 			t.Fatalf("low-water mark %d although n2 has not acknowledged %d", f, task.GetDesiredIndex())
 		}
-		// Its neighbour was told: the endpoint is gone.
+		// The other node was notified that the endpoint is gone.
 		msgs := w2.View().Messages
 		if ports := msgs[len(msgs)-1].GetGonePorts(); len(ports) != 1 {
 			t.Fatalf("n2 was last sent %v, want the port gone", msgs[len(msgs)-1])
@@ -347,8 +347,8 @@ func TestLowWaterMarkHandshake(t *testing.T) {
 	})
 }
 
-// TestLowWaterMarkPassesQuietNodes: a change that does not concern other nodes is
-// not sent to them, and must not hold the low-water mark up.
+// TestLowWaterMarkPassesQuietNodes checks that a change is not sent to unaffected nodes, and that
+// they do not hold back the low-water mark.
 func TestLowWaterMarkPassesQuietNodes(t *testing.T) {
 	run(t, func(c *cluster) {
 		w1, _ := c.join("n1")

@@ -28,30 +28,31 @@ type session struct {
 	kicked chan struct{}
 	kick   func()
 	wake   chan struct{}
-	// lives receives whenever the node said something.
+	// lives is signaled on every message from the node.
 	lives chan struct{}
 	// format is the cluster's state format before the node registered.
 	format uint32
 
 	mu  sync.Mutex
 	out outbox
-	due due // the plan may hold news for this node
-	// working: the sender is finding out what the news are, or sending them.
+	due due // the plan may have changes for this node
+	// working is set while the sender computes or sends the changes.
 	working bool
 	// sent is the index of the last assignments sent, acked the highest index
 	// the node acknowledged in this session.
 	sent, acked uint64
 	// awaited are the desired indexes of tasks that wait for the low-water mark.
 	awaited []uint64
-	// goodbye is closed once the node's good-bye is recorded; nil when it said none.
+	// goodbye is closed once the node's graceful disconnect is recorded. It is nil if the node has
+	// not sent a Goodbye.
 	goodbye <-chan struct{}
-	// stopping: the node's machine shuts down.
+	// stopping is set when the node's host is shutting down.
 	stopping bool
-	// lowWaterSent is the last low-water mark the node was told.
+	// lowWaterSent is the last low-water mark sent to the node.
 	lowWaterSent uint64
 }
 
-// outbox is what a session has to send beside assignments.
+// outbox holds a session's pending messages other than assignments.
 type outbox struct {
 	heartbeats int
 	recorded   uint64
@@ -66,7 +67,7 @@ func newSession(nodeID string, by daemon) *session {
 	}
 }
 
-// post adds to what is to be sent.
+// post updates the outbox and wakes the sender.
 func (s *session) post(f func(*outbox)) {
 	s.mu.Lock()
 	f(&s.out)
@@ -79,8 +80,7 @@ func (t *term) serve(str stream, nodeID string) error {
 	ctx := str.Context()
 	in := make(chan *dispatchpb.SessionRequest)
 	ended := make(chan error, 1)
-	// Recv has no timeout of its own: this goroutine ends when serve returns,
-	// which ends the stream.
+	// Recv has no timeout. This goroutine exits when serve returns, which closes the stream.
 	t.sessions.Go(func() { ended <- receive(str, in) })
 
 	reg, err := t.awaitRegister(in, ended)
@@ -115,8 +115,7 @@ func (t *term) serve(str stream, nodeID string) error {
 
 // exchange handles the messages of an admitted session and sends its assignments until it ends.
 func (t *term) exchange(str stream, s *session, in <-chan *dispatchpb.SessionRequest, ended <-chan error) error {
-	// The reader must not wait for the sender: heartbeats go on arriving while
-	// a slow node takes its time to read.
+	// The reader must not wait for the sender: heartbeats continue to arrive while a slow node reads.
 	stop, handled := make(chan struct{}), make(chan struct{})
 	t.sessions.Go(func() {
 		defer close(handled)
@@ -133,15 +132,15 @@ func (t *term) exchange(str stream, s *session, in <-chan *dispatchpb.SessionReq
 	t.sessions.Go(func() { sent <- t.send(str, s, ended) })
 	err := t.awaitSender(s, sent)
 	close(stop)
-	<-handled // what was received is dealt with before the node is told
+	<-handled // handle all received messages before closing the stream
 	if err != nil {
 		return err
 	}
 	return t.awaitGoodbye(str.Context(), s)
 }
 
-// awaitGoodbye waits until the good-bye is recorded, if there was one: the end
-// of the session tells the node that it is.
+// awaitGoodbye waits until the node's Goodbye, if any, is recorded. The node takes the close of the
+// session as confirmation.
 func (t *term) awaitGoodbye(ctx context.Context, s *session) error {
 	s.mu.Lock()
 	recorded := s.goodbye
@@ -160,11 +159,11 @@ func (t *term) awaitGoodbye(ctx context.Context, s *session) error {
 	return fmt.Errorf("record the good-bye of node %s: another manager leads, or no quorum of them answers: %w", s.nodeID, errdefs.ErrUnavailable)
 }
 
-// farewell is how long a node may take to read what it is told at the end.
+// farewell is how long a node has to read the final messages of a session.
 const farewell = time.Second
 
-// awaitSender waits until the session is over. A send to a node that does not
-// read waits for ever, unless the stream ends: returning ends it.
+// awaitSender waits until the session is over. A send to a node that does not read blocks until the
+// stream closes, and returning closes it.
 func (t *term) awaitSender(s *session, sent <-chan error) error {
 	select {
 	case err := <-sent:
@@ -182,8 +181,7 @@ func (t *term) awaitSender(s *session, sent <-chan error) error {
 	}
 }
 
-// awaitRegister returns the first message of a session, or nil when the term
-// ended before it came.
+// awaitRegister returns the first message of a session, or nil if the term ends first.
 func (t *term) awaitRegister(in <-chan *dispatchpb.SessionRequest, ended <-chan error) (*dispatchpb.Register, error) {
 	timeout := time.NewTimer(registerTimeout)
 	defer timeout.Stop()
@@ -206,7 +204,7 @@ func (t *term) awaitRegister(in <-chan *dispatchpb.SessionRequest, ended <-chan 
 	}
 }
 
-// receive passes messages on until the stream ends.
+// receive forwards messages to in until the stream closes.
 func receive(str stream, in chan<- *dispatchpb.SessionRequest) error {
 	for {
 		msg, err := str.Recv()
@@ -216,7 +214,7 @@ func receive(str stream, in chan<- *dispatchpb.SessionRequest) error {
 		if err != nil {
 			return err
 		}
-		text.CleanMessage(msg) // the node may be anybody's by now
+		text.CleanMessage(msg) // the node may be compromised
 		select {
 		case in <- msg:
 		case <-str.Context().Done():
@@ -225,13 +223,13 @@ func receive(str stream, in chan<- *dispatchpb.SessionRequest) error {
 	}
 }
 
-// handle takes one message of the worker. It never waits for the network or
-// for raft, so that heartbeats behind it are seen in time.
+// handle processes one message from the worker. It never blocks on the network or on raft, so that
+// later heartbeats are processed in time.
 func (t *term) handle(s *session, msg *dispatchpb.SessionRequest) {
 	if s.format != format.Of(t.cfg.Store.State().Cluster()) {
-		s.kick() // it registers again, with the fields that the old format had no room for
+		s.kick() // it registers again, with the fields missing from the old format
 	}
-	// Whatever the node says, it lives.
+	// Any message shows that the node is alive.
 	t.nodes.heard(s.nodeID)
 	wake(s.lives)
 	switch k := msg.GetKind().(type) {
@@ -250,14 +248,14 @@ func (t *term) handle(s *session, msg *dispatchpb.SessionRequest) {
 	case *dispatchpb.SessionRequest_Goodbye:
 		t.nodes.goodbye(s)
 	case *dispatchpb.SessionRequest_Register:
-		s.kick() // a session has one register; the worker lost track
+		s.kick() // only one Register per session; the worker is out of sync
 	}
 }
 
-// describe takes what the node says of itself by now.
+// describe handles an updated node description.
 func (t *term) describe(s *session, d *clusterpb.NodeDescription) {
 	if err := t.maySay(s.nodeID, d); err != nil {
-		s.kick() // it learns why when it registers again
+		s.kick() // it gets the error when it registers again
 		return
 	}
 	if n, ok := t.cfg.Store.State().Node(s.nodeID); ok {

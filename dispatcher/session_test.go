@@ -19,13 +19,13 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// wire is a session as it is spoken, without the rules that an agent keeps to.
+// wire is a raw session stream, without the rules that an agent follows.
 type wire struct {
 	dispatchpb.DispatcherService_SessionClient
 	t *testing.T
 }
 
-// speak opens a session of the node with a manager. It ends with the test.
+// speak opens a session between the node and a manager. It is closed when the test ends.
 func (c *cluster) speak(id, addr string) *wire {
 	c.t.Helper()
 	conn, err := c.network.Dialer(id)(c.t.Context(), addr)
@@ -62,7 +62,7 @@ func (w *wire) beat() {
 	w.say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Heartbeat{Heartbeat: &dispatchpb.Heartbeat{}}})
 }
 
-// until reads on to a message that is, or the end of the session.
+// until reads until a message matches or the session ends.
 func (w *wire) until(is func(*dispatchpb.SessionResponse) bool) (*dispatchpb.SessionResponse, error) {
 	for {
 		msg, err := w.Recv()
@@ -88,7 +88,7 @@ func TestHowSessionsAreRefused(t *testing.T) {
 	tests := map[string]struct {
 		node  string
 		begin func(*wire)
-		after time.Duration // it is refused
+		after time.Duration // time until rejection
 		is    func(error) bool
 	}{
 		"it does not register first": {"n1", (*wire).beat, 0, errdefs.IsFailedPrecondition},
@@ -131,7 +131,7 @@ func TestManagerThatDoesNotLeadNamesTheLeader(t *testing.T) {
 	})
 }
 
-// Leadership that ends in the middle of a session sends the node on.
+// Losing leadership in the middle of a session redirects the node.
 func TestDeposedLeaderSendsItsNodesOn(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.propose(known("n1"))
@@ -170,8 +170,8 @@ func TestRegisteredNodeIsToldThePeriodOfTheCluster(t *testing.T) {
 	})
 }
 
-// A daemon that restarts may be back before the leader noticed that it was
-// gone: the new session counts, and the end of the old one takes nothing away.
+// A restarted daemon may reconnect before the leader notices that it was gone. The new session
+// wins, and closing the old one does not affect it.
 func TestNewSessionOfANodeReplacesTheOld(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.propose(known("n1"))
@@ -198,7 +198,7 @@ func TestNewSessionOfANodeReplacesTheOld(t *testing.T) {
 	})
 }
 
-// Nodes reconnect all the time; only news are worth a log entry.
+// Nodes reconnect often, so a registration is written to the log only if it changes something.
 func TestRegistrationIsWrittenDownWhenItIsNews(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.propose(known("n1"))
@@ -247,8 +247,8 @@ func TestImagesOfANodeAreWrittenDown(t *testing.T) {
 	})
 }
 
-// TestWhatANodeSaysIsData: a node that may be anybody's by now steers no
-// terminal of those who look at it.
+// TestWhatANodeSaysIsData checks that a compromised node cannot inject control characters into
+// users' terminals.
 func TestWhatANodeSaysIsData(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.propose(known("n1"))
@@ -267,9 +267,9 @@ func TestWhatANodeSaysIsData(t *testing.T) {
 	})
 }
 
-// TestTroublesOfANode: a connected node that cannot do its work is unwell, in
-// its own words, from the registration on or later; what only warns leaves it
-// ready. It keeps its lease and the time since which it is what it is.
+// TestTroublesOfANode checks node conditions. A connected node that reports it cannot work, at
+// registration or later, is unwell with its own message. Warnings alone leave it ready. It keeps
+// its lease, and its Since time changes only with its state.
 func TestTroublesOfANode(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.propose(known("n1"))
@@ -288,7 +288,7 @@ func TestTroublesOfANode(t *testing.T) {
 			troubles, warnings []string
 			state              clusterpb.NodeStatus_State
 			message            string
-			since              bool // it is what it was
+			since              bool // Since is unchanged
 		}{
 			{[]string{"disk: slow"}, nil, clusterpb.NodeStatus_STATE_UNWELL, "disk: slow", true},
 			{[]string{"a", "b"}, []string{"c", "d", "e"}, clusterpb.NodeStatus_STATE_UNWELL, "a; b; c; and 2 more", true},
@@ -312,13 +312,13 @@ func TestTroublesOfANode(t *testing.T) {
 				t.Errorf("with %v it is so since %v, before %v", d, n.GetStatus().GetSince().AsTime(), before.GetStatus().GetSince().AsTime())
 			}
 		}
-		// A lease like any other's.
+		// Its lease expires like any other.
 		c.until("the end of its lease", c.down("n1"))
 	})
 }
 
-// TestNodeThatDoesNotRead holds up neither the end of a term nor the next one:
-// a send to it waits for ever.
+// TestNodeThatDoesNotRead checks that a send that blocks forever delays neither the end of a term
+// nor the next term.
 func TestNodeThatDoesNotRead(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.propose(known("n1"))

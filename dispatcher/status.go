@@ -19,20 +19,19 @@ import (
 )
 
 const (
-	// maxBatch is how many changes go into one log entry.
+	// maxBatch is the maximum number of changes in one log entry.
 	maxBatch = 500
 	// maxBatchBytes keeps log entries small where statuses carry long outputs.
 	maxBatchBytes = 512 << 10
-	// maxStatus is how long in bytes the status of a task may be, beside
-	// maxStatusPort for each of its ports.
+	// maxStatus is the maximum size of a task status in bytes, plus maxStatusPort for each of the
+	// task's ports.
 	maxStatus, maxStatusPort = 64 << 10, 32
 )
 
-// statusQueue gathers what workers report while the last batch is being
-// committed: under load batches grow, when idle a report goes out at once. It
-// keeps the newest status of each task that a node has, so it is bounded by their
-// number, whatever nodes say and however long a commit takes. What of it is
-// more than its node's allowance stays, and newer replaces it.
+// statusQueue collects worker reports while the previous batch is being committed. Under load,
+// batches grow; when idle, a report is proposed immediately. The queue keeps only the latest status
+// of each assigned task, so the number of tasks bounds its size, regardless of report volume and
+// commit latency. Updates that exceed a node's rate limit stay queued, and newer ones replace them.
 type statusQueue struct {
 	due chan struct{}
 
@@ -41,30 +40,30 @@ type statusQueue struct {
 	nodes map[string]*nodeNews
 	// upTo is the sequence up to which a session's reports are queued.
 	upTo map[*session]uint64
-	// spent are the allowances that are not full.
+	// spent holds the token buckets that are not full.
 	spent map[string]*allowance
 }
 
-// nodeNews is what was seen of a node and is not written down.
+// nodeNews is a node update that has not been committed yet.
 type nodeNews struct {
 	seen    *raftpb.ObserveNode
-	written chan struct{} // closed once it is
-	held    bool          // it waits for its node's allowance
+	written chan struct{} // closed once it is committed
+	held    bool          // delayed by the node's rate limit
 }
 
-// taken is what was in the queue and may be written down.
+// taken is a batch that was removed from the queue and is ready to commit.
 type taken struct {
 	changes []*raftpb.Change
 	upTo    map[*session]uint64
 	written []chan struct{}
-	// held are the nodes of which something stayed, and again is how long until
-	// some of that may be written down.
+	// held lists the nodes with rate-limited updates still in the queue. again is the time until the
+	// first of them may be committed.
 	held  map[string]struct{}
 	again time.Duration
 }
 
-// reportKey keeps what nodes say apart: one that speaks of another's task must
-// not stand in for the node that has it.
+// reportKey separates reports by node, so that a report about another node's task cannot replace
+// the owner's report.
 type reportKey struct{ taskID, nodeID string }
 
 func newStatusQueue() *statusQueue {
@@ -80,7 +79,7 @@ func (q *statusQueue) len() int {
 	return len(q.tasks) + len(q.nodes)
 }
 
-// put queues what a session reported of tasks that st knows its node to have.
+// put queues a session's reports for the tasks that st assigns to its node.
 func (q *statusQueue) put(st *state.State, s *session, sequence uint64, reports []*dispatchpb.TaskReport) {
 	q.mu.Lock()
 	for _, rep := range reports {
@@ -99,9 +98,8 @@ func (q *statusQueue) put(st *state.State, s *session, sequence uint64, reports 
 	wake(q.due)
 }
 
-// putNode queues what was seen of a node; set fields replace earlier ones.
-// All news of nodes go this way, so they are written down in order. The
-// channel is closed once they are.
+// putNode queues a node update; its set fields replace earlier ones. All node updates go through
+// it, so they are committed in order. The channel is closed once the update is committed.
 func (q *statusQueue) putNode(o *raftpb.ObserveNode) (written <-chan struct{}) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -127,15 +125,15 @@ func (q *statusQueue) putNode(o *raftpb.ObserveNode) (written <-chan struct{}) {
 	return n.written
 }
 
-// leave drops the sequence of a session that has ended: nobody is to be told.
+// leave drops the sequence of a closed session, which needs no confirmation.
 func (q *statusQueue) leave(s *session) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	delete(q.upTo, s)
 }
 
-// drop drops what is held of nodes that are about to be declared down: it is
-// older than that.
+// drop discards the rate-limited updates of nodes that are about to be marked down, because those
+// updates are older.
 func (q *statusQueue) drop(ids []string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -146,13 +144,14 @@ func (q *statusQueue) drop(ids []string) {
 	}
 }
 
-// take takes what may be written down. st tells which tasks a node may speak of.
+// take removes and returns the updates that are ready to commit. st determines which tasks a node
+// may report on.
 func (q *statusQueue) take(st *state.State, now time.Time) taken {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	maps.DeleteFunc(q.spent, func(_ string, a *allowance) bool { return a.full.Before(now) })
 	t := taken{upTo: make(map[*session]uint64), held: make(map[string]struct{})}
-	bytes := make(map[string]int) // of each node's news
+	bytes := make(map[string]int) // size of each node's updates
 	for key, status := range q.tasks {
 		task, ok := st.Task(key.taskID)
 		if ok && news(task, key.nodeID, status) {
@@ -187,7 +186,7 @@ func (q *statusQueue) take(st *state.State, now time.Time) taken {
 	return t
 }
 
-// hold reports whether a node's news have to wait, and notes so in t.
+// hold reports whether a node's updates are rate-limited, and records that in t.
 func (q *statusQueue) hold(nodeID string, now time.Time, t *taken) bool {
 	a := q.spent[nodeID]
 	if a == nil {
@@ -211,14 +210,14 @@ func (q *statusQueue) spend(nodeID string, now time.Time, bytes int) {
 	q.spent[nodeID].spend(now, bytes)
 }
 
-// news reports whether a report is to be written down: it is by the task's
-// own node, about what a node can know, and not behind what is known.
+// news reports whether a status should be stored: it comes from the task's own node, has a state
+// that nodes may report, and is not behind the stored state.
 func news(t *clusterpb.Task, nodeID string, status *clusterpb.TaskStatus) bool {
 	return t.GetNodeId() == nodeID && lifecycle.Reportable(status.GetState()) && lifecycle.Advances(t.GetStatus().GetState(), status.GetState())
 }
 
-// bounded is a status, or what counts of it when a node says more of a task than
-// there can be to say: managers keep it for as long as the task.
+// bounded returns status, or only its state and time with an error message if it is too large.
+// Managers keep the status for as long as they keep the task.
 func bounded(t *clusterpb.Task, status *clusterpb.TaskStatus) *clusterpb.TaskStatus {
 	size, limit := proto.Size(status), maxStatus+maxStatusPort*len(t.GetPorts())
 	if size <= limit {
@@ -230,7 +229,7 @@ func bounded(t *clusterpb.Task, status *clusterpb.TaskStatus) *clusterpb.TaskSta
 	}
 }
 
-// batches cuts changes into log entries.
+// batches splits changes into log entries.
 func batches(changes []*raftpb.Change) (cut [][]*raftpb.Change) {
 	start, size := 0, 0
 	for i, c := range changes {
@@ -247,10 +246,10 @@ func batches(changes []*raftpb.Change) (cut [][]*raftpb.Change) {
 	return cut
 }
 
-// statusLoop writes reports down and tells the workers once they are.
+// statusLoop commits reports and then confirms them to the workers.
 func (t *term) statusLoop(ctx context.Context) error {
 	var again <-chan time.Time
-	told := make(map[string]time.Time) // of which nodes it was said, and when
+	told := make(map[string]time.Time) // time of the last warning, by node
 	for {
 		select {
 		case <-ctx.Done():
@@ -278,8 +277,7 @@ func (t *term) statusLoop(ctx context.Context) error {
 	}
 }
 
-// tellHeld says once a minute of each node that it has more news than are
-// written down as they come.
+// tellHeld logs a warning for each rate-limited node, at most once a minute.
 func (t *term) tellHeld(ctx context.Context, held map[string]struct{}, told map[string]time.Time) {
 	now := time.Now()
 	maps.DeleteFunc(told, func(_ string, at time.Time) bool { return now.Sub(at) >= time.Minute })
@@ -291,7 +289,7 @@ func (t *term) tellHeld(ctx context.Context, held map[string]struct{}, told map[
 	}
 }
 
-// record commits one batch, trying again for as long as this manager leads.
+// record commits one batch, and retries for as long as this manager is the leader.
 func (t *term) record(ctx context.Context, batch []*raftpb.Change) (ok bool) {
 	retry := newBackOff()
 	for {
@@ -302,7 +300,7 @@ func (t *term) record(ctx context.Context, batch []*raftpb.Change) (ok bool) {
 			return true
 		}
 		if ctx.Err() == nil && !errdefs.IsUnavailable(err) {
-			// Refused for good: trying again would hold up everyone's reports.
+			// The error is permanent. A retry would block the reports of all nodes.
 			t.log.ErrorContext(ctx, "write statuses down: refused, dropped", "count", len(batch), "err", err)
 			return true
 		}

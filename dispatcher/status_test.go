@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestTake puts reports, written NODE/TASK:STATE, and reads what of them is to
-// be written down. Task a is on n1 and running, b on n2 and assigned.
+// TestTake queues reports, written as NODE/TASK:STATE, and checks which are to be written. Task a
+// is on n1 and running; b is on n2 and assigned.
 func TestTake(t *testing.T) {
 	st := stateOf(t,
 		state.CreateTask(&clusterpb.Task{Id: "a", ServiceId: "web", Desired: lifecycle.Running, Spec: &clusterpb.TaskSpec{}}),
@@ -66,8 +66,8 @@ func TestTake(t *testing.T) {
 	}
 }
 
-// TestReportsOfNoTask: what a node makes up takes no memory while a commit waits
-// for a disk, however much of it there is.
+// TestReportsOfNoTask checks that any number of reports for nonexistent tasks uses no memory while
+// a commit waits for the disk.
 func TestReportsOfNoTask(t *testing.T) {
 	q, st := newStatusQueue(), stateOf(t)
 	s := newSession("n1", daemon{})
@@ -80,7 +80,7 @@ func TestReportsOfNoTask(t *testing.T) {
 	}
 }
 
-// stateOf returns a state with nodes n1 and n2 and what changes make.
+// stateOf returns a state with nodes n1 and n2 and the changes applied.
 func stateOf(t *testing.T, changes ...*raftpb.Change) *state.State {
 	t.Helper()
 	for _, id := range []string{"n2", "n1"} {

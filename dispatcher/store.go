@@ -8,7 +8,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Store is what the dispatcher needs of the replicated state.
+// Store is the dispatcher's interface to the replicated state.
 type Store interface {
 	State() *state.State
 	Subscribe() *raftstore.Subscription

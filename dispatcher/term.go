@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// term is what a dispatcher keeps while its manager leads. It is made anew
-// with every leadership: what must outlast one is in the replicated state.
+// term is the dispatcher's state while its manager is the leader. Each leadership creates a new
+// one. Anything that must outlive it is in the replicated state.
 type term struct {
 	cfg  Config
 	log  *slog.Logger
@@ -46,7 +46,7 @@ func newTerm(ctx context.Context, cfg Config) *term {
 	return t
 }
 
-// enter counts a session in, unless the term is over.
+// enter registers a session with the term. It returns false if the term is over.
 func (t *term) enter() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -64,7 +64,7 @@ func (t *term) close() {
 	t.stop()
 }
 
-// wake leaves a message that there is something to do; one is enough.
+// wake signals c without blocking. One pending signal is enough.
 func wake(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -45,7 +45,7 @@ func (c *cluster) leadWith(cfg dispatcher.Config) {
 	c.lead("m3")
 }
 
-// TestTermEndsBeforeItsFirstPlan, with sessions connecting.
+// TestTermEndsBeforeItsFirstPlan deposes the leader while sessions are connecting.
 func TestTermEndsBeforeItsFirstPlan(t *testing.T) {
 	run(t, func(c *cluster) {
 		var wires []*wire
@@ -67,7 +67,8 @@ func TestTermEndsBeforeItsFirstPlan(t *testing.T) {
 	})
 }
 
-// TestNodeDiesWhileItRegisters: the registration is committed, so the node needs a lease.
+// TestNodeDiesWhileItRegisters checks that the node gets a lease, because its registration is
+// committed.
 func TestNodeDiesWhileItRegisters(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.propose(known("n1"))
@@ -80,7 +81,8 @@ func TestNodeDiesWhileItRegisters(t *testing.T) {
 	})
 }
 
-// TestLeaderNeverDeclaresItsOwnNodeDown, but reports it if its worker stays silent.
+// TestLeaderNeverDeclaresItsOwnNodeDown also checks that the node is marked unwell if its worker
+// stays silent.
 func TestLeaderNeverDeclaresItsOwnNodeDown(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.propose(known("n1"))
@@ -103,7 +105,8 @@ func TestLeaderNeverDeclaresItsOwnNodeDown(t *testing.T) {
 	})
 }
 
-// TestSilentNodeAfterAnElection is down after 6 s, or after 30 s if it could not have announced a stop.
+// TestSilentNodeAfterAnElection checks that a silent node is down after 6 s, or after 30 s if it
+// could not have announced a stop.
 func TestSilentNodeAfterAnElection(t *testing.T) {
 	for leaderless, want := range map[time.Duration]time.Duration{time.Second: 6 * time.Second, 4 * time.Second: 30 * time.Second} {
 		t.Run(leaderless.String(), func(t *testing.T) {
@@ -124,8 +127,8 @@ func TestSilentNodeAfterAnElection(t *testing.T) {
 	}
 }
 
-// TestLeaderTakesTheAddressOfADeadNode: its own worker is rejected until that node is down,
-// which must not count as a stall.
+// TestLeaderTakesTheAddressOfADeadNode checks that the leader's own worker is rejected until the
+// dead node is down, and that this does not count as a stall.
 func TestLeaderTakesTheAddressOfADeadNode(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.propose(known("n1"), known("n2"), at("n2", "two", "192.0.2.2", clusterpb.NodeStatus_STATE_READY))
@@ -143,7 +146,8 @@ func TestLeaderTakesTheAddressOfADeadNode(t *testing.T) {
 	})
 }
 
-// TestLeadersWorkerReturnsWhileItIsMarkedUnwell: the state still lists it as ready then.
+// TestLeadersWorkerReturnsWhileItIsMarkedUnwell reconnects the worker while the state still lists
+// it as ready.
 func TestLeadersWorkerReturnsWhileItIsMarkedUnwell(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.propose(known("n1"))

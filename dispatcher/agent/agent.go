@@ -9,33 +9,32 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// Handler is what a session talks for. Assignments may take their time, such as
-// for a disk: one goroutine hands them over in order. All other methods are
-// called by another, one at a time, and must wait for nothing that hangs.
+// Handler produces and consumes the messages of a session. Assignments is called in order from its
+// own goroutine and may block, for example on disk I/O. All other methods are called from another
+// goroutine, one at a time, and must not wait for anything that can hang.
 type Handler interface {
-	// Register returns what to say of the node at the start of a session.
+	// Register returns the node's registration at the start of a session.
 	Register(ctx context.Context) (*dispatchpb.Register, error)
-	// Connected tells that a manager accepted the session: everything that is
-	// not recorded has to be said again. conn is open until ctx is done.
+	// Connected is called when a manager accepts the session. Everything that is not yet recorded
+	// must be sent again. conn is open until ctx is done.
 	Connected(ctx context.Context, conn grpc.ClientConnInterface)
-	// Outgoing returns what is to be said now, in order. It is called whenever
-	// Due receives.
+	// Outgoing returns the messages to send now, in order. It is called whenever Due is signaled.
 	Outgoing() []*dispatchpb.SessionRequest
-	// Due receives when there may be something to say.
+	// Due is signaled when there may be messages to send.
 	Due() <-chan struct{}
-	// Assignments applies what the node should be. An error means that it does
-	// not fit what the handler holds, and that a full set is needed.
+	// Assignments applies the node's desired state. An error means that the update does not match the
+	// handler's state and that a full set is needed.
 	Assignments(a *dispatchpb.Assignments) error
-	// Recorded tells that reports up to sequence are replicated.
+	// Recorded is called when the reports up to sequence have been replicated.
 	Recorded(sequence uint64)
 	// Logs starts, extends or ends a log subscription.
 	Logs(sub *dispatchpb.LogSubscription)
 }
 
-// Config is what Run needs.
+// Config configures Run.
 type Config struct {
-	// Managers returns the control addresses, HOST:PORT, of the managers known
-	// now. They are tried in random order.
+	// Managers returns the control addresses (HOST:PORT) of the currently known managers. They are
+	// tried in random order.
 	Managers func() []string
 	// Local is the address of this node's own manager, tried first; "" when it
 	// has none.
@@ -45,11 +44,11 @@ type Config struct {
 	// KeepaliveParams.
 	Dial    func(ctx context.Context, addr string) (*grpc.ClientConn, error)
 	Handler Handler
-	// Superseded receives when the managers have been replaced by others: the session
-	// ends, and Managers are tried at once. It may be nil.
+	// Superseded is signaled when the managers have been replaced. The session closes and Managers
+	// are tried immediately. It may be nil.
 	Superseded <-chan struct{}
-	// Refused is called with the reason whenever a manager denies this node a session, as
-	// they do one that was removed. It may be nil.
+	// Refused is called with the error whenever a manager denies this node a session, for example
+	// because the node was removed. It may be nil.
 	Refused func(error)
 	// Failed is called with the error of every attempt to register that fails, except for
 	// redirects. It may be nil.
@@ -59,6 +58,6 @@ type Config struct {
 	Registered bool
 	Log        *slog.Logger
 
-	// leaving: a session is opened for the good-bye alone.
+	// leaving is set when the session is opened only to send the Goodbye.
 	leaving bool
 }

@@ -6,21 +6,20 @@ import (
 	"time"
 )
 
-// stagger is how long a manager may take to connect before the next one is
-// tried beside it (RFC 8305, 5): what is gone must not keep a node from what
-// is there.
+// stagger is how long a connection attempt may take before the next manager is tried in parallel
+// (RFC 8305, section 5). An unreachable manager must not keep the node from a reachable one.
 const stagger = 250 * time.Millisecond
 
-// Attempt is how a connection to a manager came out.
+// Attempt is the result of connecting to a manager.
 type Attempt[T any] struct {
 	Addr string
 	Conn T
 	Err  error
 }
 
-// Beside connects to managers beside each other, each a moment after the one
-// before it, or at once when that is done. It yields the attempts as they come
-// out, until all have or ctx is done. Connections that are not yielded are closed.
+// Beside connects to managers concurrently. Each attempt starts shortly after the previous one, or
+// as soon as an attempt finishes. Beside yields attempts as they finish, until all have finished or
+// ctx is done. It closes connections that it does not yield.
 func Beside[T any](ctx context.Context, addrs []string, connect func(ctx context.Context, addr string) (T, error), discard func(T)) iter.Seq[Attempt[T]] {
 	return func(yield func(Attempt[T]) bool) {
 		ctx, over := context.WithCancel(ctx)

@@ -15,26 +15,26 @@ import (
 )
 
 const (
-	// connectTimeout bounds connecting: a machine that is gone does not refuse,
-	// and there may be another manager to ask before this node counts as lost.
+	// connectTimeout limits a connection attempt. A dead host does not refuse connections, and there
+	// may be another manager to try before this node is considered lost.
 	connectTimeout = 1500 * time.Millisecond
-	// answerTimeout bounds registering and the first answer.
+	// answerTimeout limits the time to register and receive the first response.
 	answerTimeout = 5 * time.Second
 )
 
-// line is an open stream to a manager, on which nothing has been said.
+// line is an open stream to a manager on which nothing has been sent yet.
 type line struct {
 	addr   string
 	conn   *grpc.ClientConn
 	reused bool // conn is from an earlier attempt
 	stream client
-	cancel context.CancelFunc // ends the stream
+	cancel context.CancelFunc // closes the stream
 }
 
 type client = grpc.BidiStreamingClient[dispatchpb.SessionRequest, dispatchpb.SessionResponse]
 
-// dial connects to a manager, unless it is given a connection. The line outlives
-// ctx, for the moment that a good-bye takes.
+// dial opens a stream to a manager, reusing conn if it is not nil. The line outlives ctx, so that a
+// Goodbye can still be sent.
 func dial(ctx context.Context, cfg Config, addr string, conn *grpc.ClientConn) (*line, error) {
 	own, end := context.WithCancel(context.WithoutCancel(ctx))
 	l := &line{addr: addr, conn: conn, reused: conn != nil, cancel: end}
@@ -78,7 +78,7 @@ type connection struct {
 	idle  *idle
 }
 
-// run registers and talks until either side ends it, and closes the line.
+// run registers, exchanges messages until either side ends the session, and closes the line.
 // registered is called once the manager has accepted the session.
 func (c *connection) run(ctx context.Context, registered func()) error {
 	defer c.close()
@@ -106,18 +106,18 @@ func (c *connection) run(ctx context.Context, registered func()) error {
 	}()
 	out := newSender(c.stream, c.cfg.Log)
 	err = c.talk(ctx, out, in, ended, reg.GetHeartbeatPeriod().AsDuration())
-	c.cancel() // frees a Send or Recv that still waits
+	c.cancel() // unblocks a pending Send or Recv
 	out.stop()
 	<-reading
 	return err
 }
 
-// register says who the node is and returns how it was accepted. Nobody needs a
-// good-bye before, so ctx ends the line.
+// register sends the node's registration and returns the manager's response. No Goodbye is needed
+// before that, so canceling ctx closes the line.
 func (c *connection) register(ctx context.Context) (*dispatchpb.Registered, error) {
 	limit := answerTimeout
 	if c.reused {
-		limit = connectTimeout // nothing has shown yet that the manager is still there
+		limit = connectTimeout // the reused connection may be dead
 	}
 	waiting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -135,7 +135,7 @@ func (c *connection) introduce(ctx context.Context) (*dispatchpb.Registered, err
 		return nil, fmt.Errorf("describe the node: %w", err)
 	}
 	text.CleanMessage(reg)
-	// Send only fails once the stream has ended; Recv then says why.
+	// Send fails only after the stream has closed, and Recv then returns the cause.
 	_ = c.stream.Send(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: reg}})
 	msg, err := c.stream.Recv()
 	if err != nil {

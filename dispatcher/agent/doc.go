@@ -1,7 +1,5 @@
-// Package agent is the worker's half of the wire between managers and
-// workers. It keeps one session open with the manager that leads, for as long
-// as there is one to be found: it tries the managers it knows of, follows
-// redirects, registers, sends heartbeats, and leaves a manager that no longer
-// answers them. What is to be said and what was heard is the business of a
-// [Handler].
+// Package agent is the worker side of the manager-worker protocol. It keeps one session open with
+// the leader whenever there is one. It tries the known managers, follows redirects, registers,
+// sends heartbeats, and disconnects from a manager that stops responding to them. A [Handler]
+// produces the outgoing messages and processes the incoming ones.
 package agent

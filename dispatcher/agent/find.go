@@ -10,9 +10,9 @@ import (
 	"github.com/cenkalti/backoff/v5"
 )
 
-// retryMin and retryMax are how often all managers are tried, but for jitter of
-// a half. A new leader waits two leases (6 s) before it takes a silent node for
-// lost, so that managers are tried twice in that time, whichever of them are gone.
+// retryMin and retryMax limit the interval between rounds over all managers, before a jitter of
+// 50%. A new leader waits two leases (6 s) before it considers a silent node lost. The managers are
+// tried twice in that time, no matter which of them are unreachable.
 const retryMin, retryMax = 100 * time.Millisecond, 2 * time.Second
 
 // Run keeps a session open until ctx is done. It returns nil then, after the
@@ -32,7 +32,7 @@ func Run(ctx context.Context, cfg Config) error {
 		ok, err := f.round(ctx)
 		known = known || ok
 		if ctx.Err() != nil && err == nil {
-			return nil // said good-bye
+			return nil // the Goodbye was recorded
 		}
 		if ok {
 			retry.Reset()
@@ -52,16 +52,16 @@ func Run(ctx context.Context, cfg Config) error {
 }
 
 const (
-	// farewellTimeout bounds how long a stop looks for a manager that records the good-bye.
+	// farewellTimeout limits how long a stopping daemon searches for a manager to record its Goodbye.
 	farewellTimeout = 2 * time.Second
 	// electionTimeout replaces it once a manager has responded with a redirect. It exceeds
 	// lease.Outage: after a longer election the new leader assumes that a silent node stopped.
 	electionTimeout = 5 * time.Second
 )
 
-// farewell says good-bye to whoever leads now, as the manager that the session
-// was with resigns, falls silent or is gone: a node that is not known to be
-// away for a moment is taken for lost.
+// farewell sends the Goodbye to the current leader. It is needed when the session's manager has
+// stepped down, stopped responding or died. Without a recorded Goodbye, the node would be
+// considered lost.
 func farewell(ctx context.Context, f *finder) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -83,9 +83,9 @@ func farewell(ctx context.Context, f *finder) {
 	f.cfg.Log.Warn("no manager has recorded that this daemon stops: it may be taken for lost", "within", time.Since(began).Round(time.Second))
 }
 
-// order returns the managers to try: the local one, then the others shuffled,
-// and last the one that did not answer: trying it takes the time in which the
-// others could have been told that this node lives.
+// order returns the managers to try: the local one first, then the others shuffled. The manager
+// that did not respond comes last, because waiting for it would delay the node's heartbeats to the
+// others.
 func order(local, silent string, managers []string) []string {
 	others := slices.Clone(managers)
 	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] }) //nolint:gosec // spreads load, hides nothing

@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/dispatcher/agent"
 )
 
-// TestFindsTheLeader says which managers are dialed, in which order, until one
-// takes the session.
+// TestFindsTheLeader checks which managers are dialed, and in which order, until one accepts the
+// session.
 func TestFindsTheLeader(t *testing.T) {
 	local := func(addr string) func(*agent.Config) { return func(c *agent.Config) { c.Local = addr } }
 	tests := map[string]struct {
@@ -67,8 +67,8 @@ func TestFindsTheLeader(t *testing.T) {
 	}
 }
 
-// TestSentRoundInCircles: the node gives up after three, and asks the first of them again
-// over the connection that it has.
+// TestSentRoundInCircles checks that the node abandons a redirect loop after three requests. It
+// reuses its connection for the second request to the first manager.
 func TestSentRoundInCircles(t *testing.T) {
 	play(t, func(s *scene) {
 		m1, m2, m3 := redirects("m2"), redirects("m1"), &manager{}
@@ -89,7 +89,7 @@ func TestSentRoundInCircles(t *testing.T) {
 	})
 }
 
-// TestManagersShareNewcomers: nodes try managers in an order of their own.
+// TestManagersShareNewcomers checks that each node tries the managers in its own order.
 func TestManagersShareNewcomers(t *testing.T) {
 	first := make(map[string]bool)
 	for range 100 {
@@ -106,9 +106,8 @@ func TestManagersShareNewcomers(t *testing.T) {
 	}
 }
 
-// TestBacksOff: rounds over managers that are down follow each other more and
-// more slowly, but never so slowly that a new leader gives the node up: it
-// waits two leases, 6 s.
+// TestBacksOff checks the backoff between rounds over managers that are down. It must stay below
+// the two leases (6 s) after which a new leader marks the node down.
 func TestBacksOff(t *testing.T) {
 	play(t, func(s *scene) {
 		defer s.run(nil, "m1")()
@@ -127,7 +126,7 @@ func TestBacksOff(t *testing.T) {
 		if early := at[2] - at[0]; early > time.Second {
 			t.Errorf("the third round began after %v: a short outage should cost little", early)
 		}
-		// A manager that is back is found, and the next outage starts anew.
+		// The node finds the recovered manager, and the backoff is reset for the next outage.
 		m1 := &manager{}
 		down := s.manager("m1", m1)
 		time.Sleep(4 * time.Second)
@@ -144,9 +143,8 @@ func TestBacksOff(t *testing.T) {
 	})
 }
 
-// TestManagersThatAreGone: of seven managers six do not even refuse. The one that
-// is left is asked often enough to know this node when it comes to lead, which
-// is within two leases.
+// TestManagersThatAreGone makes connections to six of seven managers hang. The node must retry the
+// remaining one often enough to register within two leases of its becoming leader.
 func TestManagersThatAreGone(t *testing.T) {
 	for range 10 { // orders are random
 		play(t, func(s *scene) {
@@ -181,7 +179,7 @@ func TestManagersThatAreGone(t *testing.T) {
 	}
 }
 
-// TestRedirectLoopsCostLittle: managers that point at each other for ever.
+// TestRedirectLoopsCostLittle uses managers that redirect to each other forever.
 func TestRedirectLoopsCostLittle(t *testing.T) {
 	play(t, func(s *scene) {
 		defer s.manager("m1", redirects("m2"))()
@@ -198,7 +196,7 @@ func TestRedirectLoopsCostLittle(t *testing.T) {
 	})
 }
 
-// TestDialFails: what Dial itself refuses is one more manager that is down.
+// TestDialFails checks that a Dial error is treated like a manager that is down.
 func TestDialFails(t *testing.T) {
 	play(t, func(s *scene) {
 		m2 := &manager{}

@@ -6,9 +6,9 @@ import (
 	"google.golang.org/grpc"
 )
 
-// idle keeps the connections to managers that answered and do not lead, until one does.
-// Otherwise every node would make a TLS handshake with every manager several times a
-// second, just when they are busy electing a leader.
+// idle keeps the connections to responsive non-leaders open until a leader is found. Otherwise
+// every node would do a TLS handshake with every manager several times a second, just when they are
+// busy electing a leader.
 type idle struct {
 	mu    sync.Mutex
 	conns map[string]*grpc.ClientConn // by address

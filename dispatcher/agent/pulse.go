@@ -14,7 +14,7 @@ import (
 // a new session would cost it more CPU than the one it has.
 const echoPeriods = 3
 
-// pulse is how both sides of a session know that the other lives.
+// pulse exchanges heartbeats, so that each side of a session can detect that the other is alive.
 type pulse struct {
 	out    *sender
 	period time.Duration
@@ -42,14 +42,14 @@ func (p *pulse) send() error {
 	return nil
 }
 
-// hear notes a message, and says whether it was no more than a heartbeat.
+// hear records that a message was received, and reports whether it was only a heartbeat.
 func (p *pulse) hear(msg *dispatchpb.SessionResponse) bool {
 	p.heard, p.missed = time.Now(), 0
 	if msg.GetHeartbeat() != nil {
 		if p.owed > 0 {
 			p.owed--
 		} else {
-			// It answers none of ours: the manager wants to know now.
+			// This is not an echo: the manager requests an immediate heartbeat.
 			p.owed++
 			p.out.put(heartbeat())
 		}

@@ -9,10 +9,10 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// maxRedirects bounds how many managers in a row may point elsewhere.
+// maxRedirects limits the number of consecutive redirects.
 const maxRedirects = 3
 
-// finder tries managers until one takes the session.
+// finder tries managers until one accepts the session.
 type finder struct {
 	cfg   Config
 	taker *taker
@@ -20,15 +20,14 @@ type finder struct {
 	// redirected, if set, is called for every redirect.
 	redirected func()
 
-	silent string            // the manager that did not answer last
+	silent string            // the last manager that did not respond
 	told   map[string]string // the last reason logged, by manager
 }
 
 var errNoManager = errors.New("no manager is known")
 
-// round tries every manager once, until one takes the session, and returns once
-// that is over. ok tells whether one took it, err how that, or what was tried
-// last, ended.
+// round tries each manager once until one accepts the session, and returns when that session ends.
+// ok reports whether a manager accepted. err is the result of the session, or of the last attempt.
 func (f *finder) round(ctx context.Context) (ok bool, err error) {
 	dialing, settle := context.WithCancel(ctx)
 	defer settle()
@@ -39,7 +38,7 @@ func (f *finder) round(ctx context.Context) (ok bool, err error) {
 	err = errNoManager
 	for a := range Beside(dialing, order(f.cfg.Local, f.silent, f.cfg.Managers()), connect, (*line).close) {
 		if ok, err = f.follow(ctx, a, settle); ok {
-			return true, err // the managers may be others now
+			return true, err // the managers may have changed
 		}
 	}
 	if ctx.Err() != nil {
@@ -48,8 +47,8 @@ func (f *finder) round(ctx context.Context) (ok bool, err error) {
 	return false, err
 }
 
-// follow runs a session with the manager that was reached, or the one that it
-// points to. ok tells whether one accepted it; settled is called when it does.
+// follow runs a session with the manager that was reached, following its redirects. ok reports
+// whether a manager accepted the session; settled is called when one does.
 func (f *finder) follow(ctx context.Context, a Attempt[*line], settled func()) (ok bool, err error) {
 	for asked := 1; ; asked++ {
 		if err = a.Err; err == nil {
@@ -79,7 +78,7 @@ func (f *finder) follow(ctx context.Context, a Attempt[*line], settled func()) (
 	}
 }
 
-// ended notes, and logs, why the manager has no session with this node.
+// ended records and logs why this node has no session with the manager.
 func (f *finder) ended(ctx context.Context, addr string, err error) {
 	if errdefs.IsPermissionDenied(err) && f.cfg.Refused != nil {
 		f.cfg.Refused(err)
@@ -87,14 +86,14 @@ func (f *finder) ended(ctx context.Context, addr string, err error) {
 	level := slog.LevelDebug
 	if !errors.As(err, &redirected{}) {
 		f.silent = addr
-		if reason := fmt.Sprint(err); reason != f.told[addr] { // not the same again
+		if reason := fmt.Sprint(err); reason != f.told[addr] { // skip repeats
 			f.told[addr], level = reason, slog.LevelInfo
 		}
 	}
 	f.cfg.Log.Log(ctx, level, "session ended", "addr", addr, "err", err)
 }
 
-// redirected is the error of a manager that does not lead.
+// redirected is the error for a manager that is not the leader.
 type redirected struct{ leader string }
 
 func (e redirected) Error() string {

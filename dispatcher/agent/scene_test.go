@@ -20,8 +20,7 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// scene is one node, n1, and the managers it may find, on a network and a
-// clock of its own.
+// scene is one node, n1, and its managers, with their own network and clock.
 type scene struct {
 	t       *testing.T
 	network *dispatchertest.Network
@@ -50,8 +49,8 @@ func (s *scene) dials() string {
 	return strings.Join(s.dialed, " ")
 }
 
-// run runs the agent with what edit changes, knowing of managers. The returned
-// function stops it as a daemon's end does, and says how long that took.
+// run starts the agent with the given managers and the config changes made by edit. The returned
+// function stops it as a daemon shutdown does, and returns how long that took.
 func (s *scene) run(edit func(*agent.Config), managers ...string) (stop func() time.Duration) {
 	dial := s.network.Dialer("n1")
 	cfg := agent.Config{
@@ -87,15 +86,14 @@ func (s *scene) run(edit func(*agent.Config), managers ...string) (stop func() t
 
 type stream = grpc.BidiStreamingServer[dispatchpb.SessionRequest, dispatchpb.SessionResponse]
 
-// manager is what answers at one address. What it was told is kept but for
-// heartbeats, which are counted.
+// manager is a fake manager at one address. It counts heartbeats and records all other messages.
 type manager struct {
 	dispatchpb.UnimplementedDispatcherServiceServer
 
-	// session replaces what a manager that leads does.
+	// session overrides the default behavior, which is a leader's.
 	session func(stream) error
-	// silent: heartbeats are not echoed. stubborn: a good-bye does not end the
-	// session.
+	// If silent is set, heartbeats are not echoed. If stubborn is set, a graceful disconnect does not
+	// close the session.
 	silent, stubborn bool
 
 	mu       sync.Mutex
@@ -105,8 +103,7 @@ type manager struct {
 	out      chan *dispatchpb.SessionResponse // of the last session
 }
 
-// manager runs one at addr until the test ends or the returned function is
-// called.
+// manager serves m at addr until the test ends or the returned function is called.
 func (s *scene) manager(addr string, m *manager) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -121,7 +118,7 @@ func (s *scene) manager(addr string, m *manager) (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-// Session implements the wire.
+// Session implements the Session RPC.
 func (m *manager) Session(str stream) error {
 	m.mu.Lock()
 	m.sessions++
@@ -151,7 +148,7 @@ func (m *manager) Session(str stream) error {
 	}
 }
 
-// listen keeps what the node says until it ends its side or says good-bye.
+// listen records the node's messages until it closes its side or disconnects gracefully.
 func (m *manager) listen(str stream, out chan<- *dispatchpb.SessionResponse) error {
 	for {
 		msg, err := str.Recv()
@@ -182,8 +179,7 @@ func (m *manager) say(msg *dispatchpb.SessionResponse) {
 	m.out <- msg
 }
 
-// view returns how many sessions and heartbeats there were, and what else the
-// node said.
+// view returns the session and heartbeat counts, and the node's other messages.
 func (m *manager) view() (sessions, beats int, heard []*dispatchpb.SessionRequest) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -197,7 +193,7 @@ func (m *manager) saidGoodbye() bool {
 	return slices.ContainsFunc(heard, func(msg *dispatchpb.SessionRequest) bool { return msg.GetGoodbye() != nil })
 }
 
-// redirects is a manager that does not lead, and takes leader for who does.
+// redirects returns a follower that redirects to leader.
 func redirects(leader string) *manager {
 	return &manager{session: func(str stream) error { return str.Send(redirect(leader)) }}
 }

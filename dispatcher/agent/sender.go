@@ -11,9 +11,8 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// sender sends in a goroutine of its own: flow control may hold a message
-// back, and reading must go on meanwhile, or both sides would wait for each
-// other. What waits is bounded by what a handler has to say.
+// sender sends from its own goroutine. Flow control may block a send, and reading must continue
+// meanwhile, or the two sides would deadlock. The handler's output bounds the queue.
 type sender struct {
 	stream client
 	log    *slog.Logger
@@ -40,7 +39,7 @@ func (s *sender) put(msgs ...*dispatchpb.SessionRequest) {
 	s.wake()
 }
 
-// closeSend ends this side of the stream once the queue is sent.
+// closeSend closes the sending side of the stream once the queue is sent.
 func (s *sender) closeSend() {
 	s.mu.Lock()
 	s.last = true
@@ -55,15 +54,15 @@ func (s *sender) wake() {
 	}
 }
 
-// stop ends the goroutine and waits for it. The caller ended the stream, which
-// frees a Send that still waits.
+// stop stops the goroutine and waits for it. The caller has closed the stream, which unblocks a
+// pending Send.
 func (s *sender) stop() {
 	close(s.quit)
 	<-s.done
 }
 
-// send sends a message. One that cannot be is dropped: it could not be sent in
-// the next session either, and would end each of them.
+// send sends a message. It drops a message that cannot be encoded, which would otherwise break
+// every later session too.
 func (s *sender) send(msg *dispatchpb.SessionRequest) error {
 	text.CleanMessage(msg)
 	var encoded grpc.PreparedMsg
@@ -88,7 +87,7 @@ func (s *sender) run() {
 		s.mu.Unlock()
 		for _, msg := range queue {
 			if s.send(msg) != nil {
-				return // the stream ended; the reader learns why
+				return // the stream closed; the reader gets the error
 			}
 		}
 		if last {

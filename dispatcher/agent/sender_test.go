@@ -18,7 +18,8 @@ type encodesNothing struct{ grpc.ClientStream }
 func (encodesNothing) Context() context.Context { return context.Background() }
 func (encodesNothing) SendMsg(any) error        { panic("a message that could not be encoded was sent") }
 
-// TestMessageThatCannotBeSent: it is dropped and told, and ends no session.
+// TestMessageThatCannotBeSent checks that the message is dropped and logged, and that the session
+// continues.
 func TestMessageThatCannotBeSent(t *testing.T) {
 	var log bytes.Buffer
 	s := &sender{log: slog.New(slog.NewTextHandler(&log, nil)), stream: &grpc.GenericClientStream[dispatchpb.SessionRequest, dispatchpb.SessionResponse]{

@@ -9,28 +9,28 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// maxBehind is how many assignments may wait for a handler. A node that is
-// further behind is better told everything anew.
+// maxBehind is the maximum number of assignments queued for a handler. For a node that is further
+// behind, it is better to resend the full set.
 const maxBehind = 16
 
-// taker hands assignments to the handler in order and in a goroutine of its own,
-// which outlives sessions: a handler that waits for a disk must not keep the
-// node from telling that it lives, nor from finding the next leader.
+// taker passes assignments to the handler in order, from its own goroutine, which outlives
+// sessions. A handler that blocks on disk I/O must not keep the node from sending heartbeats or
+// from finding the next leader.
 type taker struct {
 	handler Handler
 	work    chan taken
 }
 
-// taken is assignments, and where to say that the handler could not take them.
+// taken holds assignments and the channel for the handler's error.
 type taken struct {
-	assignments *dispatchpb.Assignments // nil: nothing but a sign that it is free
+	assignments *dispatchpb.Assignments // nil only probes whether the taker is idle
 	failed      chan<- error
-	over        <-chan struct{} // closed with the session: the next one says all again
+	over        <-chan struct{} // closed with the session; the next one resends everything
 }
 
 func newTaker(h Handler) *taker { return &taker{handler: h, work: make(chan taken)} }
 
-// run takes assignments until ctx is done.
+// run applies assignments until ctx is done.
 func (t *taker) run(ctx context.Context) {
 	for {
 		select {
@@ -56,12 +56,12 @@ func (t *taker) take(w taken) {
 	}
 }
 
-// backlog is what one session has for the taker.
+// backlog is one session's queue of assignments for the taker.
 type backlog struct {
 	taker   *taker
 	queue   []*dispatchpb.Assignments
-	overrun bool       // too much came: nothing of it is kept
-	failed  chan error // has room for whatever the taker may still hold
+	overrun bool       // the queue overflowed and was discarded
+	failed  chan error // buffered for every error the taker may still send
 	over    chan struct{}
 }
 
@@ -77,7 +77,7 @@ func (b *backlog) put(a *dispatchpb.Assignments) {
 	b.queue = append(b.queue, a)
 }
 
-// next returns what to hand over and where; nowhere when there is nothing.
+// next returns the next item and the channel to send it on. The channel is nil if there is no item.
 func (b *backlog) next() (work chan<- taken, w taken) {
 	w = taken{failed: b.failed, over: b.over}
 	if len(b.queue) > 0 {
@@ -88,7 +88,7 @@ func (b *backlog) next() (work chan<- taken, w taken) {
 	return b.taker.work, w
 }
 
-// shift notes that what next returned was handed over.
+// shift records that the item returned by next was sent.
 func (b *backlog) shift() error {
 	if b.overrun {
 		return fmt.Errorf("this node was too slow for what it was told, and is told everything anew: %w", errdefs.ErrUnavailable)

@@ -14,13 +14,12 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// goodbyeTimeout bounds how long a stop waits until a manager has recorded the
-// good-bye.
+// goodbyeTimeout limits how long a stopping daemon waits for a manager to record its Goodbye.
 const goodbyeTimeout = time.Second
 
-// KeepaliveParams returns the dial option that notices a dead manager below
-// the session: gRPC's own default never does. Servers must allow pings this
-// often (keepalive.EnforcementPolicy{MinTime: 5 s, PermitWithoutStream: true}).
+// KeepaliveParams returns the dial option that detects a dead manager at the transport level, which
+// gRPC's default never does. Servers must allow pings this often
+// (keepalive.EnforcementPolicy{MinTime: 5 s, PermitWithoutStream: true}).
 func KeepaliveParams() grpc.DialOption {
 	return grpc.WithKeepaliveParams(keepalive.ClientParameters{
 		Time: 10 * time.Second, Timeout: 3 * time.Second, PermitWithoutStream: true,
@@ -69,7 +68,7 @@ func (c *connection) talk(ctx context.Context, out *sender, in <-chan *dispatchp
 	}
 }
 
-// take does what a message asks for, or leaves it to the taker.
+// take handles a message, or queues it for the taker.
 func (c *connection) take(msg *dispatchpb.SessionResponse, behind *backlog) error {
 	switch k := msg.GetKind().(type) {
 	case *dispatchpb.SessionResponse_Assignments:
@@ -81,13 +80,13 @@ func (c *connection) take(msg *dispatchpb.SessionResponse, behind *backlog) erro
 	case *dispatchpb.SessionResponse_Redirect:
 		return redirected{leader: k.Redirect.GetLeaderAddr()}
 	case *dispatchpb.SessionResponse_Registered, *dispatchpb.SessionResponse_Heartbeat:
-		// Registered came first; heartbeats are the pulse's.
+		// Registered was the first message, and pulse handles heartbeats.
 	}
 	return nil
 }
 
-// leave announces the stop of the daemon and waits until that is recorded: the
-// manager then ends the session. One that resigns meanwhile says so instead.
+// leave announces that the daemon is stopping and waits until that is recorded. The manager then
+// closes the session. A manager that steps down meanwhile sends a redirect instead.
 func (c *connection) leave(ctx context.Context, out *sender, in <-chan *dispatchpb.SessionResponse, ended <-chan error) error {
 	out.put(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Goodbye{Goodbye: &dispatchpb.Goodbye{}}})
 	out.closeSend()

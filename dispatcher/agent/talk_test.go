@@ -38,7 +38,7 @@ func TestMessagesReachTheHandler(t *testing.T) {
 	})
 }
 
-// TestHeartbeats counts them over a minute.
+// TestHeartbeats counts heartbeats over a minute.
 func TestHeartbeats(t *testing.T) {
 	play(t, func(s *scene) {
 		m1 := &manager{}
@@ -54,7 +54,7 @@ func TestHeartbeats(t *testing.T) {
 		if n := count(time.Minute); n != 60 {
 			t.Errorf("%d heartbeats in a minute, want one a second", n)
 		}
-		// A heartbeat that answers none is a question.
+		// An unsolicited heartbeat from the manager is a probe that the node must respond to.
 		m1.say(heartbeat())
 		if n := count(10 * time.Millisecond); n != 1 {
 			t.Errorf("%d heartbeats at once when asked, want 1", n)
@@ -70,7 +70,7 @@ func TestHeartbeats(t *testing.T) {
 	})
 }
 
-// list is the managers that are known now.
+// list holds the current manager addresses.
 type list struct {
 	mu    sync.Mutex
 	addrs []string
@@ -88,12 +88,12 @@ func (l *list) get() []string {
 	return l.addrs
 }
 
-// TestSilentManagerIsLeft: a connection may be dead although nothing says so.
+// TestSilentManagerIsLeft covers connections that die without an error.
 func TestSilentManagerIsLeft(t *testing.T) {
 	tests := map[string]struct {
 		m1     *manager
-		before func(*scene) // the node looks for a manager
-		after  func(*scene) // it has a session with m1
+		before func(*scene) // runs before the node dials
+		after  func(*scene) // runs once the node has a session with m1
 		within time.Duration
 	}{
 		"no bytes pass before there is a connection": {
@@ -135,8 +135,8 @@ func TestSilentManagerIsLeft(t *testing.T) {
 				for m2.connected()+m3.connected() == 0 && time.Since(start) < time.Minute {
 					time.Sleep(10 * time.Millisecond)
 				}
-				// m1 is not tried again before the others: that would take the time in
-				// which they could have been told that the node lives.
+				// m1 is not retried before the others. That would use up the time that the node has to
+				// report to them that it is alive.
 				if took := time.Since(start); took > tt.within+time.Second {
 					t.Errorf("another has a session after %v, want %v and one pause at most", took, tt.within)
 				}
@@ -145,7 +145,7 @@ func TestSilentManagerIsLeft(t *testing.T) {
 	}
 }
 
-// resender says what is not recorded again in each session, as workers do.
+// resender resends unrecorded reports in each session, as workers do.
 type resender struct {
 	*dispatchertest.Worker
 	mu       sync.Mutex
@@ -181,8 +181,8 @@ func (r *resender) Recorded(sequence uint64) {
 	r.recorded = sequence
 }
 
-// TestUnrecordedIsSaidAgain: a handler is asked what there is to say at the
-// beginning of each session, without anything new to wake it.
+// TestUnrecordedIsSaidAgain checks that the handler is polled for outgoing messages at the start of
+// each session, without a wakeup.
 func TestUnrecordedIsSaidAgain(t *testing.T) {
 	play(t, func(s *scene) {
 		m1 := &manager{}
@@ -213,7 +213,7 @@ func TestUnrecordedIsSaidAgain(t *testing.T) {
 	})
 }
 
-// refuser refuses assignments until it was asked to apply n.
+// refuser rejects the first n assignments.
 type refuser struct {
 	*dispatchertest.Worker
 	n int
@@ -226,7 +226,7 @@ func (r *refuser) Assignments(a *dispatchpb.Assignments) error {
 	return r.Worker.Assignments(a)
 }
 
-// failing cannot describe its node for the first n times.
+// failing fails the first n calls to Register.
 type failing struct {
 	*dispatchertest.Worker
 	n int
@@ -239,8 +239,8 @@ func (f *failing) Register(ctx context.Context) (*dispatchpb.Register, error) {
 	return f.Worker.Register(ctx)
 }
 
-// TestSessionBeginsAnew: what goes wrong in a session costs that session, and
-// the next one begins soon.
+// TestSessionBeginsAnew checks that an error closes only the current session, and that the next one
+// starts soon.
 func TestSessionBeginsAnew(t *testing.T) {
 	empty := &dispatchpb.SessionResponse{}
 	first := func(answer *dispatchpb.SessionResponse) func(stream) error {
@@ -256,7 +256,7 @@ func TestSessionBeginsAnew(t *testing.T) {
 		handler  func(*dispatchertest.Worker) agent.Handler
 		say      *dispatchpb.SessionResponse
 		sessions int // at m1, a second later
-		accepted int // of those
+		accepted int // accepted sessions among them
 	}{
 		"nothing goes wrong":                {&manager{}, nil, nil, 1, 1},
 		"a message of no known kind":        {&manager{}, nil, empty, 1, 1},
@@ -289,8 +289,8 @@ func TestSessionBeginsAnew(t *testing.T) {
 	}
 }
 
-// TestNewLeaderIsFollowed: the redirect of a leader that hands over names the
-// next one, which need not be known.
+// TestNewLeaderIsFollowed checks that the node follows an outgoing leader's redirect, even to a
+// manager that is not in its list.
 func TestNewLeaderIsFollowed(t *testing.T) {
 	play(t, func(s *scene) {
 		m1, m2 := &manager{}, &manager{}
@@ -305,8 +305,8 @@ func TestNewLeaderIsFollowed(t *testing.T) {
 	})
 }
 
-// TestReadsWhileItCannotSend: flow control of a manager that reads nothing
-// must not stop the node from hearing it.
+// TestReadsWhileItCannotSend checks that the node keeps receiving while flow control blocks its
+// sends to a manager that does not read.
 func TestReadsWhileItCannotSend(t *testing.T) {
 	play(t, func(s *scene) {
 		deaf := &manager{session: func(str stream) error {
@@ -327,7 +327,7 @@ func TestReadsWhileItCannotSend(t *testing.T) {
 		}}
 		defer s.manager("m1", deaf)()
 		defer s.run(nil, "m1")()
-		for range 5000 { // more than fits on the way
+		for range 5000 { // more than the flow control window
 			s.node.Report(1, "a task with a long name that fills what flow control allows", lifecycle.Running)
 		}
 		time.Sleep(11 * time.Second)
@@ -337,8 +337,8 @@ func TestReadsWhileItCannotSend(t *testing.T) {
 	})
 }
 
-// TestBeatsWhileItsDiskHangs: a handler that takes its time, as for a disk, keeps
-// the node neither from telling that it lives nor from the next leader.
+// TestBeatsWhileItsDiskHangs checks that a slow handler, such as one blocked on disk, stops neither
+// heartbeats nor the switch to the next leader.
 func TestBeatsWhileItsDiskHangs(t *testing.T) {
 	play(t, func(s *scene) {
 		m1, m2 := &manager{}, &manager{}
@@ -368,7 +368,8 @@ func TestBeatsWhileItsDiskHangs(t *testing.T) {
 	})
 }
 
-// TestNodeThatFellBehindBeginsAnew once its disk answers.
+// TestNodeThatFellBehindBeginsAnew checks that a lagging node starts a new session once its disk
+// responds.
 func TestNodeThatFellBehindBeginsAnew(t *testing.T) {
 	play(t, func(s *scene) {
 		m1 := &manager{}
@@ -392,10 +393,10 @@ func TestGoodbye(t *testing.T) {
 		m1       *manager
 		stall    bool
 		said     bool
-		min, max time.Duration // of the stop
+		min, max time.Duration // bounds on the time to stop
 	}{
 		"heard at once": {&manager{}, false, true, 0, 0},
-		// A second for the session, and two to find who records it.
+		// One second for the session, and two to find a manager that records the disconnect.
 		"heard, and not recorded": {&manager{stubborn: true}, false, true, 3 * time.Second, 3 * time.Second},
 		// gRPC gives a connection whose writes block 5 s more to close.
 		"no bytes pass":       {&manager{}, true, false, time.Second, 8 * time.Second},

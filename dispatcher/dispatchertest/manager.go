@@ -18,15 +18,14 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// Manager is a leader made of memory, for tests of workers: it sends each node
-// the assignments the test sets, and keeps what nodes report.
-// Register it on Network.Serve for both of its services.
+// Manager is an in-memory leader for worker tests. It sends each node the assignments that the test
+// sets, and stores the nodes' reports. Register it on Network.Serve for both of its services.
 type Manager struct {
 	dispatchpb.UnimplementedDispatcherServiceServer
 	logspb.UnimplementedLogsServiceServer
 
-	// OnAck, if set before nodes connect, is called with each index that one
-	// acknowledges. It must not block.
+	// OnAck, if set before nodes connect, is called with each index that a node acknowledges. It must
+	// not block.
 	OnAck func(nodeID string, index uint64)
 
 	mu       sync.Mutex
@@ -46,7 +45,7 @@ type managerSession struct {
 	done <-chan struct{}
 }
 
-// NewManager returns a manager that knows of no tasks.
+// NewManager returns a manager without tasks.
 func NewManager() *Manager {
 	return &Manager{
 		index: 10, sets: make(map[string]*dispatchpb.Assignments), sessions: make(map[string]*managerSession),
@@ -60,7 +59,7 @@ func (m *Manager) Register(s *grpc.Server) {
 	logspb.RegisterLogsServiceServer(s, m)
 }
 
-// Session implements the wire.
+// Session implements the Session RPC.
 func (m *Manager) Session(stream grpc.BidiStreamingServer[dispatchpb.SessionRequest, dispatchpb.SessionResponse]) error {
 	nodeID, err := call.Node(stream.Context())
 	if err != nil {
@@ -161,9 +160,8 @@ func (m *Manager) handle(nodeID string, msg *dispatchpb.SessionRequest) *dispatc
 	return nil
 }
 
-// Assign sets what the node should be, which the manager completes with an
-// index and a low-water mark, and sends it if the node is connected. It returns the
-// index.
+// Assign sets the node's desired state, adds an index and a low-water mark, and sends it if the
+// node is connected. It returns the index.
 func (m *Manager) Assign(nodeID string, a *dispatchpb.Assignments) uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -181,7 +179,7 @@ func (m *Manager) Assign(nodeID string, a *dispatchpb.Assignments) uint64 {
 	return m.index
 }
 
-// Send sends a message as it is. A node that connects later gets the last full one.
+// Send sends a message unchanged. A node that connects later gets the last full set.
 func (m *Manager) Send(nodeID string, a *dispatchpb.Assignments) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -191,8 +189,8 @@ func (m *Manager) Send(nodeID string, a *dispatchpb.Assignments) {
 	m.push(nodeID, assignments(a))
 }
 
-// RaiseLowWaterMark tells every connected node the low-water mark, with a difference that
-// changes nothing else.
+// RaiseLowWaterMark sends the low-water mark to every connected node, in a delta that changes
+// nothing else.
 func (m *Manager) RaiseLowWaterMark(lowWater uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -221,7 +219,7 @@ func (m *Manager) push(nodeID string, msg *dispatchpb.SessionResponse) {
 	}
 }
 
-// PublishLogs keeps what nodes publish.
+// PublishLogs stores the logs that nodes publish.
 func (m *Manager) PublishLogs(stream grpc.ClientStreamingServer[logspb.PublishLogsRequest, logspb.PublishLogsResponse]) error {
 	for {
 		req, err := stream.Recv()
@@ -237,28 +235,28 @@ func (m *Manager) PublishLogs(stream grpc.ClientStreamingServer[logspb.PublishLo
 	}
 }
 
-// Published returns what nodes have published.
+// Published returns the logs that nodes have published.
 func (m *Manager) Published() []*logspb.PublishLogsRequest {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return append([]*logspb.PublishLogsRequest(nil), m.logs...)
 }
 
-// Silence makes the manager echo no heartbeat, or echo them again.
+// Silence stops or resumes the echoing of heartbeats.
 func (m *Manager) Silence(silent bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.silent = silent
 }
 
-// Reports returns every status that was reported of a task, in order.
+// Reports returns every status that was reported for a task, in order.
 func (m *Manager) Reports(taskID string) []*clusterpb.TaskStatus {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return append([]*clusterpb.TaskStatus(nil), m.statuses[taskID]...)
 }
 
-// Status returns the last status that was reported of a task, or nil.
+// Status returns the last status that was reported for a task, or nil.
 func (m *Manager) Status(taskID string) *clusterpb.TaskStatus {
 	if all := m.Reports(taskID); len(all) > 0 {
 		return all[len(all)-1]
@@ -273,8 +271,7 @@ func (m *Manager) Acked(nodeID string) uint64 {
 	return m.acked[nodeID]
 }
 
-// Connected reports whether the node has a session, and SaidGoodbye whether it
-// announced the end of its last one.
+// Connected reports whether the node has a session.
 func (m *Manager) Connected(nodeID string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

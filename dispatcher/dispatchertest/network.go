@@ -18,13 +18,13 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// buffer is how many bytes a link holds before a writer waits.
+// buffer is the number of bytes that a link buffers before a writer blocks.
 const buffer = 1 << 16
 
-// nodeKey is the metadata key that stands for the node's certificate.
+// nodeKey is the metadata key that substitutes for the node's certificate.
 const nodeKey = "dispatchertest-node"
 
-// Network connects nodes with managers. Make one inside the bubble.
+// Network connects nodes with managers. Create it inside the synctest bubble.
 type Network struct {
 	mu        sync.Mutex
 	listeners map[string]*bufconn.Listener // by manager address
@@ -60,8 +60,8 @@ func (n *Network) Serve(ctx context.Context, addr string, register func(*grpc.Se
 	return nil
 }
 
-// identify makes the node that a stream names its caller, as a gate would by
-// its certificate.
+// identify sets the caller to the node named in the stream's metadata. A real gate uses the node's
+// certificate.
 func identify(srv any, s grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	md, _ := metadata.FromIncomingContext(s.Context())
 	if id := md.Get(nodeKey); len(id) == 1 {
@@ -79,7 +79,7 @@ type stream struct {
 // Context implements grpc.ServerStream.
 func (s stream) Context() context.Context { return s.ctx }
 
-// Dialer returns how a node dials managers.
+// Dialer returns the function with which a node dials managers.
 func (n *Network) Dialer(nodeID string) func(ctx context.Context, addr string) (*grpc.ClientConn, error) {
 	return func(_ context.Context, addr string) (*grpc.ClientConn, error) {
 		opts := append(rpcerror.DialOptions(),
@@ -121,9 +121,8 @@ func (n *Network) link(nodeID, addr string) *link {
 	return n.links[k]
 }
 
-// Stall holds all bytes between a node and the managers back, as a partition
-// does: nobody is told. Without addresses it stalls every link of the node
-// there has been.
+// Stall silently blocks all traffic between a node and the managers, like a partition. Without
+// addresses, it stalls the node's links to all serving managers.
 func (n *Network) Stall(nodeID string, addrs ...string) {
 	n.each(nodeID, addrs, (*link).stall)
 }
@@ -133,7 +132,7 @@ func (n *Network) Heal(nodeID string, addrs ...string) {
 	n.each(nodeID, addrs, (*link).heal)
 }
 
-// Break closes the node's connections, as the end of its process does.
+// Break closes the node's connections, as if its process had exited.
 func (n *Network) Break(nodeID string, addrs ...string) {
 	n.each(nodeID, addrs, (*link).breakAll)
 }

@@ -13,8 +13,8 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// Worker is a agent.Handler that keeps what it was sent and says what it is
-// told to say. It acknowledges every index at once unless Hold is set.
+// Worker is an agent.Handler that stores the messages it receives and sends those that the test
+// queues. It acknowledges every index immediately unless Hold is set.
 type Worker struct {
 	NodeID string
 	due    chan struct{}
@@ -44,7 +44,7 @@ func (w *Worker) Register(context.Context) (*dispatchpb.Register, error) {
 	}}, nil
 }
 
-// dataAddr is another address for each node.
+// dataAddr returns a distinct address for each node.
 func dataAddr(nodeID string) string {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(nodeID)) // never fails
@@ -118,7 +118,7 @@ func (w *Worker) Assignments(a *dispatchpb.Assignments) error {
 	return nil
 }
 
-// Acknowledge says that the last index is in the node's kernel.
+// Acknowledge reports that the last index is programmed in the node's kernel.
 func (w *Worker) Acknowledge() {
 	w.mu.Lock()
 	index := w.index
@@ -133,7 +133,7 @@ func (w *Worker) Hold(hold bool) {
 	w.hold = hold
 }
 
-// Slow makes the node take no message until the returned function is called.
+// Slow blocks the handling of assignments until the returned function is called.
 func (w *Worker) Slow() (resume func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -161,7 +161,7 @@ func (w *Worker) Logs(sub *dispatchpb.LogSubscription) {
 	w.logs = append(w.logs, sub)
 }
 
-// View is what a Worker was told so far.
+// View is a snapshot of the messages that a Worker has received.
 type View struct {
 	Index, LowWaterMark, Recorded uint64
 	Sessions                      int
@@ -170,7 +170,7 @@ type View struct {
 	Logs                          []*dispatchpb.LogSubscription
 }
 
-// View returns what the node was told so far.
+// View returns a snapshot of the messages received so far.
 func (w *Worker) View() View {
 	w.mu.Lock()
 	defer w.mu.Unlock()

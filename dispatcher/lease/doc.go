@@ -1,4 +1,3 @@
-// Package lease says which nodes are alive and what all of them are known to
-// hold. It is pure: every method is given the time, and none touches anything
-// but the leases. Callers synchronise.
+// Package lease tracks which nodes are alive and which index all of them have applied. It is pure:
+// methods take the time as an argument and modify only the leases. Callers must synchronize access.
 package lease

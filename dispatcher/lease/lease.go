@@ -14,25 +14,24 @@ const (
 	// GoodbyeGrace is how long a node that announced a restart of its daemon
 	// keeps its tasks.
 	GoodbyeGrace = 30 * time.Second
-	// termLeases is how many leases a new leader grants to nodes it has not
-	// heard from: they first have to notice that the old one is gone.
+	// termLeases is the number of leases that a new leader grants to nodes that have not connected
+	// yet. They must first detect that the old leader is gone.
 	termLeases = 2
-	// suspicion is what is left to a node whose stream broke once gossip
-	// suspects it too.
+	// suspicion is the remaining lease of a node whose stream broke, once gossip also suspects it.
 	suspicion = time.Second
 )
 
 // lease is how long a node may stay silent.
 type lease struct {
 	until time.Time
-	// left is when the node said good-bye; zero when it did not.
+	// left is when the node disconnected gracefully, or zero.
 	left time.Time
 	// excused is the end of an outage during which the node could not have announced a
 	// stop. It is zero if there was no outage, or the node has shown since that it runs.
 	excused time.Time
-	// connected: the node has a session.
+	// connected is set while the node has a session.
 	connected bool
-	// acked is the highest index the node's kernel is known to hold.
+	// acked is the highest index that the node's kernel is known to have applied.
 	acked uint64
 }
 
@@ -43,8 +42,7 @@ type Table struct {
 	leader leader
 }
 
-// New returns the leases that a new leader grants the nodes, which send a
-// heartbeat each period.
+// New returns the leases that a new leader grants to nodes. period is the heartbeat period.
 func New(nodes iter.Seq[*clusterpb.Node], period time.Duration, now time.Time) *Table {
 	l := &Table{period: period, nodes: make(map[string]*lease)}
 	grace := now.Add(termLeases * l.Silence())
@@ -53,7 +51,7 @@ func New(nodes iter.Seq[*clusterpb.Node], period time.Duration, now time.Time) *
 		case lifecycle.Connected(n) || s == clusterpb.NodeStatus_STATE_UNKNOWN:
 			l.nodes[n.GetId()] = &lease{until: grace}
 		case s == clusterpb.NodeStatus_STATE_DISCONNECTED:
-			// The last leader's clock may have been ahead: it left before now.
+			// The previous leader's clock may have been ahead, so clamp the time to now.
 			away := max(0, now.Sub(n.GetStatus().GetSince().AsTime()))
 			left := now.Add(-away)
 			l.nodes[n.GetId()] = &lease{until: later(left.Add(GoodbyeGrace), grace), left: left}
@@ -66,15 +64,14 @@ func New(nodes iter.Seq[*clusterpb.Node], period time.Duration, now time.Time) *
 // Period is how often nodes should send a heartbeat now.
 func (l *Table) Period() time.Duration { return l.period }
 
-// SetPeriod changes how often nodes should send a heartbeat. Leases that run
-// end when they would have.
+// SetPeriod changes the heartbeat period. Running leases keep their expiry time.
 func (l *Table) SetPeriod(period time.Duration) { l.period = period }
 
-// Silence is how long a node may say nothing before it is lost.
+// Silence returns how long a node may be silent before it is considered lost.
 func (l *Table) Silence() time.Duration { return spec.HeartbeatLease * l.period }
 
-// Connect starts or renews the lease of a node that opened a session. It says
-// whether the node is back from a stop that it had announced.
+// Connect starts or renews the lease of a node that opened a session. It reports whether the node
+// is back from an announced stop.
 func (l *Table) Connect(id string, now time.Time) (back bool) {
 	if l.nodes[id] == nil {
 		l.nodes[id] = &lease{}
@@ -96,7 +93,7 @@ func (l *Table) Heard(id string, now time.Time) {
 	switch {
 	case id == l.leader.id:
 		n.until, l.leader.heardSelf, l.leader.rejected = later(n.until, now.Add(ownLease)), now, false
-	case l.leader.recovers(now): // the message may have waited, and the node closed the session since
+	case l.leader.recovers(now): // the message may be stale and the session closed since
 		n.until = later(n.until, l.leader.recovered)
 	default:
 		n.excused = time.Time{}
@@ -111,23 +108,22 @@ func (l *Table) Expect(id string, now time.Time) {
 	}
 }
 
-// Disconnect notes that the session ended. That alone takes no lease away.
+// Disconnect records that the session closed. It does not revoke the lease.
 func (l *Table) Disconnect(id string) {
 	if n := l.nodes[id]; n != nil {
 		n.connected = false
 	}
 }
 
-// Goodbye grants a node the time for a restart of its daemon.
+// Goodbye grants a node the grace period for a daemon restart.
 func (l *Table) Goodbye(id string, now time.Time) {
 	if n := l.nodes[id]; n != nil {
 		n.left, n.until, n.excused = now, now.Add(GoodbyeGrace), time.Time{}
 	}
 }
 
-// Suspect shortens what is left to a node that has no session and did not
-// announce that. It says whether the node is connected: then it is for the
-// session to find out.
+// Suspect shortens the lease of a node that lost its session without announcing a stop. It reports
+// whether the node is connected, in which case the session must probe it.
 func (l *Table) Suspect(id string, now time.Time) (connected bool) {
 	n := l.nodes[id]
 	if n == nil || n.connected || !n.left.IsZero() {
@@ -136,22 +132,22 @@ func (l *Table) Suspect(id string, now time.Time) (connected bool) {
 	if id == l.leader.id || l.leader.recovers(now) { // a stalled process suspects all its peers
 		return false
 	}
-	n.excused = time.Time{} // a daemon that is stopped leaves the gossip, and is not suspected
+	n.excused = time.Time{} // a stopped daemon leaves gossip and is not suspected
 	if soon := now.Add(suspicion); soon.Before(n.until) {
 		n.until = soon
 	}
 	return false
 }
 
-// Acknowledge notes what the node's kernel holds.
+// Acknowledge records the index that the node's kernel has applied.
 func (l *Table) Acknowledge(id string, index uint64) {
 	if n := l.nodes[id]; n != nil {
 		n.acked = max(n.acked, index)
 	}
 }
 
-// Expired returns the nodes whose lease has ended, in order of ids, and when
-// to look again; zero when no lease runs.
+// Expired returns the nodes whose lease has expired, sorted by ID, and the time of the next expiry.
+// That time is zero if no lease is running.
 func (l *Table) Expired(now time.Time) (ids []string, next time.Time) {
 	for id, n := range l.nodes {
 		if !n.until.After(now) {
@@ -164,11 +160,11 @@ func (l *Table) Expired(now time.Time) (ids []string, next time.Time) {
 	return ids, next
 }
 
-// Forget ends the lease of a node that was declared down or is gone.
+// Forget deletes the lease of a node that was marked down or removed.
 func (l *Table) Forget(id string) { delete(l.nodes, id) }
 
-// Extend gives every node back the time during which the leader itself stood
-// still: it cannot have heard anyone.
+// Extend adds the duration of a leader stall to every lease, because the leader could not receive
+// heartbeats during it.
 func (l *Table) Extend(by time.Duration) {
 	for _, n := range l.nodes {
 		n.until = n.until.Add(by)

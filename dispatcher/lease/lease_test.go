@@ -12,11 +12,11 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// TestLeases says when a node is lost, in seconds of silence after a story.
+// TestLeases checks when a node's lease expires, in seconds, after a sequence of events.
 func TestLeases(t *testing.T) {
 	start := time.Unix(1_000_000, 0)
 	tests := map[string]struct {
-		story string // one letter a second, then silence
+		story string // one event per second, then silence
 		want  float64
 	}{
 		"one heartbeat":                          {"h", 3},
@@ -67,7 +67,7 @@ func TestLeases(t *testing.T) {
 	}
 }
 
-// TestNewTerm says which leases a new leader grants.
+// TestNewTerm checks which leases a new leader grants.
 func TestNewTerm(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	var nodes []*clusterpb.Node
@@ -90,8 +90,8 @@ func TestNewTerm(t *testing.T) {
 	}
 }
 
-// TestAwayByAClockThatWasAhead: a node that said good-bye to a leader whose clock
-// was ahead has the time of a restart, and no more.
+// TestAwayByAClockThatWasAhead checks that a node gets only the normal restart grace period after
+// disconnecting gracefully from a leader whose clock was ahead.
 func TestAwayByAClockThatWasAhead(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	l := New(slices.Values([]*clusterpb.Node{{Id: "away", Status: &clusterpb.NodeStatus{
@@ -106,13 +106,13 @@ func TestAwayByAClockThatWasAhead(t *testing.T) {
 	}
 }
 
-// TestExpired: who is lost first, and what may move that.
+// TestExpired checks which leases expire first, and which events change that.
 func TestExpired(t *testing.T) {
 	start := time.Unix(1_000_000, 0)
 	at := func(s float64) time.Time { return start.Add(time.Duration(s * float64(time.Second))) }
 	tests := map[string]struct {
 		edit func(*Table)
-		want string // nodes lost by 3 s, and the seconds until the next look
+		want string // nodes lost by 3 s, and the time of the next check
 	}{
 		"nothing happens":             {func(*Table) {}, "[a b] 0"},
 		"one is heard":                {func(l *Table) { l.Heard("a", at(1)) }, "[b] 4"},
@@ -147,7 +147,8 @@ func TestExpired(t *testing.T) {
 	}
 }
 
-// TestSuspectSaysWhoIsConnected: then a heartbeat is asked for.
+// TestSuspectSaysWhoIsConnected checks that Suspect reports whether the node is connected. If it
+// is, the caller requests a heartbeat.
 func TestSuspectSaysWhoIsConnected(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	l := New(slices.Values([]*clusterpb.Node(nil)), time.Second, now)
@@ -161,8 +162,7 @@ func TestSuspectSaysWhoIsConnected(t *testing.T) {
 	}
 }
 
-// TestAcknowledged: what a node once held it still holds, whatever it says
-// later, and a new session does not change that.
+// TestAcknowledged checks that a node's acknowledged index never decreases, even in a new session.
 func TestAcknowledged(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	unknown := func(string) (uint64, bool) { return 0, false }
@@ -204,13 +204,13 @@ func TestOwes(t *testing.T) {
 	}
 }
 
-// TestLowWaterMark writes a node as what it acknowledged, its session as c
-// (connected) or b (broken) or g (said good-bye), and the seconds since.
+// TestLowWaterMark describes each node by its acknowledged index, whether it is connected, and when
+// it disconnected gracefully.
 func TestLowWaterMark(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	tests := map[string]struct {
 		nodes []lease
-		held  []uint64 // of connected nodes, as their session knows
+		held  []uint64 // per-session index of each connected node
 		want  uint64
 	}{
 		"nobody":                       {nil, nil, 100},

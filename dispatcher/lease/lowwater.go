@@ -5,15 +5,14 @@ import (
 	"time"
 )
 
-// goodbyeCounts is how long a node that said good-bye still counts for the
-// low-water mark: its kernel goes on forwarding what it forwarded before.
+// goodbyeCounts is how long a node still counts toward the low-water mark after a graceful
+// disconnect. Its kernel continues to forward with the old rules.
 const goodbyeCounts = 10 * time.Second
 
-// LowWaterMark returns the lowest index that the kernels of all live nodes
-// hold; index if there are none. held tells, of a connected node, the index it
-// is known to be at. A node without a session counts for as long as its lease,
-// since its kernel goes on forwarding: what a killed node still does not hold,
-// its lease's end settles.
+// LowWaterMark returns the lowest index that the kernels of all live nodes have applied, or index
+// if there are no such nodes. held returns the known index of a connected node. A node without a
+// session counts until its lease expires, because its kernel continues to forward. A killed node
+// therefore holds the mark back only until then.
 func (l *Table) LowWaterMark(index uint64, now time.Time, held func(id string) (uint64, bool)) uint64 {
 	mark := index
 	for id, n := range l.nodes {
@@ -30,8 +29,8 @@ func (l *Table) LowWaterMark(index uint64, now time.Time, held func(id string) (
 	return mark
 }
 
-// Owes reports whether a rise of the low-water mark from told, which is what a
-// node heard last, to mark is what one of the awaited indexes waits for.
+// Owes reports whether a rise of the low-water mark from told, the last mark sent to a node, to
+// mark reaches one of the awaited indexes.
 func Owes(awaited []uint64, told, mark uint64) bool {
 	return slices.ContainsFunc(awaited, func(index uint64) bool { return told < index && index <= mark })
 }

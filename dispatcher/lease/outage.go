@@ -6,8 +6,8 @@ import "time"
 // stopped unannounced. A stopping daemon waits longer than this for an election.
 const Outage = 3 * time.Second
 
-// Excuse notes that an outage ends now. A node that stays silent may have been stopped on
-// purpose during it, so [Table.Postpone] treats it as if it had announced that.
+// Excuse records that an outage ends now. A node that stays silent may have been stopped on purpose
+// during the outage, so [Table.Postpone] treats it as an announced stop.
 func (l *Table) Excuse(now time.Time) {
 	for id, n := range l.nodes {
 		if n.left.IsZero() && id != l.leader.id {
@@ -16,8 +16,8 @@ func (l *Table) Excuse(now time.Time) {
 	}
 }
 
-// Postpone turns the expired leases of excused nodes into those of a planned stop. It returns
-// these nodes, each with the time from which its [GoodbyeGrace] counts.
+// Postpone converts the expired leases of excused nodes into planned-stop leases. It returns these
+// nodes, each with the start of its [GoodbyeGrace].
 func (l *Table) Postpone(now time.Time) map[string]time.Time {
 	stopped := make(map[string]time.Time)
 	for id, n := range l.nodes {

@@ -12,7 +12,7 @@ const (
 
 // leader holds the evidence on whether the leader itself is running normally.
 type leader struct {
-	id string // of its node
+	id string // the leader's node ID
 	// ticked is the time of the last Tick.
 	ticked time.Time
 	// heardSelf and heardAny are the times of the last message from its own worker, and from
@@ -39,8 +39,8 @@ func (l *Table) SetLeader(id string, now time.Time) {
 // Leader returns the ID of the leader's own node.
 func (l *Table) Leader() string { return l.leader.id }
 
-// Reject notes that a node's registration was rejected. If it is the leader's own, its silence
-// is not a sign of a stall: it may be waiting for another node to be declared down.
+// Reject records that a node's registration was rejected. If it is the leader's own node, its
+// silence does not indicate a stall: it may be waiting for another node to be marked down.
 func (l *Table) Reject(id string) { l.leader.rejected = l.leader.rejected || id == l.leader.id }
 
 // Tick checks whether the leader has stalled, and returns for how long, or 0. Call it before

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// TestLeaderRulesOutItsOwnStall: a node falls silent at second 0. Each case describes the
-// leader's process from then on, and when the node's lease expires.
+// TestLeaderRulesOutItsOwnStall simulates a node that stops responding at second 0. Each case
+// describes the leader's process from then on, and when the node's lease expires.
 func TestLeaderRulesOutItsOwnStall(t *testing.T) {
 	const never = 100
 	tests := map[string]struct {
 		suspended  [2]float64 // seconds during which nothing runs
-		selfSilent float64    // the leader's own worker is not heard before this second
-		othersToo  bool       // nor is any other
+		selfSilent float64    // no heartbeat from the leader's own worker before this second
+		othersToo  bool       // nor from any other worker
 		suspected  float64    // gossip suspects the node at this second, unless it is 0
 		want       float64
 	}{

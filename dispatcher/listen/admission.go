@@ -8,17 +8,17 @@ import (
 )
 
 const (
-	// maxHandshakes at once, in all and from one address: each holds a connection and
-	// some memory, for a peer that proved nothing yet. The addresses of nodes have as
-	// many again for themselves.
+	// maxHandshakes and maxHandshakesEach limit concurrent handshakes, in total and per address. Each
+	// handshake holds a connection and memory for an unauthenticated peer. Node addresses have a
+	// separate quota of the same size.
 	maxHandshakes, maxHandshakesEach = 512, 64
 
-	// maxUnproven is how many handshakes of one address may fail, or end as a
-	// stranger's, in an unprovenPeriod: each costs a signature.
+	// maxUnproven limits the failed or unauthenticated handshakes per address in each unprovenPeriod.
+	// Each one costs a signature.
 	maxUnproven, unprovenPeriod = 200, 10 * time.Second
 )
 
-// admission decides by the address alone who may begin a handshake.
+// admission decides, by source address only, whether a peer may start a handshake.
 type admission struct {
 	nodes, others *quota.Quota
 	unproven      *quota.Failures
@@ -32,7 +32,8 @@ func newAdmission() admission {
 	}
 }
 
-// admit returns what to call when the handshake is over, or why there is to be none.
+// admit returns a function to call when the handshake is over, or an error if the handshake is not
+// allowed.
 func (a admission) admit(source string, isNode bool) (release func(), err error) {
 	from := a.others
 	if isNode {

@@ -7,35 +7,35 @@ import (
 	"time"
 )
 
-// lingerTime and lingerBytes bound what a peer with a refused certificate can cost.
+// lingerTime and lingerBytes limit the cost of a peer whose certificate was rejected.
 const (
 	lingerTime  = 250 * time.Millisecond
 	lingerBytes = 64 << 10
 )
 
-// closing is a connection that tells when it is closed.
+// closing is a connection that runs callbacks when it is closed.
 type closing struct {
 	net.Conn
-	// refused says that the handshake failed after the peer had shown a certificate.
+	// refused is set if the handshake failed after the peer presented a certificate.
 	refused bool
 
 	mu     sync.Mutex
 	onOver []func()
 }
 
-// then has f called when the connection is closed.
+// then registers f to be called when the connection is closed.
 func (c *closing) then(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.onOver = append(c.onOver, f)
 }
 
-// linger discards what the peer still sends, until it hangs up or lingerTime is over. In
-// TLS 1.3 a client writes before it learns that its certificate was refused. A close would
-// answer that with a reset, and the client would report a broken pipe instead of the refusal.
+// linger discards incoming data until the peer disconnects or lingerTime passes. In TLS 1.3, a
+// client writes before it receives the rejection of its certificate. Closing would respond to that
+// write with a reset, and the client would report a broken pipe instead of the rejection.
 func (c *closing) linger() {
 	if c.SetReadDeadline(time.Now().Add(lingerTime)) == nil {
-		_, _ = io.CopyN(io.Discard, c.Conn, lingerBytes) // however it ends
+		_, _ = io.CopyN(io.Discard, c.Conn, lingerBytes) // the result is irrelevant
 	}
 }
 

@@ -12,14 +12,12 @@ import (
 	"github.com/muster/muster/dispatcher/mtls"
 )
 
-// ServerCredentials are the transport credentials of a gRPC server that
-// serves listeners of this package: For's, whose handshake is done, and
-// Local's.
+// ServerCredentials returns the transport credentials for a gRPC server that serves this package's
+// listeners: those from For, whose handshake is already done, and those from Local.
 func ServerCredentials() credentials.TransportCredentials { return handshaked{} }
 
-// Local marks the connections of a listener as local: their callers are
-// [mtls.Local]. Only a listener that nobody else can reach, such as a unix
-// socket of mode 0600, may be marked.
+// Local marks a listener's connections as local, so that their callers are [mtls.Local]. Use it
+// only for a listener that no other user can reach, such as a unix socket with mode 0600.
 func Local(inner net.Listener) net.Listener { return localListener{inner} }
 
 type localListener struct{ net.Listener }
@@ -34,7 +32,7 @@ func (l localListener) Accept() (net.Conn, error) {
 	return localConn{conn}, nil
 }
 
-// handshaked passes on what is known of a connection.
+// handshaked passes a connection's existing authentication state to gRPC.
 type handshaked struct{}
 
 func (handshaked) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {

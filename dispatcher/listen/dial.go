@@ -10,9 +10,9 @@ import (
 	"github.com/muster/muster/dispatcher/mtls"
 )
 
-// DialRaft opens a raft stream to the manager of that id at addr over a
-// connection that dial makes. Another manager there is refused. The stream is verified when it returns; that the manager accepts
-// this node shows at the first read. ctx bounds the dialing.
+// DialRaft uses dial to open a raft stream to the manager nodeID at addr. It rejects any other
+// manager at that address. The peer is verified on return, but the first read shows whether the
+// manager accepted this node. ctx limits the dial.
 func DialRaft(ctx context.Context, nodeID, addr string, dial func(ctx context.Context, addr string) (net.Conn, error), current func() *mtls.Credentials) (net.Conn, error) {
 	conn, err := dial(ctx, addr)
 	if err != nil {

@@ -1,5 +1,4 @@
-// Package listen serves every protocol of a node on one TCP port: TLS picks
-// the protocol (ALPN) and proves who the peer is, then the connection goes to
-// the listener of that protocol. The daemon's unix socket joins the same gRPC
-// server as a local listener.
+// Package listen serves all protocols of a node on one TCP port. TLS selects the protocol (ALPN)
+// and authenticates the peer, and the connection then goes to that protocol's listener. The
+// daemon's unix socket is a local listener on the same gRPC server.
 package listen

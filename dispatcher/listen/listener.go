@@ -22,43 +22,43 @@ const (
 )
 
 const (
-	// handshakeTimeout bounds a handshake, and then the wait for the
-	// protocol's server to take the connection.
+	// handshakeTimeout limits a handshake together with the wait for the protocol's server to accept
+	// the connection.
 	handshakeTimeout = 5 * time.Second
 
-	// maxStrangers are the connections at once of peers without a certificate,
-	// in all and from one address.
+	// maxStrangers and maxStrangersEach limit concurrent connections from peers without a
+	// certificate, in total and per address.
 	maxStrangers, maxStrangersEach = 128, 16
 
-	// acceptRetry is the pause after the system had no file descriptor left.
+	// acceptRetry is the delay after the system ran out of file descriptors.
 	acceptRetry = 50 * time.Millisecond
 )
 
 // Listener splits one listener by protocol. Call For for each protocol, then
 // Run.
 type Listener struct {
-	// IsNode reports whether a node of the cluster has that IP address: a flood from
-	// elsewhere takes nothing from those. Set it before Run; nil knows none.
+	// IsNode reports whether an IP address belongs to a cluster node. A flood from other addresses
+	// does not use up the nodes' quota. Set it before Run; nil matches no address.
 	IsNode func(ip string) bool
 
 	inner  net.Listener
 	config *tls.Config
 	log    *slog.Logger
 	byALPN map[string]*protocolListener
-	// strangers takes gRPC connections of peers that showed no certificate; they
-	// go to byALPN when it is nil.
+	// strangers receives the gRPC connections of peers without a certificate. If it is nil, they go
+	// to byALPN.
 	strangers *protocolListener
-	users     *users // nil where none are served
+	users     *users // nil if users are not served
 
 	admission admission
 	anonymous *quota.Quota
 	open      *open
-	// refusals are told seldom of each address: anybody can cause them.
+	// refusals rate-limits the logging of rejections per address, because any client can cause them.
 	refusals repeat.Filter
 }
 
-// New returns a listener that serves connections of inner with the TLS
-// settings given, those of mtls.Server. It owns inner from now on.
+// New returns a listener that serves connections from inner with the given TLS settings, which come
+// from mtls.Server. It takes ownership of inner.
 func New(inner net.Listener, config *tls.Config, log *slog.Logger) *Listener {
 	return &Listener{
 		inner: inner, config: config, log: log, byALPN: make(map[string]*protocolListener),
@@ -78,10 +78,9 @@ func (l *Listener) For(protocol string) net.Listener {
 	return l.byALPN[protocol]
 }
 
-// ForStrangers returns the listener of gRPC connections whose peers showed no
-// certificate. What they ask for is small, and anybody can open them: they are
-// few at a time, and their server should allow them little. Call it before Run,
-// once.
+// ForStrangers returns the listener for gRPC connections from peers without a certificate. Any
+// client can open them, so only a few are allowed at a time. Their requests are small, and their
+// server should set low limits. Call it once, before Run.
 func (l *Listener) ForStrangers() net.Listener {
 	l.strangers = l.part()
 	return l.strangers
@@ -125,7 +124,7 @@ func (l *Listener) Run(ctx context.Context) error {
 			if errors.Is(err, net.ErrClosed) {
 				return fmt.Errorf("accept on %s: %w", l.inner.Addr(), err)
 			}
-			// Too many open files, or a peer that went away: both pass.
+			// Too many open files, or a peer that disconnected. Both are transient.
 			l.log.WarnContext(ctx, "accept failed, will retry", "addr", l.inner.Addr(), "in", acceptRetry, "err", err)
 			select {
 			case <-ctx.Done():
@@ -137,7 +136,7 @@ func (l *Listener) Run(ctx context.Context) error {
 		source := quota.Source(conn)
 		release, err := l.admission.admit(source, l.IsNode != nil && l.IsNode(source))
 		if err != nil {
-			// Better to turn one away than to let stalled ones stop all.
+			// Reject this connection, so that stalled handshakes cannot block all peers.
 			l.tellRefusal(ctx, slog.LevelWarn, conn, err)
 			_ = conn.Close()
 			continue
@@ -149,7 +148,7 @@ func (l *Listener) Run(ctx context.Context) error {
 	}
 }
 
-// serve hands a connection over, or refuses it.
+// serve hands a connection to its protocol's server, or rejects it.
 func (l *Listener) serve(ctx context.Context, conn *closing) {
 	err := l.handOver(ctx, conn)
 	if err == nil {
@@ -171,8 +170,8 @@ func (l *Listener) tellRefusal(ctx context.Context, level slog.Level, conn net.C
 	}
 }
 
-// handOver finds out who is there and for which protocol, and gives the
-// connection to that protocol's server.
+// handOver identifies the peer and the protocol, and passes the connection to that protocol's
+// server.
 func (l *Listener) handOver(ctx context.Context, conn *closing) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, handshakeTimeout,
 		fmt.Errorf("no handshake within %s", handshakeTimeout))
@@ -200,7 +199,7 @@ func (l *Listener) handOver(ctx context.Context, conn *closing) error {
 	}
 }
 
-// partOf returns who serves a connection.
+// partOf returns the listener that serves a connection.
 func (l *Listener) partOf(ctx context.Context, state tls.ConnectionState, conn *closing) (p *protocolListener, protocol string, err error) {
 	protocol = state.NegotiatedProtocol
 	credentialID, hasKey := mtls.UserKey(state)

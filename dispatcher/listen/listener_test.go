@@ -29,7 +29,7 @@ import (
 	memberpb "github.com/muster/muster/proto/member/v1"
 )
 
-// whoami answers with who it thinks is calling.
+// whoami returns the caller's identity.
 type whoami struct {
 	capb.UnimplementedCAServiceServer
 }
@@ -38,7 +38,7 @@ func (whoami) GetRootCA(ctx context.Context, _ *capb.GetRootCARequest) (*capb.Ge
 	return &capb.GetRootCAResponse{RootPem: []byte(call.From(ctx).String())}, nil
 }
 
-// port is a control port whose raft side greets, then closes.
+// port is a control port whose raft side sends a greeting and then closes.
 type port struct {
 	addr, socket string
 	manager      *mtls.Holder
@@ -147,7 +147,8 @@ func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", addr)
 }
 
-// TestRefusedPeerLearnsWhy: gRPC writes several times before it reads.
+// TestRefusedPeerLearnsWhy checks that a rejected peer can keep writing, because gRPC writes
+// several times before it reads the reason.
 func TestRefusedPeerLearnsWhy(t *testing.T) {
 	ca := mtlstest.New(t, "c1")
 	worker := mtlstest.Holding(ca.Issue("w1", mtlstest.Worker))
@@ -193,7 +194,7 @@ func TestRaftIsForManagers(t *testing.T) {
 	}
 }
 
-// TestRaftFindsWhomItLooksFor: another manager at the address is refused.
+// TestRaftFindsWhomItLooksFor checks that the dialer rejects a different manager at the address.
 func TestRaftFindsWhomItLooksFor(t *testing.T) {
 	ca := mtlstest.New(t, "c1")
 	p := serve(t, ca)
@@ -242,8 +243,8 @@ func TestProtocolsNotServed(t *testing.T) {
 	}
 }
 
-// TestStalledClientsHoldNobodyUp keeps silent connections open on a fake
-// clock, while others are served.
+// TestStalledClientsHoldNobodyUp keeps idle connections open on a fake clock while other clients
+// are served.
 func TestStalledClientsHoldNobodyUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ca := mtlstest.New(t, "c1")
@@ -283,7 +284,7 @@ func TestStalledClientsHoldNobodyUp(t *testing.T) {
 			t.Errorf("others waited %v", waited)
 		}
 		for _, conn := range stalled {
-			// The server ends it; a client that waits for ever would hang here.
+			// The server must close the connection, or this hangs.
 			if _, err := io.Copy(io.Discard, conn); err != nil {
 				t.Logf("stalled connection: %v", err)
 			}
@@ -300,7 +301,7 @@ func TestStalledClientsHoldNobodyUp(t *testing.T) {
 	})
 }
 
-// TestStopsWithHandshakesOpen: no goroutine may be left, nor a wait of 5 s.
+// TestStopsWithHandshakesOpen checks that stopping leaks no goroutine and does not wait 5 s.
 func TestStopsWithHandshakesOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inner := bufconn.Listen(1 << 16)

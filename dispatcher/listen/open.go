@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// watchPeriod is how often open connections are looked at. What a node is told
-// at its end, such as that it may go, has as long to be read.
+// watchPeriod is how often open connections are checked. It is also the time that a node has to
+// read its last messages, such as the permission to leave.
 const watchPeriod = time.Second
 
-// open are the connections that were handed over and are not closed.
+// open tracks the connections that were handed over and are not yet closed.
 type open struct {
 	mu    sync.Mutex
 	conns map[*closing]*opened
@@ -20,7 +20,7 @@ type open struct {
 // opened is an open connection.
 type opened struct {
 	state tls.ConnectionState
-	// refused: the last look found that it may not stay open.
+	// refused is set if the connection failed the last check.
 	refused bool
 }
 
@@ -28,7 +28,7 @@ func newOpen() *open { return &open{conns: make(map[*closing]*opened)} }
 
 func (o *open) add(conn *closing, state tls.ConnectionState) {
 	if len(state.PeerCertificates) == 0 {
-		return // nobody in particular: short-lived, see quota
+		return // anonymous connections are short-lived; see quota
 	}
 	o.mu.Lock()
 	o.conns[conn] = &opened{state: state}
@@ -40,9 +40,9 @@ func (o *open) add(conn *closing, state tls.ConnectionState) {
 	})
 }
 
-// Watch closes the connections of nodes which stands refuses, in two periods at
-// most, until ctx is done: whatever goes on over them ends with the right to
-// open them. stands is given the state of the handshake.
+// Watch closes the connections of nodes that stands rejects, within two periods, until ctx is done.
+// Calls in progress therefore end when the node loses the right to connect. stands receives the TLS
+// handshake state.
 func (l *Listener) Watch(ctx context.Context, stands func(tls.ConnectionState) error) error {
 	tick := time.NewTicker(watchPeriod)
 	defer tick.Stop()
@@ -59,7 +59,7 @@ func (l *Listener) Watch(ctx context.Context, stands func(tls.ConnectionState) e
 	}
 }
 
-// expelled returns the connections that two looks in a row have refused, and why.
+// expelled returns the connections that failed two consecutive checks, with their errors.
 func (o *open) expelled(stands func(tls.ConnectionState) error) map[*closing]error {
 	o.mu.Lock()
 	defer o.mu.Unlock()

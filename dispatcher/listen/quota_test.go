@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// portOfStrangers is a control port where nodes and strangers are told what they
-// are taken for, and kept.
+// portOfStrangers starts a control port that sends each client its class, "node" or "stranger"
+// (unauthenticated), and keeps the connection open.
 func portOfStrangers(t *testing.T, ca *mtlstest.CA) (addr string) {
 	t.Helper()
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
@@ -58,7 +58,7 @@ func portOfStrangers(t *testing.T, ca *mtlstest.CA) (addr string) {
 	return inner.Addr().String()
 }
 
-// visit opens a connection from an address, and says who is served there.
+// visit opens a connection from an address and returns the class that the server assigned to it.
 func visit(t *testing.T, from, to string, config *tls.Config) (conn net.Conn, served string) {
 	t.Helper()
 	d := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}, Timeout: 5 * time.Second}
@@ -77,8 +77,8 @@ func visit(t *testing.T, from, to string, config *tls.Config) (conn net.Conn, se
 	return conn, string(said[:n])
 }
 
-// TestStrangersAreFew: who shows no certificate takes nothing away from nodes,
-// nor from strangers elsewhere.
+// TestStrangersAreFew checks that unauthenticated clients cannot use up the connections of nodes,
+// or of unauthenticated clients at other addresses.
 func TestStrangersAreFew(t *testing.T) {
 	ca := mtlstest.New(t, "c1")
 	addr := portOfStrangers(t, ca)
@@ -102,7 +102,7 @@ func TestStrangersAreFew(t *testing.T) {
 		t.Errorf("a node of that address is served as %q", served)
 	}
 	_ = open[0].Close()
-	for deadline := time.Now().Add(5 * time.Second); ; { // the server has to read the end
+	for deadline := time.Now().Add(5 * time.Second); ; { // the server must first read the EOF
 		if _, served := visit(t, "127.0.0.2", addr, unknown); served == "stranger" {
 			break
 		}
@@ -112,7 +112,7 @@ func TestStrangersAreFew(t *testing.T) {
 	}
 }
 
-// lines is what is logged.
+// lines collects log output.
 type lines struct {
 	mu  sync.Mutex
 	log strings.Builder
@@ -130,7 +130,7 @@ func (l *lines) String() string {
 	return l.log.String()
 }
 
-// TestRefusalsAreToldSeldom: who is refused again and again does not fill the log.
+// TestRefusalsAreToldSeldom checks that a repeatedly rejected client does not flood the log.
 func TestRefusalsAreToldSeldom(t *testing.T) {
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -145,7 +145,7 @@ func TestRefusalsAreToldSeldom(t *testing.T) {
 	for i := range 100 {
 		conn, _ := visit(t, fmt.Sprint("127.0.0.", 2+i%2), inner.Addr().String(), nil)
 		_, _ = fmt.Fprint(conn, "GET / HTTP/1.1\r\n\r\n")
-		_, _ = io.Copy(io.Discard, conn) // until it is refused
+		_, _ = io.Copy(io.Discard, conn) // until the server rejects it
 		_ = conn.Close()
 	}
 	cancel()
@@ -153,17 +153,18 @@ func TestRefusalsAreToldSeldom(t *testing.T) {
 		t.Error(err)
 	}
 	for _, from := range []string{"addr=127.0.0.2:", "addr=127.0.0.3:"} {
-		if n := strings.Count(log.String(), from); n < 1 || n > 3 { // a few where this takes long
+		if n := strings.Count(log.String(), from); n < 1 || n > 3 { // a slow run may log a few
 			t.Errorf("%d lines of %s, want one:\n%s", n, from, log.String())
 		}
 	}
 }
 
-// TestHalfOpenHandshakes of one address leave room for the others.
+// TestHalfOpenHandshakes checks that half-open handshakes from one address do not block other
+// addresses.
 func TestHalfOpenHandshakes(t *testing.T) {
 	ca := mtlstest.New(t, "c1")
 	addr := portOfStrangers(t, ca)
-	for range 600 { // more than there may be in all
+	for range 600 { // more than the global limit
 		visit(t, "127.0.0.2", addr, nil)
 	}
 	known := mtls.ClientTLS(mtlstest.Holding(ca.Issue("w1", mtlstest.Worker)).Current, mtls.AnyManager(), listen.ProtocolGRPC)

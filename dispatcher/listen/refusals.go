@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// LogRefusals makes a server log the calls that it refuses: one line in [repeat.Every]
-// for each address and kind of refusal. These options go before other interceptors.
+// LogRefusals makes a server log rejected calls, at most one line per [repeat.Every] for each
+// address and status code. These options go before other interceptors.
 func LogRefusals(log *slog.Logger) []grpc.ServerOption {
 	var filter repeat.Filter
 	note := func(ctx context.Context, method string, err error) error {
@@ -45,7 +45,7 @@ func LogRefusals(log *slog.Logger) []grpc.ServerOption {
 	}
 }
 
-// notingStream sees the refusal of an oversized message, which gRPC sends by itself.
+// notingStream observes the rejection of an oversized message, which gRPC sends automatically.
 type notingStream struct {
 	grpc.ServerStream
 	noted func(error) error
@@ -54,8 +54,9 @@ type notingStream struct {
 // RecvMsg implements grpc.ServerStream.
 func (s notingStream) RecvMsg(m any) error { return s.noted(s.ServerStream.RecvMsg(m)) }
 
-// isRefusal leaves out the invalid requests of users, also those that managers hand
-// on: they are typing errors. No daemon sends one of its own.
+// isRefusal reports whether an error is a rejection worth logging. It excludes invalid requests
+// from users, including those that managers forward: they are typing errors. A daemon never
+// originates an invalid request.
 func isRefusal(code codes.Code, peer call.Callers) bool {
 	switch code {
 	case codes.PermissionDenied, codes.Unauthenticated:

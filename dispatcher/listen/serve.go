@@ -11,18 +11,18 @@ import (
 )
 
 const (
-	// serveGrace is how long calls under way may take once a server stops.
+	// serveGrace is how long calls in progress may take once a server stops.
 	serveGrace = 2 * time.Second
 )
 
-// Serve runs a server until ctx is done, then lets the calls under way end.
+// Serve runs a server until ctx is done, then lets the calls in progress finish.
 func Serve(ctx context.Context, s *grpc.Server, l net.Listener) error {
 	failed := make(chan error, 1)
 	go func() { failed <- s.Serve(l) }()
 	select {
 	case err := <-failed:
 		if errors.Is(err, net.ErrClosed) && ctx.Err() != nil {
-			return nil // the port below was closed first
+			return nil // the underlying port was closed first
 		}
 		return fmt.Errorf("serve %s: %w", l.Addr(), err)
 	case <-ctx.Done():

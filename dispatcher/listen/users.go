@@ -10,19 +10,19 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// maxUsers are the connections at once of users, in all and of one.
+// maxUsers and maxUsersEach limit concurrent user connections, in total and per user.
 const maxUsers, maxUsersEach = 2048, 128
 
-// users takes the connections of peers with a valid credential.
+// users receives the connections of peers with a valid credential.
 type users struct {
 	*protocolListener
 	known mtls.Users
 	quota *quota.Quota
 }
 
-// ForUsers returns the listener of gRPC connections whose peers showed a valid credential
-// of a user. Anybody can make a key, so who shows another is a stranger. Call it before
-// Run, once.
+// ForUsers returns the listener for gRPC connections from peers with a valid user credential.
+// Anyone can generate a key, so a peer with any other key is unauthenticated. Call it once, before
+// Run.
 func (l *Listener) ForUsers(known mtls.Users) net.Listener {
 	l.users = &users{l.part(), known, quota.New(maxUsers, maxUsersEach)}
 	return l.users

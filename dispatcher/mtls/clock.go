@@ -10,12 +10,12 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// clockTimeout bounds asking one manager for the time.
+// clockTimeout limits the time request to one manager.
 const clockTimeout = 2 * time.Second
 
-// CheckClock asks the managers at addrs for the time, without a certificate, and says
-// so if this node's clock is more than [Backdate] off. It returns nil if none answers.
-// Anybody may have answered: the result is good for a message only.
+// CheckClock queries the managers at addrs for the time, without a certificate. It returns an error
+// if this node's clock is off by more than [Backdate], and nil if no manager responds. The response
+// is unauthenticated, so use the result only for a message.
 func CheckClock(ctx context.Context, addrs []string, opts ...grpc.DialOption) error {
 	for _, addr := range addrs {
 		waiting, cancel := context.WithTimeout(ctx, clockTimeout)
@@ -28,8 +28,8 @@ func CheckClock(ctx context.Context, addrs []string, opts ...grpc.DialOption) er
 	return nil
 }
 
-// checkSkew names a difference between the clocks that certificates do not allow
-// for. Managers of earlier versions do not tell the time.
+// checkSkew returns an error for a clock skew that certificates do not tolerate. Managers of
+// earlier versions do not report the time.
 func checkSkew(here time.Time, leader *timestamppb.Timestamp) error {
 	skew := here.Sub(leader.AsTime())
 	if leader == nil || skew.Abs() <= Backdate {

@@ -15,11 +15,11 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Credentials are a node's identity with the means to prove it. They do not
-// change; a renewal makes new ones.
+// Credentials are a node's identity and the means to prove it. They are immutable; a renewal
+// creates new ones.
 type Credentials struct {
 	Identity Identity
-	// Certificate is the private key and the chain shown to peers, Leaf set.
+	// Certificate is the private key and the chain presented to peers, with Leaf set.
 	Certificate tls.Certificate
 	// RootPEM holds the root certificates that peers are verified against;
 	// more than one only while the root is being rotated.
@@ -53,7 +53,7 @@ func (h *Holder) Set(c *Credentials) {
 	}
 }
 
-// Renewed returns a channel that is closed when the credentials are next replaced.
+// Renewed returns a channel that is closed the next time the credentials are replaced.
 func (h *Holder) Renewed() <-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -63,9 +63,8 @@ func (h *Holder) Renewed() <-chan struct{} {
 	return h.renewed
 }
 
-// NewCredentials puts together a key, the PEM chain issued for it (leaf
-// first) and the PEM roots, and fails unless they belong together. It does
-// not look at the clock: see [Credentials.Check].
+// NewCredentials combines a key, the PEM chain issued for it (leaf first) and the PEM roots. It
+// fails unless they match. It does not check the current time; see [Credentials.Check].
 func NewCredentials(key crypto.Signer, chainPEM, rootPEM []byte) (*Credentials, error) {
 	chain, err := ParseCertificates(chainPEM)
 	if err != nil {
@@ -102,21 +101,22 @@ func newCredentials(key crypto.Signer, chain, roots []*x509.Certificate) (*Crede
 	for _, cert := range chain {
 		c.Certificate.Certificate = append(c.Certificate.Certificate, cert.Raw)
 	}
-	// Not as of now, so that an expired one still loads and can be explained as expired.
+	// Verify at issue time, so that an expired certificate still loads and can be reported as
+	// expired.
 	if err := verifyChain(c.roots, chain, issuedAt(leaf), x509.ExtKeyUsageAny, ""); err != nil {
 		return nil, fmt.Errorf("the certificate of node %s is not signed by the root beside it: %w", id.NodeID, err)
 	}
 	return c, nil
 }
 
-// Check reports in one line why the certificate is not valid at now.
+// Check returns a one-line error if the certificate is not valid at now.
 func (c *Credentials) Check(now time.Time) error { return checkTime(c.Certificate.Leaf, now) }
 
 // NotAfter is when the certificate expires.
 func (c *Credentials) NotAfter() time.Time { return c.Certificate.Leaf.NotAfter }
 
-// verifyPeer returns who a peer's chain proves it to be. The name, when not
-// empty, must be one of the certificate's.
+// verifyPeer verifies a peer's chain and returns its identity. If name is not empty, it must be one
+// of the certificate's names.
 func (c *Credentials) verifyPeer(chain []*x509.Certificate, usage x509.ExtKeyUsage, name string) (Identity, error) {
 	id, err := FromCertificate(chain[0])
 	if err != nil {
@@ -140,14 +140,14 @@ func (c *Credentials) verifyPeer(chain []*x509.Certificate, usage x509.ExtKeyUsa
 	return id, nil
 }
 
-// issuedAt is a time at which a certificate and its issuers were all valid: a minute
-// after it was made, or somewhat later where an external CA backdates less.
+// issuedAt returns a time at which a certificate and its issuers were all valid: a minute after it
+// was issued, or somewhat later if an external CA backdates less.
 func issuedAt(cert *x509.Certificate) time.Time {
 	return cert.NotBefore.Add(min(Backdate+time.Minute, cert.NotAfter.Sub(cert.NotBefore)))
 }
 
-// needed returns the leaf and one cross-signed root. No node is more than one rotation
-// behind, and a stranger must not make a node check a long chain.
+// needed returns the leaf and one cross-signed root. No node is more than one rotation behind, and
+// an unauthenticated client must not make a node verify a long chain.
 func needed(chain []*x509.Certificate) []*x509.Certificate { return chain[:min(len(chain), 2)] }
 
 func verifyChain(roots *x509.CertPool, chain []*x509.Certificate, now time.Time, usage x509.ExtKeyUsage, name string) error {

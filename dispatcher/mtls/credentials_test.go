@@ -89,7 +89,7 @@ func TestLoadExplainsDamage(t *testing.T) {
 	}
 }
 
-// TestCrashWhileSaving leaves what a crash before the rename leaves.
+// TestCrashWhileSaving simulates a crash before the rename.
 func TestCrashWhileSaving(t *testing.T) {
 	dir := t.TempDir()
 	old := mtlstest.New(t, "c1").Issue("n1", mtlstest.Worker)

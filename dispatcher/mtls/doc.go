@@ -1,8 +1,8 @@
-// Package mtls is who a node is: its key and certificate on disk, how it gets
-// and renews them, the TLS settings made of them, and what a peer may call.
+// Package mtls implements node identity: the key and certificate on disk, their issuance and
+// renewal, the TLS settings built from them, and the authorization of calls.
 //
-// A certificate's subject names the node (CN), its role (OU) and its cluster
-// (O), as Docker Swarm's do. Every connection between nodes is TLS 1.3 with
-// both ends verified against the cluster's root; settings are read when a
-// connection is made, so a renewed certificate needs no restart. See DESIGN.md.
+// A certificate's subject names the node (CN), its role (OU) and its cluster (O), as in Docker
+// Swarm. Every connection between nodes uses TLS 1.3, and both ends are verified against the
+// cluster's root. Settings are read for each new connection, so a renewed certificate needs no
+// restart. See DESIGN.md.
 package mtls

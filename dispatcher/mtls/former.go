@@ -13,8 +13,8 @@ import (
 	capb "github.com/muster/muster/proto/ca/v1"
 )
 
-// formerMessage is what a former key signs. The prefix keeps the signature from
-// meaning anything else, and the request ties it to one new key.
+// formerMessage returns the message that a former key signs. The prefix provides domain separation,
+// and the request binds the signature to one new key.
 func formerMessage(csrPEM []byte) []byte {
 	return slices.Concat([]byte("muster rejoin\x00"), csrPEM)
 }
@@ -33,8 +33,9 @@ func (c *Credentials) ProveFormer(csrPEM []byte) (*capb.FormerIdentity, error) {
 	return &capb.FormerIdentity{CertificatePem: marshalCertificates(needed(c.chain)), Signature: signature}, nil
 }
 
-// VerifyFormer returns who made the proof for this request, by a certificate of one of
-// the PEM roots that may have expired. A bad proof is PermissionDenied.
+// VerifyFormer verifies the proof for this request and returns the signer's identity. The
+// certificate must chain to one of the PEM roots, but may have expired. A bad proof returns
+// PermissionDenied.
 func VerifyFormer(proof *capb.FormerIdentity, csrPEM, rootPEM []byte) (Identity, error) {
 	roots, err := ParseCertificates(rootPEM)
 	if err != nil {

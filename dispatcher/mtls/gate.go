@@ -13,37 +13,36 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// Standing tells what a node is in its cluster by now, which has the last word:
-// a certificate says what it was when that was issued. kind is what the node
-// calls as, the result what it may call as: one kind, and call.Reader if it was
-// granted that. The error, PermissionDenied, is why it is no node of the cluster.
+// Standing returns a node's effective role in the cluster. It overrides the certificate, which has
+// the role at the time of issue. kind is the role that the node calls with. The result is the role
+// that it may call with: one kind, plus call.Reader if that was granted. A PermissionDenied error
+// explains why the node is not a cluster member.
 type Standing func(nodeID string, kind call.Callers) (call.Callers, error)
 
-// Gate finds out who makes a call, and lets it through if the method's own rule
-// allows that caller (package call). Nobody may call a method without a rule.
-// What is asked for has to be whole (call.CheckRequired), and text that can be
-// stored and shown (package text).
-// Handlers learn who calls from [call.From].
+// Gate identifies the caller and admits a call if the method's rule allows that caller (package
+// call). A method without a rule cannot be called. Requests must have all required fields
+// (call.CheckRequired), and their text must be safe to store and display (package text). Handlers
+// get the caller from [call.From].
 type Gate struct {
-	// Peer returns who is at the other end of the connection; [PeerPrincipal]
-	// when nil.
+	// Peer returns the principal at the other end of the connection. The default is [PeerPrincipal].
 	Peer func(ctx context.Context) (call.Principal, error)
-	// Standing tells what nodes are by now; nil where nobody knows.
+	// Standing returns the effective role of a node. It is nil if roles are not available.
 	Standing Standing
-	// StandingFor takes the place of Standing for some methods, by their full names.
+	// StandingFor overrides Standing for some methods, by full method name.
 	StandingFor map[string]Standing
-	// Users knows the users. Where it is nil, only a manager can bring in a call of one.
+	// Users authenticates and authorizes users. If it is nil, user calls are accepted only when a
+	// manager forwards them.
 	Users Users
-	// Auditor sees every call, also those that are refused; nil where none comes in from outside.
+	// Auditor sees every call, including rejected ones. It is nil if there are no external calls.
 	Auditor Auditor
-	// Version is the daemon's. If it is set, an authenticated call of a method that does not exist
-	// fails with [call.ErrUnknownMethod].
+	// Version is the daemon's version. If it is set, an authenticated call to an unknown method fails
+	// with [call.ErrUnknownMethod].
 	Version string
 }
 
-// Auditor keeps a record of calls. Its methods must call serve once and return its error.
-// [call.From] tells who calls, as far as the gate found out before it refused the call.
-// [call.IsForwarded] is true only of calls that came in at another manager.
+// Auditor records calls. Its methods must call serve once and return its error. [call.From] returns
+// the caller, as far as the gate identified it before any rejection. [call.IsForwarded] is true
+// only for calls that another manager received first.
 type Auditor interface {
 	Unary(ctx context.Context, method string, request any, serve func() error) error
 	Stream(in grpc.ServerStream, method string, serve func(grpc.ServerStream) error) error
@@ -58,7 +57,7 @@ func (unaudited) Stream(in grpc.ServerStream, _ string, serve func(grpc.ServerSt
 	return serve(in)
 }
 
-// ServerOptions make a server ask the gate before every call.
+// ServerOptions returns the options that pass every call of a server through the gate.
 func (g Gate) ServerOptions() []grpc.ServerOption {
 	if g.Auditor == nil {
 		g.Auditor = unaudited{}
@@ -98,8 +97,8 @@ func (g Gate) enterStream(srv any, ss grpc.ServerStream, info *grpc.StreamServer
 	})
 }
 
-// enter returns the context of a call, and why it may not be made. The context of one
-// that is refused is good only for the auditor.
+// enter returns the context for a call, and an error if the call is rejected. The context of a
+// rejected call is only for the auditor.
 func (g Gate) enter(ctx context.Context, method string, now time.Time) (context.Context, error) {
 	peer, err := g.peer(ctx)
 	if err != nil {
@@ -118,9 +117,9 @@ func (g Gate) enter(ctx context.Context, method string, now time.Time) (context.
 	if !known && g.Version != "" && peer.Kind != call.Anonymous && call.Describe(method) == nil {
 		return call.NewContext(call.Strip(ctx), peer), call.ErrUnknownMethod(ctx, method, g.Version)
 	}
-	// A manager hands on only what the leader or a certain node answers. Only
-	// there, and only a manager, is believed about who calls: for all other
-	// calls the certificate says it.
+	// A manager forwards only the calls that the leader or a specific node serves. The forwarded
+	// identity is trusted only for those calls, and only from a manager. For all other calls, the
+	// certificate identifies the caller.
 	if certified == call.Manager && (rule.Leader || rule.Target) && call.IsForwarded(ctx) {
 		entered, err := g.enterForwarded(ctx, peer, method, rule, now)
 		if err != nil {
@@ -131,9 +130,9 @@ func (g Gate) enter(ctx context.Context, method string, now time.Time) (context.
 	return call.NewContext(call.Strip(ctx), peer), permit(rule, method, peer, may)
 }
 
-// enterForwarded is enter for a call that a manager hands on.
+// enterForwarded is enter for a call that a manager forwarded.
 func (g Gate) enterForwarded(ctx context.Context, by call.Principal, method string, rule call.Rule, now time.Time) (context.Context, error) {
-	if by.Kind != call.Manager { // it is not believed any more, but neither is the call its own
+	if by.Kind != call.Manager { // no longer trusted, but not the real caller either
 		return nil, fmt.Errorf("node %s is no longer a manager: ask another one: %w", by.NodeID, errdefs.ErrUnavailable)
 	}
 	caller, err := call.Forwarded(ctx)
@@ -166,8 +165,8 @@ func (g Gate) peer(ctx context.Context) (call.Principal, error) {
 	return g.authenticate(ctx, p)
 }
 
-// standing returns the caller as what it is by now and all that it may call as, and
-// refuses a node that is no longer one.
+// standing returns the caller with its effective role, and all roles that it may call with. It
+// rejects a node that is no longer a member.
 func (g Gate) standing(p call.Principal, now time.Time) (call.Principal, call.Callers, error) {
 	if err := p.Check(now); err != nil {
 		return p, 0, err
@@ -180,10 +179,10 @@ func (g Gate) standing(p call.Principal, now time.Time) (call.Principal, call.Ca
 	return p, may, err
 }
 
-// permit refuses a caller that may not call a method.
+// permit rejects a caller that may not call a method.
 func permit(rule call.Rule, method string, p call.Principal, may call.Callers) error {
 	if p.Kind == call.Person && rule.Permission != "" {
-		return nil // whether the user has it is up to Gate.Users
+		return nil // Gate.Users checks the user's permission
 	}
 	if rule.Callers&may == 0 {
 		return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("%s is for %s, not for %s", method, rule.Callers, p))
@@ -191,12 +190,12 @@ func permit(rule call.Rule, method string, p call.Principal, may call.Callers) e
 	return nil
 }
 
-// enteredStream is a stream whose handler learns who calls.
+// enteredStream is a stream whose context identifies the caller.
 type enteredStream struct {
 	grpc.ServerStream
 	ctx context.Context //nolint:containedctx // this is how gRPC lets a stream's context be replaced
-	// asks: what the client sends is a request, which is refused or not. What
-	// nodes say in long streams is for those who read it to clean.
+	// asks is set if the client sends a single request, which is validated here. Messages that nodes
+	// send in long-lived streams must be sanitized by their reader.
 	asks bool
 }
 
@@ -211,8 +210,8 @@ func (s enteredStream) RecvMsg(m any) error {
 	return nil
 }
 
-// checkRequest refuses a request that lacks what it needs, or holds what cannot
-// be stored and shown.
+// checkRequest rejects a request with missing required fields, or with text that is not safe to
+// store and display.
 func checkRequest(m proto.Message) error {
 	if err := text.Check(m); err != nil {
 		return err

@@ -102,7 +102,7 @@ func refused(t *testing.T, err error, want string) {
 	}
 }
 
-// TestHandlersLearnWhoCalls in either kind of call.
+// TestHandlersLearnWhoCalls checks that unary and streaming handlers receive the caller's identity.
 func TestHandlersLearnWhoCalls(t *testing.T) {
 	made := time.Now().Truncate(time.Second)
 	w1 := principal("w1", call.Worker, made)
@@ -128,7 +128,7 @@ func TestHandlersLearnWhoCalls(t *testing.T) {
 	}
 }
 
-// TestHandedOn is what becomes of calls whose metadata names another caller.
+// TestHandedOn covers forwarded calls, whose metadata names another caller.
 func TestHandedOn(t *testing.T) {
 	now := time.Now().UTC().Truncate(time.Second)
 	later := now.Add(time.Hour)
@@ -152,7 +152,7 @@ func TestHandedOn(t *testing.T) {
 		peer   context.Context
 		method string
 		claims []string
-		want   call.Principal // who the handler sees, when not refused
+		want   call.Principal // the handler's caller, unless rejected
 		refuse string
 	}{
 		"a manager for its root":          {m1, listNodes, claim(root), root, ""},
@@ -201,7 +201,8 @@ func TestHandedOn(t *testing.T) {
 	}
 }
 
-// TestHandedOnByADemotedManager: a worker's request to be drained must not drain the messenger.
+// TestHandedOnByADemotedManager checks that a worker's drain request does not drain the node that
+// forwarded it.
 func TestHandedOnByADemotedManager(t *testing.T) {
 	now := time.Now()
 	out, err := call.Forward(call.NewContext(t.Context(), principal("w1", call.Worker, now)))
@@ -214,7 +215,7 @@ func TestHandedOnByADemotedManager(t *testing.T) {
 	}
 }
 
-// principalKey is written out: a peer of another make would use it too.
+// principalKey is hard-coded because it is part of the wire protocol.
 const principalKey = "muster-principal-bin"
 
 func principal(id string, kind call.Callers, made time.Time) call.Principal {

@@ -16,16 +16,16 @@ import (
 const (
 	managerUnit = "muster-manager"
 	workerUnit  = "muster-worker"
-	// anyNode lets a client that is configured with one name, such as a job of
-	// Prometheus, verify every node.
+	// anyNode lets a client that is configured with a single name, such as a Prometheus job, verify
+	// every node.
 	anyNode = "muster-node"
 
-	// Backdate is how long before its making a certificate is valid, so that
-	// a node whose clock is late accepts it.
+	// Backdate is how long before its issue time a certificate becomes valid, so that a node with a
+	// slow clock accepts it.
 	Backdate = time.Hour
 )
 
-// Identity is what a certificate says about its node.
+// Identity is the node identity in a certificate.
 type Identity struct {
 	NodeID    string
 	ClusterID string
@@ -44,7 +44,7 @@ func RoleName(r clusterpb.NodeRole) string {
 	return "unknown"
 }
 
-// Subject is how a certificate names the identity.
+// Subject returns the certificate subject for the identity.
 func (id Identity) Subject() pkix.Name {
 	return pkix.Name{
 		CommonName:         id.NodeID,
@@ -53,11 +53,11 @@ func (id Identity) Subject() pkix.Name {
 	}
 }
 
-// DNSNames are the names a certificate of the identity is good for: the
-// node's id, the name shared by all nodes of its role, and that of all nodes.
+// DNSNames returns the names that the identity's certificate is valid for: the node ID, the name
+// shared by all nodes with its role, and the name shared by all nodes.
 func (id Identity) DNSNames() []string { return []string{id.NodeID, unit(id.Role), anyNode} }
 
-// Names are the DNSNames and, for a manager, the cluster's further names.
+// Names returns the DNSNames and, for a manager, the cluster's additional names.
 func (id Identity) Names(tlsSANs []string) []string {
 	if id.Role != clusterpb.NodeRole_NODE_ROLE_MANAGER {
 		return id.DNSNames()
@@ -65,7 +65,7 @@ func (id Identity) Names(tlsSANs []string) []string {
 	return slices.Concat(id.DNSNames(), tlsSANs)
 }
 
-// NamesOf returns the DNS names and IP addresses of a certificate, sorted, each once.
+// NamesOf returns the DNS names and IP addresses of a certificate, sorted and deduplicated.
 func NamesOf(cert *x509.Certificate) []string {
 	names := slices.Clone(cert.DNSNames)
 	for _, ip := range cert.IPAddresses {
@@ -83,8 +83,8 @@ func unit(r clusterpb.NodeRole) string {
 	return workerUnit
 }
 
-// FromCertificate reads the identity that a certificate states. It verifies
-// nothing: ask only about certificates whose chain was verified.
+// FromCertificate reads the identity from a certificate. It verifies nothing: call it only for
+// certificates with a verified chain.
 func FromCertificate(cert *x509.Certificate) (Identity, error) {
 	s := cert.Subject
 	id := Identity{NodeID: s.CommonName}
@@ -106,7 +106,7 @@ func FromCertificate(cert *x509.Certificate) (Identity, error) {
 	return id, nil
 }
 
-// checkTime explains a certificate that is not valid at now.
+// checkTime returns a descriptive error if a certificate is not valid at now.
 func checkTime(cert *x509.Certificate, now time.Time) error {
 	if err := (call.Principal{NodeID: cert.Subject.CommonName, Expires: cert.NotAfter}).Check(now); err != nil {
 		return err

@@ -30,15 +30,15 @@ const (
 	joinRetry       = 250 * time.Millisecond
 )
 
-// Join gets a certificate from the manager at addr (HOST or HOST:PORT) for
-// the join token. It waits 10 s for a manager and 30 s for a leader, and changes nothing on this node:
-// save what it returns. answer has what else the manager told of the cluster. The options
-// are added to those it dials with.
+// Join uses a join token to get a certificate from the manager at addr (HOST or HOST:PORT). It
+// waits 10 s for a manager and 30 s for a leader. It changes nothing on this node, so the caller
+// must save the result. answer has the other cluster information that the manager returned. opts
+// are added to the dial options.
 func Join(ctx context.Context, addr, token string, opts ...grpc.DialOption) (c *Credentials, answer *capb.IssueNodeCertificateResponse, err error) {
 	return join(ctx, addr, token, nil, opts)
 }
 
-// Rejoin is Join for a node whose credentials have expired. It keeps its id and role.
+// Rejoin is Join for a node whose credentials have expired. The node keeps its ID and role.
 func Rejoin(ctx context.Context, addr, token string, former *Credentials, opts ...grpc.DialOption) (*Credentials, error) {
 	c, _, err := join(ctx, addr, token, former, opts)
 	return c, err
@@ -104,8 +104,8 @@ func trimBrackets(host string) string {
 	return host
 }
 
-// fetchRoot asks whoever answers at addr for the root certificate. The answer
-// is worth nothing until it was held against the token's digest.
+// fetchRoot requests the root certificate from the unverified server at addr. The response must not
+// be trusted until it is checked against the token's digest.
 func fetchRoot(ctx context.Context, addr string, opts []grpc.DialOption) (*capb.GetRootCAResponse, error) {
 	cc, err := dialJoin(addr, &tls.Config{
 		MinVersion:         tls.VersionTLS13,
@@ -137,12 +137,12 @@ func fetchRoot(ctx context.Context, addr string, opts []grpc.DialOption) (*capb.
 	}
 }
 
-// requestCertificate shows the secret, to a manager of the pinned root only.
-// It asks again while the cluster is choosing a leader: the request names the
-// same key each time, so it is one node however often it arrives.
+// requestCertificate sends the secret, but only to a manager signed by the pinned root. It retries
+// during a leader election. Every attempt uses the same key, so the request is idempotent and
+// creates one node.
 func requestCertificate(ctx context.Context, addr string, rootPEM []byte, req *capb.IssueNodeCertificateRequest, opts []grpc.DialOption) (*capb.IssueNodeCertificateResponse, error) {
-	// gRPC reports a failed handshake as text and kind Unavailable, like a
-	// cluster without a leader; the first is final.
+	// gRPC reports a failed handshake as Unavailable with only a message, just like a cluster without
+	// a leader. A failed handshake must not be retried.
 	var refused atomic.Pointer[error]
 	pinned, err := pinnedTLS(rootPEM, func(err error) { refused.Store(&err) })
 	if err != nil {
@@ -154,7 +154,7 @@ func requestCertificate(ctx context.Context, addr string, rootPEM []byte, req *c
 	}
 	defer func() { _ = cc.Close() }()
 	client := capb.NewCAServiceClient(cc)
-	var last error // why the cluster was not ready when last asked
+	var last error // the last Unavailable error
 	for {
 		attempt, cancel := context.WithTimeout(ctx, joinTimeout)
 		resp, err := client.IssueNodeCertificate(attempt, req)
@@ -183,22 +183,21 @@ func requestCertificate(ctx context.Context, addr string, rootPEM []byte, req *c
 	}
 }
 
-// pinnedTLS accepts a manager whose certificate the pinned root signed. The
-// cluster's id is not known yet; the manager's is taken. Whom it does not accept is
-// reported to refuse.
+// pinnedTLS accepts a manager whose certificate is signed by the pinned root. The cluster ID is not
+// known yet, so the manager's is accepted. Verification errors are passed to refuse.
 func pinnedTLS(rootPEM []byte, refuse func(error)) (*tls.Config, error) {
 	roots, err := ParseCertificates(rootPEM)
 	if err != nil {
 		return nil, fmt.Errorf("read root certificate: %w", err)
 	}
-	// The token pins the first; nothing vouches for any other.
+	// The token pins only the first root, so no other is trusted.
 	pinned := Pool(roots[0])
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		NextProtos:         []string{"h2"},
 		InsecureSkipVerify: true, //nolint:gosec // see ClientTLS
 		VerifyConnection: func(cs tls.ConnectionState) error {
-			claimed, _ := FromCertificate(cs.PeerCertificates[0]) // verifyServer refuses what is no node's
+			claimed, _ := FromCertificate(cs.PeerCertificates[0]) // verifyServer rejects non-node certificates
 			c := &Credentials{Identity: Identity{ClusterID: claimed.ClusterID}, roots: pinned}
 			err := verifyServer(c, AnyManager(), cs)
 			if err != nil {

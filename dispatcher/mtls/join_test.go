@@ -28,13 +28,13 @@ import (
 	"github.com/muster/muster/proto/jointoken"
 )
 
-// manager is the least that a node can join: it knows one secret.
+// manager is a minimal manager that accepts joins with one secret.
 type manager struct {
 	capb.UnimplementedCAServiceServer
 	ca         *mtlstest.CA
 	secret     string
-	leaderless atomic.Int32 // answers Unavailable so often
-	shown      atomic.Int32 // how often a secret was shown to it
+	leaderless atomic.Int32 // number of Unavailable responses to return
+	shown      atomic.Int32 // number of secrets received
 }
 
 func (m *manager) GetRootCA(context.Context, *capb.GetRootCARequest) (*capb.GetRootCAResponse, error) {
@@ -60,7 +60,7 @@ func (m *manager) IssueNodeCertificate(_ context.Context, req *capb.IssueNodeCer
 	}, nil
 }
 
-// serve runs m as the node of the certificate, and returns its address.
+// serve runs m with the certificate's identity and returns its address.
 func (m *manager) serve(t *testing.T, certificate *mtls.Credentials) string {
 	t.Helper()
 	return serveGRPC(t, certificate, func(s *grpc.Server) { capb.RegisterCAServiceServer(s, m) }).String()
@@ -101,7 +101,7 @@ func token(t *testing.T, ca *mtlstest.CA, secret string) string {
 func TestJoin(t *testing.T) {
 	ca := mtlstest.New(t, "c1")
 	m := &manager{ca: ca, secret: jointoken.NewSecret()}
-	m.leaderless.Store(2) // an election is going on
+	m.leaderless.Store(2) // an election is in progress
 	addr := m.serve(t, ca.Issue("m1", mtlstest.Manager))
 	got, _, err := mtls.Join(t.Context(), addr, token(t, ca, m.secret))
 	if err != nil {
@@ -121,10 +121,10 @@ func TestJoinExplains(t *testing.T) {
 	secret := jointoken.NewSecret()
 	m := &manager{ca: ca, secret: secret}
 	addr := m.serve(t, ca.Issue("m1", mtlstest.Manager))
-	// An eavesdropper gives the right root, and lacks its key.
+	// An impostor presents the right root but does not have its key.
 	trap := &manager{ca: ca, secret: secret}
 	trapAddr := trap.serve(t, impostor.Issue("m1", mtlstest.Manager))
-	// A worker is no one to show a secret to either.
+	// The secret must not be sent to a worker either.
 	worker := &manager{ca: ca, secret: secret}
 	workerAddr := worker.serve(t, ca.Issue("w1", mtlstest.Worker))
 	good := token(t, ca, secret)
@@ -172,7 +172,7 @@ func TestJoinExplains(t *testing.T) {
 	}
 }
 
-// TestJoinIsBounded connects to something that never answers.
+// TestJoinIsBounded connects to a listener that never responds.
 func TestJoinIsBounded(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -188,7 +188,7 @@ func TestJoinIsBounded(t *testing.T) {
 	}
 }
 
-// dead returns an address nobody listens on.
+// dead returns an address with no listener.
 func dead(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

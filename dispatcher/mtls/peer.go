@@ -24,10 +24,9 @@ func ClientCredentials(current func() *Credentials, want Peer) credentials.Trans
 	return credentials.NewTLS(ClientTLS(current, want, "h2"))
 }
 
-// PeerPrincipal returns who is at the other end of the connection that a call
-// came in on: the node of a certificate, verified when the connection was
-// made, else a local or an anonymous caller. Of a local one it does not know
-// the node, and of a person only the key.
+// PeerPrincipal returns the principal at the other end of a call's connection. That is the node in
+// the certificate, which was verified at connection time, or else a local or anonymous caller. A
+// local caller has no node ID, and a user is identified only by the key.
 func PeerPrincipal(ctx context.Context) (call.Principal, error) {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
@@ -68,8 +67,8 @@ func kindOf(id Identity) call.Callers {
 	return call.Worker
 }
 
-// UserKey returns the credential that the peer of a connection has shown, if its
-// certificate is a user's. Whether the cluster knows it is another question.
+// UserKey returns the credential ID of the peer if it presented a user certificate. It does not
+// check that the credential is registered in the cluster.
 func UserKey(cs tls.ConnectionState) (credentialID string, ok bool) {
 	if len(cs.PeerCertificates) == 0 || !userkey.IsUser(cs.PeerCertificates[0]) {
 		return "", false

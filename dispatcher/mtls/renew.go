@@ -15,37 +15,36 @@ const (
 	minRenewRetry = 5 * time.Second
 	maxRenewRetry = time.Hour
 	renewTimeout  = 30 * time.Second
-	// maxUrgentRetry is the longest pause while others wait for this node's certificate: a
-	// rotation of the root, or the quorum.
+	// maxUrgentRetry is the maximum backoff while a root rotation or the quorum waits for this node's
+	// certificate.
 	maxUrgentRetry = 30 * time.Second
 
-	// maxSleep is how long the loop trusts a timer: timers stand still while
-	// a machine sleeps and clocks are put right, certificates age.
+	// maxSleep is the longest timer that the loop uses. Timers ignore host suspends and clock
+	// corrections, but certificate expiry does not.
 	maxSleep = time.Minute
 )
 
-// Renewer keeps a node's certificate from expiring, and exchanges it when the
-// node's role, the cluster's roots or the managers' names have changed.
+// Renewer renews a node's certificate before it expires, and whenever the node's role, the
+// cluster's roots or the managers' names change.
 type Renewer struct {
 	Holder *Holder
-	// Request has a certificate issued; it dials any manager with the
-	// current credentials and calls IssueNodeCertificate without a token.
+	// Request requests a certificate. It dials any manager with the current credentials and calls
+	// IssueNodeCertificate without a token.
 	Request func(ctx context.Context, csrPEM []byte) (*capb.IssueNodeCertificateResponse, error)
-	// Save keeps new credentials over a restart, before they are used.
+	// Save persists new credentials before they are used.
 	Save func(*Credentials) error
-	// RoleChanged is called after credentials of another role came into
-	// use. May be nil. It must not wait for the Renewer.
+	// RoleChanged is called after credentials with a different role take effect. It may be nil. It
+	// must not wait for the Renewer.
 	RoleChanged func(clusterpb.NodeRole)
-	// Soon makes it renew at once: the role has changed, or the key is to be replaced.
-	// May be nil. Give it a buffer of one and send without waiting.
+	// Soon triggers an immediate renewal, after a role change or to replace the key. It may be nil.
+	// Give it a buffer of one and send without blocking.
 	Soon <-chan struct{}
-	// Wanted makes it renew when the roots or the names have changed. May be nil.
+	// Wanted triggers a renewal when the roots or the names change. It may be nil.
 	Wanted *Wanted
 }
 
-// Run renews until ctx is done. A renewal that fails is tried again after 5 s
-// to 1 h; only a log line tells, since the node is well as long as its
-// certificate is.
+// Run renews until ctx is done. A failed renewal is retried with a backoff of 5 s to 1 h. It is
+// only logged, because the node is healthy while its certificate is valid.
 func (r *Renewer) Run(ctx context.Context, log *slog.Logger) error {
 	at := r.next(rand.Float64()) //nolint:gosec // spreads load, hides nothing
 	var retry time.Duration
@@ -61,8 +60,8 @@ func (r *Renewer) Run(ctx context.Context, log *slog.Logger) error {
 		}
 		retry = 0
 		at = r.next(rand.Float64()) //nolint:gosec // spreads load, hides nothing
-		// Should a manager hand out certificates that are already old,
-		// ask it no more often than after a failure.
+		// If a manager issues certificates that are already old, renew no more often than after a
+		// failure.
 		if soonest := time.Now().Add(minRenewRetry); at.Before(soonest) {
 			at = soonest
 		}
@@ -73,8 +72,8 @@ func (r *Renewer) Run(ctx context.Context, log *slog.Logger) error {
 	return nil
 }
 
-// longestRetry bounds the pause after a failure. It never sleeps through the expiry, after
-// which a worker needs an operator.
+// longestRetry returns the maximum backoff after a failure. The backoff never extends past the
+// expiry, after which a worker needs an operator.
 func (r *Renewer) longestRetry() time.Duration {
 	c, limit := r.Holder.Current(), maxRenewRetry
 	if r.outdated() || !r.valid() && c.Identity.Role == clusterpb.NodeRole_NODE_ROLE_MANAGER {
@@ -107,16 +106,15 @@ func (r *Renewer) next(random float64) time.Time {
 	return renewAt(leaf.NotBefore, leaf.NotAfter, random)
 }
 
-// valid reports whether the certificate is, by the clock of now: that of a
-// machine may be put right at any time.
+// valid reports whether the certificate is valid at the current time. The host's clock may be
+// corrected at any moment.
 func (r *Renewer) valid() bool { return r.Holder.Current().Check(time.Now()) == nil }
 
 func (r *Renewer) outdated() bool { return r.Wanted != nil && !r.Wanted.metBy(r.Holder.Current()) }
 
-// renewAt returns when to renew a certificate: at a point between 50 and 80 %
-// of its life, chosen by random in [0,1), so that nodes which joined together
-// do not renew together. Life begins when it was made, not at the earlier
-// time it is valid from.
+// renewAt returns when to renew a certificate: between 50% and 80% of its lifetime, chosen by
+// random in [0,1), so that nodes that joined together do not renew together. The lifetime starts at
+// the issue time, not at the backdated notBefore.
 func renewAt(notBefore, notAfter time.Time, random float64) time.Time {
 	made := notBefore.Add(Backdate)
 	if !made.Before(notAfter) {
@@ -126,8 +124,8 @@ func renewAt(notBefore, notAfter time.Time, random float64) time.Time {
 	return made.Add(time.Duration((0.5 + 0.3*random) * float64(life)))
 }
 
-// wait returns true at the time given, or sooner when asked or when the
-// certificate has ceased to be valid; false when ctx is done.
+// wait returns true at the given time, or earlier if a renewal is requested or the certificate
+// becomes invalid. It returns false when ctx is done.
 func (r *Renewer) wait(ctx context.Context, at time.Time) bool {
 	was := r.valid()
 	var told <-chan struct{}
@@ -135,7 +133,7 @@ func (r *Renewer) wait(ctx context.Context, at time.Time) bool {
 		told = r.Wanted.changed
 	}
 	for {
-		// Round strips the monotonic clock: what counts is the calendar.
+		// Round strips the monotonic reading, because expiry follows the wall clock.
 		left := at.Round(0).Sub(time.Now().Round(0))
 		if left <= 0 {
 			return ctx.Err() == nil
@@ -179,7 +177,7 @@ func (r *Renewer) renew(ctx context.Context) error {
 	return r.Adopt(next)
 }
 
-// Adopt saves new credentials of the same node and puts them to use.
+// Adopt saves new credentials for the same node and starts using them.
 func (r *Renewer) Adopt(next *Credentials) error {
 	old := r.Holder.Current()
 	if next.Identity.NodeID != old.Identity.NodeID || next.Identity.ClusterID != old.Identity.ClusterID {

@@ -21,11 +21,11 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// issuer answers renewals with 90-day certificates of the role it is set to,
-// or with its error, and keeps when it was asked.
+// issuer responds to renewals with 90-day certificates of its configured role, or with its error.
+// It records the time of each request.
 type issuer struct {
 	ca  *mtlstest.CA
-	log bytes.Buffer // what the renewer logs; read it after synctest.Wait
+	log bytes.Buffer // the renewer's log; read after synctest.Wait
 
 	mu    sync.Mutex
 	node  string
@@ -34,14 +34,14 @@ type issuer struct {
 	asked []time.Time
 }
 
-// set changes the answers to come.
+// set changes future responses.
 func (i *issuer) set(f func()) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	f()
 }
 
-// times returns when it was asked so far.
+// times returns the times of the requests so far.
 func (i *issuer) times() []time.Time {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -77,7 +77,7 @@ type rig struct {
 	soon    chan<- struct{}
 }
 
-// renewing runs a renewer while f looks on.
+// renewing calls f while a renewer runs.
 func renewing(t *testing.T, f func(g *rig)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -117,7 +117,7 @@ func TestRenewsInTime(t *testing.T) {
 		if err := g.holder.Current().Check(time.Now()); err != nil {
 			g.t.Error(err)
 		}
-		// At every 50 to 80 % of a life: 10.5 lives hold 13 to 21 renewals.
+		// Renewal happens at 50 to 80 % of a lifetime, so 10.5 lifetimes take 13 to 21 renewals.
 		if n := len(g.issuer.times()); n < 12 || n > 21 {
 			g.t.Errorf("renewed %d times in 10.5 lives", n)
 		}
@@ -153,7 +153,8 @@ func TestRetriesWithBackOff(t *testing.T) {
 	})
 }
 
-// TestRenewsAtTheLastMoment: managers that were away for weeks are back just in time.
+// TestRenewsAtTheLastMoment covers managers that return just before expiry, after weeks of
+// downtime.
 func TestRenewsAtTheLastMoment(t *testing.T) {
 	renewing(t, func(g *rig) {
 		old := g.holder.Current()
@@ -167,7 +168,7 @@ func TestRenewsAtTheLastMoment(t *testing.T) {
 	})
 }
 
-// TestExpiredManagerKeepsTrying, as when its external CA is started a day after it.
+// TestExpiredManagerKeepsTrying covers a manager whose external CA starts a day later.
 func TestExpiredManagerKeepsTrying(t *testing.T) {
 	renewing(t, func(g *rig) {
 		g.issuer.set(func() { g.issuer.role, g.issuer.err = mtlstest.Manager, errors.New("no external CA") })
@@ -211,7 +212,8 @@ func TestRefusesAnothersCertificate(t *testing.T) {
 	})
 }
 
-// TestUsesOnlyWhatIsSaved: a restart must find the role that was acted on.
+// TestUsesOnlyWhatIsSaved checks that unsaved credentials are not used. A restart must find the
+// role that was in effect.
 func TestUsesOnlyWhatIsSaved(t *testing.T) {
 	renewing(t, func(g *rig) {
 		old := g.holder.Current()
@@ -224,7 +226,7 @@ func TestUsesOnlyWhatIsSaved(t *testing.T) {
 	})
 }
 
-// TestExpiryIsExplained: the node keeps asking, and says what helps.
+// TestExpiryIsExplained checks that the node keeps retrying and logs the remedy.
 func TestExpiryIsExplained(t *testing.T) {
 	renewing(t, func(g *rig) {
 		g.issuer.set(func() { g.issuer.err = errors.New("no manager") })

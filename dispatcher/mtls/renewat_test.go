@@ -10,7 +10,7 @@ func TestRenewAt(t *testing.T) {
 	tests := map[string]struct {
 		life   time.Duration
 		random float64
-		want   time.Duration // after it was made
+		want   time.Duration // after issuance
 	}{
 		"earliest":         {100 * time.Hour, 0, 50 * time.Hour},
 		"middle":           {100 * time.Hour, 0.5, 65 * time.Hour},

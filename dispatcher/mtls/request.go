@@ -14,8 +14,8 @@ import (
 	capb "github.com/muster/muster/proto/ca/v1"
 )
 
-// NewRequest returns a new private key and the PEM request to certify it. The
-// key never leaves the node; who the node is, the cluster decides.
+// NewRequest returns a new private key and its PEM certificate request. The key never leaves the
+// node. The cluster assigns the node's identity.
 func NewRequest() (key *ecdsa.PrivateKey, csrPEM []byte, err error) {
 	key, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -28,9 +28,8 @@ func NewRequest() (key *ecdsa.PrivateKey, csrPEM []byte, err error) {
 	return key, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}), nil
 }
 
-// Accept turns the cluster's answer to a request into credentials, and fails
-// unless the certificate is for the key, valid now and signed by the root
-// that came with it.
+// Accept converts the cluster's response to a certificate request into credentials. It fails unless
+// the certificate matches the key, is currently valid and is signed by the root in the response.
 func Accept(key crypto.Signer, resp *capb.IssueNodeCertificateResponse) (*Credentials, error) {
 	c, err := NewCredentials(key, resp.GetCertificatePem(), resp.GetRootPem())
 	if err != nil {

@@ -16,18 +16,17 @@ import (
 	"github.com/muster/muster/internal/atomicfile"
 )
 
-// fileName is the one file of an identity: private key, certificate chain,
-// roots. One file, because a crash between two writes could leave a key and a
-// certificate that do not belong together.
+// fileName is the file that contains the private key, the certificate chain and the roots. It is a
+// single file, because a crash between two writes could leave a mismatched key and certificate.
 const fileName = "node.pem"
 
-// Load reads the credentials that Save left in dir. The kind is NotFound when
-// there are none, DataLoss when the file is damaged. They may have expired.
+// Load reads the credentials that Save wrote to dir. It returns NotFound if there are none and
+// DataLoss if the file is damaged. The credentials may have expired.
 func Load(dir string) (*Credentials, error) {
 	return LoadWith(dir, func(data []byte) ([]byte, error) { return data, nil })
 }
 
-// LoadWith is Load for what SaveWith wrote. An error of decode is returned as it is.
+// LoadWith is Load for a file written by SaveWith. It returns errors from decode unchanged.
 func LoadWith(dir string, decode func([]byte) ([]byte, error)) (*Credentials, error) {
 	path := filepath.Join(dir, fileName)
 	data, err := os.ReadFile(path)
@@ -48,8 +47,8 @@ func LoadWith(dir string, decode func([]byte) ([]byte, error)) (*Credentials, er
 	return c, nil
 }
 
-// Save writes the credentials to dir, all or nothing, readable by the owner
-// only. Once it returned nil they survive a power cut.
+// Save atomically writes the credentials to dir, readable only by the owner. Once it returns nil,
+// they survive a power loss.
 func (c *Credentials) Save(dir string) error {
 	return c.SaveWith(dir, func(data []byte) []byte { return data })
 }
@@ -69,8 +68,8 @@ func (c *Credentials) SaveWith(dir string, encode func([]byte) []byte) error {
 	return nil
 }
 
-// Remove deletes the credentials in dir, as leaving a cluster does. It is no
-// error when there are none.
+// Remove deletes the credentials in dir when the node leaves a cluster. It is not an error if there
+// are none.
 func Remove(dir string) error {
 	if err := os.Remove(filepath.Join(dir, fileName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove node identity: %w", err)
@@ -92,8 +91,7 @@ func (c *Credentials) marshal() ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// unmarshal reads what marshal wrote. The roots are the certificates that
-// sign themselves.
+// unmarshal is the inverse of marshal. The roots are the self-signed certificates.
 func unmarshal(data []byte) (*Credentials, error) {
 	block, rest := pem.Decode(data)
 	if block == nil || block.Type != "PRIVATE KEY" {

@@ -15,36 +15,34 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Server says whom a listening node speaks to.
+// Server specifies which peers a listening node accepts.
 type Server struct {
-	// Credentials returns the node's current ones, such as [Holder.Current].
+	// Credentials returns the node's current credentials; for example, [Holder.Current].
 	Credentials func() *Credentials
-	// Protocols maps each ALPN protocol that is served to who may open it.
+	// Protocols maps each served ALPN protocol to the callers that may open it.
 	Protocols map[string]call.Callers
-	// Standing tells what nodes are by now, for a protocol; nil where nobody
-	// knows.
+	// Standing returns the effective-role lookup for a protocol. It is nil if roles are not
+	// available.
 	Standing func(protocol string) Standing
 }
 
-// TLS returns the server's side of the cluster's TLS. It takes the
-// credentials anew for each connection.
+// TLS returns the server's TLS configuration. It reads the current credentials for each connection.
 func (s Server) TLS() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		NextProtos: slices.Sorted(maps.Keys(s.Protocols)),
-		// Tickets would let a peer in on a certificate that was checked
-		// against an older state of the cluster.
+		// Tickets would admit a peer whose certificate was checked against an older cluster state.
 		SessionTicketsDisabled: true,
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 			c := s.Credentials()
 			if c == nil {
 				return nil, errNoCredentials()
 			}
-			// Also when expired: the client then learns why.
+			// Send it even if expired, so that the client can report the cause.
 			return &c.Certificate, nil
 		},
-		// The certificate is asked for here and verified by verify, which
-		// knows the current roots and what the protocol demands.
+		// The certificate is only requested here. verify checks it against the current roots and the
+		// protocol's requirements.
 		ClientAuth:       tls.RequestClientCert,
 		VerifyConnection: s.verify,
 	}
@@ -55,7 +53,7 @@ func (s Server) verify(cs tls.ConnectionState) error {
 		return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(
 			"peer asked for no protocol, it must be one of %q", slices.Sorted(maps.Keys(s.Protocols))))
 	}
-	if _, ok := UserKey(cs); ok { // the gate looks it up: unlike TLS, it can say why it refuses
+	if _, ok := UserKey(cs); ok { // the gate checks it: unlike TLS, it can return a reason
 		return s.allow(cs.NegotiatedProtocol, call.Person, "a user")
 	}
 	if len(cs.PeerCertificates) > 0 {
@@ -72,8 +70,8 @@ func (s Server) verify(cs tls.ConnectionState) error {
 	return s.allow(cs.NegotiatedProtocol, call.Anonymous, "a node without a certificate")
 }
 
-// Stands returns why the node at the other end of a connection that was made
-// before may keep it no longer, or nil. Its certificate is not verified again.
+// Stands returns an error if the node on an existing connection may no longer keep that connection.
+// It does not verify the certificate again.
 func (s Server) Stands(cs tls.ConnectionState) error {
 	if len(cs.PeerCertificates) == 0 {
 		return nil
@@ -85,7 +83,7 @@ func (s Server) Stands(cs tls.ConnectionState) error {
 	return s.admit(cs.NegotiatedProtocol, id)
 }
 
-// admit refuses a node that may not open a protocol.
+// admit rejects a node that may not open a protocol.
 func (s Server) admit(protocol string, id Identity) error {
 	kind := kindOf(id)
 	if s.Standing != nil {
@@ -104,8 +102,8 @@ func (s Server) allow(protocol string, kind call.Callers, who string) error {
 	return nil
 }
 
-// Peer says whom a client wants at the other end: the zero value accepts any
-// node of the cluster.
+// Peer specifies the node that a client expects at the other end. The zero value accepts any node
+// of the cluster.
 type Peer struct {
 	// Role the peer must have, unless unspecified.
 	Role clusterpb.NodeRole
@@ -113,11 +111,11 @@ type Peer struct {
 	NodeID string
 }
 
-// AnyManager is the peer of everything that talks to the control plane.
+// AnyManager returns the Peer for clients of the control plane.
 func AnyManager() Peer { return Peer{Role: clusterpb.NodeRole_NODE_ROLE_MANAGER} }
 
-// ClientTLS returns the client's side of the cluster's TLS for one ALPN
-// protocol. It takes the credentials anew for each connection.
+// ClientTLS returns the client's TLS configuration for one ALPN protocol. It reads the current
+// credentials for each connection.
 func ClientTLS(credentials func() *Credentials, want Peer, protocol string) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
@@ -128,7 +126,7 @@ func ClientTLS(credentials func() *Credentials, want Peer, protocol string) *tls
 			if c == nil {
 				return nil, errNoCredentials()
 			}
-			// TLS would tell this side no more than "bad certificate".
+			// Otherwise this side would get only "bad certificate" from TLS.
 			if err := c.Check(time.Now()); err != nil {
 				return nil, err
 			}
@@ -147,7 +145,7 @@ func ClientTLS(credentials func() *Credentials, want Peer, protocol string) *tls
 	}
 }
 
-// serverName is the name the peer's certificate must be good for.
+// serverName returns the name that the peer's certificate must be valid for.
 func serverName(want Peer) string {
 	if want.NodeID != "" {
 		return want.NodeID

@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// shake connects the two and returns what each side says about it. A client
-// learns the server's verdict when it reads.
+// shake performs a handshake and returns each side's error. A client sees the server's rejection
+// only when it reads.
 func shake(t *testing.T, server, client *tls.Config) (state tls.ConnectionState, serverErr, clientErr error) {
 	t.Helper()
 	// Over TCP: with net.Pipe both sides could block writing an alert.
@@ -63,7 +63,7 @@ func TestWhoMayConnect(t *testing.T) {
 		server, client         *mtls.Credentials // no client: anonymous
 		want                   mtls.Peer
 		protocol               string
-		serverSays, clientSays string // "" when all is well
+		serverSays, clientSays string // "" on success
 	}{
 		"manager to manager": {ca.Issue("m1", mtlstest.Manager), ca.Issue("m2", mtlstest.Manager), mtls.AnyManager(), "raft", "", ""},
 		"worker to manager":  {ca.Issue("m1", mtlstest.Manager), ca.Issue("w1", mtlstest.Worker), mtls.AnyManager(), "h2", "", ""},
@@ -96,7 +96,7 @@ func TestWhoMayConnect(t *testing.T) {
 	}
 }
 
-// standing is what a cluster knows of the nodes of a test.
+// standing returns the effective role of a test node.
 func standing(id string, kind call.Callers) (call.Callers, error) {
 	switch id {
 	case "gone":
@@ -162,7 +162,7 @@ func TestRenewalNeedsNoRestart(t *testing.T) {
 			t.Errorf("server saw an old certificate, %v", state.PeerCertificates[0].Subject)
 		}
 	}
-	// A new root on both sides is taken up too.
+	// A new root on both sides is picked up too.
 	other := mtlstest.New(t, "c1")
 	m.Set(other.Issue("m1", mtlstest.Manager))
 	if _, _, err := shake(t, server, client); err == nil {
@@ -182,7 +182,7 @@ func TestWithoutCredentials(t *testing.T) {
 	says(t, "server", err, "it is in no cluster")
 }
 
-// clientTLS is anonymous and trusting when there are no credentials.
+// clientTLS returns a client config. Without credentials it is anonymous and skips verification.
 func clientTLS(c *mtls.Credentials, want mtls.Peer, protocol string) *tls.Config {
 	if c != nil {
 		return mtls.ClientTLS(mtlstest.Holding(c).Current, want, protocol)

@@ -14,11 +14,11 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// maxVerified bounds how many verified certificates are remembered.
+// maxVerified limits the number of cached verified certificates.
 const maxVerified = 1 << 15
 
-// verified are the certificates that were found to lead to a node's roots, so that
-// asking at each call costs no signature check.
+// verified caches the certificates that chain to the node's roots, so that the check on each call
+// needs no signature verification.
 type verified struct {
 	mu    sync.Mutex
 	certs map[[sha256.Size]byte]bool
@@ -40,8 +40,8 @@ func (v *verified) add(cert *x509.Certificate) {
 	v.certs[sha256.Sum256(cert.Raw)] = true
 }
 
-// CheckRoot refuses, as PermissionDenied, the chain that a node showed for an open
-// connection if its root has been replaced since.
+// CheckRoot checks the chain that a node presented for an open connection. It returns
+// PermissionDenied if the chain's root has since been replaced.
 func (c *Credentials) CheckRoot(chain []*x509.Certificate) error {
 	if c.verified.has(chain[0]) {
 		return nil
@@ -54,14 +54,14 @@ func (c *Credentials) CheckRoot(chain []*x509.Certificate) error {
 	return nil
 }
 
-// Peer is [PeerPrincipal] that refuses a node whose root is no longer trusted; for
+// Peer is like [PeerPrincipal], but rejects a node whose root is no longer trusted. Use it for
 // [Gate.Peer].
 func (h *Holder) Peer(ctx context.Context) (call.Principal, error) {
 	caller, err := PeerPrincipal(ctx)
 	if err != nil || caller.Kind&call.AnyNode == 0 {
 		return caller, err
 	}
-	p, _ := peer.FromContext(ctx) // nodes come by TLS
+	p, _ := peer.FromContext(ctx) // nodes always connect over TLS
 	info, _ := p.AuthInfo.(credentials.TLSInfo)
 	return caller, h.Current().CheckRoot(info.State.PeerCertificates)
 }

@@ -9,18 +9,18 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// Users is what a gate asks about a [call.Person], whose certificate proves a key and
-// nothing else.
+// Users authenticates and authorizes a [call.Person] for a gate. A user's certificate proves only
+// the possession of a key.
 type Users interface {
-	// Authenticate returns p with the user and the cluster that its credential belongs to.
-	// The error is why that is not valid.
+	// Authenticate returns p with the user and the cluster that its credential belongs to. It returns
+	// an error if the credential is not valid.
 	Authenticate(ctx context.Context, p call.Principal) (call.Principal, error)
 	// Unary and Stream serve a call as far as the user's roles allow.
 	Unary(ctx context.Context, rule call.Rule, request any, handler grpc.UnaryHandler) (any, error)
 	Stream(in grpc.ServerStream, rule call.Rule, handler func(grpc.ServerStream) error) error
 }
 
-// authenticate names a person, unless a manager has done so before handing the call on.
+// authenticate identifies a user, unless a manager already did before forwarding the call.
 func (g Gate) authenticate(ctx context.Context, p call.Principal) (call.Principal, error) {
 	switch {
 	case p.Kind != call.Person || p.User != "":
@@ -31,8 +31,8 @@ func (g Gate) authenticate(ctx context.Context, p call.Principal) (call.Principa
 	return g.Users.Authenticate(ctx, p)
 }
 
-// authorizes reports whether a call that has entered goes through g.Users. One that another
-// manager hands on was authorized there, or will be by the leader's inner gate.
+// authorizes reports whether an admitted call goes through g.Users. A forwarded call was authorized
+// by the forwarding manager, or will be by the leader's inner gate.
 func (g Gate) authorizes(ctx context.Context) bool {
 	return g.Users != nil && call.From(ctx).Kind == call.Person && !call.IsForwarded(ctx)
 }

@@ -9,17 +9,17 @@ import (
 	"github.com/muster/muster/proto/rootca"
 )
 
-// Wanted is what the managers last said that credentials should be like: which roots
-// they trust, and which further names they have.
+// Wanted holds the managers' latest requirements for credentials: the trusted roots and the
+// additional names.
 type Wanted struct {
 	settings atomic.Pointer[dispatchpb.Settings]
 	changed  chan struct{}
 }
 
-// NewWanted returns a Wanted that any credentials meet.
+// NewWanted returns a Wanted that any credentials satisfy.
 func NewWanted() *Wanted { return &Wanted{changed: make(chan struct{}, 1)} }
 
-// Set takes the settings that managers sent. It does not wait.
+// Set stores the settings that the managers sent. It does not block.
 func (w *Wanted) Set(s *dispatchpb.Settings) {
 	old := w.settings.Swap(s)
 	if bytes.Equal(old.GetRootsDigest(), s.GetRootsDigest()) && slices.Equal(old.GetTlsSans(), s.GetTlsSans()) {
@@ -34,7 +34,7 @@ func (w *Wanted) Set(s *dispatchpb.Settings) {
 func (w *Wanted) metBy(c *Credentials) bool {
 	s := w.settings.Load()
 	if len(s.GetRootsDigest()) == 0 {
-		return true // not told yet, or by a manager of an earlier version
+		return true // no settings yet, or from an older manager
 	}
 	return bytes.Equal(s.GetRootsDigest(), rootca.Digest(c.RootPEM)) &&
 		slices.Equal(NamesOf(c.Certificate.Leaf), sortedSet(c.Identity.Names(s.GetTlsSans())))

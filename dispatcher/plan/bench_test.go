@@ -18,7 +18,7 @@ const benchNodes, benchTasks, benchServices = 1000, 30, 300
 func benchWorld(b *testing.B) *world {
 	b.Helper()
 	w := newWorld(b)
-	w.plan = nil // made once, at the end
+	w.plan = nil // built once, at the end
 	for s := range benchServices {
 		w.apply(addService(fmt.Sprint("s", s), uint32(10000+s)))
 	}
@@ -37,8 +37,8 @@ func benchWorld(b *testing.B) *world {
 	return w
 }
 
-// BenchmarkFanOut is one task that turns unhealthy and healthy again, and all
-// 1,000 nodes brought up to date: what a change of the mesh costs.
+// BenchmarkFanOut measures the cost of a mesh change: one task turns unhealthy and healthy again,
+// and all 1,000 nodes are updated.
 func BenchmarkFanOut(b *testing.B) {
 	w := benchWorld(b)
 	bases := make([]*Set, benchNodes)
@@ -66,8 +66,8 @@ func BenchmarkFanOut(b *testing.B) {
 	}
 }
 
-// BenchmarkQuietReport is one task's report that changes no mesh: the most
-// frequent change of all.
+// BenchmarkQuietReport measures the most frequent change, a task report that does not affect the
+// mesh.
 func BenchmarkQuietReport(b *testing.B) {
 	w := benchWorld(b)
 	b.ResetTimer()
@@ -76,8 +76,7 @@ func BenchmarkQuietReport(b *testing.B) {
 	}
 }
 
-// BenchmarkFullSets is every node asking for everything at once, as after a
-// change of leader.
+// BenchmarkFullSets measures building a full set for every node, as after a leader change.
 func BenchmarkFullSets(b *testing.B) {
 	w := benchWorld(b)
 	b.ResetTimer()
@@ -88,8 +87,8 @@ func BenchmarkFullSets(b *testing.B) {
 	}
 }
 
-// BenchmarkOneEndpointOfMany is one task that turns unhealthy and healthy again
-// in a network with 10,000 services of three tasks on three nodes, and another node told of it.
+// BenchmarkOneEndpointOfMany measures updating another node when one task turns unhealthy and
+// healthy again. The network has 10,000 services of three tasks on three nodes.
 func BenchmarkOneEndpointOfMany(b *testing.B) {
 	w := newWorld(b, slices.Concat(addNode("n0"), addNode("n1"), addNode("n2"), []*raftpb.Change{addNetwork("x1", "10.1.0.0/16")})...)
 	w.plan = nil

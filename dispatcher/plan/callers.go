@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// guard says who may call the tasks of a service in the network that s is of: the
-// service itself, and whom it allows. Where nothing is said that is everybody there.
+// guard sets the callers that may reach a service's tasks in the network of s: the service itself
+// and its allow list. Without a policy, everything in the network may.
 func guard(v View, svc *clusterpb.Service, s *dispatchpb.MeshService) {
 	n, ok := v.Network(s.GetNetworkId())
 	if !ok || !spec.IsGuarded(svc.GetSpec(), n.GetSpec()) {
@@ -29,7 +29,7 @@ func guard(v View, svc *clusterpb.Service, s *dispatchpb.MeshService) {
 	}
 }
 
-// prefixesOf returns where a caller of a service calls from in a network.
+// prefixesOf returns the source prefixes of a service's caller in a network.
 func prefixesOf(v View, svc *clusterpb.Service, c *clusterpb.Caller, n *clusterpb.Network) []string {
 	if p, ok := spec.CallerPrefix(c); ok {
 		return []string{p.String()}
@@ -46,7 +46,7 @@ func prefixesOf(v View, svc *clusterpb.Service, c *clusterpb.Caller, n *clusterp
 	return nil
 }
 
-// addressesIn returns the addresses in a network of all tasks of a service, ordered.
+// addressesIn returns the sorted addresses of all of a service's tasks in a network.
 func addressesIn(v View, svc *clusterpb.Service, n *clusterpb.Network) (prefixes []string) {
 	for _, in := range present(v, svc.GetId()) {
 		for _, text := range in.GetAddresses() {
@@ -59,8 +59,8 @@ func addressesIn(v View, svc *clusterpb.Service, n *clusterpb.Network) (prefixes
 	return prefixes
 }
 
-// withCalled adds to services that changed those that name them as callers, or did
-// when they were called otherwise.
+// withCalled extends the set of changed services with the services that list them as callers, by
+// their current or previous name.
 func (m *mesh) withCalled(v View, changed map[string]struct{}) map[string]struct{} {
 	all := changed
 	add := func(name string) {

@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// callersText writes who may call the service called db, by network.
+// callersText formats the allowed callers of service db, by network.
 func callersText(list []*dispatchpb.MeshService) string {
 	var texts []string
 	for _, s := range list {
@@ -35,8 +35,8 @@ func callersText(list []*dispatchpb.MeshService) string {
 	return strings.Join(texts, ", ")
 }
 
-// TestCallers: nodes are told who may call db, which is in the networks x1 and x2,
-// as the tasks of app come and go.
+// TestCallers checks that nodes receive the allowed callers of db, which is in networks x1 and x2,
+// as tasks of app start and stop.
 func TestCallers(t *testing.T) {
 	put := func(name string, allow []*clusterpb.Caller, on ...string) *raftpb.Change {
 		return state.PutService(&raftpb.PutService{Id: name, Spec: &clusterpb.ServiceSpec{

@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// TestCanaries: some of the replicas share the traffic; all of them get none
-// before they are promoted, and then all of it in one step.
+// TestCanaries checks that canaries share the traffic if they cover only some replicas. If they
+// cover all replicas, they get no traffic until promotion, and then all of it in one step.
 func TestCanaries(t *testing.T) {
 	promotion := func(svc *clusterpb.Service) *raftpb.Change {
 		u := proto.CloneOf(svc.GetUpdate())
@@ -39,7 +39,7 @@ func TestCanaries(t *testing.T) {
 	tests := map[string]struct {
 		canaries uint32 // of two replicas
 		then     func(*clusterpb.Service) *raftpb.Change
-		want     string // tasks of the mesh
+		want     string // tasks in the mesh
 	}{
 		"one":             {1, nil, "new1 old1 old2"},
 		"one, promoted":   {1, promotion, "new1 old2"},
@@ -70,7 +70,7 @@ func TestCanaries(t *testing.T) {
 	}
 }
 
-// canaryWorld has a service of two replicas whose rollout is at its canaries.
+// canaryWorld returns a world with a two-replica service in the canary phase of a rollout.
 func canaryWorld(t *testing.T, canaries uint32) *world {
 	t.Helper()
 	w := newWorld(t, slices.Concat(addNode("n1"), []*raftpb.Change{addService("web", 80)})...)
@@ -96,7 +96,7 @@ func canaryWorld(t *testing.T, canaries uint32) *world {
 	return w
 }
 
-// edited puts another spec.
+// edited returns a change that stores the edited spec.
 func edited(svc *clusterpb.Service, edit func(*clusterpb.ServiceSpec)) *raftpb.Change {
 	svc = proto.CloneOf(svc)
 	edit(svc.GetSpec())

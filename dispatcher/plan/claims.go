@@ -14,16 +14,16 @@ import (
 	"github.com/muster/muster/proto/port"
 )
 
-// claim is what one service wants of one published port.
+// claim is one service's binding of one published port.
 type claim struct {
 	port *dispatchpb.MeshPort
-	// declared: the service asks for the port now, and not only tasks of an
-	// earlier version of it.
+	// declared is set if the service currently publishes the port, and unset if only tasks of an
+	// earlier version do.
 	declared bool
 }
 
-// nextClaims returns the claims by service and by port after some services may
-// have changed. They are the same if none claims anything else.
+// nextClaims returns the claims by service and by port after the given services may have changed.
+// It returns the existing maps if no claim changed.
 func (m *mesh) nextClaims(v View, changed map[string]struct{}) (byService, byPort sharded.Map[[]claim]) {
 	news := make(map[string][]claim)
 	ports := make(map[string][]claim)
@@ -36,8 +36,7 @@ func (m *mesh) nextClaims(v View, changed map[string]struct{}) (byService, byPor
 	}
 	for id := range changed {
 		old := m.claims.Get(id)
-		// Ports that are as they were keep their identity: only what really
-		// changed is sent.
+		// Unchanged ports keep their pointers, so that only real changes are sent.
 		now := keepPorts(old, claimsOf(v, id))
 		if slices.Equal(old, now) {
 			continue
@@ -72,8 +71,8 @@ func keepPorts(old, next []claim) []claim {
 	return next
 }
 
-// compareClaims decides who has a port that several services claim: the service
-// that asks for it now over one whose old tasks still have it, then the lower id.
+// compareClaims orders the services that claim the same port. A service that currently publishes
+// the port wins over a service whose old tasks still use it. Then the lower ID wins.
 func compareClaims(a, b claim) int {
 	if a.declared != b.declared {
 		if a.declared {
@@ -84,7 +83,7 @@ func compareClaims(a, b claim) int {
 	return cmp.Compare(a.port.GetServiceId(), b.port.GetServiceId())
 }
 
-// owner returns the port as the first of those who claim it has it, or nil.
+// owner returns the port of the first claim, or nil.
 func owner(claims []claim) *dispatchpb.MeshPort {
 	if len(claims) == 0 {
 		return nil
@@ -92,8 +91,7 @@ func owner(claims []claim) *dispatchpb.MeshPort {
 	return claims[0].port
 }
 
-// claimsOf returns the published ports of a service, sorted, with the tasks
-// that take connections.
+// claimsOf returns a service's published ports, sorted, with the tasks that accept connections.
 func claimsOf(v View, serviceID string) []claim {
 	found := make(map[port.Key]*claim)
 	at := func(p *clusterpb.Port) *claim {
@@ -105,7 +103,7 @@ func claimsOf(v View, serviceID string) []claim {
 		}
 		return found[k]
 	}
-	svc, _ := v.Service(serviceID) // nil when it was removed and its tasks go
+	svc, _ := v.Service(serviceID) // nil if it was removed and its tasks are stopping
 	for _, p := range svc.GetPorts() {
 		if port.IsMeshed(p) {
 			c := at(p)

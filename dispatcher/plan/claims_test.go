@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// TestMeshPorts says which ports and endpoints the mesh has of service web and
-// its task a, which runs on n1.
+// TestMeshPorts checks the mesh ports and endpoints for service web and its task a, which runs on
+// n1.
 func TestMeshPorts(t *testing.T) {
 	tcp := &clusterpb.Port{Protocol: clusterpb.Port_PROTOCOL_TCP, Published: 80, Target: 8080}
 	udp := &clusterpb.Port{Protocol: clusterpb.Port_PROTOCOL_UDP, Published: 80, Target: 53}
@@ -66,7 +66,8 @@ func TestMeshPorts(t *testing.T) {
 	}
 }
 
-// TestLimitsOfPorts: nodes are told for whom a port is, and again when only that changes.
+// TestLimitsOfPorts checks that nodes receive a port's allow list, and an update when only the list
+// changes.
 func TestLimitsOfPorts(t *testing.T) {
 	put := func(version uint64, allow ...string) *raftpb.Change {
 		return state.PutService(&raftpb.PutService{Id: "web", Version: version, Spec: &clusterpb.ServiceSpec{Name: "web", Task: &clusterpb.TaskSpec{}, Ports: []*clusterpb.Port{
@@ -85,7 +86,7 @@ func TestLimitsOfPorts(t *testing.T) {
 		t.Errorf("then told %v", a.GetPorts())
 	}
 
-	// A task that was made before keeps the port until it stops, for the same clients.
+	// An older task keeps the port until it stops, for the same clients.
 	w.apply(slices.Concat(addNode("n1"), []*raftpb.Change{
 		state.CreateTask(&clusterpb.Task{Id: "a", ServiceId: "web", Desired: lifecycle.Running, Ports: svc.GetPorts()}),
 		state.AssignTask("a", "n1", attached("10.0.0.1")), taskIs("a", lifecycle.Running),

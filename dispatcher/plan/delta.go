@@ -8,19 +8,19 @@ import (
 	"github.com/muster/muster/proto/port"
 )
 
-// meshDelta is what leads from one mesh to another, in order of ids.
+// meshDelta is the difference between two meshes, sorted by ID.
 type meshDelta struct {
 	peers     []*dispatchpb.Peer
 	gonePeers []string
 	ports     []*dispatchpb.MeshPort
 	gonePorts []*dispatchpb.MeshPort
 	services  []*dispatchpb.MeshService
-	// goneServices are ids alone.
+	// goneServices contain only IDs.
 	goneServices []*dispatchpb.MeshService
 }
 
-// since returns the difference from old; it is computed once for all nodes
-// that come from the same mesh. The caller must not change it.
+// since returns the difference from old. It is computed once for all nodes with the same old mesh.
+// The caller must not modify it.
 func (m *mesh) since(old *mesh) *meshDelta {
 	if m.serial == old.serial {
 		return &meshDelta{}
@@ -72,7 +72,7 @@ func (m *mesh) compare(old *mesh) *meshDelta {
 	return d
 }
 
-// compareService adds what differs of one service in its networks.
+// compareService adds the changes to one service across its networks.
 func (d *meshDelta) compareService(old, now []*dispatchpb.MeshService) {
 	for _, s := range now {
 		if !slices.Contains(old, s) {

@@ -10,17 +10,17 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// dirty is what may differ from the last plan.
+// dirty records the parts that may differ from the last plan.
 type dirty struct {
-	// nodes have other tasks; peers are others, or have other addresses on them;
-	// services have other ports or endpoints.
+	// nodes have changed tasks. peers have changed, or have changed addresses. services have changed
+	// ports or endpoints.
 	nodes, peers, services map[string]struct{}
-	// images: another node may hold other images. settings: managers, keys,
-	// networks or the cluster's own object changed.
+	// images is set if a node's images may have changed. settings is set if managers, keys, networks
+	// or the cluster object changed.
 	images, settings bool
 }
 
-// everything is what differs from a plan of nothing.
+// everything marks all parts dirty, for the first plan.
 func everything(v View) dirty {
 	d := dirty{nodes: map[string]struct{}{}, peers: map[string]struct{}{}, services: map[string]struct{}{}, images: true, settings: true}
 	for n := range v.Nodes() {
@@ -36,7 +36,7 @@ func everything(v View) dirty {
 	return d
 }
 
-// dirtyOf maps changed objects to what they concern.
+// dirtyOf maps changed objects to the parts of the plan that they affect.
 func dirtyOf(refs map[state.Ref]struct{}, before, now View) dirty {
 	d := dirty{nodes: map[string]struct{}{}, peers: map[string]struct{}{}, services: map[string]struct{}{}}
 	for ref := range refs {
@@ -51,18 +51,18 @@ func dirtyOf(refs map[state.Ref]struct{}, before, now View) dirty {
 			d.services[ref.ID] = struct{}{}
 		case state.KindNode:
 			d.node(ref.ID, before, now)
-		case state.KindFile, state.KindFileContent: // nodes ask for those that their tasks have
-		default: // what all nodes share
+		case state.KindFile, state.KindFileContent: // nodes fetch these for their tasks
+		default: // state shared by all nodes
 			d.settings = true
 		}
 	}
-	delete(d.nodes, "") // of tasks that are not assigned yet
+	delete(d.nodes, "") // tasks that are not assigned yet
 	delete(d.peers, "")
 	return d
 }
 
-// movesAddresses reports whether what changed of a task concerns who has which
-// addresses: most often it does not, and its node need not be gone through.
+// movesAddresses reports whether a task change affects which node has which addresses. Usually it
+// does not, and the node's tasks need not be scanned.
 func movesAddresses(before, now View, taskID string) bool {
 	b, _ := before.Task(taskID)
 	t, _ := now.Task(taskID)
@@ -70,8 +70,8 @@ func movesAddresses(before, now View, taskID string) bool {
 		!sameAttachments(b.GetAttachments(), t.GetAttachments())
 }
 
-// node looks closer at a node that changed: most often it is one that pulled
-// an image, or was seen again, which concerns few others.
+// node marks the parts that a node change affects. Usually the node only pulled an image or was
+// seen again, which affects few others.
 func (d *dirty) node(id string, before, now View) {
 	d.nodes[id], d.peers[id] = struct{}{}, struct{}{}
 	b, _ := before.Node(id)

@@ -1,8 +1,8 @@
-// Package plan says what every node should be in one state of the cluster,
-// and what leads from one such plan to the next. It is pure: no goroutines, no
-// clock, no wire, and no lock but that of a remembered comparison.
+// Package plan computes each node's desired state from a cluster state, and the delta from one such
+// plan to the next. It is pure: no goroutines, no clock and no network. Its only lock protects a
+// cache of deltas.
 //
-// [First] makes the plan of a state, [Plan.Next] that of a later one from what
-// changed. [Plan.Set] is what one node should be; [Set.Full] and [Set.Since]
-// are the messages that tell it.
+// [First] builds the plan for a state, and [Plan.Next] derives a later plan from the changes.
+// [Plan.Set] returns one node's desired state. [Set.Full] and [Set.Since] return the messages that
+// carry it.
 package plan

@@ -6,11 +6,10 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// ImageUsers returns the names of the services that need an image, in order and
-// each once: their spec, their history or a task that has not ended names its
-// content, or one of its names.
+// ImageUsers returns the sorted, unique names of the services that need an image. A service needs
+// it if its spec, its history or an unfinished task references the digest or one of the names.
 func ImageUsers(v View, digest string, names []string) (users []string) {
-	called := make(map[string]string) // services by id, also those of which only tasks are left
+	called := make(map[string]string) // names by ID, including services with only tasks left
 	for t := range v.Tasks() {
 		called[t.GetServiceId()] = t.GetServiceName()
 	}
@@ -26,8 +25,8 @@ func ImageUsers(v View, digest string, names []string) (users []string) {
 	return slices.Compact(users)
 }
 
-// GivenElsewhere reports whether a user gave the content to other nodes and not
-// to this one, which has a copy at most.
+// GivenElsewhere reports whether a user supplied the image to other nodes and not to this one,
+// which has at most a replica.
 func GivenElsewhere(v View, nodeID, digest string) bool {
 	elsewhere := false
 	for node := range v.Nodes() {
@@ -44,7 +43,7 @@ func GivenElsewhere(v View, nodeID, digest string) bool {
 	return elsewhere
 }
 
-// NamedImages returns a set that holds the digest of every image with ImageUsers.
+// NamedImages returns a set that contains the digest of every image with ImageUsers.
 func NamedImages(v View) map[string]bool {
 	services := make(map[string]struct{})
 	for t := range v.Tasks() {
@@ -55,7 +54,7 @@ func NamedImages(v View) map[string]bool {
 	}
 	n := new(named).next(v, services)
 	digests := make(map[string]bool)
-	for digest := range n.count { // also what no node has reported yet
+	for digest := range n.count { // includes images that no node has reported yet
 		digests[digest] = true
 	}
 	for digest, s := range takeStock(v, n) {

@@ -8,7 +8,7 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// TestImageUsers says which services an image has to stay for.
+// TestImageUsers checks which services still need an image.
 func TestImageUsers(t *testing.T) {
 	const web = "docker.io/library/web:1"
 	unpinned := service("u", digest2)
@@ -36,7 +36,7 @@ func TestImageUsers(t *testing.T) {
 	}
 }
 
-// TestGivenElsewhere tells a copy from what a user gave to the node.
+// TestGivenElsewhere distinguishes a replicated copy from an image that a user loaded on the node.
 func TestGivenElsewhere(t *testing.T) {
 	const one = "docker.io/library/web:1=" + digest1
 	tests := map[string]struct {

@@ -7,32 +7,31 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// mesh is the part of the assignments that is the same for every node: the
-// peers, the published ports, and the services that are found by name. It is
-// immutable and shares the entries that did not change with the mesh before it,
-// so that two meshes are compared by pointers.
+// mesh is the part of the assignments that all nodes share: the peers, the published ports and the
+// services that are discoverable by name. It is immutable and shares unchanged entries with the
+// previous mesh, so two meshes can be compared by pointer.
 type mesh struct {
-	// serial counts the meshes of one leadership; the empty one has 0.
+	// serial numbers the meshes of one leadership term. The empty mesh has 0.
 	serial uint64
 
 	peers map[string]*dispatchpb.Peer
 
-	// claims are the published ports by the service they come from, ports the
-	// same by the port: the first of those that claim it has it.
+	// claims indexes the published ports by service, and ports indexes them by port. The first claim
+	// on a port wins.
 	claims, ports sharded.Map[[]claim]
 
-	// services are those in networks of their own, by id and once for each network.
+	// services holds the services in user-defined networks, by ID, with one entry per network.
 	services sharded.Map[[]*dispatchpb.MeshService]
 
-	// deltas remembers comparisons by the serial of the older mesh: most nodes
-	// come from the same one.
+	// deltas caches differences by the serial of the older mesh, because most nodes have the same
+	// one.
 	mu     sync.Mutex
 	deltas map[uint64]*meshDelta
 }
 
 func emptyMesh() *mesh { return &mesh{peers: map[string]*dispatchpb.Peer{}} }
 
-// withLists returns m with other lists for some keys; an empty list is none.
+// withLists returns m with the lists of some keys replaced. An empty list deletes its key.
 func withLists[E any](m sharded.Map[[]E], lists map[string][]E) sharded.Map[[]E] {
 	var emptied []string
 	for key, list := range lists {
@@ -43,8 +42,8 @@ func withLists[E any](m sharded.Map[[]E], lists map[string][]E) sharded.Map[[]E]
 	return m.With(lists, emptied...)
 }
 
-// next returns the mesh of the state v, given which nodes and services may
-// have changed since m was made. It returns m when nothing did.
+// next returns the mesh for state v, given the nodes and services that may have changed since m was
+// built. It returns m if nothing changed.
 func (m *mesh) next(v View, nodes, services map[string]struct{}) *mesh {
 	peers, peersChanged := m.nextPeers(v, nodes)
 	claims, ports := m.nextClaims(v, services)

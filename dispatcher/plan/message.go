@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// Full returns the message that tells a node everything.
+// Full returns the message with the node's complete desired state.
 func (s *Set) Full() *dispatchpb.Assignments {
 	d := s.mesh.since(emptyMesh())
 	return &dispatchpb.Assignments{
@@ -24,8 +24,8 @@ func (s *Set) Full() *dispatchpb.Assignments {
 	}
 }
 
-// Since returns the message that leads a node from old to s, and whether
-// there is anything to tell.
+// Since returns the message that updates a node from old to s, and reports whether anything
+// changed.
 func (s *Set) Since(old *Set) (a *dispatchpb.Assignments, changed bool) {
 	a = &dispatchpb.Assignments{Index: s.index, Base: old.index, Settings: s.settings}
 	if old.tasks != s.tasks || old.tasks.unprepared {
@@ -48,8 +48,7 @@ func (s *Set) Since(old *Set) (a *dispatchpb.Assignments, changed bool) {
 	return a, changed
 }
 
-// tasksSince returns the tasks that s tells otherwise than old, and those
-// that are gone, in order of ids.
+// tasksSince returns the tasks that differ between old and s, and the removed tasks, sorted by ID.
 func (s *Set) tasksSince(old *Set) (news []*dispatchpb.TaskAssignment, gone []string) {
 	var ids []string
 	for id, t := range s.tasks.byID {
@@ -67,7 +66,7 @@ func (s *Set) tasksSince(old *Set) (news []*dispatchpb.TaskAssignment, gone []st
 	return s.assignments(slices.Values(ids)), gone
 }
 
-// assignments returns the tasks called ids as they are sent, in order of ids.
+// assignments returns the assignments for the tasks with the given IDs, sorted by ID.
 func (s *Set) assignments(ids iter.Seq[string]) (list []*dispatchpb.TaskAssignment) {
 	for _, id := range slices.Sorted(ids) {
 		list = append(list, &dispatchpb.TaskAssignment{Task: s.tasks.byID[id], Sources: s.sources[id]})
@@ -75,8 +74,8 @@ func (s *Set) assignments(ids iter.Seq[string]) (list []*dispatchpb.TaskAssignme
 	return list
 }
 
-// sameOrders reports whether a and b tell a node the same. What the node
-// itself reported is no news to it, but that managers gave a task up is.
+// sameOrders reports whether a and b are the same assignment. It ignores the status that the node
+// itself reported, but not that the managers orphaned the task.
 func sameOrders(a, b *clusterpb.Task) bool {
 	return a == b || (a.GetDesired() == b.GetDesired() && a.GetDesiredIndex() == b.GetDesiredIndex() &&
 		sameAttachments(a.GetAttachments(), b.GetAttachments()) && isOrphaned(a) == isOrphaned(b))
@@ -88,7 +87,7 @@ func sameAttachments(a, b []*clusterpb.Attachment) bool {
 
 func isOrphaned(t *clusterpb.Task) bool { return t.GetStatus().GetState() == lifecycle.Orphaned }
 
-// others returns the peers but self.
+// others returns peers without self.
 func others(peers []*dispatchpb.Peer, self string) []*dispatchpb.Peer {
 	i, ok := slices.BinarySearchFunc(peers, self, func(p *dispatchpb.Peer, id string) int {
 		return cmp.Compare(p.GetId(), id)

@@ -9,18 +9,18 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// named are the images that services, their histories and tasks name: digests,
-// and the full names of those that were not resolved. It is immutable.
+// named is the set of images that services, their histories and tasks reference: digests, or full
+// names for unresolved images. It is immutable.
 type named struct {
 	byService map[string][]string
-	count     map[string]int // how many services name it
+	count     map[string]int // number of referencing services
 }
 
-// has reports whether anything names the content, or what is called so.
+// has reports whether the digest or the name is referenced.
 func (n *named) has(name, digest string) bool { return n.count[digest] > 0 || n.count[name] > 0 }
 
-// next returns what is named after the services changed, which is n itself if
-// they name the same as before.
+// next returns the referenced images after the given services changed. It returns n if their
+// references are unchanged.
 func (n *named) next(v View, services map[string]struct{}) *named {
 	news := make(map[string][]string)
 	for id := range services {
@@ -56,7 +56,7 @@ func (n *named) replace(id string, now []string) {
 	}
 }
 
-// namedBy returns what a service names, in order.
+// namedBy returns the images that a service references, sorted.
 func namedBy(v View, id string) []string {
 	refs := make(map[string]struct{})
 	add := func(spec *clusterpb.TaskSpec, resolved []*clusterpb.ResolvedImage) {

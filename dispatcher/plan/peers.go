@@ -34,8 +34,8 @@ func samePeer(a, b *dispatchpb.Peer) bool {
 	return (a == nil) == (b == nil) && proto.Equal(a, b)
 }
 
-// peerOf returns the node as the others should see it, or nil when it takes
-// no part in the overlay: it is down, gone, or has not said where it is.
+// peerOf returns the node as its peers should see it. It returns nil if the node is not part of the
+// overlay: it is down, removed, or has not reported its address.
 func peerOf(v View, id string) *dispatchpb.Peer {
 	n, ok := v.Node(id)
 	if !ok || lifecycle.Down(n) || n.GetDescription().GetDataAddr() == "" {
@@ -57,7 +57,7 @@ func peerOf(v View, id string) *dispatchpb.Peer {
 	return p
 }
 
-// attachmentsOn returns what the tasks on a node have in each network, in order.
+// attachmentsOn returns the addresses of a node's tasks in each network, sorted.
 func attachmentsOn(v View, nodeID string) (list []*clusterpb.Attachment) {
 	byNetwork := make(map[string][]string)
 	for t := range v.TasksOn(nodeID) {

@@ -8,8 +8,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Plan is one state as the nodes should see it. It is immutable: made once
-// for each change of state and shared by all sessions.
+// Plan is one cluster state as the nodes should see it. It is immutable, built once for each state
+// change and shared by all sessions.
 type Plan struct {
 	index   uint64
 	view    View
@@ -17,33 +17,33 @@ type Plan struct {
 	sources *sources
 	named   *named
 	upkeep  *upkeep
-	// settings are the same for every node but for self_index.
+	// settings are the same for every node, except for self_index.
 	settings *dispatchpb.Settings
 }
 
-// First returns the plan of a state, of index, of which nothing is known yet.
+// First builds the plan for the state v at index from scratch.
 func First(v View, index uint64) *Plan {
 	p := &Plan{mesh: emptyMesh(), named: &named{}}
 	return p.next(v, index, everything(v)).Plan
 }
 
-// Index is the log index of the state that the plan is of.
+// Index returns the log index of the plan's state.
 func (p *Plan) Index() uint64 { return p.index }
 
-// Step is a plan and what is new in it.
+// Step is a plan and its changes from the previous plan.
 type Step struct {
 	*Plan
-	// Nodes are those whose own tasks may have changed. All says that every
-	// node has to look, since what all share is another.
+	// Nodes are the nodes whose tasks may have changed. All is set if the shared state changed, which
+	// affects every node.
 	Nodes map[string]struct{}
 	All   bool
-	// Lost are nodes that may not keep a session: they were removed, or are down
-	// and have to register to be ready again.
+	// Lost are the nodes that may not keep a session. They were removed, or they are down and must
+	// register to become ready again.
 	Lost []string
 }
 
-// Next returns the plan of a later state v, of index, given what was changed
-// in between. It costs work for what changed only.
+// Next returns the plan for a later state v at index, given the objects that changed in between. It
+// recomputes only the changed parts.
 func (p *Plan) Next(v View, index uint64, changed map[state.Ref]struct{}) Step {
 	return p.next(v, index, dirtyOf(changed, p.view, v))
 }

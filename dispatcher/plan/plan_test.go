@@ -30,10 +30,10 @@ type world struct {
 	st   *state.State
 	plan *Plan
 	step Step             // the last change
-	held map[string]*node // what nodes were sent
+	held map[string]*node // each node's received state
 }
 
-// node applies assignments in the simplest way that could be right.
+// node is a minimal reference implementation of applying assignments.
 type node struct {
 	base  *Set
 	tasks map[string]*clusterpb.Task
@@ -53,7 +53,7 @@ func newWorld(t testing.TB, changes ...*raftpb.Change) *world {
 	return w
 }
 
-// try folds changes in and reports whether they were accepted.
+// try applies changes and reports whether they were accepted.
 func (w *world) try(changes ...*raftpb.Change) bool {
 	cmd := proto.CloneOf(&raftpb.Command{ProposedAt: timestamppb.New(time.Unix(1000, 0)), Changes: changes})
 	next, out := w.st.Apply(w.st.Index+1, cmd)
@@ -79,7 +79,7 @@ func (w *world) apply(changes ...*raftpb.Change) {
 	}
 }
 
-// send brings a node up to date and returns what it was sent, nil for nothing.
+// send brings a node up to date and returns the assignments sent, or nil.
 func (w *world) send(id string) *dispatchpb.Assignments {
 	next := w.plan.Set(id)
 	n := w.held[id]
@@ -169,7 +169,7 @@ func taskIs(id string, s clusterpb.TaskState) *raftpb.Change {
 	return state.ObserveTask(id, &clusterpb.TaskStatus{State: s})
 }
 
-// text writes assignments as TASKS | PEERS | PORTS, with - before what goes.
+// text formats assignments as TASKS | PEERS | PORTS, with "-" before removed entries.
 func text(a *dispatchpb.Assignments) string {
 	if a == nil {
 		return "nothing"
@@ -200,7 +200,7 @@ func text(a *dispatchpb.Assignments) string {
 	return strings.Join(tasks, " ") + " | " + strings.Join(peers, " ") + " | " + strings.Join(ports, " ")
 }
 
-// TestAssignments tells one story; at each step, what node n1 is sent.
+// TestAssignments runs one scenario and checks the assignments sent to node n1 at each step.
 func TestAssignments(t *testing.T) {
 	w := newWorld(t, slices.Concat(addNode("n1"), addNode("n2"), addNode("n3"))...)
 	steps := []struct {
@@ -238,8 +238,7 @@ func TestAssignments(t *testing.T) {
 	}
 }
 
-// TestTwoNetworks has tasks on n2 in the network of published ports, in another,
-// and in both.
+// TestTwoNetworks runs tasks on n2 in the ingress network, in another network, and in both.
 func TestTwoNetworks(t *testing.T) {
 	in := func(addr string) *clusterpb.Attachment {
 		return &clusterpb.Attachment{NetworkId: "x1", Addresses: []string{addr}}
@@ -341,8 +340,8 @@ func TestSettingsAndSources(t *testing.T) {
 	}
 }
 
-// TestDiffsAddUp changes the state at random and updates nodes at random
-// times: what a node was sent in pieces is what a full set says.
+// TestDiffsAddUp changes the state at random and updates nodes at random times. The diffs sent to a
+// node must add up to a full set.
 func TestDiffsAddUp(t *testing.T) {
 	nodes := []string{"n1", "n2", "n3"}
 	services := []string{"s1", "s2", "s3"}
@@ -389,7 +388,7 @@ func TestDiffsAddUp(t *testing.T) {
 			"add node":    func(rt *rapid.T) { w.try(addNode(node(rt))...) },
 			"send":        func(rt *rapid.T) { w.send(node(rt)) },
 			"": func(rt *rapid.T) {
-				// The plan that followed every change is the plan of the state.
+				// The incrementally updated plan equals a plan built from the state.
 				fresh := First(w.st, w.st.Index)
 				compareMesh(rt, fresh.mesh, w.plan.mesh)
 				for id, n := range w.held {
@@ -422,7 +421,7 @@ func compareMesh(t *rapid.T, want, got *mesh) {
 func compareNode(t *rapid.T, p *Plan, id string, n *node) {
 	want := &node{}
 	want.take(p.Set(id).Full())
-	// What the node itself observed is not sent again.
+	// The node's own observations are not sent back to it.
 	orders := func(tasks map[string]*clusterpb.Task) (list []string) {
 		for _, t := range tasks {
 			list = append(list, fmt.Sprint(t.GetId(), t.GetDesired(), t.GetDesiredIndex(), t.GetAttachments(), isOrphaned(t)))

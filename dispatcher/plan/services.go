@@ -17,13 +17,13 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// nextServices returns the services after some may have changed, which are the
-// same if none did.
+// nextServices returns the services after some may have changed. It returns the existing map if
+// none did.
 func (m *mesh) nextServices(v View, changed map[string]struct{}) sharded.Map[[]*dispatchpb.MeshService] {
 	news := make(map[string][]*dispatchpb.MeshService)
 	for id := range m.withCalled(v, changed) {
 		old := m.services.Get(id)
-		// What is as it was keeps its identity: only what really changed is sent.
+		// Unchanged entries keep their pointers, so that only real changes are sent.
 		now := keepServices(old, servicesOf(v, id))
 		if !slices.Equal(old, now) {
 			news[id] = now
@@ -43,13 +43,12 @@ func keepServices(old, next []*dispatchpb.MeshService) []*dispatchpb.MeshService
 	return next
 }
 
-// servicesOf returns a service once for each of its networks, in order of their
-// ids, with the tasks there that take connections. It is in those that its spec
-// names, and in others for as long as a task of it is: nodes know who may call that.
+// servicesOf returns one entry for each of a service's networks, sorted by network ID, with the
+// tasks there that accept connections. It includes the networks in the spec and any others that a
+// task is still attached to, so that nodes have the policy for that task.
 //
-// A service that was removed is in none, though its tasks are about to stop:
-// its name may be another's by now, and its virtual addresses too. By that nodes
-// know that nobody calls them any more.
+// A removed service has no entries, even while its tasks are still stopping: its name and its VIPs
+// may already belong to another service. Nodes infer from this that the tasks get no more calls.
 func servicesOf(v View, id string) []*dispatchpb.MeshService {
 	svc, ok := v.Service(id)
 	if !ok {
@@ -106,7 +105,7 @@ func servicesOf(v View, id string) []*dispatchpb.MeshService {
 	return slices.SortedFunc(maps.Values(found), compareServices)
 }
 
-// aliasesIn returns the further names that the task's own spec has in a network.
+// aliasesIn returns the aliases that the task's own spec has in a network.
 func aliasesIn(v View, t *clusterpb.Task, networkID string) []string {
 	n, _ := v.Network(networkID)
 	for _, a := range t.GetSpec().GetNetworks() {
@@ -117,8 +116,8 @@ func aliasesIn(v View, t *clusterpb.Task, networkID string) []string {
 	return nil
 }
 
-// listening returns on which ports the tasks of a service are known to listen:
-// those behind its published ones.
+// listening returns the ports that a service's tasks are known to listen on: the targets of its
+// published ports.
 func listening(published []*clusterpb.Port) (ports []*dispatchpb.ServicePort) {
 	for _, p := range published {
 		ports = append(ports, &dispatchpb.ServicePort{Protocol: port.Protocol(p), Target: p.GetTarget()})

@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// networks asks for networks, each written NAME or NAME/ALIAS.
+// networks returns attachment specs for networks written as NAME or NAME/ALIAS.
 func networks(names ...string) (list []*clusterpb.AttachmentSpec) {
 	for _, n := range names {
 		name, alias, aliased := strings.Cut(n, "/")
@@ -29,8 +29,7 @@ func networks(names ...string) (list []*clusterpb.AttachmentSpec) {
 	return list
 }
 
-// attached is in the network of published ports and in others, each written
-// ID=ADDRESS.
+// attached returns attachments to the ingress network and to others, written as ID=ADDRESS.
 func attached(own string, others ...string) []*clusterpb.Attachment {
 	list := storetest.Attached(own)
 	for _, o := range others {
@@ -44,7 +43,7 @@ func attached(own string, others ...string) []*clusterpb.Attachment {
 	return list
 }
 
-// serviceText writes one as NETWORK/ALIAS@VIRTUAL(FORMER)=TASKS.
+// serviceText formats a service as NETWORK/ALIAS@VIRTUAL(FORMER)=TASKS.
 func serviceText(s *dispatchpb.MeshService) string {
 	text := s.GetNetworkId()
 	for _, a := range s.GetAliases() {
@@ -63,7 +62,7 @@ func serviceText(s *dispatchpb.MeshService) string {
 	return text + "=" + strings.Join(tasks, "+")
 }
 
-// virtual is a view in which the services have addresses of their own.
+// virtual is a view in which services have VIPs.
 type virtual struct {
 	View
 	list []*clusterpb.Attachment
@@ -78,8 +77,8 @@ func (v virtual) Service(id string) (*clusterpb.Service, bool) {
 	return svc, ok
 }
 
-// TestMeshServices says in which networks service db is, with which tasks: it
-// has task a, which runs on n1 in network x1.
+// TestMeshServices checks the networks and tasks of service db. It has task a, which runs on n1 in
+// network x1.
 func TestMeshServices(t *testing.T) {
 	sick := &clusterpb.HealthStatus{State: clusterpb.HealthStatus_STATE_UNHEALTHY}
 	moved := func(to ...string) func(*world) {
@@ -138,7 +137,7 @@ func TestMeshServices(t *testing.T) {
 	}
 }
 
-// TestServicePorts: on which ports a service is told to listen.
+// TestServicePorts checks the listening ports reported for a service.
 func TestServicePorts(t *testing.T) {
 	tcp, udp := clusterpb.Port_PROTOCOL_TCP, clusterpb.Port_PROTOCOL_UDP
 	got := listening([]*clusterpb.Port{
@@ -156,7 +155,7 @@ func TestServicePorts(t *testing.T) {
 	}
 }
 
-// TestServiceNews: a node is told of what changed, and of nothing else.
+// TestServiceNews checks that a node receives only the changes.
 func TestServiceNews(t *testing.T) {
 	spec := func(on ...string) *clusterpb.ServiceSpec {
 		return &clusterpb.ServiceSpec{EndpointMode: clusterpb.ServiceSpec_ENDPOINT_MODE_DNSRR, Task: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Image: "db"}}, Networks: networks(on...)}}

@@ -6,41 +6,38 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// Set is what one node should be. It is immutable.
+// Set is the desired state of one node. It is immutable.
 type Set struct {
 	index  uint64
 	nodeID string
 	mesh   *mesh
 	tasks  *ownTasks
-	// sources are where the images of tasks that still need them may be fetched
-	// from, by task.
+	// sources lists, by task, the nodes from which the images that are still needed can be fetched.
 	sources  map[string][]*dispatchpb.ImageSource
 	images   *dispatchpb.ImageOrders
 	settings *dispatchpb.Settings
 }
 
-// ownTasks are the tasks on one node. Sets share them for as long as no change
-// among them is known.
+// ownTasks are the tasks on one node. Sets share them until one of the tasks changes.
 type ownTasks struct {
 	byID map[string]*clusterpb.Task
-	// unprepared: some still need their image.
+	// unprepared is set if some tasks still need their image.
 	unprepared bool
 }
 
-// Set returns what the node should be. It costs work for the node's own
-// tasks only.
+// Set returns the node's desired state. Its cost depends only on the node's own tasks.
 func (p *Plan) Set(nodeID string) *Set {
 	tasks := &ownTasks{byID: make(map[string]*clusterpb.Task)}
 	for t := range p.view.TasksOn(nodeID) {
-		// Tasks that ended stay listed until managers forget them: the node
-		// keeps their logs for as long.
+		// Finished tasks stay listed until the managers delete them. The node keeps their logs until
+		// then.
 		tasks.byID[t.GetId()] = t
 		tasks.unprepared = tasks.unprepared || isUnprepared(t)
 	}
 	return p.set(nodeID, tasks)
 }
 
-// Refresh returns old as of this plan for a node whose tasks are the same.
+// Refresh updates old to this plan, for a node whose tasks have not changed.
 func (p *Plan) Refresh(old *Set) *Set { return p.set(old.nodeID, old.tasks) }
 
 func (p *Plan) set(nodeID string, tasks *ownTasks) *Set {
@@ -51,8 +48,8 @@ func (p *Plan) set(nodeID string, tasks *ownTasks) *Set {
 	return s
 }
 
-// At returns the same content at the index of the last message that told the
-// node so, which is what the next difference must name as its base.
+// At returns the same content at the index of the last message sent to the node. The next delta
+// must use that index as its base.
 func (s *Set) At(index uint64) *Set {
 	if s.index == index {
 		return s
@@ -62,11 +59,11 @@ func (s *Set) At(index uint64) *Set {
 	return &at
 }
 
-// Index is the index of the state that the set is of, or what At made of it.
+// Index returns the index of the set's state, or the index given to At.
 func (s *Set) Index() uint64 { return s.index }
 
-// Leaving returns the desired indexes of tasks that should stop and have not:
-// these may wait for every node's mesh to let go of them.
+// Leaving returns the desired indexes of tasks that should stop but have not yet. These tasks may
+// wait until every node has removed them from its mesh.
 func (s *Set) Leaving() (indexes []uint64) {
 	for _, t := range s.tasks.byID {
 		if t.GetDesired() >= lifecycle.Shutdown && !lifecycle.Ended(t.GetStatus().GetState()) {

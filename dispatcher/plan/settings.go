@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// maxRemovedNodes bounds what nodes are told of nodes that were removed: those
-// that were removed last.
+// maxRemovedNodes limits the list of removed nodes in the settings. The most recently removed are
+// kept.
 const maxRemovedNodes = 1000
 
 // settingsOf returns the settings that all nodes share.

@@ -15,16 +15,16 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// maxSources is how many nodes a node is told to fetch one image from.
+// maxSources is the maximum number of source nodes listed for one image.
 const maxSources = 5
 
-// sources knows which ready nodes hold which images. It is immutable.
+// sources indexes which ready nodes store which images. It is immutable.
 type sources struct {
 	byName   map[string][]holder
 	byDigest map[string][]holder
 }
 
-// holder is a node that holds an image.
+// holder is a node that stores an image.
 type holder struct {
 	nodeID, addr, digest string
 	loaded               bool
@@ -45,9 +45,8 @@ func newSources(nodes iter.Seq[*clusterpb.Node]) *sources {
 	return s
 }
 
-// of returns where a node can fetch the images of its tasks that are not
-// prepared yet, by task and in the order of their containers. Tasks without
-// any are not in it.
+// of returns the image sources for a node's unprepared tasks, by task and in container order. Tasks
+// without sources are omitted.
 func (s *sources) of(nodeID string, tasks map[string]*clusterpb.Task) map[string][]*dispatchpb.ImageSource {
 	byRef := make(map[string]*dispatchpb.ImageSource)
 	byTask := make(map[string][]*dispatchpb.ImageSource)
@@ -84,7 +83,7 @@ func isUnprepared(t *clusterpb.Task) bool {
 	return lifecycle.Wanted(t) && t.GetStatus().GetState() < lifecycle.Ready
 }
 
-// lookup returns the other nodes that hold the image that ref means, or nil.
+// lookup returns the other nodes that store the image ref, or nil.
 func (s *sources) lookup(nodeID, ref string) *dispatchpb.ImageSource {
 	name, digest := nameAndDigest(ref)
 	holders := s.byDigest[digest]
@@ -103,7 +102,7 @@ func (s *sources) lookup(nodeID, ref string) *dispatchpb.ImageSource {
 	if len(others) == 0 {
 		return nil
 	}
-	// Each node has an order of its own, so that not all ask the same one.
+	// Each node gets a different order, so that they do not all fetch from the same source.
 	slices.SortFunc(others, func(a, b holder) int {
 		return cmp.Or(cmp.Compare(distance(nodeID, a.nodeID), distance(nodeID, b.nodeID)), cmp.Compare(a.nodeID, b.nodeID))
 	})

@@ -28,7 +28,7 @@ func holds(id string, images ...string) *clusterpb.Node {
 	return n
 }
 
-// TestLookup says where node n1 is told to fetch an image from.
+// TestLookup checks the image sources given to node n1.
 func TestLookup(t *testing.T) {
 	const web, db = "docker.io/library/web:latest", "docker.io/library/db:1"
 	away := holds("n4", web+"="+digest1)
@@ -38,7 +38,7 @@ func TestLookup(t *testing.T) {
 	tests := map[string]struct {
 		ref   string
 		nodes []*clusterpb.Node
-		want  string // DIGEST's first figure and the nodes
+		want  string // DIGEST's first digit and the nodes
 	}{
 		"nobody has it":             {"web", []*clusterpb.Node{holds("n2", db+"="+digest1)}, ""},
 		"by its short name":         {"web", []*clusterpb.Node{holds("n2", web+"="+digest1)}, "1 n2"},
@@ -74,8 +74,8 @@ func TestLookup(t *testing.T) {
 	}
 }
 
-// TestLookupSpreads: many hold the image, many want it, and each asks a few in
-// an order of its own.
+// TestLookupSpreads checks that when many nodes have an image and many need it, each gets a few
+// sources in its own order.
 func TestLookupSpreads(t *testing.T) {
 	var nodes []*clusterpb.Node
 	for i := range 20 {
@@ -103,8 +103,8 @@ func TestLookupSpreads(t *testing.T) {
 	}
 }
 
-// TestSourcesOfTasks: only what still needs its images has sources, one for
-// each image.
+// TestSourcesOfTasks checks that only tasks that still need their images get sources, one per
+// image.
 func TestSourcesOfTasks(t *testing.T) {
 	s := newSources(slices.Values([]*clusterpb.Node{
 		holds("n2", "docker.io/library/web:latest="+digest1, "docker.io/library/log:latest="+digest2),

@@ -30,9 +30,8 @@ func stepWorld(t *testing.T) *world {
 	return w
 }
 
-// TestStep says whom a change concerns: the nodes that have to look at their
-// own tasks, "all" when every node has to look, and -NODE for one that may not
-// keep its session.
+// TestStep checks which nodes a change affects. It lists the nodes that must recheck their own
+// tasks, "all" if every node is affected, and -NODE for a node that must lose its session.
 func TestStep(t *testing.T) {
 	images := func(id string) *raftpb.Change {
 		return state.ObserveNode(&raftpb.ObserveNode{Id: id, Images: &raftpb.NodeImages{Images: []*clusterpb.NodeImage{{Name: "x", Digest: digest1}}}})
@@ -91,8 +90,7 @@ func TestStep(t *testing.T) {
 	}
 }
 
-// TestRefresh: for a node whose own tasks did not change, a refreshed set says
-// what a new one does.
+// TestRefresh checks that a refreshed set equals a new one if the node's own tasks did not change.
 func TestRefresh(t *testing.T) {
 	w := stepWorld(t)
 	base := w.plan.Set("n3")
@@ -104,8 +102,7 @@ func TestRefresh(t *testing.T) {
 	}
 }
 
-// TestAt: a node that was sent nothing for some changes gets a difference to
-// what it was sent last.
+// TestAt checks that a node that skipped some changes gets a diff against the last set it received.
 func TestAt(t *testing.T) {
 	w := stepWorld(t)
 	base := w.plan.Set("n1")
@@ -124,7 +121,7 @@ func TestAt(t *testing.T) {
 	}
 }
 
-// TestLeaving: tasks that should stop and have not wait for the low-water mark.
+// TestLeaving checks that tasks that should stop, but have not yet, wait for the low-water mark.
 func TestLeaving(t *testing.T) {
 	w := stepWorld(t)
 	if got := w.plan.Set("n1").Leaving(); got != nil {
@@ -140,7 +137,7 @@ func TestLeaving(t *testing.T) {
 	}
 }
 
-// TestOwnSettings: what all share, and who the node is.
+// TestOwnSettings checks the shared settings and the node's own index.
 func TestOwnSettings(t *testing.T) {
 	w := stepWorld(t)
 	n4 := &raftpb.PutNode{Id: "n4", Spec: &clusterpb.NodeSpec{}, Role: clusterpb.NodeRole_NODE_ROLE_MANAGER}

@@ -9,9 +9,8 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// taking yields the tasks of a service to which nodes may send new connections,
-// whichever way they come in: in order of ids. svc is nil when it was removed
-// and its tasks go.
+// taking yields a service's tasks that may receive new connections over any route, in ID order. svc
+// is nil if the service was removed and its tasks are stopping.
 func taking(v View, svc *clusterpb.Service, id string) iter.Seq[*clusterpb.Task] {
 	return func(yield func(*clusterpb.Task) bool) {
 		for t := range v.TasksOf(id) {
@@ -23,8 +22,8 @@ func taking(v View, svc *clusterpb.Service, id string) iter.Seq[*clusterpb.Task]
 	}
 }
 
-// present yields what the tasks of a service have in networks of their own until they
-// have ended, in order of ids: also who takes no connections can be called, and calls.
+// present yields the attachments of a service's unfinished tasks to user-defined networks, in ID
+// order. A task that is not a load-balancing target can still make and receive calls.
 func present(v View, id string) iter.Seq2[*clusterpb.Task, *clusterpb.Attachment] {
 	return func(yield func(*clusterpb.Task, *clusterpb.Attachment) bool) {
 		for t := range v.TasksOf(id) {

@@ -14,28 +14,28 @@ import (
 )
 
 const (
-	// copies is how many nodes hold an image that no registry need have.
+	// copies is the number of nodes that store an image that may not be in any registry.
 	copies = 2
-	// maxFetches is how many images a node is told to fetch at a time; the next
-	// follow when it holds them.
+	// maxFetches is the maximum number of images that a node is ordered to fetch at a time. More
+	// follow once it has those.
 	maxFetches = 20
 )
 
-// upkeep is which images each node should hold. It is immutable.
+// upkeep lists the images that each node should store. It is immutable.
 type upkeep struct {
 	byNode map[string]*dispatchpb.ImageOrders
 }
 
-// stock is what the cluster holds of one content.
+// stock is the cluster's inventory of one image digest.
 type stock struct {
-	name     string            // a name that says most: with a tag if there is one
+	name     string            // the best name; tagged if possible
 	loaded   bool              // it came from an archive
-	loadedOn []string          // where a user gave it to the cluster, even if that node is down
-	holders  []*clusterpb.Node // that are not down
-	named    bool              // by a service
+	loadedOn []string          // nodes that a user supplied it to, even if they are down
+	holders  []*clusterpb.Node // excludes nodes that are down
+	named    bool              // referenced by a service
 }
 
-// next returns the upkeep of nodes, which is u itself if nothing differs.
+// next returns the upkeep for the nodes in v. It returns u if nothing changed.
 func (u *upkeep) next(v View, n *named) *upkeep {
 	stocks := takeStock(v, n)
 	orders := make(map[string]*dispatchpb.ImageOrders)
@@ -118,8 +118,8 @@ func keeps(node *clusterpb.Node, stocks map[string]*stock) *dispatchpb.ImageOrde
 	return o
 }
 
-// spread has as many nodes hold an image from an archive as should. Which they
-// are follows from the image, so that each state says the same.
+// spread orders nodes to fetch a loaded image until it has enough copies. The choice of nodes is
+// derived from the digest, so it is stable across states.
 func spread(v View, digest string, s *stock, orders map[string]*dispatchpb.ImageOrders) {
 	if !s.loaded || (!s.named && len(s.loadedOn) == 0) || len(s.holders) >= copies {
 		return
@@ -147,7 +147,7 @@ func spread(v View, digest string, s *stock, orders map[string]*dispatchpb.Image
 	}
 }
 
-// addrs are where the image can be fetched from.
+// addrs returns the addresses from which the image can be fetched.
 func (s *stock) addrs() (addrs []string) {
 	for _, h := range s.holders {
 		if addr := h.GetDescription().GetControlAddr(); lifecycle.Connected(h) && addr != "" {
@@ -157,8 +157,8 @@ func (s *stock) addrs() (addrs []string) {
 	return addrs
 }
 
-// suits reports whether a node should get a copy: it is well, has none, and is
-// a machine like one that holds the image.
+// suits reports whether a node should get a copy: it is healthy, has no copy, and has the same
+// platform as a node that stores the image.
 func (s *stock) suits(node *clusterpb.Node) bool {
 	if !lifecycle.Well(node) || slices.Contains(s.holders, node) {
 		return false

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// has returns the change by which a node tells its images, each written
-// NAME=DIGEST and how it came: loaded, a copy of what was loaded, or pulled.
+// has returns the change that reports a node's images. Each is written as NAME=DIGEST and its
+// origin: loaded, copy (of a loaded image) or pulled.
 func has(id string, images ...string) *raftpb.Change {
 	list := &raftpb.NodeImages{}
 	for _, img := range images {
@@ -46,7 +46,7 @@ func service(id, digest string, history ...string) *clusterpb.Service {
 	return svc
 }
 
-// TestUpkeep says which images each node is told to fetch and keep.
+// TestUpkeep checks which images each node must fetch and keep.
 func TestUpkeep(t *testing.T) {
 	const (
 		tag  = "docker.io/library/web:1"
@@ -56,8 +56,8 @@ func TestUpkeep(t *testing.T) {
 	down, away := clusterpb.NodeStatus_STATE_DOWN, clusterpb.NodeStatus_STATE_DISCONNECTED
 	tests := map[string]struct {
 		changes []*raftpb.Change
-		named   []string // digests a service names
-		want    string   // NODE+ for one that should fetch, NODE= for one that keeps
+		named   []string // digests that a service references
+		want    string   // NODE+ to fetch, NODE= to keep
 	}{
 		"nothing":                            {},
 		"loaded on one node":                 {[]*raftpb.Change{has("n1", one+" loaded")}, nil, "n3+"},
@@ -108,7 +108,7 @@ func TestUpkeep(t *testing.T) {
 	}
 }
 
-// TestUpkeepIsBounded: many images at once are fetched some at a time.
+// TestUpkeepIsBounded checks that a node fetches a limited number of images at a time.
 func TestUpkeepIsBounded(t *testing.T) {
 	var list []string
 	for i := range 100 {
@@ -120,7 +120,7 @@ func TestUpkeepIsBounded(t *testing.T) {
 	}
 }
 
-// services is a view of nothing but services.
+// services is a view that overrides only the services.
 type services struct {
 	View
 	byID map[string]*clusterpb.Service
@@ -133,7 +133,7 @@ func (s services) Service(id string) (*clusterpb.Service, bool) {
 
 func (s services) Services() iter.Seq[*clusterpb.Service] { return maps.Values(s.byID) }
 
-// TestNamed follows what services and their histories name.
+// TestNamed tracks the images that services and their histories reference.
 func TestNamed(t *testing.T) {
 	w := newWorld(t)
 	v := services{View: w.st, byID: map[string]*clusterpb.Service{"a": service("a", digest2, digest1), "b": service("b", digest1)}}
@@ -151,7 +151,7 @@ func TestNamed(t *testing.T) {
 	if n.next(v, changed("a", "b")) != n {
 		t.Error("nothing changed, and what is named is another")
 	}
-	v.byID["a"] = service("a", digest2) // the history is forgotten
+	v.byID["a"] = service("a", digest2) // drop the history
 	n = n.next(v, changed("a"))
 	if !n.has("", digest1) || !n.has("", digest2) {
 		t.Errorf("named %v, want what b still names", n.count)
@@ -162,7 +162,7 @@ func TestNamed(t *testing.T) {
 	}
 }
 
-// TestImageOrdersAreSent to the nodes whose orders changed, and to no other.
+// TestImageOrdersAreSent checks that image orders go only to nodes whose orders changed.
 func TestImageOrdersAreSent(t *testing.T) {
 	w := newWorld(t, slices.Concat(addNode("n1"), addNode("n2"))...)
 	for _, id := range []string{"n1", "n2"} {

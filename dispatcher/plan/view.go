@@ -6,8 +6,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// View is one immutable state of the cluster, as plans are made of it. The
-// objects it hands out are never changed.
+// View is an immutable cluster state from which plans are built. The objects that it returns are
+// never modified.
 type View interface {
 	Cluster() *clusterpb.Cluster
 	Secrets() *clusterpb.ClusterSecrets

@@ -1,6 +1,6 @@
-// Package rpcerror carries errors over gRPC: kinds of containerd/errdefs on
-// both sides, gRPC codes between, and messages of one plain line.
+// Package rpcerror carries errors over gRPC: containerd/errdefs kinds on both sides, gRPC codes on
+// the wire, and plain one-line messages.
 //
-// It is the only place that knows gRPC codes. Handlers return errdefs kinds
-// and callers test for them; neither sees "rpc error: code = …".
+// It is the only package that deals with gRPC codes. Handlers return errdefs kinds and callers test
+// for them; neither sees "rpc error: code = …".
 package rpcerror

@@ -6,8 +6,8 @@ import (
 	"google.golang.org/grpc"
 )
 
-// ServerOptions make a server translate what its handlers and the
-// interceptors added later return. Give them first.
+// ServerOptions make a server translate the errors from its handlers and from interceptors added
+// later. Pass them first.
 func ServerOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.ChainUnaryInterceptor(serverUnary),
@@ -15,8 +15,8 @@ func ServerOptions() []grpc.ServerOption {
 	}
 }
 
-// DialOptions make a client translate what its calls return. Give them first,
-// so that they see the errors of the interceptors that follow too.
+// DialOptions make a client translate the errors of its calls. Pass them first, so that they also
+// see the errors of later interceptors.
 func DialOptions() []grpc.DialOption {
 	return []grpc.DialOption{
 		grpc.WithChainUnaryInterceptor(clientUnary),

@@ -94,7 +94,7 @@ func TestConnectionErrorsArePlain(t *testing.T) {
 			got := rpcerror.FromWire(status.Error(codes.Unavailable, tt.message))
 			kind := errdefs.IsUnavailable
 			if tt.want == certificate {
-				kind = errdefs.IsPermissionDenied // for good: nobody is to ask again
+				kind = errdefs.IsPermissionDenied // permanent: callers must not retry
 			}
 			if !kind(got) || got.Error() != tt.want {
 				t.Errorf("got %q, want %q", got, tt.want)
@@ -103,7 +103,7 @@ func TestConnectionErrorsArePlain(t *testing.T) {
 	}
 }
 
-// refusing fails every call in its own way.
+// refusing fails every call with its own error message.
 type refusing struct {
 	capb.UnimplementedCAServiceServer
 }

@@ -15,13 +15,13 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// conflict is the code of ErrConflict: the change has to be made again on what
-// is there now. errgrpc has none for it alone, and on the other side knows it
-// only where the message ends with the word.
+// conflict is the gRPC code for ErrConflict: the change must be retried on the current state.
+// errgrpc has no dedicated code for it, and recognizes it on the receiving side only if the message
+// ends with the word.
 const conflict = codes.Aborted
 
-// maxMessage bounds what an error says, in bytes. HTTP/2 peers limit headers,
-// in which it travels.
+// maxMessage limits an error message, in bytes. The message travels in a header, and HTTP/2 peers
+// limit header sizes.
 const maxMessage = 4 << 10
 
 // ToWire turns a handler's error into a status of the matching code whose
@@ -35,12 +35,12 @@ func ToWire(err error) error {
 	if errdefs.IsConflict(err) {
 		code = conflict
 	}
-	// Without the details, which the other side would append to the message.
+	// Drop the details, which the other side would append to the message.
 	return status.Error(code, text.Clean(oneLine(plain(s.Message())), maxMessage))
 }
 
-// FromWire turns a status into an error of the matching errdefs kind. Errors
-// of the stream itself (io.EOF) stay what they are.
+// FromWire converts a status into an error of the matching errdefs kind. Stream errors (io.EOF) are
+// returned unchanged.
 func FromWire(err error) error {
 	if err == nil || errors.Is(err, io.EOF) {
 		return err
@@ -58,27 +58,27 @@ func FromWire(err error) error {
 		return errdefs.ErrConflict.WithMessage(message)
 	}
 	if code == codes.Unavailable && strings.HasSuffix(message, refused) {
-		code = codes.PermissionDenied // asking again would not help
+		code = codes.PermissionDenied // a retry would not help
 	}
 	return errgrpc.ToNative(status.Error(code, message))
 }
 
-// unknownMethod is how gRPC says that a server lacks a service or a method.
+// unknownMethod matches gRPC's message for a missing service or method.
 var unknownMethod = regexp.MustCompile(`^(unknown (service|method) |method \w+ not implemented$)`)
 
-// refused is all that can be said to a client whose certificate was not taken:
-// TLS tells it no more.
+// refused is the message for a client whose certificate was rejected. TLS does not report the
+// specific cause.
 const refused = "the other side refused this node's certificate: it has expired, belongs to another cluster or to a removed node, or may not use this port"
 
-// statusText is how a status prints inside another error.
+// statusText matches the prefix of a status that is formatted inside another error.
 var statusText = regexp.MustCompile(`rpc error: code = \w+ desc = `)
 
-// framing is what gRPC and crypto/tls put before the cause of a failed
-// connection, which they hand over as text only.
+// framing matches the prefixes that gRPC and crypto/tls add to the cause of a failed connection.
+// The cause is only available as text.
 var framing = regexp.MustCompile(`^(transport: |Error while dialing: |` +
 	`authentication handshake failed: |error reading server preface: |tls: failed to verify certificate: |name resolver error: )`)
 
-// plain takes gRPC's framing off the cause of a failed connection.
+// plain strips gRPC's framing from the cause of a failed connection.
 func plain(message string) string {
 	const quoted = `connection error: desc = "`
 	message = statusText.ReplaceAllString(message, "")
@@ -109,7 +109,7 @@ func plain(message string) string {
 	return message
 }
 
-// oneLine joins the lines of a message, as errors.Join makes them.
+// oneLine joins the lines of a multi-line message, such as one from errors.Join.
 func oneLine(message string) string {
 	lines := strings.FieldsFunc(message, func(r rune) bool { return r == '\n' || r == '\r' })
 	for i := range lines {

@@ -16,7 +16,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Roles, in short.
+// Short names for the roles.
 const (
 	Manager = clusterpb.NodeRole_NODE_ROLE_MANAGER
 	Worker  = clusterpb.NodeRole_NODE_ROLE_WORKER
@@ -32,7 +32,7 @@ type CA struct {
 	root *x509.Certificate
 }
 
-// New returns a CA with a root of its own.
+// New returns a CA with its own root.
 func New(t testing.TB, clusterID string) *CA {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -12,8 +12,8 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// TestFamiliesFailApart: where the kernel refuses one family, the other
-// follows every change; and once nothing is in the way all is made.
+// TestFamiliesFailApart checks that when the kernel rejects one address family, the other still
+// follows every change. Everything is applied once the obstacle is gone.
 func TestFamiliesFailApart(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
@@ -43,7 +43,7 @@ func TestFamiliesFailApart(t *testing.T) {
 	}
 }
 
-// takeTable takes a table of a node's for a process that lets nobody else change it.
+// takeTable makes another process the exclusive owner of a node's table.
 func (l *lab) takeTable(i int, table string) (release func()) {
 	l.t.Helper()
 	netns := l.nodes[i].netns
@@ -62,7 +62,7 @@ func (l *lab) takeTable(i int, table string) (release func()) {
 	fmt.Fprintf(orders, "delete table %[1]s\nadd table %[1]s { flags owner; }\nlist table %[1]s\n", table)
 	for lines := bufio.NewScanner(answers); lines.Scan() && !strings.Contains(lines.Text(), "flags owner"); {
 	}
-	return func() { // the table goes with its owner
+	return func() { // the table is deleted with its owner
 		orders.Close()
 		io.Copy(io.Discard, answers) //nolint:errcheck // it ends with the process
 		if err := cmd.Wait(); err != nil {
@@ -71,7 +71,7 @@ func (l *lab) takeTable(i int, table string) (release func()) {
 	}
 }
 
-// TestTasksFailApart: a task that spoiled its own network holds up nobody.
+// TestTasksFailApart checks that a task that broke its own network does not block other tasks.
 func TestTasksFailApart(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
@@ -97,7 +97,7 @@ func TestTasksFailApart(t *testing.T) {
 	}
 }
 
-// TestFamilyOfATask: a task that switches IPv6 off keeps IPv4.
+// TestFamilyOfATask checks that a task that disables IPv6 keeps IPv4.
 func TestFamilyOfATask(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
@@ -114,7 +114,7 @@ func TestFamilyOfATask(t *testing.T) {
 	}
 }
 
-// TestListsThatChange: a list that changed while the kernel gave it is asked for again.
+// TestListsThatChange checks that an interrupted netlink dump is retried.
 func TestListsThatChange(t *testing.T) {
 	asked := 0
 	list := func() ([]int, error) {
@@ -132,9 +132,10 @@ func TestListsThatChange(t *testing.T) {
 	}
 }
 
-// TestSmallMTU: the kernel has no IPv6 on devices below its least MTU of 1280.
+// TestSmallMTU covers devices below the minimum IPv6 MTU of 1280, on which the kernel disables
+// IPv6.
 func TestSmallMTU(t *testing.T) {
-	for _, mtu := range []int{1329, 1330} { // 50 are VXLAN's
+	for _, mtu := range []int{1329, 1330} { // VXLAN overhead is 50 bytes
 		t.Run(fmt.Sprint(mtu), func(t *testing.T) {
 			l := newLab(t, 2, false)
 			for _, n := range l.nodes {

@@ -14,15 +14,14 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// apply turns have, which the kernel holds, into want; tables are the
-// differences of their tables. It adds before it takes away, so that nothing
-// that stays is ever missing. It returns the VXLAN devices, none if not even that of
-// published ports is there.
+// apply changes the kernel from the current state have to want. tables has the differences between
+// their nftables tables. It adds before it deletes, so that entries that remain are never missing.
+// It returns the VXLAN devices, or nil if even the device for published ports is missing.
 //
-// What fails costs its own share only: where the kernel refuses something of
-// one family, or one address, the rest is made all the same.
+// Failures are isolated: if the kernel rejects something for one family or one address, the rest is
+// still applied.
 func (k *kernel) apply(have, want *state, tables tableChanges) (on links, err error) {
-	// A connection that began without a zone would be lost to the zone later.
+	// A connection that started without a conntrack zone would not be found in the zone later.
 	if err := applyTables(ruleset.Zones, want, tables); err != nil {
 		return nil, err
 	}
@@ -40,8 +39,8 @@ func (k *kernel) apply(have, want *state, tables tableChanges) (on links, err er
 	)
 }
 
-// each does f to all of the list, also when it failed for some, and returns
-// the first failure: of thousands of one kind one says it.
+// each calls f for every element, even after a failure, and returns the first error. One error is
+// enough to represent thousands of the same kind.
 func each[T any](list []T, f func(T) error) (first error) {
 	for _, v := range list {
 		if err := f(v); err != nil && first == nil {
@@ -69,7 +68,7 @@ func (k *kernel) applyRouting(on links, have, want *state) error {
 	)
 }
 
-// applyTables makes the changes of the tables of one name.
+// applyTables applies the changes to the tables with the given name.
 func applyTables(name string, want *state, tables tableChanges) error {
 	return each(slices.Collect(maps.Keys(want.tables)), func(id ruleset.ID) error {
 		if id.Name != name {
@@ -79,7 +78,8 @@ func applyTables(name string, want *state, tables tableChanges) error {
 	})
 }
 
-// takeAway removes what have holds beside want. What is gone already is fine.
+// takeAway deletes the entries that are in have but not in want. It ignores entries that are
+// already gone.
 func (k *kernel) takeAway(on links, have, want *state) error {
 	return errors.Join(
 		each(have.rules.minus(want.rules), func(p policy) error {
@@ -103,7 +103,7 @@ func (k *kernel) takeAway(on links, have, want *state) error {
 	)
 }
 
-// deleted words the failure of a deletion.
+// deleted wraps the error of a deletion.
 func deleted(what string, which fmt.Stringer, err error) error {
 	if err == nil || gone(err) {
 		return nil
@@ -111,8 +111,8 @@ func deleted(what string, which fmt.Stringer, err error) error {
 	return fmt.Errorf("delete %s %s: %w", what, which, err)
 }
 
-// superfluous returns the routes to remove. Those in whose place another was
-// put are gone: the kernel's key is destination and table.
+// superfluous returns the routes to delete. It omits replaced routes, which are already gone: the
+// kernel keys routes by destination and table.
 func superfluous(have, want *state) (routes []route) {
 	replacing := make(set[route])
 	for r := range want.routes {
@@ -141,8 +141,8 @@ func gone(err error) bool {
 	return errors.Is(err, unix.ESRCH) || errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EADDRNOTAVAIL) || errors.Is(err, unix.ENODEV)
 }
 
-// applyDevices returns the VXLAN devices after making them as wanted. That one of them
-// cannot be made keeps the others from nothing.
+// applyDevices reconciles the VXLAN devices and returns them. A failure on one device does not
+// affect the others.
 func (k *kernel) applyDevices(have, want *state) (links, error) {
 	on := make(links)
 	var errs []error
@@ -165,8 +165,8 @@ func (k *kernel) applyDevices(have, want *state) (links, error) {
 	return on, errors.Join(errs...)
 }
 
-// applyDevice returns the index of a VXLAN device after making it as wanted. What
-// cannot be changed makes it anew, and then have no longer holds what was on it.
+// applyDevice reconciles a VXLAN device and returns its index. If an immutable attribute differs,
+// it recreates the device and removes the device's entries from have.
 func (k *kernel) applyDevice(name string, have, want *state) (int, error) {
 	h, w := have.overlays[name], want.overlays[name]
 	if same := h; h != (device{}) {
@@ -209,12 +209,12 @@ func (k *kernel) applyDevice(name string, have, want *state) (int, error) {
 		if err := k.nl.LinkSetUp(link); err != nil {
 			return 0, fmt.Errorf("set %s up: %w", name, err)
 		}
-		have.forgetDevice(name) // routes and neighbours go when a device goes down
+		have.forgetDevice(name) // the kernel drops routes and neighbors of a down device
 	}
 	return link.Attrs().Index, nil
 }
 
-// addDevice makes a VXLAN device, which is not up yet.
+// addDevice creates a VXLAN device in the down state.
 func addDevice(k *kernel, name string, w device) error {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.MTU, attrs.HardwareAddr, attrs.Group = name, w.mtu, w.mac.addr(), w.group
@@ -225,7 +225,7 @@ func addDevice(k *kernel, name string, w device) error {
 	if !k.ipv6 {
 		return nil
 	}
-	// No link-local address: nothing on this device asks its neighbours.
+	// No link-local address: this device does not use neighbor discovery.
 	for path, v := range map[string]string{"disable_ipv6": "0", "addr_gen_mode": "1", "accept_dad": "0"} {
 		if err := writeSysctl("net/ipv6/conf/"+name+"/"+path, v); err != nil {
 			return err
@@ -245,8 +245,8 @@ func (k *kernel) applySysctls(have, want *state) error {
 	})
 }
 
-// keepRouterAdvertisements lets devices that learn their IPv6 routes from
-// routers go on doing so: by default the kernel stops once it forwards.
+// keepRouterAdvertisements lets devices that learn IPv6 routes from router advertisements continue
+// to do so. By default, the kernel ignores them once forwarding is enabled.
 func keepRouterAdvertisements() error {
 	devices, err := os.ReadDir("/proc/sys/net/ipv6/conf")
 	if err != nil {

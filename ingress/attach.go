@@ -18,31 +18,30 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// taskDevice is what a task's device is called in its network namespace.
+// taskDevice is the name of a task's device in its network namespace.
 const taskDevice = "eth0"
 
-// overlayTimeout bounds how long an attach waits for the overlay to be there.
+// overlayTimeout limits how long an attach waits for the overlay to exist.
 const overlayTimeout = 10 * time.Second
 
-// carrierTimeout bounds how long both ends of a veth may take to come up. The
-// kernel looks at some changes of carriers once a second only.
+// carrierTimeout limits how long both ends of a veth may take to come up. The kernel processes some
+// carrier changes only once a second.
 const carrierTimeout = 3 * time.Second
 
-// CreateNetns makes the network namespace of a task and returns its path. It
-// does nothing more if there is one already.
+// CreateNetns creates a task's network namespace and returns its path. It is idempotent.
 func (p *Plane) CreateNetns(taskID string) (path string, err error) {
 	path = p.netns(taskID)
 	return path, namespace.Create(path)
 }
 
-// AdoptNetns makes the network namespace at path that of a task which is not attached yet.
+// AdoptNetns assigns the network namespace at path to a task that is not attached yet.
 func AdoptNetns(p *Plane, taskID, path string) error { return namespace.Adopt(p.netns(taskID), path) }
 
-// DeleteNetns lets go of a task's network namespace, which ends with its last
-// process. It does nothing if there is none.
+// DeleteNetns releases a task's network namespace, which is destroyed when its last process exits.
+// It does nothing if there is none.
 func (p *Plane) DeleteNetns(taskID string) error { return namespace.Delete(p.netns(taskID)) }
 
-// Netns lists the tasks that have a network namespace, in order of their ids.
+// Netns lists the tasks that have a network namespace, sorted by ID.
 func (p *Plane) Netns() (taskIDs []string, err error) {
 	entries, err := os.ReadDir(p.cfg.TaskDir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -57,14 +56,12 @@ func (p *Plane) Netns() (taskIDs []string, err error) {
 // netns is the path of a task's network namespace.
 func (p *Plane) netns(taskID string) string { return filepath.Join(p.cfg.TaskDir, taskID) }
 
-// Attach connects a task to the overlay: a veth whose other end is eth0 in
-// the task's network namespace, its addresses, its routes, and the routes to
-// it. The executor calls it before the task's process starts. It is safe to
-// call for many tasks at once, and again for the same task.
+// Attach connects a task to the overlay. It creates a veth whose peer is eth0 in the task's network
+// namespace, and adds the task's addresses, its routes and the routes to it. The executor calls it
+// before the task's process starts. It is idempotent and safe to call concurrently for many tasks.
 //
-// It waits for the first Want to be applied, which makes the overlay, and for
-// one with all of the task's networks, and returns ErrUnavailable if that takes
-// longer than 10 s.
+// It waits until the first Want is applied, which creates the overlay, and until a Want has all of
+// the task's networks. It returns ErrUnavailable if that takes longer than 10 s.
 func (p *Plane) Attach(ctx context.Context, t Task) error {
 	ways, err := waitFor(ctx, p, t)
 	if err != nil {
@@ -73,7 +70,7 @@ func (p *Plane) Attach(ctx context.Context, t Task) error {
 	return attach(ctx, p, t, ways)
 }
 
-// attach is Attach once the overlay is there.
+// attach implements Attach once the overlay exists.
 func attach(ctx context.Context, p *Plane, t Task, ways []way) error {
 	unlock, err := lockTask(ctx, p, t.ID)
 	if err != nil {
@@ -105,7 +102,7 @@ func attach(ctx context.Context, p *Plane, t Task, ways []way) error {
 	return nil
 }
 
-// Detach takes a task off the overlay. It does nothing if it is not on it.
+// Detach disconnects a task from the overlay. It does nothing if the task is not attached.
 func (p *Plane) Detach(ctx context.Context, taskID string) error {
 	unlock, err := lockTask(ctx, p, taskID)
 	if err != nil {
@@ -137,8 +134,8 @@ func (k *kernel) deleteLink(name string) error {
 	return nil
 }
 
-// attach makes both ends of a task's veth as they should be, from whatever is
-// there: nothing, the whole, or what an interrupted attach left.
+// attach reconciles both ends of a task's veth from any starting state: missing, complete, or left
+// by an interrupted attach.
 func (k *kernel) attach(ctx context.Context, t Task, ways []way, netns string, mtu, group int) error {
 	if len(t.addrs()) == 0 {
 		return fmt.Errorf("the task has no address: %w", errdefs.ErrInvalidArgument)
@@ -165,12 +162,12 @@ func (k *kernel) attach(ctx context.Context, t Task, ways []way, netns string, m
 		inner.ipv6 = k.ipv6
 		return inner.setUpTask(t, ways)
 	}
-	// A task may refuse one family by a sysctl of its own: it keeps the other.
+	// A task may disable one family with its own sysctl, and still keeps the other.
 	return errors.Join(namespace.In(netns, inside), k.leadToTask(link, t), k.waitUp(ctx, link))
 }
 
-// veth returns the index of the host's end of the task's veth, and makes the
-// pair if it is not there or does not lead to ns.
+// veth returns the index of the host end of the task's veth. It creates the pair if it is missing
+// or its peer is not in ns.
 func (k *kernel) veth(t Task, ns *os.File, mtu int) (int, error) {
 	name := taskLink(t.ID)
 	if link, err := k.nl.LinkByName(name); err == nil {
@@ -194,7 +191,7 @@ func (k *kernel) veth(t Task, ns *os.File, mtu int) (int, error) {
 	if err != nil {
 		return 0, fmt.Errorf("look at veth %s: %w", name, err)
 	}
-	// For people, and to tell our devices from others' of a similar name.
+	// The alias helps operators, and distinguishes our devices from others with a similar name.
 	if err := k.nl.LinkSetAlias(link, t.ID); err != nil {
 		return 0, fmt.Errorf("name the task of veth %s: %w", name, err)
 	}
@@ -228,8 +225,8 @@ func leadsTo(link netlink.Link, netns string) bool {
 	return err == nil && leads
 }
 
-// setUpTask configures the task's end. The gateway's link address is fixed,
-// so that nothing depends on ARP or neighbour discovery and their timers.
+// setUpTask configures the task's end. The gateway's MAC address is static, so that nothing depends
+// on ARP or neighbor discovery and their timers.
 func (k *kernel) setUpTask(t Task, ways []way) error {
 	lo, err := k.nl.LinkByName("lo")
 	if err != nil {
@@ -271,8 +268,8 @@ func (k *kernel) setUpTask(t Task, ways []way) error {
 	}))
 }
 
-// taskGroup returns the device group of the task's veth, by which the rules know
-// whether it may call its node. Unlike an address in a set, that goes with the task and
+// taskGroup returns the device group of the task's veth. The rules use it to decide whether the
+// task may connect to its node. Unlike an address in a set, the group is deleted with the task and
 // is never inherited by the next one.
 func taskGroup(t Task, networks []Network) int {
 	for _, n := range networks {
@@ -299,9 +296,9 @@ func (k *kernel) openHostEnd(index int, t Task, group int) error {
 	return nil
 }
 
-// waitUp waits until the host's end sends. It was set up before the task's
-// end, so the kernel lets it send from a work item of its own, and drops what
-// comes before. Since Linux 6.8 asking is enough to have that done.
+// waitUp waits until the host end can transmit. It was set up before the task's end, so the kernel
+// enables transmission from a separate work item and drops earlier packets. Since Linux 6.8,
+// querying the link is enough to run that work.
 func (k *kernel) waitUp(ctx context.Context, index int) error {
 	ctx, cancel := context.WithTimeout(ctx, carrierTimeout)
 	defer cancel()
@@ -323,7 +320,7 @@ func (k *kernel) waitUp(ctx context.Context, index int) error {
 	}
 }
 
-// leadToTask gives the host's end its addresses and leads to the task.
+// leadToTask adds the host end's addresses and the routes to the task.
 func (k *kernel) leadToTask(index int, t Task) error {
 	name := taskLink(t.ID)
 	dev := &netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Index: index, Name: name}}
@@ -349,8 +346,8 @@ func (k *kernel) leadToTask(index int, t Task) error {
 	})
 }
 
-// leaveAddresses takes away what a running task had before it left a network: its
-// addresses there and the routes to them. The kernel drops the routes from them.
+// leaveAddresses removes a running task's addresses in the networks that it has left, and the
+// routes to them. The kernel drops the routes that use them as the source.
 func leaveAddresses(k *kernel, before, now Task, netns string) error {
 	left := slices.DeleteFunc(before.addrs(), func(a netip.Addr) bool {
 		return slices.Contains(now.addrs(), a) || a.Unmap().Is6() && !k.ipv6
@@ -381,7 +378,7 @@ func leaveAddresses(k *kernel, before, now Task, netns string) error {
 	}))
 }
 
-// taskRoute leads to a task of this node.
+// taskRoute returns the route to a task on this node.
 func taskRoute(a netip.Addr, link int) *netlink.Route {
 	r := &netlink.Route{Dst: ipNet(host(a)), LinkIndex: link, Table: unix.RT_TABLE_MAIN, Protocol: routeProtocol, Family: unix.AF_INET6}
 	if a.Is4() {
@@ -400,14 +397,13 @@ func (k *kernel) taskSysctls(name string) error {
 	return nil
 }
 
-// taskSettings are those of the host's end of a veth, whatever the node's
-// defaults are: it forwards, replies to a process that called 127.0.0.1 come
-// from it, and it makes no IPv6 addresses of its own. Replies of tasks are
-// routed by mark, so the strict filter would drop them where
-// net.ipv4.conf.all.src_valid_mark is set. None is needed, see ruleset's guard.
+// taskSettings returns the sysctls for the host end of a veth, independent of the node's defaults.
+// The device forwards, carries replies to processes that connected to 127.0.0.1, and generates no
+// IPv6 addresses. Task replies are routed by mark, so strict reverse-path filtering would drop them
+// if net.ipv4.conf.all.src_valid_mark is set. No filter is needed; see ruleset's guard.
 func taskSettings(name string, ipv6 bool) []setting {
 	v4, v6 := "net/ipv4/conf/"+name+"/", "net/ipv6/conf/"+name+"/"
-	all, _ := readSysctl(filterOfAll) // one that cannot be read is not strict
+	all, _ := readSysctl(filterOfAll) // unreadable counts as not strict
 	list := []setting{{v4 + "forwarding", "1"}, {v4 + "rp_filter", looseFilter(all == "1")}, {v4 + "route_localnet", "1"}}
 	if ipv6 {
 		list = append(list, setting{v6 + "disable_ipv6", "0"}, setting{v6 + "addr_gen_mode", "1"},
@@ -416,7 +412,7 @@ func taskSettings(name string, ipv6 bool) []setting {
 	return list
 }
 
-// holdsSettings reports whether all settings are as they should be.
+// holdsSettings reports whether all sysctls have the desired values.
 func holdsSettings(list []setting) bool {
 	return !slices.ContainsFunc(list, func(s setting) bool {
 		v, err := readSysctl(s.path)
@@ -424,8 +420,8 @@ func holdsSettings(list []setting) bool {
 	})
 }
 
-// address is an address that can be used at once: nobody else can have it,
-// so IPv6 need not ask around.
+// address returns an address that is usable immediately. It cannot be a duplicate, so IPv6
+// duplicate address detection is skipped.
 func address(ip net.IP, bits int) *netlink.Addr {
 	a := &netlink.Addr{IPNet: &net.IPNet{IP: ip, Mask: net.CIDRMask(bits, len(ip)*8)}}
 	if len(ip) == net.IPv6len {

@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// many publishes ports with three endpoints each on one other node, and gives
-// the service of each an address of its own.
+// many returns a desired state with published ports that each have three endpoints on one other
+// node, and a service with its own VIP.
 func many(self Node, ports int) *Want {
 	w := &Want{
 		Self:     self,
@@ -40,7 +40,7 @@ func many(self Node, ports int) *Want {
 	return w
 }
 
-// serviceOf has the endpoints of a port.
+// serviceOf returns a service with the port's endpoints.
 func serviceOf(p Port) Service {
 	s := Service{Virtual: []netip.Addr{netip.AddrFrom4([4]byte{10, 95, byte(p.Published >> 8), byte(p.Published)})}}
 	for _, e := range p.Endpoints {
@@ -101,8 +101,8 @@ func BenchmarkApply(b *testing.B) {
 	}
 }
 
-// TestChurn changes ports and endpoints at random, each time by the
-// difference only, and compares the kernel with the whole.
+// TestChurn applies random incremental changes to ports and endpoints, and compares the kernel with
+// the full desired state.
 func TestChurn(t *testing.T) {
 	l := newLab(t, 1, false)
 	n := l.nodes[0]
@@ -131,8 +131,8 @@ func TestChurn(t *testing.T) {
 	}
 }
 
-// BenchmarkFirstPacket calls a service, each time by a new flow, among few and among
-// many others by turns.
+// BenchmarkFirstPacket calls a service over a new flow each time, alternating between nodes with
+// few and many other services.
 func BenchmarkFirstPacket(b *testing.B) {
 	const rounds, calls = 50, 100
 	few, many := callAmong(b, 10), callAmong(b, 10_000)
@@ -146,8 +146,8 @@ func BenchmarkFirstPacket(b *testing.B) {
 	reportMedian(b, "µs-among-10000", amongMany)
 }
 
-// callAmong makes a node with a service among others, and a network for each ten of
-// them. The result calls it, and returns how long each answer took, in µs.
+// callAmong creates a node with one service among others, and one network per ten services. The
+// returned function calls the service and returns each latency in µs.
 func callAmong(b *testing.B, others int) func(calls int) []float64 {
 	b.Helper()
 	l := newLab(b, 1, false)
@@ -190,8 +190,8 @@ func callAmong(b *testing.B, others int) func(calls int) []float64 {
 	}
 }
 
-// services are so many services with three endpoints each on another node, and
-// the same without the first endpoint of one of them, and without its task.
+// services returns a desired state with n services, each with three endpoints on another node. The
+// second result omits one service's first endpoint and its task.
 func services(self Node, n int) (whole, less *Want) {
 	w := &Want{Self: self, Networks: []Network{
 		{ID: "ingress", Ingress: true, Subnets: []netip.Prefix{netip.MustParsePrefix("10.88.0.0/13")}},
@@ -224,9 +224,9 @@ func services(self Node, n int) (whole, less *Want) {
 	return w, &other
 }
 
-// BenchmarkEndpoint has one endpoint of 10,000 services with three each come or
-// go, until the kernel holds it, and compares the kernel with all of them: at a
-// glance, and as it does where something differs.
+// BenchmarkEndpoint measures adding or removing one endpoint among 10,000 three-endpoint services,
+// until it is programmed in the kernel. It also measures comparing the kernel with the desired
+// state: the quick check, and the full one that follows a difference.
 func BenchmarkEndpoint(b *testing.B) {
 	l := newLab(b, 1, false)
 	n := l.nodes[0]
@@ -261,10 +261,9 @@ func BenchmarkEndpoint(b *testing.B) {
 	}
 }
 
-// BenchmarkChange has endpoints of 10,000 services with three each come and go one
-// after the other, and tells how long it takes until the kernel holds each of 1,000
-// changes. All the while somebody else changes nftables, so that the kernel is
-// looked at as often as it ever is.
+// BenchmarkChange adds and removes endpoints one at a time among 10,000 three-endpoint services. It
+// reports the time until each of 1,000 changes is programmed in the kernel. Concurrent external
+// changes to nftables keep drift checks at their maximum rate.
 func BenchmarkChange(b *testing.B) {
 	const changes = 1000
 	l := newLab(b, 1, false)
@@ -288,7 +287,7 @@ func BenchmarkChange(b *testing.B) {
 				got = <-n.applied
 			}
 			took = append(took, time.Since(began))
-			time.Sleep(10 * time.Millisecond) // as they come, and not one more for each that is made
+			time.Sleep(10 * time.Millisecond) // pace the changes instead of sending them back to back
 		}
 	}
 	slices.Sort(took)
@@ -298,8 +297,8 @@ func BenchmarkChange(b *testing.B) {
 	b.ReportMetric(float64(n.plane.Repairs()), "repairs")
 }
 
-// BenchmarkLoad gives a node 20,000 services with three endpoints each, and tells
-// what memory that takes of the kernel and of this process.
+// BenchmarkLoad programs 20,000 services with three endpoints each, and reports kernel and process
+// memory use.
 func BenchmarkLoad(b *testing.B) {
 	var kernel, process float64
 	var spent int64
@@ -323,7 +322,7 @@ func BenchmarkLoad(b *testing.B) {
 	b.ReportMetric(float64(spent)/float64(b.N)/1e6, "core-ms/op")
 }
 
-// kernelMemory is what the kernel has that it cannot give back, in MB.
+// kernelMemory returns the kernel's unreclaimable memory in MB.
 func kernelMemory(b *testing.B) (mb float64) {
 	b.Helper()
 	info, err := os.ReadFile("/proc/meminfo")
@@ -342,7 +341,7 @@ func kernelMemory(b *testing.B) (mb float64) {
 	return mb
 }
 
-// heap is what this process holds, in MB.
+// heap returns this process's live heap in MB.
 func heap() float64 {
 	runtime.GC()
 	var m runtime.MemStats
@@ -350,8 +349,8 @@ func heap() float64 {
 	return float64(m.HeapAlloc) / 1e6
 }
 
-// BenchmarkNetworks has a network with 20 tasks here come and go, and the daemon
-// begin anew, on a node with 50 and with 200 of them.
+// BenchmarkNetworks measures adding and removing a network with 20 local tasks, and a daemon
+// restart, on nodes with 50 and 200 such networks.
 func BenchmarkNetworks(b *testing.B) {
 	for _, networks := range []int{50, 200} {
 		l := newLab(b, 1, false)
@@ -364,7 +363,7 @@ func BenchmarkNetworks(b *testing.B) {
 			for range 20 {
 				t := Task{ID: a.String(), Attachments: []Attachment{{Network: id, Addrs: []netip.Addr{a}}}}
 				with.Tasks, a = append(with.Tasks, t), a.Next()
-				n.plane.attached[t.ID] = t // as if it were there
+				n.plane.attached[t.ID] = t // pretend that it is attached
 			}
 			if i == networks-2 {
 				without.Networks, without.Tasks = slices.Clone(with.Networks), slices.Clone(with.Tasks)

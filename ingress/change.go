@@ -10,15 +10,15 @@ import (
 	"github.com/muster/muster/internal/sharded"
 )
 
-// change is what differs between two Wants: each without what is the same in
-// both, but for what the rest depends on. The plans of was and is differ as those
-// of the whole Wants do, since each thing in the kernel is of one part, or of a
-// few that stand here together. So a change costs what it changes, however many
-// tasks and services the cluster has.
+// change is the difference between two Wants. Each side omits the parts that are equal in both,
+// unless the remaining parts depend on them. The plans of was and is differ exactly as the plans of
+// the complete Wants do, because each kernel entry derives from one part, or from a few that are
+// kept together here. The cost of a change is therefore independent of the number of tasks and
+// services in the cluster.
 type change struct{ was, is *Want }
 
-// changeOf returns what differs. It is not ok where that is something that
-// everything depends on: the node itself, other nodes, networks.
+// changeOf returns the difference. ok is false if something that everything depends on has changed:
+// the node itself, other nodes or networks.
 func changeOf(was, is *Want) (c change, ok bool) {
 	c = change{was.base(), is.base()}
 	if !reflect.DeepEqual(c.was, c.is) || len(was.Nodes) != len(is.Nodes) {
@@ -26,7 +26,7 @@ func changeOf(was, is *Want) (c change, ok bool) {
 	}
 	for i := range was.Nodes {
 		a, b := was.Nodes[i], is.Nodes[i]
-		if reflect.DeepEqual(a, b) { // which does not go through lists that both share
+		if reflect.DeepEqual(a, b) { // DeepEqual skips slices that both share
 			continue
 		}
 		left, come := differingAttachments(a.Attachments, b.Attachments)
@@ -39,7 +39,7 @@ func changeOf(was, is *Want) (c change, ok bool) {
 			c.was.Nodes, c.is.Nodes = append(c.was.Nodes, a), append(c.is.Nodes, b)
 		}
 	}
-	// What a port or a service is in the kernel depends on the tasks here.
+	// The kernel state of a port or service depends on the local tasks.
 	c.was.Tasks, c.is.Tasks = was.Tasks, is.Tasks
 	c.was.Guards, c.is.Guards = was.Guards, is.Guards
 	left, come := trimmed(was.Tasks, is.Tasks, func(a, b Task) bool { return reflect.DeepEqual(a, b) })
@@ -49,7 +49,7 @@ func changeOf(was, is *Want) (c change, ok bool) {
 	return c, true
 }
 
-// base is the Want without what there may be very many of, and what names it.
+// base returns the Want without its potentially large collections and its index.
 func (w *Want) base() *Want {
 	b := *w
 	b.Nodes, b.Tasks, b.Guards, b.Ports, b.Services, b.Index = nil, nil, nil, nil, sharded.Map[Service]{}, 0
@@ -112,8 +112,8 @@ func (s Service) equal(o Service) bool {
 	return s.Network == o.Network && s.OnDemand == o.OnDemand && slices.Equal(s.Virtual, o.Virtual) && slices.Equal(s.Endpoints, o.Endpoints)
 }
 
-// differingServices returns the services that differ, and those which lead to an
-// address that has moved to this node or off it.
+// differingServices returns the services that differ, and those that route to an address that has
+// moved to or from this node.
 func differingServices(was, is sharded.Map[Service], moved set[netip.Addr]) (left, come sharded.Map[Service]) {
 	keys := slices.DeleteFunc(is.Since(was), func(key string) bool { return was.Get(key).equal(is.Get(key)) })
 	if len(moved) > 0 {
@@ -125,14 +125,13 @@ func differingServices(was, is sharded.Map[Service], moved set[netip.Addr]) (lef
 	}
 	before, now := make(map[string]Service), make(map[string]Service)
 	for _, key := range keys {
-		before[key], now[key] = was.Get(key), is.Get(key) // one that is not there has no addresses
+		before[key], now[key] = was.Get(key), is.Get(key) // a missing service has no addresses
 	}
 	return left.With(before), come.With(now)
 }
 
-// differingPorts returns the ports that differ, and those which lead to an
-// address that has moved to this node or off it, or to one that is here and of an
-// endpoint of what differs.
+// differingPorts returns the ports that differ. It also returns the ports that route to an address
+// that has moved to or from this node, or to a local endpoint address of a port that differs.
 func differingPorts(was, is []Port, here, moved set[netip.Addr]) (left, come []Port) {
 	keys, touched := make(set[portKey]), maps.Clone(moved)
 	before, now := trimmed(was, is, Port.equal)
@@ -167,7 +166,7 @@ func differingPorts(was, is []Port, here, moved set[netip.Addr]) (left, come []P
 	return concerned(was), concerned(is)
 }
 
-// trimmed returns the lists without what both begin and end with.
+// trimmed returns the lists without their common prefix and suffix.
 func trimmed[T any](a, b []T, equal func(T, T) bool) (restA, restB []T) {
 	for len(a) > 0 && len(b) > 0 && equal(a[0], b[0]) {
 		a, b = a[1:], b[1:]
@@ -178,9 +177,9 @@ func trimmed[T any](a, b []T, equal func(T, T) bool) (restA, restB []T) {
 	return a, b
 }
 
-// patch makes s, which is the plan of a whole Want, that of the next one. was and
-// is are the plans of what differs. It returns the differences between their
-// tables, but for balancers that other ports and services have as well.
+// patch updates s, the plan of a complete Want, to the plan of the next Want. was and is are the
+// plans of the change. It returns the differences between their tables, except for balancers that
+// other ports and services share.
 func (s *state) patch(was, is *state) tableChanges {
 	s.addrs.patch(was.addrs, is.addrs)
 	s.neighs.patch(was.neighs, is.neighs)

@@ -16,8 +16,7 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// TestChange changes a Want at random: what is made of the differences alone is
-// what is made of the whole.
+// TestChange changes a Want at random. The incremental result must equal the result of a full plan.
 func TestChange(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	w := random(rng)
@@ -48,7 +47,7 @@ func TestChange(t *testing.T) {
 	}
 }
 
-// random is a node of three with tasks in three networks.
+// random returns the desired state of one of three nodes, with tasks in three networks.
 func random(rng *rand.Rand) *Want {
 	w := example()
 	w.Networks, w.Services, w.Ports, w.Tasks = labNetworks(), byVirtual(), nil, nil
@@ -59,7 +58,7 @@ func random(rng *rand.Rand) *Want {
 	return w
 }
 
-// altered is the Want after one to three changes.
+// altered returns the Want after one to three random changes.
 func altered(rng *rand.Rand, old *Want) *Want {
 	w := *old
 	for range 1 + rng.IntN(3) {
@@ -79,12 +78,12 @@ func altered(rng *rand.Rand, old *Want) *Want {
 			return addrs
 		}
 		switch rng.IntN(5) {
-		case 0: // a task comes, goes or is another
+		case 0: // add, remove or replace a local task
 			w.Tasks = slices.DeleteFunc(slices.Clone(w.Tasks), func(t Task) bool { return t.ID == fmt.Sprint(number) })
 			if rng.IntN(2) == 0 {
 				w.Tasks = append(w.Tasks, Task{ID: fmt.Sprint(number), Attachments: attachments, Ports: []Listener{{unix.IPPROTO_TCP, uint16(80 + rng.IntN(2))}}})
 			}
-		case 1, 2: // so does one elsewhere
+		case 1, 2: // the same for a remote task
 			w.Nodes = slices.Clone(w.Nodes)
 			n := &w.Nodes[rng.IntN(len(w.Nodes))]
 			have := make(map[string][]netip.Addr)
@@ -109,7 +108,7 @@ func altered(rng *rand.Rand, old *Want) *Want {
 			}
 			w.Ports = append(w.Ports, p)
 		case 4: // a service
-			i := rng.IntN(8)                                                           // a task is of one service
+			i := rng.IntN(8)                                                           // a task belongs to one service
 			s := Service{Network: "front", Virtual: numbered("front", 100+i/2+i%2*64)} // two share their balancers
 			for _, a := range endpoints("front", 10+4*i, 14+4*i) {
 				s.Endpoints = append(s.Endpoints, a...)
@@ -135,7 +134,7 @@ func numbered(network string, number int) []netip.Addr {
 	return nil
 }
 
-// TestEverythingDependsOnIt: where it is another, everything is made anew.
+// TestEverythingDependsOnIt checks the changes that force a full rebuild.
 func TestEverythingDependsOnIt(t *testing.T) {
 	for name, alter := range map[string]func(*Want){
 		"another address here":      func(w *Want) { w.Self.Underlay = addr("10.77.0.99") },
@@ -157,7 +156,7 @@ func TestEverythingDependsOnIt(t *testing.T) {
 	}
 }
 
-// TestEqualParts: no field of a port or a service is left out of the comparison.
+// TestEqualParts checks that the comparison covers every field of a port and a service.
 func TestEqualParts(t *testing.T) {
 	eachField(t, Port.equal, Port{
 		Protocol: 6, Published: 1, HostMode: true, Endpoints: []Endpoint{{}}, At: netip.MustParsePrefix("::/0"), Allow: []netip.Prefix{{}}, OnDemand: "web",
@@ -165,7 +164,8 @@ func TestEqualParts(t *testing.T) {
 	eachField(t, Service.equal, Service{Network: "x", Virtual: []netip.Addr{{}}, Endpoints: []netip.Addr{{}}, OnDemand: "web"})
 }
 
-// eachField compares full, of which each field is set, with itself without one.
+// eachField zeroes each field of full in turn and checks that equal detects it. All fields of full
+// must be set.
 func eachField[T any](t *testing.T, equal func(T, T) bool, full T) {
 	t.Helper()
 	if !equal(full, full) {

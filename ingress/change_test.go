@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// node applies what the lab wants of node i.
+// applyNode applies the lab's desired state to node i.
 func (l *lab) applyNode(i int, full bool) {
 	l.t.Helper()
 	n := l.nodes[i]
@@ -38,7 +38,7 @@ func TestHostMode(t *testing.T) {
 	a := l.task(0, "a")
 	l.ports = []Port{{Protocol: unix.IPPROTO_TCP, Published: 8001, HostMode: true, Endpoints: []Endpoint{endpoint(a)}}}
 	l.applyNode(0, false)
-	l.ports[0].Endpoints = nil // as the other node is told
+	l.ports[0].Endpoints = nil // the other node gets no endpoints
 	l.applyNode(1, false)
 	if got, want := l.get(l.client, "tcp", "10.77.0.101:8001"), "a saw 10.77.0.1"; got != want {
 		t.Errorf("the task's node gave %q, want %q", got, want)
@@ -61,7 +61,8 @@ func TestHostMode(t *testing.T) {
 	}
 }
 
-// TestEmptyHidesHost: a port without endpoints does not reach what the node itself has on it.
+// TestEmptyHidesHost checks that a published port without endpoints does not reach a host service
+// on that port.
 func TestEmptyHidesHost(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
@@ -82,8 +83,8 @@ func TestEmptyHidesHost(t *testing.T) {
 	}
 }
 
-// TestOutside: tasks reach the outside by their node's address, and nobody
-// outside reaches a task but by a published port.
+// TestOutside checks that outbound task traffic uses the node's address, and that external clients
+// reach tasks only through published ports.
 func TestOutside(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
@@ -133,7 +134,7 @@ func TestLoopbackGuard(t *testing.T) {
 	}
 }
 
-// TestForeignFrames: VXLAN frames from an address that is not a node's do not get in.
+// TestForeignFrames checks that VXLAN frames from a non-node address are dropped.
 func TestForeignFrames(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
@@ -154,8 +155,8 @@ func TestForeignFrames(t *testing.T) {
 	}
 }
 
-// TestFramesInAnothersName: a node that names another one as the sender of its frames
-// does not get them in.
+// TestFramesInAnothersName checks that frames are dropped if a node spoofs another node as their
+// sender.
 func TestFramesInAnothersName(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
@@ -178,8 +179,7 @@ func TestFramesInAnothersName(t *testing.T) {
 	}
 }
 
-// TestTaskPretends: a task sends neither frames of the overlay nor from an
-// address that is not its own.
+// TestTaskPretends checks that a task can neither send overlay frames nor spoof its source address.
 func TestTaskPretends(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
@@ -239,7 +239,7 @@ func TestLeave(t *testing.T) {
 		t.Errorf("%d connections lead to a, want 1", got)
 	}
 
-	// a drains: nothing new gets to it, what is established goes on.
+	// a drains: it gets no new connections, and established ones continue.
 	l.ports = nil
 	l.publish(8001, b)
 	l.apply()
@@ -262,7 +262,7 @@ func TestLeave(t *testing.T) {
 		t.Errorf("%d connections lead to a, want 1", got)
 	}
 
-	// a is gone: its connections fail at once.
+	// a is gone: its connections fail immediately.
 	node := l.nodes[1]
 	if err := node.plane.Detach(t.Context(), a.ID); err != nil {
 		t.Fatal(err)
@@ -292,7 +292,8 @@ func TestLeave(t *testing.T) {
 	}
 }
 
-// TestUDPFromBefore: a client that sent to the node before the port was published gets to the tasks.
+// TestUDPFromBefore checks that a UDP flow that predates the published port is redirected to the
+// tasks.
 func TestUDPFromBefore(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
@@ -313,14 +314,14 @@ func TestUDPFromBefore(t *testing.T) {
 	}
 }
 
-// inNode runs a command in a node's namespace that may fail.
+// inNode runs a command in a node's namespace. The command may fail.
 func inNode(l *lab, i int, command ...string) (string, error) {
 	out, err := nsenter(l.nodes[i].netns, command...).CombinedOutput()
 	return string(out), err
 }
 
-// TestMarksOfOthers: packets that others mark go where they always went, also
-// when a node's index has the same bits.
+// TestMarksOfOthers checks that packets marked by other software keep their routes, even when a
+// node's index has the same bits.
 func TestMarksOfOthers(t *testing.T) {
 	l := newLab(t, 2, false)
 	others := map[string]string{

@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// confined returns the task's addresses that lead to no place outside: those in
-// internal networks, or all when it is in no other network of users.
+// confined returns the task's addresses that have no external access: those in internal networks,
+// or all of them if the task is in no other user-defined network.
 func confined(t Task, networks map[string]Network) (addrs []netip.Addr) {
 	internal, open := false, false
 	for _, a := range t.Attachments {
@@ -26,8 +26,8 @@ func confined(t Task, networks map[string]Network) (addrs []netip.Addr) {
 	return addrs
 }
 
-// confine has the rules know the task's confined addresses before it can send
-// anything: a Want names the task only once it is attached.
+// confine adds the task's confined addresses to the rules before the task can send anything. A Want
+// lists the task only after it is attached.
 func (k *kernel) confine(t Task, networks []Network) error {
 	addrs := confined(t, byID(networks))
 	for _, fam := range tableFamilies(k.ipv6) {
@@ -45,9 +45,9 @@ func (k *kernel) confine(t Task, networks []Network) error {
 	return nil
 }
 
-// overlookConfined leaves out of what was seen in the kernel what confine put there
-// for tasks that the Want does not name yet. It is not left over: without it they
-// had a way out until the next Want.
+// overlookConfined removes from the observed state the entries that confine added for tasks that
+// are not in the Want yet. They are not stale: without them, those tasks would have external access
+// until the next Want.
 func overlookConfined(p *Plane, have *state, w *Want) {
 	named := make(map[string]bool)
 	for _, t := range w.Tasks {

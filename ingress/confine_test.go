@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestConfinedBeforeNamed: a look at the kernel between a task's attachment and the
-// Want that names it gives the task no way out.
+// TestConfinedBeforeNamed checks that a task stays confined if a drift check runs between its
+// attachment and the Want that lists it.
 func TestConfinedBeforeNamed(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()

@@ -11,12 +11,12 @@ import (
 // links are the indexes of VXLAN devices by name.
 type links map[string]int
 
-// of is the device by that name.
+// of returns the device with the given name.
 func (l links) of(name string) netlink.Link {
 	return &netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Index: l[name], Name: name}}
 }
 
-// applyOverlays adds addresses, neighbours and forwarding entries.
+// applyOverlays adds addresses, neighbors and forwarding entries.
 func (k *kernel) applyOverlays(on links, have, want *state) error {
 	return errors.Join(
 		each(want.addrs.minus(have.addrs), func(a ownAddr) error {
@@ -68,7 +68,7 @@ func (r route) netlink(link int) *netlink.Route {
 		return n
 	}
 	n.LinkIndex, n.Gw = link, r.via.AsSlice()
-	n.MTU, n.MTULock = r.mtu, r.mtu > 0 && r.dst.Addr().Is6() // else IPv6 forwards by the device's
+	n.MTU, n.MTULock = r.mtu, r.mtu > 0 && r.dst.Addr().Is6() // otherwise IPv6 forwarding uses the device's MTU
 	n.SetFlag(netlink.FLAG_ONLINK)
 	return n
 }

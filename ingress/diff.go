@@ -11,9 +11,9 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// Diff compares the kernel with what it should hold and lists, for people,
-// what differs: nothing when all is well. It changes nothing. It returns
-// ErrFailedPrecondition before the first Set.
+// Diff compares the kernel with the desired state and returns the differences in human-readable
+// form. The list is empty if they match. It changes nothing. It returns ErrFailedPrecondition
+// before the first Set.
 func (p *Plane) Diff(ctx context.Context) ([]string, error) {
 	w := p.want.Load()
 	if w == nil {
@@ -52,10 +52,9 @@ func (p *Plane) Diff(ctx context.Context) ([]string, error) {
 	return lines, err
 }
 
-// holds reports whether the kernel holds what it should. It changes nothing and
-// takes a third of what a look at everything does; only where something may differ
-// is that needed, which says what and repairs it. It compares one part after
-// the other, and changes do not wait for more than one of them.
+// holds reports whether the kernel matches the desired state. It repairs nothing and costs a third
+// of a full resync. The full resync, which identifies and repairs drift, is needed only if
+// something may differ. holds compares one part at a time, so a change waits for at most one part.
 func holds(ctx context.Context, p *Plane) bool {
 	if p.known == nil {
 		return false
@@ -84,8 +83,8 @@ func holds(ctx context.Context, p *Plane) bool {
 	return true
 }
 
-// check reports whether the kernel holds a part of what is known. It is false also
-// if that cannot be told.
+// check reports whether the kernel matches one part of the known state. It also returns false if
+// that cannot be determined.
 type check func(known *state, p *Plane, k *kernel) bool
 
 func holdsSet(id ruleset.ID, name string) check {
@@ -94,7 +93,7 @@ func holdsSet(id ruleset.ID, name string) check {
 	}
 }
 
-// measured adds what f takes of a core to what the plane has spent.
+// measured runs f and adds its CPU time to the plane's total.
 func measured(p *Plane, f func(*kernel) bool) (is bool) {
 	err := p.in(func(k *kernel) error {
 		began := census.ThreadTime()
@@ -105,8 +104,8 @@ func measured(p *Plane, f func(*kernel) bool) (is bool) {
 	return is && err == nil
 }
 
-// holdsNode is of all but nftables: the machine is as it was, and so are devices,
-// addresses, routes, rules, settings and the attachments of tasks.
+// holdsNode checks everything except nftables: the host's properties, devices, addresses, routes,
+// rules, sysctls and task attachments.
 func holdsNode(known *state, p *Plane, k *kernel) bool {
 	out, err := toLeaveOut(p, k, p.want.Load())
 	if err != nil || !maps.EqualFunc(out, networksLeftOut(p), func(a, b error) bool { return a.Error() == b.Error() }) {

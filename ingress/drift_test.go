@@ -25,7 +25,7 @@ func TestDrift(t *testing.T) {
 	const replaceRule = `rule=$(nft -a list chain ip muster forget | sed -n 's/.*\(comment ".*"\) # \(handle .*\)/\2 drop \1/p') && echo "replace rule ip muster forget $rule" | nft -f -`
 	tests := map[string]struct {
 		harm string
-		want string // of the report
+		want string // expected in the report
 	}{
 		"element deleted":    {"nft delete element ip muster endpoints { tcp . 8001 . 1 }", "endpoints lacks tcp . 8001 . 0x1 : 10.88.0.11 . 80"},
 		"element added":      {"nft add element ip muster empty { tcp . 22 }", "empty has left over tcp . 22"},
@@ -97,8 +97,8 @@ func TestDrift(t *testing.T) {
 	}
 }
 
-// TestTaskOnItsWayOut: until managers know that it ended, the want names a task
-// that is attached no more, as while a node is drained. That is no drift.
+// TestTaskOnItsWayOut checks that a detached task is not reported as drift. The desired state lists
+// it until the managers record its exit, for example during a node drain.
 func TestTaskOnItsWayOut(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
@@ -112,7 +112,7 @@ func TestTaskOnItsWayOut(t *testing.T) {
 	}
 }
 
-// TestIdempotent: what is right is not touched.
+// TestIdempotent checks that reapplying leaves correct kernel state untouched.
 func TestIdempotent(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
@@ -131,7 +131,7 @@ func TestIdempotent(t *testing.T) {
 	if n := l.nodes[0].plane.Repairs(); n != 0 {
 		t.Errorf("%d repairs of what was right", n)
 	}
-	// A new process finds all as it should be.
+	// A new process finds no drift.
 	again := New(Config{Netns: l.nodes[0].netns, TaskDir: l.dir})
 	again.Set(l.want(0))
 	if lines, err := again.Diff(t.Context()); err != nil || len(lines) > 0 {

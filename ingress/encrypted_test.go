@@ -24,8 +24,8 @@ import (
 
 func TestMain(m *testing.M) { wireguardtest.Main(m) }
 
-// encrypt gives each node WireGuard, in a process of its own, and the lab a network
-// that is encrypted: safe. With all, everything is.
+// encrypt starts a WireGuard process for each node and adds the encrypted network "safe" to the
+// lab. If all is set, every network is encrypted.
 func (l *lab) encrypt(all bool) (processes []*wireguardtest.Process) {
 	l.t.Helper()
 	l.networks = append(l.networks, Network{
@@ -50,7 +50,7 @@ func (l *lab) encrypt(all bool) (processes []*wireguardtest.Process) {
 	return processes
 }
 
-// tap has all that goes over the device e0 of a network namespace.
+// tap captures all traffic on the device e0 of a network namespace.
 type tap struct {
 	t  testing.TB
 	fd int
@@ -78,7 +78,7 @@ func (l *lab) tap(netns string) tap {
 	return tapped
 }
 
-// seen returns what went by since the last call.
+// seen returns the traffic captured since the last call.
 func (t tap) seen() (all []byte) {
 	buf := make([]byte, 1<<16)
 	for {
@@ -93,8 +93,8 @@ func (t tap) seen() (all []byte) {
 	}
 }
 
-// TestEncryptedNetwork: what tasks say in an encrypted network is not seen between
-// the nodes, and goes nowhere when it cannot be encrypted. What they say in others is.
+// TestEncryptedNetwork checks that task traffic in an encrypted network is unreadable between
+// nodes, and is dropped if it cannot be encrypted. Traffic in other networks is readable.
 func TestEncryptedNetwork(t *testing.T) {
 	l := newLab(t, 2, false)
 	processes := l.encrypt(false)
@@ -117,7 +117,7 @@ func TestEncryptedNetwork(t *testing.T) {
 			}
 		}
 	}
-	for _, to := range b.in("safe") { // segments of full size have to fit into the encrypted way
+	for _, to := range b.in("safe") { // full-size segments must fit the encrypted tunnel
 		c, err := l.dial(l.of(a), "tcp", netip.AddrPortFrom(to, 80).String())
 		if err != nil {
 			t.Fatal(err)
@@ -142,7 +142,7 @@ func TestEncryptedNetwork(t *testing.T) {
 	}{
 		{"front", l.nodes[0].netns, DefaultVNI, true},
 		{"safe", l.nodes[0].netns, DefaultVNI, false},
-		{"safe", l.client, DefaultVNI + 1, false}, // the node itself lets none out
+		{"safe", l.client, DefaultVNI + 1, false}, // the node itself blocks such frames
 	} {
 		from, to := netip.AddrPortFrom(a.in(tt.network)[0], 4000), netip.AddrPortFrom(b.in(tt.network)[0], 80)
 		l.patience = 3 * time.Second
@@ -204,8 +204,8 @@ func forgedFrame(vni int, from, to netip.AddrPort) []byte {
 	return append(append(frame, ip...), udp...)
 }
 
-// TestEncryptedMesh: where all is encrypted a client finds a task of another node,
-// which sees its address, and what they say is not seen between the nodes.
+// TestEncryptedMesh checks the routing mesh with everything encrypted. A client reaches a task on
+// another node, the task sees the client's address, and the traffic is unreadable between nodes.
 func TestEncryptedMesh(t *testing.T) {
 	for name, v6 := range map[string]bool{"IPv4 underlay": false, "IPv6 underlay": true} {
 		t.Run(name, func(t *testing.T) {
@@ -231,8 +231,8 @@ func TestEncryptedMesh(t *testing.T) {
 	}
 }
 
-// BenchmarkEncrypted runs iperf3 from node to node by WireGuard alone, and from task to
-// task in an encrypted network. It also tells the memory that the receiver's process took.
+// BenchmarkEncrypted runs iperf3 between nodes over plain WireGuard, and between tasks in an
+// encrypted network. It also reports the peak memory of the receiver's process.
 func BenchmarkEncrypted(b *testing.B) {
 	l := newLab(b, 2, false)
 	processes := l.encrypt(false)

@@ -18,11 +18,10 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// Connections counts the TCP connections that still lead to the addresses of a
-// task on this node, whatever address was called and from wherever they came
-// in, but for those of the task to itself. It is what a drain waits to become
-// zero. UDP has no connections and is not counted. Where the node has many flows
-// it takes seconds, see package census.
+// Connections counts the open TCP connections to the addresses of a task on this node, regardless
+// of the original destination and the source. It excludes the task's connections to itself. A drain
+// waits for this count to reach zero. UDP is connectionless and is not counted. On a node with many
+// flows, the call takes seconds; see package census.
 func (p *Plane) Connections(ctx context.Context, addrs []netip.Addr) (total int, err error) {
 	counts, err := p.census.Count(ctx, addrs)
 	for _, n := range counts {
@@ -31,12 +30,12 @@ func (p *Plane) Connections(ctx context.Context, addrs []netip.Addr) (total int,
 	return total, err
 }
 
-// connections counts the TCP connections to each of the addresses: those whose
-// replies come from there, whether the connection was translated here, by
-// another node, or not at all. cost is what that took of a core.
+// connections counts the TCP connections to each address, identified by their reply source. This
+// includes connections translated by this node, by another node or not at all. cost is the CPU time
+// used.
 func connections(in func(func(*kernel) error) error, addrs []netip.Addr) (n map[netip.Addr]int, cost time.Duration, err error) {
 	n = make(map[netip.Addr]int)
-	runtime.LockOSThread() // its time is measured
+	runtime.LockOSThread() // the thread's CPU time is measured
 	defer runtime.UnlockOSThread()
 	err = in(func(*kernel) error {
 		began := census.ThreadTime()
@@ -50,14 +49,13 @@ func connections(in func(func(*kernel) error) error, addrs []netip.Addr) (n map[
 	return n, cost, err
 }
 
-// connected reports whether the flow is a TCP connection that data may still
-// flow on, and of somebody else than the task: one that calls its own service
-// may be its own client for as long as it runs.
+// connected reports whether the flow is an open TCP connection from a client other than the task. A
+// task that calls its own service may be its own client for as long as it runs.
 func connected(f *conntrack.Flow) bool {
 	return f.IsOpen() && f.Client != f.Server.Addr()
 }
 
-// eachFlow calls do for each flow that matches. The flow is good until do returns.
+// eachFlow calls do for each matching flow. The flow is valid until do returns.
 func eachFlow(f conntrack.Filter, do func(*conntrack.Flow)) error {
 	c, err := conntrack.Dial()
 	if err != nil {
@@ -67,8 +65,8 @@ func eachFlow(f conntrack.Filter, do func(*conntrack.Flow)) error {
 	return c.Each(f, do)
 }
 
-// sweepFlows has the kernel forget, now and then, what leads nowhere all the same:
-// a packet that was on its way during a change may begin such a flow after it.
+// sweepFlows periodically deletes the remaining stale conntrack entries. A packet in flight during
+// a change may create such an entry afterward.
 func sweepFlows(ctx context.Context, p *Plane) {
 	latest := func() *Want { return p.want.Load().without(networksLeftOut(p)) }
 	for wait := p.cfg.Resync; ; {
@@ -78,7 +76,7 @@ func sweepFlows(ctx context.Context, p *Plane) {
 		case <-time.After(wait):
 		}
 		if p.Index() == 0 {
-			continue // the kernel holds nothing yet
+			continue // nothing is programmed yet
 		}
 		err := p.in(func(k *kernel) error {
 			began := census.ThreadTime()
@@ -91,9 +89,9 @@ func sweepFlows(ctx context.Context, p *Plane) {
 	}
 }
 
-// cutStaleFlows makes the kernel forget connections that lead nowhere since it
-// holds what latest returns and no longer old, so that clients are told at once
-// instead of waiting for answers. With old nil it looks at all of them.
+// cutStaleFlows deletes the conntrack entries that became stale when the kernel changed from old to
+// the Want that latest returns. Their clients then fail immediately instead of waiting for
+// responses. If old is nil, it checks all entries.
 func cutStaleFlows(k *kernel, old *Want, latest func() *Want) error {
 	local, err := localAddrs(k)
 	if err != nil {
@@ -109,7 +107,8 @@ func cutStaleFlows(k *kernel, old *Want, latest func() *Want) error {
 	if err != nil {
 		return err
 	}
-	// Closing any socket of netfilter waits for what the change deleted, see ruleset.Apply.
+	// Closing any netfilter socket blocks until the objects that the change deleted are freed; see
+	// ruleset.Apply.
 	defer func() { go c.Close() }()
 	for _, f := range filters {
 		var flows []conntrack.Flow
@@ -121,7 +120,7 @@ func cutStaleFlows(k *kernel, old *Want, latest func() *Want) error {
 		if err != nil {
 			return err
 		}
-		if is := latest(); is != w && len(flows) > 0 { // tasks may have come meanwhile
+		if is := latest(); is != w && len(flows) > 0 { // tasks may have been added meanwhile
 			now = newStale(is, local)
 			flows = slices.DeleteFunc(flows, func(f conntrack.Flow) bool { return !now.is(&f) })
 		}
@@ -134,19 +133,18 @@ func cutStaleFlows(k *kernel, old *Want, latest func() *Want) error {
 	return nil
 }
 
-// stale decides which flows lead nowhere.
+// stale decides which flows are stale.
 type stale struct {
 	subnets []netip.Prefix
 	tasks   map[netip.Addr]bool
-	// endpoints are those of each published UDP port, virtual those of each
-	// virtual address.
+	// endpoints holds the endpoints of each published UDP port, and virtual those of each VIP.
 	endpoints map[portKey]map[netip.AddrPort]bool
 	virtual   map[netip.Addr]map[netip.Addr]bool
 	local     map[netip.Addr]bool
 	ports     map[portKey]Port
 	guards    map[netip.Addr]Guard
-	// before is what was so until now; nil if that is not known. Both may be of a
-	// change: what they do not name is as it was.
+	// before is the previous state, or nil if it is unknown. Both states may come from a change, in
+	// which case anything that they omit is unchanged.
 	before *stale
 }
 
@@ -191,10 +189,9 @@ func newStale(w *Want, local map[netip.Addr]bool) *stale {
 	return s
 }
 
-// moved returns which flows may lead elsewhere than they should since what was
-// before is no more: those to tasks that are gone, of UDP those to what is an
-// endpoint no more, those to a port that was not published before, and those to one
-// that is for others now.
+// moved returns filters for the flows that may have become stale since before: flows to removed
+// tasks, UDP flows to former endpoints, flows to newly published ports, and flows to ports whose
+// allowed clients changed.
 func (s *stale) moved() (filters []conntrack.Filter) {
 	gone := make(set[netip.Addr])
 	for a := range s.before.tasks {
@@ -240,8 +237,8 @@ func (s *stale) moved() (filters []conntrack.Filter) {
 	return append(filters, s.newPorts()...)
 }
 
-// newPorts returns the UDP flows of ports that have endpoints and had none
-// before: those of each port where they are few, or else of all.
+// newPorts returns filters for the UDP flows of ports that just got their first endpoints. It
+// returns one filter per port if there are few, and otherwise one for all UDP flows.
 func (s *stale) newPorts() (filters []conntrack.Filter) {
 	const few = 2
 	for key, endpoints := range s.endpoints {
@@ -255,10 +252,10 @@ func (s *stale) newPorts() (filters []conntrack.Filter) {
 	return filters
 }
 
-// is reports whether the flow leads to a task that is gone, or is of a client that may
-// not call the published port or the task any more; or, for UDP, whose flows never end
-// by themselves while the client goes on, to one that should get no more, or to the node
-// itself from before the port was published.
+// is reports whether a flow is stale: its task is gone, or its client may no longer reach the
+// published port or the task. UDP flows never expire while the client keeps sending. A UDP flow is
+// therefore also stale if its task should get no more traffic, or if it goes to the node itself and
+// predates the published port.
 func (s *stale) is(f *conntrack.Flow) bool {
 	server, called, port := f.Server.Addr(), f.Called.Addr(), portKey{f.Protocol, f.Called.Port()}
 	switch {
@@ -276,19 +273,19 @@ func (s *stale) is(f *conntrack.Flow) bool {
 		return len(s.endpoints[port]) > 0
 	case s.local[called]:
 		return (s.before == nil || s.before.endpoints[port] != nil) && s.isTaskAddr(server) && !s.endpoints[port][f.Server]
-	default: // who calls a task directly is answered by who was called
+	default: // in a direct call to a task, called equals server
 		return (s.before == nil || s.before.virtual[called] != nil) && called != server && s.isTaskAddr(called) && !s.virtual[called][server]
 	}
 }
 
-// mayNot reports whether the flow is to a task in its network, of who may not call it.
-// The node itself may, as for health checks.
+// mayNot reports whether the flow goes to a task in its network from a client that the policy
+// denies. The node itself is always allowed, for example for health checks.
 func (s *stale) mayNot(f *conntrack.Flow) bool {
 	g := s.guards[f.Server.Addr()]
 	return len(g.Callers) > 0 && !s.local[f.Client] && !g.admits(f.Client, Listener{f.Protocol, f.Called.Port()})
 }
 
-// isGone reports whether the address was that of a task, and is no more.
+// isGone reports whether the address no longer belongs to a task.
 func (s *stale) isGone(a netip.Addr) bool {
 	if s.before == nil {
 		return s.isTaskAddr(a) && !s.tasks[a]
@@ -296,10 +293,10 @@ func (s *stale) isGone(a netip.Addr) bool {
 	return s.before.tasks[a] && !s.tasks[a]
 }
 
-// over reports whether the flow is one of TCP that both sides have ended. There
-// are many thousands of these where clients make connections for each request,
-// and each makes way for a new connection from the same port. Not so one that the
-// server reset before the kernel was told to forget these (planForwarding).
+// over reports whether the flow is a TCP connection that both sides have closed. Clients that
+// connect for each request leave many thousands of these, and a new connection from the same port
+// replaces each one. That does not apply to a connection that the server reset before the kernel
+// was configured to delete such entries (planForwarding).
 func over(f *conntrack.Flow) bool { return f.TCPState == conntrack.TCPTimeWait }
 
 func (s *stale) isTaskAddr(a netip.Addr) bool {
@@ -323,8 +320,8 @@ func localAddrs(k *kernel) (map[netip.Addr]bool, error) {
 	return local, nil
 }
 
-// movesFlows reports whether the changes take away a task or an endpoint, or
-// publish a port, so that flows may lead where they should not.
+// movesFlows reports whether the changes remove a task or an endpoint, or publish a port, so that
+// flows may have become stale.
 func movesFlows(have, want *state, tables tableChanges) bool {
 	if len(have.routes.minus(want.routes)) > 0 {
 		return true

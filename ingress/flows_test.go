@@ -56,8 +56,8 @@ func TestStale(t *testing.T) {
 	}
 }
 
-// TestStaleOfGuard: who may not call a task any more is cut off, but not the node
-// itself, nor anybody where it is only not to be called anew.
+// TestStaleOfGuard checks that flows from callers that the network policy no longer allows are cut.
+// The node's own flows are kept, and so are all flows if the task only rejects new calls.
 func TestStaleOfGuard(t *testing.T) {
 	for _, callers := range [][]Caller{nil, {{From: []netip.Prefix{host(addr("10.88.0.11"))}}}} {
 		w := example()
@@ -73,7 +73,7 @@ func TestStaleOfGuard(t *testing.T) {
 	}
 }
 
-// TestStaleStates: what both sides have ended is left alone, see over.
+// TestStaleStates checks that flows closed by both sides are left alone; see over.
 func TestStaleStates(t *testing.T) {
 	s := newStale(example(), nil)
 	for state, want := range map[uint8]bool{conntrack.TCPSynSent: true, 3: true, conntrack.TCPCloseWait: true, conntrack.TCPTimeWait - 1: true, conntrack.TCPTimeWait: false, conntrack.TCPTimeWait + 1: true} {
@@ -83,7 +83,7 @@ func TestStaleStates(t *testing.T) {
 	}
 }
 
-// TestStaleOfChange: of a change only what it moved is stale.
+// TestStaleOfChange checks that only flows affected by a change are stale.
 func TestStaleOfChange(t *testing.T) {
 	a, b := example().Ports[0].Endpoints[1], example().Ports[0].Endpoints[0]
 	old, w := example(), example()
@@ -115,7 +115,7 @@ func TestStaleOfChange(t *testing.T) {
 	}
 }
 
-// TestMoved: after a change the flows are looked at that it may have moved, and no others.
+// TestMoved checks that after a change, only flows that it may have affected are examined.
 func TestMoved(t *testing.T) {
 	udp := func(w *Want, port uint16, endpoints ...Endpoint) {
 		w.Ports = append(w.Ports, Port{Protocol: unix.IPPROTO_UDP, Published: port, Endpoints: endpoints})

@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// TestFramesAreNotTracked: connections through two nodes are tracked as what they are, and not
-// once more as the frames that carry them, which come from as many ports.
+// TestFramesAreNotTracked checks that a connection across two nodes is tracked once. The frames
+// that carry it, which use one source port per connection, are not tracked.
 func TestFramesAreNotTracked(t *testing.T) {
 	const connections = 50
 	for name, v6 := range map[string]bool{"IPv4 underlay": false, "IPv6 underlay": true} {

@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// callers are these tasks, by all of their addresses.
+// callers returns a Caller with the tasks' addresses in the network front.
 func callers(to Listener, tasks ...Task) Caller {
 	c := Caller{To: to}
 	for _, t := range tasks {
@@ -24,8 +24,8 @@ func callers(to Listener, tasks ...Task) Caller {
 	return c
 }
 
-// TestGuarded has tasks of one network call db, which lets some of them, by its own
-// and by its service's address, over both families.
+// TestGuarded has tasks of one network call db, whose network policy allows only some of them. They
+// call its task address and its VIP, over both families.
 func TestGuarded(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
@@ -95,8 +95,8 @@ func TestGuarded(t *testing.T) {
 	}
 }
 
-// TestRevokedCallerHearsNothing: the connection of who may not call any more is over,
-// also when the task is the first to send on it.
+// TestRevokedCallerHearsNothing checks that a revoked caller's connection is cut, even if the
+// called task sends first.
 func TestRevokedCallerHearsNothing(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()

@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/ingress/hold"
 )
 
-// TestHeldUntilThereIsAnEndpoint: a datagram is sent once, so its answer shows that the
-// packet itself was held.
+// TestHeldUntilThereIsAnEndpoint sends each datagram once, so a response proves that the original
+// packet was held.
 func TestHeldUntilThereIsAnEndpoint(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.patience = 30 * time.Second
@@ -36,7 +36,7 @@ func TestHeldUntilThereIsAnEndpoint(t *testing.T) {
 		return virtual
 	}
 	virtual := lead("web", a)
-	l.apply() // the task's own node takes connections from here on
+	l.apply() // the task's node now accepts connections
 	apply := func() {
 		t.Helper()
 		n.plane.Set(l.want(0))
@@ -47,7 +47,7 @@ func TestHeldUntilThereIsAnEndpoint(t *testing.T) {
 	four, six := netip.AddrPortFrom(virtual[0], 80).String(), netip.AddrPortFrom(virtual[1], 80).String()
 
 	for _, tt := range []struct{ from, network, to string }{
-		{l.client, "tcp", "10.77.0.101:8001"}, // first, as it is sent again if the queue is not open yet
+		{l.client, "tcp", "10.77.0.101:8001"}, // first, because TCP retransmits if the queue is not open yet
 		{l.client, "udp", "10.77.0.101:8001"},
 		{l.client, "udp", "[fd77::101]:8001"},
 		{n.netns, "udp", "127.0.0.1:8001"},

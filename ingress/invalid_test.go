@@ -13,9 +13,9 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// TestInvalid: a segment far outside of a connection's window, as old ones that come late are, is
-// no packet of it to the kernel's connection tracking, so its addresses are not translated.
-// Whoever gets it does not know it, and would reset the connection.
+// TestInvalid sends a segment far outside a connection's window, like an old, delayed one.
+// Conntrack treats it as invalid, so its addresses are not translated. Its receiver would not
+// recognize it and would reset the connection.
 func TestInvalid(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
@@ -24,7 +24,7 @@ func TestInvalid(t *testing.T) {
 	l.apply()
 	tests := map[string]struct {
 		client  string
-		by      string // namespace of who sends it
+		by      string // the sender's namespace
 		reply   bool
 		liberal bool // the task's node lets it pass
 	}{
@@ -71,7 +71,8 @@ func TestInvalid(t *testing.T) {
 	}
 }
 
-// TestInvalidOfTheHost: what is out of the window of a connection of the host itself is left to it.
+// TestInvalidOfTheHost checks that out-of-window segments of the host's own connections are not
+// dropped.
 func TestInvalidOfTheHost(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
@@ -93,7 +94,7 @@ func TestInvalidOfTheHost(t *testing.T) {
 			t.Errorf("a late segment to port %s: %d were dropped, want %d", port, got, want)
 		}
 		l.in(l.nodes[0].netns, "nft", "delete", "table", "ip", "muster")
-		l.applyNode(0, true) // counts from 0 again
+		l.applyNode(0, true) // resets the counters
 	}
 	l.in(l.nodes[0].netns, "sysctl", "-qw", "net.netfilter.nf_conntrack_tcp_loose=0")
 	l.applyNode(0, true)
@@ -102,7 +103,7 @@ func TestInvalidOfTheHost(t *testing.T) {
 	}
 }
 
-// sequences are the numbers of what a connection sends next and of what it awaits.
+// sequences returns a connection's next send and receive sequence numbers.
 func sequences(t *testing.T, c net.Conn) (next, awaited uint32) {
 	t.Helper()
 	raw, err := c.(*net.TCPConn).SyscallConn()
@@ -139,7 +140,7 @@ func sequences(t *testing.T, c net.Conn) (next, awaited uint32) {
 	return next, awaited
 }
 
-// segment is one of TCP, an acknowledgement without data.
+// segment is a TCP acknowledgment without data.
 type segment struct {
 	from, to netip.AddrPort
 	seq, ack uint32
@@ -170,7 +171,7 @@ func (s segment) send() error {
 	return unix.Sendto(fd, b, 0, &unix.SockaddrInet4{Addr: s.to.Addr().As4()})
 }
 
-// send6 is send over IPv6, whose sockets write the checksum themselves.
+// send6 is send for IPv6, where the kernel computes the checksum.
 func (s segment) send6(b []byte) error {
 	fd, err := unix.Socket(unix.AF_INET6, unix.SOCK_RAW, unix.IPPROTO_TCP)
 	if err != nil {
@@ -187,7 +188,7 @@ func (s segment) send6(b []byte) error {
 	return unix.Sendto(fd, b, 0, &unix.SockaddrInet6{Addr: s.to.Addr().As16()})
 }
 
-// checksum is that of RFC 9293, 3.1, over the header and what of IP counts.
+// checksum returns the TCP checksum (RFC 9293, 3.1) of the header and the IP pseudo-header.
 func (s segment) checksum(header []byte) uint16 {
 	from, to := s.from.Addr().As4(), s.to.Addr().As4()
 	all := append(append(from[:], to[:]...), 0, unix.IPPROTO_TCP, 0, byte(len(header)))

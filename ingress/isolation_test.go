@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// forbidden is what people see who may not, by family.
+// forbidden is the error that a denied client gets, by address family.
 var forbidden = [2]string{"no route to host", "permission denied"}
 
 // TestIsolation has tasks call each other, nodes and the outside, over both families.
@@ -76,8 +76,8 @@ func TestIsolation(t *testing.T) {
 	}
 }
 
-// TestHostAccess: a task calls its own node, and no other, from its start and for as
-// long as it is in a network that allows it.
+// TestHostAccess checks that a task can reach its own node, and no other, from its start and while
+// it is in a network that allows host access.
 func TestHostAccess(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.networks[2].HostAccess = true // back
@@ -103,7 +103,8 @@ func TestHostAccess(t *testing.T) {
 	calls("after it left the network", a, 101, forbidden)
 }
 
-// TestConfinedFromTheFirst: a task without a way out has none before the node is told of it.
+// TestConfinedFromTheFirst checks that a confined task has no external access even before the
+// node's desired state lists it.
 func TestConfinedFromTheFirst(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
@@ -120,8 +121,8 @@ func TestConfinedFromTheFirst(t *testing.T) {
 	}
 }
 
-// TestNodePretends has a node's own kernel send what its tasks could not: the
-// nodes of those that it calls let none of it in.
+// TestNodePretends has a node's kernel send spoofed packets that its tasks could not. The
+// destination nodes must drop all of them.
 func TestNodePretends(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
@@ -186,7 +187,7 @@ func TestNodePretends(t *testing.T) {
 		}
 
 		l.ip(pretender, "addr del %s dev lo", host(a.in("front")[i]))
-		err = namespace.In(pretender, func() error { // as b that answers a
+		err = namespace.In(pretender, func() error { // spoof b's reply to a
 			forger, err := from(b.in("front")[i], 80).DialContext(t.Context(), "udp", netip.AddrPortFrom(a.in("front")[i], 4000).String())
 			if err != nil {
 				return err
@@ -204,8 +205,8 @@ func TestNodePretends(t *testing.T) {
 	}
 }
 
-// TestNobodyThere calls addresses that nobody has, as clients do that remember a
-// task, more often than the kernel sends messages of ICMP.
+// TestNobodyThere calls unused addresses faster than the kernel's ICMP rate limit, as clients with
+// a stale task address do.
 func TestNobodyThere(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.in(l.nodes[0].netns, "sysctl", "-qw", "net.ipv4.icmp_ratelimit=1000", "net.ipv6.icmp.ratelimit=1000")
@@ -227,8 +228,8 @@ func TestNobodyThere(t *testing.T) {
 	}
 }
 
-// TestOthersHearLater: as long as a node does not know that a task gets no new
-// connections, those that it sends are let in.
+// TestOthersHearLater checks that a task still accepts connections from a node that has not yet
+// learned that the task gets no new ones.
 func TestOthersHearLater(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
@@ -245,8 +246,8 @@ func TestOthersHearLater(t *testing.T) {
 	}
 }
 
-// TestSmallWayBetweenTasks has a task of another node behind a device that
-// carries less than the sender's: the sender has to hear of that.
+// TestSmallWayBetweenTasks puts a remote task behind a device with a smaller MTU than the sender's.
+// The sender must be notified.
 func TestSmallWayBetweenTasks(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()

@@ -18,18 +18,18 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// leastMTU6 is the least MTU of a device with IPv6, in bytes (RFC 8200, 5). The
-// kernel switches IPv6 off on others.
+// leastMTU6 is the minimum MTU of a device with IPv6, in bytes (RFC 8200, section 5). The kernel
+// disables IPv6 on devices with a smaller MTU.
 const leastMTU6 = 1280
 
-// leastMTU4 is the size of a packet that every host of IPv4 takes, in bytes (RFC 791).
+// leastMTU4 is the packet size that every IPv4 host must accept, in bytes (RFC 791).
 const leastMTU4 = 576
 
 // kernel reads and writes the network state of the calling thread's network namespace.
 type kernel struct {
 	nl   *netlink.Handle
-	ipv6 bool // the kernel has IPv6, and the devices of the overlay can have it
-	// routes are all that there were when somebody first asked, see routesOf.
+	ipv6 bool // the kernel and the overlay devices support IPv6
+	// routes caches all routes as of the first lookup; see routesOf.
 	routes []listedRoute
 }
 
@@ -44,8 +44,8 @@ func openKernel() (*kernel, error) {
 
 func (k *kernel) close() { k.nl.Close() }
 
-// whole lists until nothing changed meanwhile: the kernel says when a list may
-// lack entries, as it often is on a node whose tasks come and go (NLM_F_DUMP_INTR).
+// whole retries a netlink dump until it is consistent. The kernel flags a dump that may be missing
+// entries (NLM_F_DUMP_INTR), which is common on a node with task churn.
 func whole[T any](list func() ([]T, error)) (all []T, err error) {
 	for range 10 {
 		if all, err = list(); !errors.Is(err, netlink.ErrDumpInterrupted) {
@@ -87,7 +87,7 @@ func (k *kernel) underlay(a netip.Addr) (*netlink.LinkAttrs, error) {
 	return nil, fmt.Errorf("data-path address %s is on no device of this node: if the machine has another one now, \"muster swarm move\" on it tells the cluster: %w", a, errdefs.ErrFailedPrecondition)
 }
 
-// read returns what the kernel holds of ours. Of sysctls it returns those in want.
+// read returns the kernel state that muster owns. It reads only the sysctls in want.
 func (k *kernel) read(want *state) (*state, error) {
 	s := newState()
 	on, err := k.readOverlays(s)
@@ -113,7 +113,7 @@ func (k *kernel) read(want *state) (*state, error) {
 	return s, nil
 }
 
-// readSysctls reads those in want.
+// readSysctls reads the sysctls in want.
 func readSysctls(s, want *state) {
 	for w := range want.sysctls {
 		if v, err := readSysctl(w.path); err == nil {
@@ -122,7 +122,7 @@ func readSysctls(s, want *state) {
 	}
 }
 
-// readOverlays reads the VXLAN devices and what is on them.
+// readOverlays reads the VXLAN devices and their entries.
 func (k *kernel) readOverlays(s *state) (links, error) {
 	on := make(links)
 	for _, name := range []string{Overlay, EncryptedOverlay} {
@@ -154,7 +154,7 @@ func (k *kernel) readOverlay(s *state, name string, link netlink.Link) error {
 		return fmt.Errorf("list addresses of %s: %w", name, err)
 	}
 	for _, a := range addrs {
-		if p := prefix(a.IPNet); !p.Addr().IsLinkLocalUnicast() || p.Addr().Is4() { // the kernel makes IPv6 link-local ones
+		if p := prefix(a.IPNet); !p.Addr().IsLinkLocalUnicast() || p.Addr().Is4() { // the kernel creates IPv6 link-local addresses
 			s.addrs.add(ownAddr{name, p})
 		}
 	}
@@ -180,15 +180,15 @@ func (k *kernel) readOverlay(s *state, name string, link netlink.Link) error {
 	return nil
 }
 
-// listedRoute is a route of anybody's, as the kernel lists it.
+// listedRoute is a route from a kernel dump, regardless of its owner.
 type listedRoute struct {
 	route
-	link           int // 0 if several devices lead there
+	link           int // 0 for a multipath route
 	protocol, kind uint8
 }
 
-// routesOf lists the routes of all tables, once for each look: there is one for
-// every task of the cluster.
+// routesOf lists the routes of all tables. It caches them for one pass, because there is a route
+// for every task in the cluster.
 func routesOf(k *kernel) ([]listedRoute, error) {
 	if k.routes != nil {
 		return k.routes, nil
@@ -218,8 +218,8 @@ func listRoutes() (list []listedRoute, err error) {
 	return list, err
 }
 
-// parseRoute reads a message about a route. It is not ok if that is none of IPv4
-// or IPv6, or only remembered from another.
+// parseRoute parses a route message. ok is false if the route is neither IPv4 nor IPv6, or is a
+// cached clone of another route.
 func parseRoute(data []byte) (r listedRoute, ok bool) {
 	if len(data) < unix.SizeofRtMsg || binary.NativeEndian.Uint32(data[8:])&unix.RTM_F_CLONED != 0 { // rtm_flags
 		return r, false
@@ -269,7 +269,8 @@ func number(b []byte) uint32 {
 	return binary.NativeEndian.Uint32(b)
 }
 
-// readRoutes reads our routes but those to the tasks of this node, which come and go with their veths.
+// readRoutes reads our routes, except the routes to local tasks, which are created and deleted with
+// their veths.
 func (k *kernel) readRoutes(s *state, on links) error {
 	names := make(map[int]string)
 	for name, index := range on {

@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestMesh asks every node for a port whose three tasks run on two of three nodes.
+// TestMesh calls a published port on every node. Its three tasks run on two of the three nodes.
 func TestMesh(t *testing.T) {
 	for name, v6 := range map[string]bool{"IPv4 underlay": false, "IPv6 underlay": true} {
 		t.Run(name, func(t *testing.T) {
@@ -24,7 +24,7 @@ func TestMesh(t *testing.T) {
 					if strings.HasSuffix(network, "6") {
 						addr, client = l.addr6(101+i), l.addr6(1)
 					}
-					// Turns are not counted: a packet of somebody else's may take one.
+					// The distribution is not checked, because an unrelated packet may take a turn.
 					got := make(map[string]bool)
 					for range 6 {
 						got[l.get(l.client, network, net.JoinHostPort(addr.String(), "8111"))] = true
@@ -42,8 +42,8 @@ func TestMesh(t *testing.T) {
 	}
 }
 
-// TestReach asks from where a reply is hard to bring back: the nodes
-// themselves, localhost, and tasks.
+// TestReach calls from sources with a difficult return path: the nodes themselves, localhost and
+// tasks.
 func TestReach(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
@@ -98,7 +98,7 @@ func TestClientOfOneNode(t *testing.T) {
 			l.ip(l.client, "addr add 192.0.2.1/32 dev lo")
 			l.ip(l.client, "route add 10.77.0.101/32 dev e0 src 192.0.2.1")
 			l.ip(l.nodes[0].netns, "route add 192.0.2.1/32 via %s", l.addr4(1))
-			if filter == "1" { // loose is the most that the overlay can have: it needs some route
+			if filter == "1" { // the overlay allows at most loose mode, which needs some route
 				l.ip(l.nodes[1].netns, "route add default via %s", l.addr4(101))
 			}
 			l.in(l.nodes[1].netns, "sh", "-c", "echo "+filter+" > /proc/sys/net/ipv4/conf/all/rp_filter")

@@ -27,21 +27,21 @@ import (
 	"github.com/muster/muster/integration/needs"
 )
 
-// lab is a network on this machine: a client and nodes on one switch, each in
-// a network namespace of its own, each node with its own plane.
+// lab is a test network on this host: a client and nodes on one switch, each in its own network
+// namespace. Each node has its own data plane.
 type lab struct {
 	t      testing.TB
 	prefix string
-	dir    string // of tasks' network namespaces
+	dir    string // holds the tasks' network namespaces
 	client string // network namespace of the client
 	nodes  []*labNode
 	ports  []Port
-	// networks are those of labNetworks, and what a test adds.
+	// networks holds labNetworks and any that a test adds.
 	networks []Network
-	// services are those with addresses of their own.
+	// services holds the services with VIPs.
 	services []Service
 	v6       bool // the underlay is IPv6
-	// patience is how long to wait for what should come; shorten it for what should not.
+	// patience is the timeout for an expected response. Shorten it when none is expected.
 	patience time.Duration
 }
 
@@ -56,8 +56,7 @@ type labNode struct {
 
 var labs atomic.Int32 // gives parallel tests unique names
 
-// labNetworks are the network of published ports, and three of users, one of
-// which is internal.
+// labNetworks returns the ingress network and three user networks, one of them internal.
 func labNetworks() []Network {
 	return []Network{
 		networks("10.88.0.0/16", "fd88::/64")[0],
@@ -67,7 +66,7 @@ func labNetworks() []Network {
 	}
 }
 
-// newLab needs root and skips the test without.
+// newLab creates a lab. It skips the test without root.
 func newLab(t testing.TB, nodes int, v6 bool) *lab {
 	t.Helper()
 	needs.Root(t, "network namespaces")
@@ -81,7 +80,7 @@ func newLab(t testing.TB, nodes int, v6 bool) *lab {
 	for i := 1; i <= nodes; i++ {
 		n := &labNode{netns: l.netns(fmt.Sprintf("n%d", i)), applied: make(chan uint64, 100)}
 		l.plug(sw, n.netns, 100+i)
-		l.in(n.netns, "sysctl", "-qw", "net.ipv4.icmp_ratelimit=0", "net.ipv6.icmp.ratelimit=0") // each refusal is looked at
+		l.in(n.netns, "sysctl", "-qw", "net.ipv4.icmp_ratelimit=0", "net.ipv6.icmp.ratelimit=0") // tests check every rejection
 		n.Node = Node{ID: fmt.Sprintf("n%d", i), Index: uint32(i), Underlay: l.addr4(100 + i), Addrs: []netip.Addr{l.addr6(100 + i)}}
 		if v6 {
 			n.Underlay, n.Addrs = n.Addrs[0], []netip.Addr{n.Underlay}
@@ -92,7 +91,7 @@ func newLab(t testing.TB, nodes int, v6 bool) *lab {
 			Applied: func(index uint64) {
 				select {
 				case n.applied <- index:
-				default: // nobody listens
+				default: // no receiver
 				}
 			},
 		})
@@ -101,7 +100,7 @@ func newLab(t testing.TB, nodes int, v6 bool) *lab {
 	return l
 }
 
-// netns makes a network namespace that ends with the test.
+// netns creates a network namespace that is deleted when the test ends.
 func (l *lab) netns(name string) string {
 	path := "/run/netns/" + l.prefix + "-" + name
 	if err := namespace.Create(path); err != nil {
@@ -150,7 +149,7 @@ func (l *lab) run(name string, args ...string) string {
 	return string(out)
 }
 
-// want is what node i should hold.
+// want returns the desired state of node i.
 func (l *lab) want(i int) *Want {
 	w := &Want{
 		Self: l.nodes[i].Node, Tasks: l.nodes[i].tasks, Ports: l.ports, Services: byVirtual(l.services...), Index: 1,
@@ -169,7 +168,7 @@ func (l *lab) want(i int) *Want {
 	return w
 }
 
-// apply makes all nodes hold what the lab wants.
+// apply applies the lab's desired state to all nodes.
 func (l *lab) apply() {
 	l.t.Helper()
 	for i, n := range l.nodes {
@@ -180,9 +179,9 @@ func (l *lab) apply() {
 	}
 }
 
-// task attaches a task to node i, also to these networks of users, and runs a
-// server in it that answers, on port 80 of TCP and UDP, with its own name and
-// the client's address. The k-th task, from 0, has number 10 + k in each network.
+// task attaches a task to node i, in the ingress network and the given user networks. It runs a
+// server in the task that responds on TCP and UDP port 80 with the task's name and the client's
+// address. The k-th task, from 0, has number 10 + k in each network.
 func (l *lab) task(i int, name string, networks ...string) Task {
 	l.t.Helper()
 	n := l.nodes[i]
@@ -209,8 +208,8 @@ func (l *lab) task(i int, name string, networks ...string) Task {
 	return t
 }
 
-// taskNetns makes the network namespace of a task on n, which ends with the
-// test, and returns its path.
+// taskNetns creates a task's network namespace on n and returns its path. The namespace is deleted
+// when the test ends.
 func (l *lab) taskNetns(n *labNode, taskID string) string {
 	l.t.Helper()
 	path, err := n.plane.CreateNetns(taskID)
@@ -317,7 +316,7 @@ func (l *lab) ask(c net.Conn) (string, error) {
 	return strings.TrimSpace(string(buf[:n])), err
 }
 
-// get asks once on a connection of its own: the answer, or what went wrong.
+// get sends one request on a new connection and returns the response or the error, as text.
 func (l *lab) get(ns, network, addr string) string {
 	c, err := l.dial(ns, network, addr)
 	if err != nil {
@@ -363,7 +362,8 @@ func nsenter(ns string, command ...string) *exec.Cmd {
 
 var counted = regexp.MustCompile(`counter packets (\d+)`)
 
-// dropped is how many IPv4 packets to a node itself the rules have dropped that say why.
+// dropped returns how many IPv4 packets to node i itself were dropped by rules that contain the
+// text why.
 func (l *lab) dropped(i int, why string) (packets int) {
 	l.t.Helper()
 	for line := range strings.Lines(l.in(l.nodes[i].netns, "nft", "list", "chain", "ip", "muster", "input")) {

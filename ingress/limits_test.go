@@ -16,17 +16,16 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// limit has all published ports called at an address of node 1 alone, and by
-// these clients.
+// limit restricts all published ports to the given address of node 1 and the given clients.
 func (l *lab) limit(at netip.Prefix, clients ...netip.Prefix) {
-	l.ports = slices.Clone(l.ports) // a Want may have them
+	l.ports = slices.Clone(l.ports) // a Want may share the slice
 	for i := range l.ports {
 		l.ports[i].At, l.ports[i].Allow = at, clients
 	}
 	l.apply()
 }
 
-// TestLimitedPorts calls ports that are not for everybody, over both families.
+// TestLimitedPorts calls restricted ports over both families.
 func TestLimitedPorts(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
@@ -76,7 +75,8 @@ func TestLimitedPorts(t *testing.T) {
 	}
 }
 
-// TestRevoked: who may not call a port any more is cut off, all others go on.
+// TestRevoked checks that clients no longer allowed on a port are cut off, and that all others
+// continue.
 func TestRevoked(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
@@ -156,10 +156,10 @@ func TestSCTP(t *testing.T) {
 	}
 }
 
-// sctpTag is what one end has the other begin its packets with.
+// sctpTag is the verification tag that one end requires in the other's packets.
 const sctpTag = 7
 
-// sctp is a packet with one chunk that begins an association (RFC 9260, 3.3.2).
+// sctp returns a packet with one chunk that starts an association (RFC 9260, 3.3.2).
 func sctp(from, to uint16, tag uint32, chunk byte) []byte {
 	p := binary.BigEndian.AppendUint16(nil, from)
 	p = binary.BigEndian.AppendUint16(p, to)

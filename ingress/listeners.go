@@ -15,22 +15,22 @@ import (
 )
 
 const (
-	// The kernel's numbers (linux/inet_diag.h, net/tcp_states.h).
+	// Kernel constants (linux/inet_diag.h, net/tcp_states.h).
 	diagRequest = 56 // bytes of inet_diag_req_v2
-	diagMessage = 72 // bytes of inet_diag_msg at least
+	diagMessage = 72 // minimum size of inet_diag_msg
 	diagV6Only  = 11 // INET_DIAG_SKV6ONLY
 	tcpListen   = 10
-	tcpClose    = 7 // a UDP socket that is connected to nobody
+	tcpClose    = 7 // the state of an unconnected UDP socket
 )
 
-// listening returns where TCP or UDP sockets of the calling thread's network
-// namespace listen; the unspecified address is all of them.
+// listening returns the addresses of the listening TCP or UDP sockets in the calling thread's
+// network namespace. The unspecified address means all addresses.
 func listening(protocol uint8) (all []netip.AddrPort, err error) {
 	err = eachListener(protocol, func(at netip.AddrPort, _ bool) { all = append(all, at) })
 	return all, err
 }
 
-// eachListener calls do for each socket of listening. v6Only is its option IPV6_V6ONLY.
+// eachListener calls do for each listening socket. v6Only is the socket's IPV6_V6ONLY option.
 func eachListener(protocol uint8, do func(at netip.AddrPort, v6Only bool)) error {
 	state := tcpListen
 	if protocol == unix.IPPROTO_UDP {
@@ -63,9 +63,8 @@ func eachListener(protocol uint8, do func(at netip.AddrPort, v6Only bool)) error
 	return nil
 }
 
-// Silent returns those of the ports on which nobody in the task's network
-// namespace listens for TCP. A listener on its loopback addresses alone is
-// nobody for those who come from outside.
+// Silent returns the ports that have no TCP listener in the task's network namespace. A listener on
+// loopback only does not count, because it is unreachable from outside.
 func (p *Plane) Silent(_ context.Context, taskID string, ports []uint16) (silent []uint16, err error) {
 	var sockets []netip.AddrPort
 	err = namespace.In(p.netns(taskID), func() (err error) {
@@ -83,8 +82,8 @@ func (p *Plane) Silent(_ context.Context, taskID string, ports []uint16) (silent
 	return silent, nil
 }
 
-// Listening returns on which addresses the task listens on a TCP or UDP port; the
-// unspecified one stands for all that it has.
+// Listening returns the addresses on which the task listens on a TCP or UDP port. The unspecified
+// address means all of its addresses.
 func (t Trace) Listening(_ context.Context, taskID string, protocol uint8, port uint16) (at []netip.Addr, err error) {
 	var sockets []netip.AddrPort
 	err = t.inTask(taskID, func() (err error) {
@@ -102,9 +101,9 @@ func (t Trace) Listening(_ context.Context, taskID string, protocol uint8, port 
 	return at, nil
 }
 
-// Shadowed returns which published ports this machine has a use of its own for,
-// or nil: those on which it listens for the cluster, which are not published
-// here, and TCP and UDP ports of other listeners, whose new connections go to tasks.
+// Shadowed reports the published ports that this host also uses, or returns nil. Ports on which the
+// node listens for cluster traffic are not published here. For other TCP and UDP listeners, new
+// connections go to the tasks instead.
 func (p *Plane) Shadowed(context.Context) error {
 	w := p.want.Load()
 	if w == nil {
@@ -130,8 +129,7 @@ func (p *Plane) Shadowed(context.Context) error {
 	return &Finding{Fault: PortShadowed, Text: strings.Join(lines, "; "), Ports: slices.Concat(own, taken)}
 }
 
-// contested returns the published ports on which the node listens for the
-// cluster.
+// contested returns the published ports on which the node listens for cluster traffic.
 func (w *Want) contested() (ports []string) {
 	for _, p := range w.Ports {
 		if p.isPublished() && w.owns(p) {
@@ -142,9 +140,9 @@ func (w *Want) contested() (ports []string) {
 	return slices.Compact(ports)
 }
 
-// takenPorts returns the published ports that take the traffic of a process in the network
-// namespace. A process that listens on all addresses does not count against a port that
-// is published at one: it keeps the others, which is the purpose of such a port.
+// takenPorts returns the published ports that take traffic from a process in the network namespace.
+// A process that listens on all addresses does not conflict with a port published on one address:
+// it keeps the other addresses, which is the purpose of such a port.
 func takenPorts(netns string, w *Want) ([]string, error) {
 	ports := slices.DeleteFunc(slices.Clone(w.Ports), func(p Port) bool { return !p.isPublished() || w.owns(p) })
 	return conflicts(netns, ports, nil)
@@ -168,8 +166,8 @@ func Conflicts(p *Plane, ports []Port) ([]string, error) {
 	return conflicts(p.cfg.Netns, ports, local)
 }
 
-// conflicts returns the TCP and UDP ports that overlap with a listening socket. local are
-// the single addresses at which a socket on the unspecified address counts.
+// conflicts returns the TCP and UDP ports that overlap with a listening socket. local lists the
+// individual addresses on which a wildcard socket counts as a conflict.
 func conflicts(netns string, ports []Port, local set[netip.Addr]) (found []string, err error) {
 	bound := make(map[portKey][]netip.Addr)
 	for _, protocol := range []byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP} {

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestOtherMachines has tasks call the machines of other nodes by their
-// addresses: they reach what is published there, and nothing else.
+// TestOtherMachines has tasks call other nodes by their host addresses. They must reach only
+// published ports.
 func TestOtherMachines(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
@@ -20,7 +20,7 @@ func TestOtherMachines(t *testing.T) {
 	l.publish(8002, b)
 	l.publish(8003, c)
 	l.publish(8004)
-	// An address that each machine has.
+	// An address that every host has.
 	for _, n := range l.nodes {
 		l.ip(n.netns, "link add docker0 type bridge")
 		l.ip(n.netns, "link set docker0 up")
@@ -68,7 +68,7 @@ func TestOtherMachines(t *testing.T) {
 			t.Errorf("the other node itself: %q", got)
 		}
 	}
-	// What each machine has is the node's own.
+	// An address that every host has refers to the local node.
 	if got, want := l.get(l.of(a), "tcp", "172.17.0.1:8002"), "b saw "+a.in("ingress")[0].String(); got != want {
 		t.Errorf("a published port by an address of all nodes: %q, want %q", got, want)
 	}
@@ -103,8 +103,8 @@ func TestMachineTakesAddress(t *testing.T) {
 	}
 }
 
-// TestMachineClaimsAddress: a node that says it has the address of somebody outside gets
-// nothing of what tasks send there.
+// TestMachineClaimsAddress checks that a node that claims an external host's address receives none
+// of the task traffic sent there.
 func TestMachineClaimsAddress(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()

@@ -14,16 +14,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Nearby is a network that this machine reaches by itself, without the cluster.
+// Nearby is a host network: a network that this host reaches without the cluster.
 type Nearby struct {
 	Prefix netip.Prefix
-	// Device leads there; empty when several do.
+	// Device is the outgoing device, or empty if there are several.
 	Device string
-	// Own: the machine has an address in it.
+	// Own is set if the host has an address in the network.
 	Own bool
 }
 
-// String names the network as people do.
+// String returns the network in human-readable form.
 func (n Nearby) String() string {
 	if n.Device == "" {
 		return n.Prefix.String()
@@ -31,9 +31,8 @@ func (n Nearby) String() string {
 	return fmt.Sprintf("%s (%s)", n.Prefix, n.Device)
 }
 
-// NearbyNetworks lists the networks of the machine's addresses and those that
-// its routes name, default routes and what is of the data plane left out. It
-// looks in the network namespace of the calling thread.
+// NearbyNetworks lists the networks of the host's addresses and routes, excluding default routes
+// and the data plane's own. It uses the network namespace of the calling thread.
 func NearbyNetworks() ([]Nearby, error) {
 	k, err := openKernel()
 	if err != nil {
@@ -72,7 +71,7 @@ func nearbyOf(k *kernel) ([]Nearby, error) {
 	return foreign(list), nil
 }
 
-// foreign leaves out what is no network of others, and what is there twice.
+// foreign removes duplicates and entries that are not external networks.
 func foreign(list []Nearby) (kept []Nearby) {
 	seen := make(map[netip.Prefix]bool)
 	for _, n := range list {
@@ -87,10 +86,9 @@ func foreign(list []Nearby) (kept []Nearby) {
 	return kept
 }
 
-// Overlaps compares the networks of tasks with those that a machine reaches by
-// itself. conflicts are those that lose machines to tasks; wider are
-// networks that only a route leads to, and of which tasks take a part: whether
-// anybody is there, nobody here can tell.
+// Overlaps compares task networks with host networks. conflicts reports the overlaps that make
+// hosts unreachable. wider reports routed networks that contain a task network; this node cannot
+// determine whether any host uses that range.
 func Overlaps(tasks []netip.Prefix, near []Nearby) (conflicts, wider error) {
 	var both [2][]error
 	for _, n := range near {
@@ -110,9 +108,8 @@ func Overlaps(tasks []netip.Prefix, near []Nearby) (conflicts, wider error) {
 	return errors.Join(both[0]...), errors.Join(both[1]...)
 }
 
-// loses reports whether machines of the network cannot be reached while tasks
-// have addresses of the subnet. Whether anybody is behind a wider route, nobody
-// here can tell.
+// loses reports whether hosts in the network become unreachable while tasks use the subnet. For a
+// wider route, this node cannot determine whether any host is affected.
 func (n Nearby) loses(subnet netip.Prefix) bool {
 	return n.Prefix.Overlaps(subnet) && (n.Own || n.Prefix.Bits() >= subnet.Bits())
 }
@@ -122,7 +119,7 @@ func overlap(with string, n Nearby) error {
 		"move the machine to other addresses, or found the cluster with another --default-addr-pool", n.what(), with)
 }
 
-// what is the network as the machine knows it.
+// what describes the network as one of the host's networks or routes.
 func (n Nearby) what() string {
 	if n.Own {
 		return "network " + n.String()
@@ -130,9 +127,9 @@ func (n Nearby) what() string {
 	return "route to " + n.String()
 }
 
-// leaveOut returns the Want without the networks that the machine reaches by
-// itself, see apart, and has Attach refuse tasks of these. It looks at the
-// machine with full, or if the networks are others than before.
+// leaveOut returns the Want without the networks that overlap host networks (see apart), and makes
+// Attach reject tasks in them. It inspects the host only if full is set or the networks have
+// changed.
 func leaveOut(p *Plane, k *kernel, w *Want, full bool) (*Want, error) {
 	if !full && p.known != nil && reflect.DeepEqual(w.Networks, p.networks) {
 		return w.without(networksLeftOut(p)), nil
@@ -148,7 +145,8 @@ func leaveOut(p *Plane, k *kernel, w *Want, full bool) (*Want, error) {
 	return w.without(out), nil
 }
 
-// toLeaveOut looks at the machine and returns which networks it should not know, and why.
+// toLeaveOut inspects the host and returns the networks that must not be programmed, with the
+// reasons.
 func toLeaveOut(p *Plane, k *kernel, w *Want) (map[string]error, error) {
 	near, err := nearbyOf(k)
 	if err != nil {
@@ -159,16 +157,16 @@ func toLeaveOut(p *Plane, k *kernel, w *Want) (map[string]error, error) {
 	return apart(w, slices.Concat(w.Tasks, slices.Collect(maps.Values(p.attached))), near), nil
 }
 
-// networksLeftOut returns the networks that the kernel does not hold, and why. It
-// is not changed.
+// networksLeftOut returns the networks that are not programmed, with the reasons. The map is never
+// modified.
 func networksLeftOut(p *Plane) map[string]error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.leftOut
 }
 
-// apart returns which networks a machine should not know, and why: it reaches
-// others by their addresses, and none of these tasks is in them.
+// apart returns the networks that a host must not program, with the reasons: they overlap host
+// networks, and none of the tasks is attached to them.
 func apart(w *Want, tasks []Task, near []Nearby) map[string]error {
 	used := make(set[string])
 	for _, t := range tasks {
@@ -192,7 +190,7 @@ func apart(w *Want, tasks []Task, near []Nearby) map[string]error {
 	return out
 }
 
-// without leaves out networks, in which no task here is.
+// without returns the Want without the given networks, which no local task uses.
 func (w *Want) without(networks map[string]error) *Want {
 	if len(networks) == 0 {
 		return w
@@ -219,9 +217,9 @@ func tunnelRanges() []netip.Prefix {
 	return []netip.Prefix{netip.PrefixFrom(tunnel4(0), 17).Masked(), netip.PrefixFrom(tunnel6(0), 64), netip.PrefixFrom(wireguard4(0), wireguardBits)}
 }
 
-// inTunnel reports whether the network is inside of what nodes have in the
-// tunnel. The whole of 169.254.0.0/16, which many machines have, is not: nodes
-// are reached by routes of their own. Nor is what clouds serve metadata at.
+// inTunnel reports whether the network lies inside the nodes' tunnel address ranges. The whole of
+// 169.254.0.0/16, which many hosts have, does not count, because nodes have more specific routes.
+// Cloud metadata ranges do not count either.
 func inTunnel(p netip.Prefix) bool {
 	if p.Bits() >= 24 && p.Addr().Is4() && slices.Contains([]byte{169, 170}, p.Addr().As4()[2]) {
 		return false // see tunnel4
@@ -229,18 +227,17 @@ func inTunnel(p netip.Prefix) bool {
 	return slices.ContainsFunc(tunnelRanges(), func(t netip.Prefix) bool { return t.Overlaps(p) && p.Bits() >= t.Bits() })
 }
 
-// Neighbourhood looks at what a machine reaches by itself, beside its data plane.
+// Neighbourhood checks the host's own networks against its data plane.
 type Neighbourhood struct{ Plane *Plane }
 
-// Overlapping is what of the machine's networks overlaps with those of the
-// cluster, see [Overlaps].
+// Overlapping reports the host networks that overlap cluster networks; see [Overlaps].
 func (n Neighbourhood) Overlapping(context.Context) error {
 	conflicts, _, err := n.look()
 	return errors.Join(err, conflicts)
 }
 
-// LeftOut is which of the cluster's networks the node does not know, because the
-// machine reaches others by their addresses.
+// LeftOut reports the cluster networks that this node does not program because they overlap host
+// networks.
 func (n Neighbourhood) LeftOut(context.Context) error {
 	var lines []error
 	out := networksLeftOut(n.Plane)
@@ -250,8 +247,7 @@ func (n Neighbourhood) LeftOut(context.Context) error {
 	return errors.Join(lines...)
 }
 
-// Covering is what the machine has wider routes to than the cluster's networks
-// that they cover; see [Overlaps].
+// Covering reports the host routes that cover a smaller cluster network; see [Overlaps].
 func (n Neighbourhood) Covering(context.Context) error {
 	_, wider, err := n.look()
 	return errors.Join(err, wider)
@@ -276,16 +272,16 @@ func (n Neighbourhood) look() (conflicts, wider, err error) {
 	return conflicts, wider, err
 }
 
-// maxNodeAddrs is the most addresses that a node tells. Others hold each of
-// them together with each of the node's tasks.
+// maxNodeAddrs is the maximum number of addresses that a node reports. Other nodes store each
+// address once for each of the node's tasks.
 const maxNodeAddrs = 16
 
-// maxNodeNetworks bounds what a machine with very many bridges tells.
+// maxNodeNetworks limits the networks reported by a host with very many bridges.
 const maxNodeNetworks = 64
 
-// TaskMTU returns the size of the largest packet, in bytes, that tasks of this
-// machine and of others send each other by its data-path address: in plain text, and
-// encrypted. It looks in the network namespace of the calling thread.
+// TaskMTU returns the plain and the encrypted MTU, in bytes, between tasks on this host and on
+// other hosts over the given data-path address. It uses the network namespace of the calling
+// thread.
 func TaskMTU(underlay netip.Addr) (plain, encrypted int, err error) {
 	k, err := openKernel()
 	if err != nil {
@@ -300,11 +296,10 @@ func TaskMTU(underlay netip.Addr) (plain, encrypted int, err error) {
 	return plain, plain - encryptedOverhead, nil
 }
 
-// NodeAddrs returns, in order, the addresses that this machine's processes may
-// call other nodes from, beside its data-path address: at most 16, neither
-// loopback nor link-local ones, nor those of the data plane; and the networks that
-// all of these and the data-path address are in, at most 64. It looks in the
-// network namespace of the calling thread.
+// NodeAddrs returns the sorted source addresses, other than the data-path address, that this host's
+// processes may use to reach other nodes. It returns at most 16, and excludes loopback, link-local
+// and data plane addresses. It also returns at most 64 networks: those that contain these addresses
+// and the data-path address. It uses the network namespace of the calling thread.
 func NodeAddrs(underlay netip.Addr) (addrs []netip.Addr, networks []netip.Prefix, err error) {
 	devices, err := net.Interfaces()
 	if err != nil {
@@ -316,7 +311,7 @@ func NodeAddrs(underlay netip.Addr) (addrs []netip.Addr, networks []netip.Prefix
 		}
 		list, err := dev.Addrs()
 		if err != nil {
-			continue // the device has just gone
+			continue // the device was just removed
 		}
 		for _, a := range list {
 			p, err := netip.ParsePrefix(a.String())

@@ -40,8 +40,8 @@ func TestOverlaps(t *testing.T) {
 	}
 }
 
-// TestNodeInTheNetworkOfTasks: a node says so once it is, and not of what is its
-// own.
+// TestNodeInTheNetworkOfTasks checks that a node reports when a host network overlaps a task
+// network, and ignores its own addresses and routes.
 func TestNodeInTheNetworkOfTasks(t *testing.T) {
 	l := newLab(t, 2, true)
 	l.apply()
@@ -71,8 +71,8 @@ func TestNodeInTheNetworkOfTasks(t *testing.T) {
 	}
 }
 
-// TestNetworkLeftOut: a node that reaches others by the addresses of a network
-// leaves that one out, and has tasks in the others; unless a task is in it.
+// TestNetworkLeftOut checks that a node skips a network that overlaps a host network, unless a
+// local task is in it. It still runs tasks in the other networks.
 func TestNetworkLeftOut(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()

@@ -45,7 +45,7 @@ func TestNodeAddrs(t *testing.T) {
 	if d := cmp.Diff(want, got, cmpopts.EquateComparable(netip.Addr{})); d != "" {
 		t.Errorf("addresses (-want +got):\n%s", d)
 	}
-	// That of the data-path address is among them, and each is there once.
+	// The data-path address's network is included, and each network appears once.
 	if text, want := fmt.Sprint(networks), "[10.77.0.0/24 192.0.2.0/24 2001:db8::/64 fd77::/64]"; text != want {
 		t.Errorf("it is in the networks %s, want %s", text, want)
 	}

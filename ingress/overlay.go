@@ -11,10 +11,9 @@ import (
 	"github.com/muster/muster/ingress/wireguard"
 )
 
-// overlay is one of the node's VXLAN devices. The first leads published ports and
-// plain networks to other nodes, the other one encrypted networks: its frames go
-// from node to node within WireGuard. Where published ports are encrypted so is all
-// else, and there is only the first.
+// overlay is one of the node's VXLAN devices. The first carries published ports and unencrypted
+// networks to other nodes. The second carries encrypted networks, whose frames travel inside
+// WireGuard. If published ports are encrypted, all traffic is, and only the first device exists.
 type overlay struct {
 	name      string
 	vni       int
@@ -23,7 +22,7 @@ type overlay struct {
 	ipv6      bool
 }
 
-// overlays returns the devices that the node needs, that of published ports first.
+// overlays returns the devices that the node needs, starting with the device for published ports.
 func overlays(w *Want, f facts) []overlay {
 	list := []overlay{{name: Overlay, vni: f.vni, encrypted: allEncrypted(w.Networks)}}
 	if !list[0].encrypted && slices.ContainsFunc(w.Networks, func(n Network) bool { return n.Encrypted }) {
@@ -40,18 +39,18 @@ func overlays(w *Want, f facts) []overlay {
 	return list
 }
 
-// allEncrypted reports whether published ports are encrypted, and with them all else.
+// allEncrypted reports whether published ports, and therefore all networks, are encrypted.
 func allEncrypted(networks []Network) bool {
 	return slices.ContainsFunc(networks, func(n Network) bool { return n.Ingress && n.Encrypted })
 }
 
-// leadsPorts reports whether published ports lead to other nodes by the device.
+// leadsPorts reports whether the device carries published ports to other nodes.
 func (o overlay) leadsPorts() bool { return o.name == Overlay }
 
-// carries reports whether the device leads to the network's tasks.
+// carries reports whether the device carries the network's traffic.
 func (o overlay) carries(n Network) bool { return n.Encrypted == o.encrypted }
 
-// end is where the node's frames come from, and where those for it are sent.
+// end returns the node's VXLAN tunnel endpoint address.
 func (o overlay) end(n Node) netip.Addr {
 	if o.encrypted {
 		return wireguard4(n.Index)
@@ -59,7 +58,7 @@ func (o overlay) end(n Node) netip.Addr {
 	return n.Underlay.Unmap()
 }
 
-// tunnels are the node's addresses on the device, IPv4 and, if it has any, IPv6.
+// tunnels returns the node's addresses on the device: IPv4 and, if supported, IPv6.
 func (o overlay) tunnels(index uint32) []netip.Addr {
 	switch {
 	case !o.ipv6:
@@ -70,19 +69,19 @@ func (o overlay) tunnels(index uint32) []netip.Addr {
 	return []netip.Addr{tunnel4(index), encryptedTunnel6(index)}
 }
 
-// plan adds the device and the ways by it to s.
+// plan adds the device and its routes to s.
 func (o overlay) plan(s *state, w *Want, f facts) {
 	s.overlays[o.name] = device{
 		vni: o.vni, port: f.port, local: o.end(w.Self), mac: nodeMAC(w.Self.Index), mtu: o.mtu, group: overlayGroup, up: true,
 	}
-	// A client's packets come by the node it called, and not where the route
-	// to it leads; there may be no route to it at all.
+	// A client's packets arrive via the node that it connected to, not via the reverse route. There
+	// may be no route to the client at all.
 	s.sysctls.add(setting{"net/ipv4/conf/" + o.name + "/rp_filter", looseFilter(f.strict)})
 	s.sysctls.add(setting{"net/ipv4/conf/" + o.name + "/forwarding", "1"})
-	// A process of this node calls 127.0.0.1: replies to it come from here.
+	// Replies to a local process that connected to 127.0.0.1 arrive on this device.
 	s.sysctls.add(setting{"net/ipv4/conf/" + o.name + "/route_localnet", "1"})
 	if o.ipv6 {
-		// Or any other node could make itself this one's router.
+		// Otherwise any other node could make itself this node's router.
 		s.sysctls.add(setting{"net/ipv6/conf/" + o.name + "/accept_ra", "0"})
 		s.sysctls.add(setting{"net/ipv6/conf/" + o.name + "/forwarding", "1"})
 		s.sysctls.add(setting{"net/ipv6/conf/" + o.name + "/disable_ipv6", "0"})
@@ -100,12 +99,12 @@ func (o overlay) plan(s *state, w *Want, f facts) {
 	}
 }
 
-// filterOfAll is the filter of sources that all devices have at least, but for 2,
-// which is looser than 1.
+// filterOfAll is the minimum reverse-path filter setting of all devices. Note that 2 is looser than
+// 1.
 const filterOfAll = "net/ipv4/conf/all/rp_filter"
 
-// looseFilter is the setting of a device that lets packets in from wherever there
-// is a route to, or, which saves looking for one, from anywhere.
+// looseFilter returns the rp_filter value that accepts packets from any routable source, or from
+// any source at all, which saves the route lookup.
 func looseFilter(strict bool) string {
 	if strict {
 		return "2"
@@ -113,8 +112,8 @@ func looseFilter(strict bool) string {
 	return "0"
 }
 
-// mtuTo is the MTU of a route to an address behind another node, in bytes; 0 where the
-// path there carries what the device does.
+// mtuTo returns the MTU, in bytes, of a route to an address behind another node. It returns 0 if
+// the path supports the device's MTU.
 func (o overlay) mtuTo(n Node, a netip.Addr) int {
 	if n.PathMTU == 0 {
 		return 0
@@ -129,7 +128,7 @@ func (o overlay) mtuTo(n Node, a netip.Addr) int {
 	return min(max(mtu, least), o.mtu)
 }
 
-// planNode leads to another node and to its tasks.
+// planNode adds the routes to another node and to its tasks.
 func (o overlay) planNode(s *state, n Node, networks map[string]Network) {
 	m := nodeMAC(n.Index)
 	s.frames.add(frame{o.name, m, o.end(n)})
@@ -161,8 +160,8 @@ func (o overlay) planNode(s *state, n Node, networks map[string]Network) {
 	}
 }
 
-// encryption returns what the node's WireGuard device should be, nil if nothing is
-// encrypted. Nodes that have no key are left out: they are not reached by it.
+// encryption returns the desired state of the node's WireGuard device, or nil if nothing is
+// encrypted. Nodes without a key are omitted and are unreachable through it.
 func encryption(w *Want, f facts) *wireguard.Want {
 	list := overlays(w, f)
 	last := list[len(list)-1]
@@ -181,9 +180,9 @@ func encryption(w *Want, f facts) *wireguard.Want {
 	return want
 }
 
-// Unencrypted returns why this node cannot encrypt although networks ask for it:
-// their tasks here are not reached from other nodes. Where all is encrypted that is
-// the data plane's Trouble.
+// Unencrypted returns an error if networks require encryption and this node cannot provide it.
+// Other nodes then cannot reach those networks' local tasks. If all traffic is encrypted, the data
+// plane's Trouble reports this instead.
 func Unencrypted(p *Plane) error {
 	if w := p.want.Load(); w == nil || allEncrypted(w.Networks) {
 		return nil
@@ -191,7 +190,7 @@ func Unencrypted(p *Plane) error {
 	return p.encryption.Trouble()
 }
 
-// encrypted tells which nodes are not reached where traffic is encrypted.
+// encrypted reports the nodes that encrypted traffic does not reach.
 func (p prober) encrypted(context.Context) (findings []Finding, err error) {
 	if !slices.ContainsFunc(p.want.Networks, func(n Network) bool { return n.Encrypted }) {
 		return nil, nil

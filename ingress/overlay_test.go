@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/ingress/wireguard"
 )
 
-// TestEncryption: WireGuard knows the nodes that have a key, and only where something
-// is encrypted. An encrypted frame of full size fits into the device below.
+// TestEncryption checks that WireGuard is configured only if something is encrypted, with the nodes
+// that have a key as peers. A full-size encrypted frame fits the underlying device.
 func TestEncryption(t *testing.T) {
 	v6 := encryptedExample(false)
 	v6.Self.Underlay, v6.Nodes[0].Underlay = addr("fd77::101"), addr("fd77::102")

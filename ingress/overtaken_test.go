@@ -8,16 +8,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestOvertakenByAChange: the beginning of a connection that a change of its
-// port's endpoints overtakes in the kernel, so that it is not translated, is
-// not refused but sent again.
+// TestOvertakenByAChange covers a connection's first packet that races with an endpoint change in
+// the kernel and is not translated. It must be retransmitted instead of refused.
 func TestOvertakenByAChange(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	a := l.task(0, "a")
 	l.ports = []Port{{Protocol: unix.IPPROTO_TCP, Published: 8001, Endpoints: []Endpoint{endpoint(a)}}}
 	l.apply()
-	// As the packet finds the balancer that has no rules yet.
+	// Simulate a packet that reaches a balancer with no rules yet.
 	for _, family := range []string{"ip", "ip6"} {
 		l.in(l.nodes[0].netns, "nft", "flush", "chain", family, "muster", "d1_1")
 	}

@@ -13,7 +13,7 @@ func TestPace(t *testing.T) {
 	const ms = time.Millisecond
 	tests := map[string]struct {
 		looks []look
-		after time.Duration // the end of the last look
+		after time.Duration // time since the last check ended
 		want  time.Duration
 	}{
 		"before the first look":          {nil, 0, settle},
@@ -42,7 +42,7 @@ func TestPace(t *testing.T) {
 	}
 }
 
-// TestNoticesWithoutEnd: where others change things all the time there are looks all the same.
+// TestNoticesWithoutEnd checks that constant external changes do not postpone drift checks forever.
 func TestNoticesWithoutEnd(t *testing.T) {
 	var p pace
 	now := time.Now()
@@ -59,7 +59,8 @@ func TestNoticesWithoutEnd(t *testing.T) {
 	}
 }
 
-// TestRest: changes one after the other take half of the time, and never stand still for long.
+// TestRest checks that back-to-back changes use half of the time, and that the delay between them
+// is limited.
 func TestRest(t *testing.T) {
 	for took, want := range map[time.Duration]time.Duration{
 		0: leastRest, time.Microsecond: leastRest, 50 * time.Millisecond: 50 * time.Millisecond, time.Minute: mostRest,
@@ -70,7 +71,7 @@ func TestRest(t *testing.T) {
 	}
 }
 
-// TestSpent: what applying takes of a core is known, and not how long it waited for one.
+// TestSpent checks that applying records its CPU time, excluding time spent waiting for a CPU.
 func TestSpent(t *testing.T) {
 	l := newLab(t, 1, false)
 	p := l.nodes[0].plane

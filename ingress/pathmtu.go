@@ -18,13 +18,14 @@ const (
 	// double up to surveyPeriod.
 	firstSurvey  = time.Second
 	surveyPeriod = 5 * time.Minute
-	// surveyBatch is how many nodes are asked at once: their answers share a socket's buffer.
+	// surveyBatch is the number of nodes that are probed concurrently. Their replies share one socket
+	// buffer.
 	surveyBatch = 4
 )
 
-// discoverPaths finds out how large a packet the path to each node carries, and has
-// the routes there say so, until ctx is done. It probes (RFC 4821): routers' word may
-// be filtered, and the kernel does not pass it on to those for whom it forwards.
+// discoverPaths discovers the path MTU to each node and sets it on the routes to that node, until
+// ctx is done. It uses probes (RFC 4821), because ICMP errors from routers may be filtered, and the
+// kernel does not relay them to the senders of forwarded packets.
 func discoverPaths(ctx context.Context, p *Plane) {
 	tick := time.NewTicker(firstSurvey)
 	defer tick.Stop()
@@ -57,7 +58,7 @@ func discoverPaths(ctx context.Context, p *Plane) {
 	}
 }
 
-// withPathMTUs returns the Want with the sizes that were found, by underlay address.
+// withPathMTUs returns the Want with the discovered path MTUs, which are keyed by underlay address.
 func (w *Want) withPathMTUs(mtus map[netip.Addr]int) *Want {
 	next := *w
 	next.Nodes = slices.Clone(w.Nodes)
@@ -67,11 +68,11 @@ func (w *Want) withPathMTUs(mtus map[netip.Addr]int) *Want {
 	return &next
 }
 
-// surveySchedule is since when each node is known and when its path is surveyed next,
-// by underlay address.
+// surveySchedule records when each node was first seen and when its path is surveyed next, by
+// underlay address.
 type surveySchedule map[netip.Addr]struct{ since, next time.Time }
 
-// due returns the nodes whose turn it is, and forgets those that are gone.
+// due returns the nodes that are due for a survey, and deletes the entries of removed nodes.
 func (s *surveySchedule) due(nodes []Node, now time.Time) (due []Node) {
 	next := make(surveySchedule, len(nodes))
 	for _, n := range nodes {
@@ -88,14 +89,14 @@ func (s *surveySchedule) due(nodes []Node, now time.Time) (due []Node) {
 	return due
 }
 
-// survey sorts nodes by what the tunnel to them carries.
+// survey classifies nodes by the packet sizes that their tunnel carries.
 type survey struct {
 	silent, narrow, wide []Node
-	// most is what largest says of each narrow one.
+	// most is the result of largest for each narrow node.
 	most []int
 }
 
-// surveyPaths asks nodes for answers to small packets, and to those of mtu bytes.
+// surveyPaths probes nodes with small packets and with packets of mtu bytes.
 func surveyPaths(ctx context.Context, netns string, w *Want, nodes []Node, mtu int) (s survey, err error) {
 	err = namespace.In(netns, func() error {
 		small, err := tunnelsCarry(ctx, w, nodes, smallEcho)
@@ -114,8 +115,8 @@ func surveyPaths(ctx context.Context, netns string, w *Want, nodes []Node, mtu i
 	return s, err
 }
 
-// update returns the MTUs of the narrow paths to all nodes after the survey of some.
-// Of a node that did not tell, it stays what it was.
+// update returns the MTUs of the narrow paths to all nodes after a survey of some. A node that did
+// not respond keeps its previous value.
 func (s survey) update(before map[netip.Addr]int, all []Node) map[netip.Addr]int {
 	mtus := make(map[netip.Addr]int)
 	for _, n := range all {
@@ -134,11 +135,11 @@ func (s survey) update(before map[netip.Addr]int, all []Node) map[netip.Addr]int
 	return mtus
 }
 
-// largest returns the size of the largest packets below a size that each node
-// itself answers, in bytes; 0 if it answers none, as where its rules drop what is
-// for itself.
+// largest returns, for each node, the largest packet below size that the node itself replies to, in
+// bytes. It returns 0 if there is no reply, for example because the node's firewall drops its
+// input.
 func largest(ctx context.Context, nodes []Node, size int) ([]int, error) {
-	const parts = 16 // of what is left, each time
+	const parts = 16 // divisions of the remaining range in each round
 	most, less, step := make([]int, len(nodes)), slices.Repeat([]int{size}, len(nodes)), make([]int, len(nodes))
 	for {
 		var echoes []echo.Request
@@ -163,13 +164,13 @@ func largest(ctx context.Context, nodes []Node, size int) ([]int, error) {
 		}
 		for i := range nodes {
 			if less[i] = min(less[i], most[i]+step[i]); most[i] == 0 {
-				less[i] = 0 // it answers none
+				less[i] = 0 // no replies
 			}
 		}
 	}
 }
 
-// chosen returns those for which yes holds.
+// chosen returns the nodes for which yes is true.
 func chosen(nodes []Node, yes []bool) (list []Node) {
 	for i, n := range nodes {
 		if yes[i] {
@@ -187,11 +188,10 @@ func not(list []bool) []bool {
 	return inverse
 }
 
-// tunnelsCarry reports of each node whether it answers packets of a size, in
-// bytes. Those that do not are asked once more at an address that no task has:
-// the "unreachable" of their kernels comes back by the same way, also where
-// their own rules drop what is for the node itself. That is the second choice
-// because kernels send few of these a second.
+// tunnelsCarry reports for each node whether it replies to packets of size bytes. Nodes that do not
+// reply are probed again at an address that no task has. Their kernel's ICMP unreachable error
+// returns over the same path, even if their firewall drops input to the node itself. This is only a
+// fallback, because kernels rate-limit these errors.
 func tunnelsCarry(ctx context.Context, w *Want, nodes []Node, size int) ([]bool, error) {
 	var echoes []echo.Request
 	for _, n := range nodes {

@@ -9,19 +9,19 @@ import (
 	"time"
 )
 
-// TestNarrowPath: the path to one of two other nodes carries less than the devices
-// do. Tasks send smaller packets there, and only there.
+// TestNarrowPath makes the path MTU to one of two other nodes smaller than the device MTU. Tasks
+// must send smaller packets to that node only.
 func TestNarrowPath(t *testing.T) {
 	for name, tt := range map[string]struct {
 		v6     bool
 		narrow func(l *lab)
 		mtu    int
 	}{
-		// A veth takes 4 bytes more than its MTU, for a VLAN's tag.
+		// A veth accepts 4 bytes more than its MTU, for a VLAN tag.
 		"large packets vanish": {false, func(l *lab) { l.ip(l.nodes[1].netns, "link set e0 mtu 1396") }, 1350},
 		"a router refuses them": {true, func(l *lab) {
 			l.in(l.client, "sysctl", "-qw", "net.ipv6.conf.all.forwarding=1")
-			l.ip(l.client, "addr add fe80::2/64 dev e0 nodad") // which a router looks for neighbours from
+			l.ip(l.client, "addr add fe80::2/64 dev e0 nodad") // source address for the router's neighbor discovery
 			l.ip(l.client, "route add %s dev e0 mtu lock 1400", l.nodes[1].Underlay)
 			l.ip(l.nodes[0].netns, "route add %s via %s", l.nodes[1].Underlay, l.addr6(1))
 		}, 1330},

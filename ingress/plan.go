@@ -13,15 +13,15 @@ import (
 	"github.com/muster/muster/ingress/wireguard"
 )
 
-// facts are what a plan needs to know of the node.
+// facts are the node properties that a plan depends on.
 type facts struct {
 	underlay string // the device that has the underlay address
 	mtu      int    // of that device
 	ipv6     bool   // the kernel has IPv6
-	// zones says that the kernel has conntrack zones, or may have them.
+	// zones is set if the kernel supports conntrack zones, or may support them.
 	zones bool
-	// strict says that net.ipv4.conf.all.rp_filter is 1: each device's own
-	// setting then counts only if it is larger.
+	// strict is set if net.ipv4.conf.all.rp_filter is 1. A device's own setting then applies only if
+	// it is larger.
 	strict bool
 	// noPickup is ruleset.Names.NoPickup.
 	noPickup bool
@@ -29,7 +29,7 @@ type facts struct {
 	port     int
 }
 
-// plan returns what the kernel should hold. The want must be valid.
+// plan returns the desired kernel state. The want must be valid.
 func plan(w *Want, f facts) *state {
 	s := planElements(w, f)
 	for _, fam := range tableFamilies(f.ipv6) {
@@ -41,8 +41,8 @@ func plan(w *Want, f facts) *state {
 	return s
 }
 
-// planElements is plan without the rules that every packet meets. They are costly
-// to make, and the same on both sides of a change.
+// planElements is plan without the rules that every packet traverses. They are expensive to build
+// and equal on both sides of a change.
 func planElements(w *Want, f facts) *state {
 	s := newState()
 	planForwarding(s, f)
@@ -63,14 +63,15 @@ func tableFamilies(ipv6 bool) []nftables.TableFamily {
 	return []nftables.TableFamily{nftables.TableFamilyIPv4}
 }
 
-// planForwarding lets the node forward, and forget a connection with its reset: the kernel
-// keeps those that the server reset for 10 s, and sends what the client begins meanwhile from
-// the same port to the same server, which may be a task that has left or is about to. Of
-// SCTP it cannot be told that: to the kernel an association begins as one that is closed.
+// planForwarding enables forwarding and makes conntrack delete a connection when it is reset. By
+// default, the kernel keeps a connection that the server reset for 10 s. During that time it sends
+// new connections from the same client port to the same server, which may be a task that has
+// stopped or is stopping. This is not possible for SCTP, because conntrack starts an association in
+// the closed state.
 func planForwarding(s *state, f facts) {
 	s.sysctls.add(setting{"net/netfilter/nf_conntrack_tcp_timeout_close", "0"})
 	s.sysctls.add(setting{"net/ipv4/ip_forward", "1"})
-	// A device may be set apart from that.
+	// A device may override the global setting.
 	s.sysctls.add(setting{"net/ipv4/conf/" + f.underlay + "/forwarding", "1"})
 	if f.ipv6 {
 		s.sysctls.add(setting{"net/ipv6/conf/all/forwarding", "1"})
@@ -78,9 +79,8 @@ func planForwarding(s *state, f facts) {
 	}
 }
 
-// planRouting adds what does not depend on other nodes: packets without our
-// mark skip the rules of all nodes, and an address without a task is
-// unreachable rather than sent to the outside.
+// planRouting adds the routing that is independent of other nodes. Packets without our mark skip
+// the per-node rules. An address without a task is unreachable instead of being routed externally.
 func planRouting(s *state, w *Want, f facts) {
 	for _, v6 := range []bool{false, true} {
 		if v6 && !f.ipv6 {
@@ -100,18 +100,18 @@ func names(w *Want, f facts) ruleset.Names {
 		MarkTag: markTag, MarkTagMask: markTagMask, HostAccessGroup: hostAccessGroup,
 		VNI: uint32(f.vni), EncryptedVNI: uint32(encryptedVNI(f)), VXLANPort: uint16(f.port), NoPickup: f.noPickup,
 	}
-	if allEncrypted(w.Networks) { // the one device that there is has the first
+	if allEncrypted(w.Networks) { // the only device uses the first VNI
 		n.VNI, n.EncryptedVNI = n.EncryptedVNI, n.VNI
 	}
 	return n
 }
 
-// isPublished reports whether a port is valid, and one of this node.
+// isPublished reports whether a port is valid and published on this node.
 func (p *Port) isPublished() bool {
 	return canPublish(p.Protocol) && (!p.HostMode || len(p.Endpoints) > 0)
 }
 
-// owns reports whether the cluster is reached by the port on this node.
+// owns reports whether this node uses the port for cluster traffic.
 func (w *Want) owns(p Port) bool { return slices.Contains(w.Own, Listener{p.Protocol, p.Published}) }
 
 type portKey struct {
@@ -119,11 +119,11 @@ type portKey struct {
 	port  uint16
 }
 
-// String is the port as people write it: "8111/tcp".
+// String formats the port as "8111/tcp".
 func (k portKey) String() string { return fmt.Sprintf("%d/%s", k.port, ruleset.ProtocolName(k.proto)) }
 
-// published returns the endpoints of each port in one family, in order of
-// address, so that one set of endpoints always gives one state.
+// published returns the endpoints of each port in one family. They are sorted by address, so that a
+// set of endpoints always yields the same state.
 func published(w *Want, v6 bool) map[portKey][]netip.AddrPort {
 	m := make(map[portKey][]netip.AddrPort)
 	for _, p := range w.Ports {
@@ -147,7 +147,7 @@ func published(w *Want, v6 bool) map[portKey][]netip.AddrPort {
 	return m
 }
 
-// subnets returns the subnets of a family without those inside of others.
+// subnets returns the subnets of a family, omitting those contained in others.
 func subnets(w *Want, v6 bool) []netip.Prefix {
 	var list []netip.Prefix
 	for _, p := range w.subnets() {
@@ -158,9 +158,10 @@ func subnets(w *Want, v6 bool) []netip.Prefix {
 	return outermost(list)
 }
 
-// outermost returns the prefixes, of one family, that are not inside of others.
+// outermost returns the prefixes, all of one family, that are not contained in others.
 func outermost(list []netip.Prefix) (apart []netip.Prefix) {
-	// So each comes right behind the one that it is inside of, or what else is in that.
+	// Sorting puts each prefix after the prefix that contains it, with only that prefix's other
+	// subnets in between.
 	slices.SortFunc(list, func(a, b netip.Prefix) int { return cmp.Or(a.Addr().Compare(b.Addr()), a.Bits()-b.Bits()) })
 	for _, p := range list {
 		if len(apart) == 0 || !apart[len(apart)-1].Overlaps(p) {
@@ -170,8 +171,8 @@ func outermost(list []netip.Prefix) (apart []netip.Prefix) {
 	return apart
 }
 
-// within reports whether an address is in one of the prefixes, which are as subnets
-// returns them.
+// within reports whether an address is in one of the prefixes, which must be in the form that
+// subnets returns.
 func within(subnets []netip.Prefix, a netip.Addr) bool {
 	i, begins := slices.BinarySearchFunc(subnets, a, func(p netip.Prefix, a netip.Addr) int { return p.Addr().Compare(a) })
 	return begins || i > 0 && subnets[i-1].Contains(a)

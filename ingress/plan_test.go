@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/internal/sharded"
 )
 
-// render lists all of a state but the rules of tables, which nft shows.
+// render formats a state, except for the tables' rules, which nft shows.
 func render(s *state) string {
 	var b strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(s.overlays)) {
@@ -55,12 +55,12 @@ func texts[T comparable](s set[T]) []string {
 
 func addr(s string) netip.Addr { return netip.MustParseAddr(s) }
 
-// attached is attached to the one network of these tests.
+// attached returns an attachment to the only network of these tests.
 func attached(addrs ...netip.Addr) []Attachment {
 	return []Attachment{{Network: "ingress", Addrs: addrs}}
 }
 
-// networks is that network.
+// networks returns that network with the given subnets.
 func networks(subnets ...string) []Network {
 	n := Network{ID: "ingress", Ingress: true}
 	for _, s := range subnets {
@@ -69,7 +69,8 @@ func networks(subnets ...string) []Network {
 	return []Network{n}
 }
 
-// example is a node of three, with one task of two, and all kinds of ports.
+// example returns the desired state of one of three nodes, with one of two tasks and every kind of
+// port.
 func example() *Want {
 	ep := func(s4, s6 string) Endpoint {
 		return Endpoint{Addr4: netip.MustParseAddrPort(s4), Addr6: netip.MustParseAddrPort(s6)}
@@ -84,7 +85,7 @@ func example() *Want {
 			},
 			{
 				ID: "n300", Index: 300, Underlay: addr("10.77.0.103"), Addrs: []netip.Addr{addr("fd77::103"), addr("203.0.113.9")},
-				Found: []netip.Addr{addr("10.77.0.103"), addr("fd77::103")}, // and not at the last that it names
+				Found: []netip.Addr{addr("10.77.0.103"), addr("fd77::103")}, // its last reported address is unverified
 			},
 		},
 		Tasks: []Task{{
@@ -183,8 +184,8 @@ func TestPlan(t *testing.T) {
 	}
 }
 
-// TestNodeClaimsTask: a node that says that it has the address of another one's task
-// gets nothing of what is for that, and does not speak as it.
+// TestNodeClaimsTask checks that a node that claims the address of another node's task can neither
+// receive that task's traffic nor impersonate it.
 func TestNodeClaimsTask(t *testing.T) {
 	w := example()
 	w.Nodes[1].Addrs = append(w.Nodes[1].Addrs, addr("10.88.0.0"), addr("10.88.0.11"), addr("10.88.255.255"), addr("fd88::11"))
@@ -193,8 +194,8 @@ func TestNodeClaimsTask(t *testing.T) {
 	}
 }
 
-// TestPlanOfTwoNetworks splits the example's network in two, IPv4 and IPv6:
-// the kernel holds the same, for it is told all networks.
+// TestPlanOfTwoNetworks splits the example's network into an IPv4 and an IPv6 network. The kernel
+// state is the same, because it covers all networks.
 func TestPlanOfTwoNetworks(t *testing.T) {
 	split := func(attachments []Attachment) (apart []Attachment) {
 		for _, a := range attachments {
@@ -226,7 +227,7 @@ func TestPlanOfTwoNetworks(t *testing.T) {
 	}
 }
 
-// TestRuleset compares what nft says of the tables in the kernel.
+// TestRuleset compares nft's listing of the kernel tables with golden files.
 func TestRuleset(t *testing.T) {
 	l := newLab(t, 1, false)
 	version := l.run("nft", "--version")
@@ -274,7 +275,8 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// TestBadNodeIsLeftOut: one node's bad claim freezes no other node's mesh.
+// TestBadNodeIsLeftOut checks that one node's invalid data does not block mesh updates on other
+// nodes.
 func TestBadNodeIsLeftOut(t *testing.T) {
 	tests := map[string]func(*Want){
 		"index too large":      func(w *Want) { w.Nodes[0].Index = MaxNodeIndex + 1 },
@@ -345,8 +347,8 @@ func TestBalanced(t *testing.T) {
 	}
 }
 
-// TestPlanOfAServiceThatMoves: with two virtual addresses of a family, one Want
-// still gives one state. Else the kernel would be found to differ, at random.
+// TestPlanOfAServiceThatMoves checks that planning is deterministic with two VIPs of one family.
+// Otherwise drift would be reported at random.
 func TestPlanOfAServiceThatMoves(t *testing.T) {
 	w := example()
 	w.Services = byVirtual(Service{Virtual: []netip.Addr{addr("10.88.9.250"), addr("10.88.9.249")}, Endpoints: w.Tasks[0].addrs()})

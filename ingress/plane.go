@@ -18,31 +18,31 @@ import (
 	"github.com/muster/muster/internal/histogram"
 )
 
-// DefaultResync is how often the kernel is compared with what it should hold
-// if nothing is noticed.
+// DefaultResync is how often the kernel is compared with the desired state in the absence of
+// notifications.
 const DefaultResync = 30 * time.Second
 
 // Config configures a Plane. The zero value of each field but TaskDir is usable.
 type Config struct {
 	// Netns is the path of the network namespace to work in; empty for that of the process.
 	Netns string
-	// TaskDir is where tasks have their network namespaces, each by its id. It is
-	// made if need be. Required when there are tasks.
+	// TaskDir is the directory for the tasks' network namespaces, named by task ID. It is created if
+	// needed. It is required if there are tasks.
 	TaskDir string
 	// VNI is the VXLAN network identifier, 1 to 2^24-1; DefaultVNI if zero.
 	VNI int
 	// Port is the UDP port of VXLAN; DefaultPort if zero.
 	Port int
-	// Resync is how often the kernel is compared with what it should hold; DefaultResync if zero.
+	// Resync is how often the kernel is compared with the desired state; DefaultResync if zero.
 	Resync time.Duration
-	// Encryption is how the node's WireGuard is kept; its network namespace and log
-	// are those of the plane. Without a key nothing can be encrypted.
+	// Encryption configures the node's WireGuard device. It uses the plane's network namespace and
+	// log. Without a key, nothing can be encrypted.
 	Encryption wireguard.Config
-	// Applied, if set, is called with the index of each Want once the kernel
-	// holds it. It must not block for long.
+	// Applied, if set, is called with the index of each Want once it is programmed in the kernel. It
+	// must not block for long.
 	Applied func(index uint64)
-	// Wake is told for which services connections wait, see [hold.Config]. Required
-	// when a port or a service is OnDemand.
+	// Wake is called with the services that have waiting connections; see [hold.Config]. It is
+	// required if a port or a service is OnDemand.
 	Wake func(ctx context.Context, serviceIDs []string) error
 	// Log is where to log; slog.Default() if nil.
 	Log *slog.Logger
@@ -54,26 +54,25 @@ type Plane struct {
 	log     *slog.Logger
 	changed chan struct{} // holds one token if want changed
 	watcher *watcher
-	// encryption keeps the device by which encrypted frames go.
+	// encryption manages the device that carries encrypted frames.
 	encryption *wireguard.Link
 	want       atomic.Pointer[Want]
 	repairs    atomic.Uint64
 	index      atomic.Uint64         // of the Want that was applied last
 	failure    atomic.Pointer[error] // of the last apply
-	spent      atomic.Int64          // ns of a core, on making the kernel hold what it should
+	spent      atomic.Int64          // CPU time spent on reconciling the kernel, in ns
 	syncs      histogram.Histogram
 
-	ready chan struct{} // closed when the overlay is there for the first time
+	ready chan struct{} // closed when the overlay first exists
 	made  sync.Once     // closes ready
 	mtu   atomic.Int64  // of tasks' devices, once ready
 
-	// applying lets one goroutine at a time change what apply changes, and
-	// guards what follows it.
+	// applying serializes the changes that apply makes, and guards the fields below.
 	applying *semaphore.Weighted
-	known    *state    // what the kernel holds if nobody else changed it, nil if that is not known
-	held     *Want     // of which known was made
-	knew     facts     // with which known was made
-	networks []Network // for which it was looked what the machine reaches by itself
+	known    *state    // kernel state unless modified externally; nil if unknown
+	held     *Want     // the Want that known was built from
+	knew     facts     // the facts that known was built with
+	networks []Network // the networks last checked against host networks
 	zoneless bool      // the kernel has no conntrack zones
 
 	census *census.Census[int]
@@ -82,13 +81,13 @@ type Plane struct {
 	mu       sync.Mutex
 	told     chan struct{}    // closed by the next Set
 	attached map[string]Task  // tasks attached by this process
-	leftOut  map[string]error // networks that the kernel does not hold, and why
-	detached map[string]bool  // tasks detached that Want may still name
+	leftOut  map[string]error // networks that are not programmed, with reasons
+	detached map[string]bool  // detached tasks that the Want may still list
 	busy     map[string]*taskLock
 	pathMTUs map[netip.Addr]int // of paths narrower than the device, by the node's underlay address
 }
 
-// taskLock serialises work on one task.
+// taskLock serializes work on one task.
 type taskLock struct {
 	*semaphore.Weighted
 	users int
@@ -124,8 +123,8 @@ func New(cfg Config) *Plane {
 	return p
 }
 
-// Set says what the kernel should hold from now on. It does not wait; of
-// several Wants set while one is applied, only the last counts.
+// Set sets the desired state. It does not block. If several Wants are set during an apply, only the
+// last is applied.
 func (p *Plane) Set(w *Want) {
 	w, bad := w.sound()
 	for _, err := range bad {
@@ -136,7 +135,7 @@ func (p *Plane) Set(w *Want) {
 	setWant(p, w)
 }
 
-// setWant leaves a Want for Run; p.mu is held.
+// setWant stores a Want for Run; p.mu is held.
 func setWant(p *Plane, w *Want) {
 	p.want.Store(w.withPathMTUs(p.pathMTUs))
 	close(p.told)
@@ -147,20 +146,19 @@ func setWant(p *Plane, w *Want) {
 	}
 }
 
-// Index is that of the last Want which the kernel held all of, 0 before.
+// Index returns the index of the last completely applied Want, or 0.
 func (p *Plane) Index() uint64 { return p.index.Load() }
 
-// Repairs is how many things had drifted in the kernel and were put right.
+// Repairs returns the number of drifted kernel entries that were repaired.
 func (p *Plane) Repairs() uint64 { return p.repairs.Load() }
 
-// SyncTimes is how long each attempt took to make the kernel hold what it should.
+// SyncTimes returns the durations of the attempts to reconcile the kernel.
 func SyncTimes(p *Plane) histogram.Counts { return p.syncs.Counts() }
 
 // HoldTrouble returns why connections to services at zero are not held, or nil.
 func HoldTrouble(p *Plane) error { return p.holder.Trouble() }
 
-// alone waits until nobody else changes what the kernel holds, or looks at all of
-// it.
+// alone acquires exclusive access to the kernel state, for a change or a full read.
 func alone(ctx context.Context, p *Plane) (release func(), err error) {
 	if err := p.applying.Acquire(ctx, 1); err != nil {
 		return nil, fmt.Errorf("wait for the data plane: %w", err)
@@ -180,7 +178,7 @@ func (p *Plane) in(f func(*kernel) error) error {
 	})
 }
 
-// lockTask waits until nobody else works on the task.
+// lockTask acquires the lock for one task.
 func lockTask(ctx context.Context, p *Plane, id string) (unlock func(), err error) {
 	p.mu.Lock()
 	l := p.busy[id]

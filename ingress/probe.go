@@ -24,11 +24,12 @@ import (
 )
 
 const (
-	// dialTimeout bounds how long a task may take to accept a connection.
+	// dialTimeout limits how long a task may take to accept a connection.
 	dialTimeout = 2 * time.Second
-	// refusalTime is how long it may take to hear that a datagram is refused.
+	// refusalTime is how long to wait for the rejection of a datagram.
 	refusalTime = 300 * time.Millisecond
-	// dials is how many tasks are asked at once, and maxFindings how many lines are told.
+	// dials is the number of tasks that are probed concurrently. maxFindings limits the reported
+	// lines.
 	dials       = 16
 	maxFindings = 50
 )
@@ -36,28 +37,28 @@ const (
 // Fault is a kind of [Finding].
 type Fault int
 
-// The faults that callers tell apart.
+// The faults that callers distinguish.
 const (
 	// OtherFault has only its text.
 	OtherFault Fault = iota
-	// TunnelSilent is a node that does not answer through a tunnel.
+	// TunnelSilent is a node that does not respond through a tunnel.
 	TunnelSilent
-	// PathNarrow is a node that answers small packets only.
+	// PathNarrow is a node that responds only to small packets.
 	PathNarrow
-	// ForwardDropped is a firewall rule that drops what this node forwards.
+	// ForwardDropped is a firewall rule that drops the packets this node forwards.
 	ForwardDropped
-	// PortShadowed is a published port that the machine itself listens on.
+	// PortShadowed is a published port that the host itself listens on.
 	PortShadowed
 )
 
 // Finding is one thing that is wrong with the network of a node.
 type Finding struct {
 	Fault Fault
-	// Text is one line for people.
+	// Text is a one-line, human-readable description.
 	Text string
-	// NodeID is the other node that it is about, if any.
+	// NodeID is the other affected node, if any.
 	NodeID string
-	// Ports are those that it is about, such as "4789/udp".
+	// Ports are the affected ports, such as "4789/udp".
 	Ports []string
 }
 
@@ -75,16 +76,15 @@ func appendError(list []Finding, err error) []Finding {
 	return list
 }
 
-// silentTunnel is the finding that a node does not answer on a UDP port.
+// silentTunnel returns the finding that a node does not respond on a UDP port.
 func silentTunnel(n Node, port uint16, text string) Finding {
 	return Finding{Fault: TunnelSilent, Text: text, NodeID: n.ID, Ports: []string{portKey{unix.IPPROTO_UDP, port}.String()}}
 }
 
-// Probe asks along the ways that requests take and lists, for people, what is
-// wrong: other nodes that do not answer through the tunnel, or not with
-// packets of full size, tasks there that accept no connection, devices that
-// do not forward, and rules of others that drop what is forwarded. It changes
-// nothing and takes some seconds where there is no answer.
+// Probe tests the paths that requests take and lists the problems in human-readable form. It finds
+// nodes that do not respond through the tunnel or drop full-size packets, remote tasks that accept
+// no connections, devices that do not forward, and third-party rules that drop forwarded packets.
+// It changes nothing. It takes a few seconds if a probe gets no response.
 func (p *Plane) Probe(ctx context.Context) []Finding {
 	w := p.want.Load()
 	if w == nil {
@@ -105,13 +105,13 @@ func (p *Plane) Probe(ctx context.Context) []Finding {
 	return findings
 }
 
-// prober asks along the ways of what a plane holds.
+// prober probes the paths of a plane's desired state.
 type prober struct {
 	*Plane
 	want *Want
 }
 
-// tunnels asks each node for an answer through the tunnel.
+// tunnels probes each node through the tunnel.
 func (p prober) tunnels(ctx context.Context) (findings []Finding, err error) {
 	w, mtu := p.want, int(p.mtu.Load())
 	if mtu == 0 {
@@ -141,7 +141,7 @@ func (p prober) tunnels(ctx context.Context) (findings []Finding, err error) {
 	return findings, nil
 }
 
-// at names a node by the address that people know.
+// at formats a node with the address that operators recognize.
 func (n Node) at() string { return fmt.Sprintf("%s (%s)", n.Underlay.Unmap(), n.ID) }
 
 // tasks connects to one published task of each node.
@@ -183,7 +183,7 @@ func endpointOn(w *Want, n Node) (e netip.AddrPort, published uint16, ok bool) {
 	return netip.AddrPort{}, 0, false
 }
 
-// dial connects from this node. A task that refuses answers as well.
+// dial connects from this node. A refused connection counts as a response.
 func (p prober) dial(ctx context.Context, to netip.AddrPort) error {
 	return namespace.In(p.cfg.Netns, func() error {
 		conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", to.String())
@@ -197,10 +197,10 @@ func (p prober) dial(ctx context.Context, to netip.AddrPort) error {
 	})
 }
 
-// Trace finds out what becomes of connections of this node's tasks.
+// Trace diagnoses the connections of this node's tasks.
 type Trace struct{ Plane *Plane }
 
-// inTask calls f in the network namespace of a task, which others name.
+// inTask calls f in the network namespace of a task. taskID comes from an external caller.
 func (t Trace) inTask(taskID string, f func() error) error {
 	path := t.Plane.netns(taskID)
 	if filepath.Base(taskID) != taskID || !namespace.Is(path) {
@@ -209,8 +209,8 @@ func (t Trace) inTask(taskID string, f func() error) error {
 	return namespace.In(path, f)
 }
 
-// Connect tries whether a task gets a connection, and returns why not. Of UDP an
-// empty datagram is sent, and nil means that nobody refused it.
+// Connect tests whether a task can connect to an address, and returns the error if not. For UDP it
+// sends an empty datagram, and nil means that the datagram was not rejected.
 func (t Trace) Connect(ctx context.Context, taskID string, protocol uint8, to netip.AddrPort) error {
 	network := "tcp"
 	if protocol == unix.IPPROTO_UDP {
@@ -236,7 +236,7 @@ func (t Trace) Connect(ctx context.Context, taskID string, protocol uint8, to ne
 	})
 }
 
-// plainly returns what is wrong with a connection without what it was to be.
+// plainly returns the cause of a connection error, without the operation and the address.
 func plainly(err error) error {
 	if errno, ok := errors.AsType[unix.Errno](err); ok {
 		return errno
@@ -247,8 +247,8 @@ func plainly(err error) error {
 	return err
 }
 
-// Ways lists, for people, what is wrong with the tunnels to some other nodes, and
-// what rules of others drop what this node forwards.
+// Ways lists, in human-readable form, the problems with the tunnels to the given nodes, and the
+// third-party rules that drop forwarded packets.
 func (t Trace) Ways(ctx context.Context, nodeIDs []string) (lines []string) {
 	w := t.Plane.want.Load()
 	if w == nil {
@@ -263,7 +263,7 @@ func (t Trace) Ways(ctx context.Context, nodeIDs []string) (lines []string) {
 	return lines
 }
 
-// devices looks at the devices that clients may come in by.
+// devices checks the devices on which client traffic may arrive.
 func (p prober) devices(context.Context) (findings []Finding, err error) {
 	err = p.in(func(k *kernel) error {
 		links, err := whole(k.nl.LinkList)
@@ -299,8 +299,8 @@ func (p prober) devices(context.Context) (findings []Finding, err error) {
 	return findings, err
 }
 
-// Obstructed returns which rules of others drop what this node forwards, or
-// nil. Only where a rule may, packets are sent to find out whether it does.
+// Obstructed reports the third-party rules that drop the packets this node forwards, or returns
+// nil. It sends test packets only if a rule could drop them.
 func (p *Plane) Obstructed(ctx context.Context) error {
 	if p.mtu.Load() == 0 {
 		return nil // nothing is forwarded yet
@@ -329,8 +329,8 @@ func (p *Plane) Obstructed(ctx context.Context) error {
 	return &Finding{Fault: ForwardDropped, Text: text}
 }
 
-// probeEnds are the two between which is tried whether packets are forwarded.
-// No other addresses on a node are like theirs.
+// probeEnds returns the two endpoints of the forwarding test. Their addresses are not used
+// elsewhere on a node.
 func probeEnds() (ends [2]Task) {
 	for i := range ends {
 		addrs := []netip.Addr{
@@ -342,10 +342,10 @@ func probeEnds() (ends [2]Task) {
 	return ends
 }
 
-// forwardingLost sends packets between two network namespaces that are
-// attached as tasks are, and reports of IPv4 and IPv6 whether they get lost.
+// forwardingLost sends packets between two network namespaces that are attached like tasks. It
+// reports, for IPv4 and IPv6, whether the packets are lost.
 func forwardingLost(ctx context.Context, p *Plane) (lost [2]bool, err error) {
-	release, err := alone(ctx, p) // one at a time has these ends
+	release, err := alone(ctx, p) // only one probe may use these endpoints
 	if err != nil {
 		return lost, err
 	}
@@ -363,7 +363,7 @@ func forwardingLost(ctx context.Context, p *Plane) (lost [2]bool, err error) {
 			return lost, err
 		}
 		defer namespace.Delete(netns) //nolint:errcheck // it goes with the machine at the latest
-		ways, err := t.ways(nil)      // those of its one network
+		ways, err := t.ways(nil)      // the routes of its only network
 		if err != nil {
 			return lost, err
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// TestProbe breaks one way at a time by what others do to it.
+// TestProbe breaks one network path at a time, as other software would.
 func TestProbe(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
@@ -29,7 +29,7 @@ func TestProbe(t *testing.T) {
 	tests := map[string]struct {
 		ns         string
 		harm, heal string
-		want       []string // parts of the lines, in their order
+		want       []string // substrings of the lines, in order
 	}{
 		"4789 closed on the other node": {
 			n2.netns, "nft add table ip fw; nft add chain ip fw in '{ type filter hook input priority -5; }'; nft add rule ip fw in udp dport 4789 drop", "nft delete table ip fw",
@@ -55,7 +55,7 @@ func TestProbe(t *testing.T) {
 		},
 		"a way that carries less": {
 			n2.netns, "ip link set e0 mtu 1400", "ip link set e0 mtu 1500",
-			[]string{"node 10.77.0.102 (n2) answers through the tunnel, but not to packets of 1450 bytes: the way there carries less than the 1500 bytes of this node's device, so its MTU has to be 1404 at most"}, // 4 more than the device says, for a VLAN's tag
+			[]string{"node 10.77.0.102 (n2) answers through the tunnel, but not to packets of 1450 bytes: the way there carries less than the 1500 bytes of this node's device, so its MTU has to be 1404 at most"}, // the device's MTU plus 4, for a VLAN tag
 		},
 		"the other node drops what it forwards": {
 			n2.netns, dropForwarded, "nft delete table ip filter",
@@ -107,8 +107,8 @@ func TestProbe(t *testing.T) {
 	}
 }
 
-// TestOwnPorts: a port on which the node listens for the cluster reaches the
-// node, whatever is published.
+// TestOwnPorts checks that the node's cluster ports reach the node, even if a service publishes
+// them.
 func TestOwnPorts(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
@@ -138,7 +138,7 @@ func TestOwnPorts(t *testing.T) {
 	}
 }
 
-// TestSilent looks into a task's network namespace.
+// TestSilent checks which ports have no listener in a task's network namespace.
 func TestSilent(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
@@ -189,7 +189,7 @@ func TestSilent(t *testing.T) {
 	}
 }
 
-// TestHostListeners: services of the host whose port is published are named.
+// TestHostListeners checks that host services shadowed by a published port are reported.
 func TestHostListeners(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
@@ -276,8 +276,7 @@ func TestUnusedAddr(t *testing.T) {
 	}
 }
 
-// TestTrouble: what keeps the kernel from holding what it should is known
-// until it is over.
+// TestTrouble checks that a failure to program the kernel is reported until it is resolved.
 func TestTrouble(t *testing.T) {
 	l := newLab(t, 1, false)
 	plane := l.nodes[0].plane
@@ -288,7 +287,7 @@ func TestTrouble(t *testing.T) {
 	if err := plane.Trouble(); err != nil {
 		t.Errorf("all is well: %v", err)
 	}
-	// As after a lease of another address, or on a node moved to another network.
+	// Simulate a new address lease, or a node moved to another network.
 	l.ip(l.nodes[0].netns, "addr del %s/24 dev e0", l.nodes[0].Underlay)
 	plane.Set(l.want(0))
 	if err := plane.apply(t.Context(), true); err == nil || plane.Trouble() == nil {

@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// Remove takes everything of ours out of the kernel, attachments of tasks
-// included. It must not be called while Run runs.
+// Remove deletes all of the data plane's kernel state, including task attachments. It must not be
+// called while Run is running.
 func (p *Plane) Remove(ctx context.Context) error {
 	release, err := alone(ctx, p)
 	if err != nil {
@@ -27,8 +27,8 @@ func (p *Plane) Remove(ctx context.Context) error {
 	return errors.Join(p.in(func(k *kernel) error { return k.remove() }), p.encryption.Remove())
 }
 
-// remove takes away what carries our names and numbers, whoever made it.
-// Sysctls stay: others may rely on them by now.
+// remove deletes everything that uses our names and numbers, regardless of who created it. Sysctls
+// stay, because other software may rely on them by now.
 func (k *kernel) remove() error {
 	for _, fam := range tableFamilies(k.ipv6) {
 		for _, name := range []string{ruleset.Mesh, ruleset.Zones, ruleset.Calls} {
@@ -71,7 +71,7 @@ func (k *kernel) taskLinks() (map[string]netlink.Link, error) {
 	}
 	links := make(map[string]netlink.Link)
 	for _, l := range list {
-		// The alias is the task's id: a device of somebody else that begins with the same letters has none.
+		// The alias is the task ID. A third-party device with the same prefix has no alias.
 		if l.Type() == "veth" && strings.HasPrefix(l.Attrs().Name, TaskLinkPrefix) && l.Attrs().Alias != "" {
 			links[l.Attrs().Name] = l
 		}
@@ -79,8 +79,8 @@ func (k *kernel) taskLinks() (map[string]netlink.Link, error) {
 	return links, nil
 }
 
-// attachedTasks says which of the tasks have a veth set up as it should be, with routes to all of their addresses
-// and to no others. left are those others: a task had them in networks that it is in no more.
+// attachedTasks reports which tasks have a correctly configured veth, with routes to exactly their
+// addresses. left lists the extra routed addresses, which a task had in networks that it has left.
 func (k *kernel) attachedTasks(tasks []Task) (attached map[string]bool, left map[string][]netip.Addr, err error) {
 	links, err := k.taskLinks()
 	if err != nil {

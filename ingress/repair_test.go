@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// BenchmarkRepair breaks one thing after the other on a node that runs, and tells how long it
-// takes from the command that did it to the kernel being whole again: the least, the median and
-// the most of its rounds, in ms. The timer is an hour away.
+// BenchmarkRepair breaks one thing at a time on a running node, and measures the time from that
+// command until the kernel is repaired. It reports the minimum, median and maximum in ms. The
+// resync timer is set to an hour.
 func BenchmarkRepair(b *testing.B) {
 	const rounds = 15
 	l := newLab(b, 2, false)
@@ -26,7 +26,7 @@ func BenchmarkRepair(b *testing.B) {
 	} {
 		var took []time.Duration
 		for range rounds {
-			<-time.After(time.Second) // so that it is not taken for a repair that is undone
+			<-time.After(time.Second) // avoid the backoff for repeatedly undone repairs
 			took = append(took, repaired(b, l, n, harm.command))
 		}
 		slices.Sort(took)
@@ -36,7 +36,7 @@ func BenchmarkRepair(b *testing.B) {
 	}
 }
 
-// repaired does harm on a node, and returns how long it takes until the kernel is whole again.
+// repaired runs the command harm on a node and returns the time until the kernel is repaired.
 func repaired(b *testing.B, l *lab, n *labNode, harm string) time.Duration {
 	b.Helper()
 	before, began := n.plane.Repairs(), time.Now()

@@ -9,9 +9,9 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// TestResetPort: a connection that its task reset leaves nothing behind. What the client
-// begins next from the same port goes to a task that takes connections, not to the one
-// that is about to end.
+// TestResetPort checks that a connection reset by its task leaves no state behind. The client's
+// next connection from the same port goes to a task that accepts connections, not to the one that
+// is about to exit.
 func TestResetPort(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()

@@ -10,8 +10,7 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// planTable fills the table of one family: published ports, virtual addresses
-// of services, and who may reach whom.
+// planTable fills the table of one family: published ports, service VIPs and network policy.
 func planTable(t *ruleset.Table, w *Want, f facts) *ruleset.Table {
 	v6 := t.Family == nftables.TableFamilyIPv6
 	r := rules{Table: t, v6: v6, networks: byID(w.Networks), subnets: subnets(w, v6), here: make(map[netip.Addr]bool)}
@@ -54,7 +53,8 @@ type rules struct {
 	here     map[netip.Addr]bool // addresses of tasks on this node
 }
 
-// onHold returns where connections wait for an endpoint, with the id of the service.
+// onHold returns the destinations whose connections wait for an endpoint, with the service ID of
+// each.
 func onHold(w *Want) map[hold.Destination]string {
 	if w == nil {
 		return nil
@@ -75,7 +75,7 @@ func onHold(w *Want) map[hold.Destination]string {
 	return m
 }
 
-// putPorts says where published ports lead.
+// putPorts adds the published ports and their endpoints.
 func (r *rules) putPorts(w *Want, waiting map[hold.Destination]string) {
 	limits := limited(w, r.v6)
 	for key, endpoints := range published(w, r.v6) {
@@ -99,7 +99,7 @@ func (r *rules) putPorts(w *Want, waiting map[hold.Destination]string) {
 	}
 }
 
-// putVirtual says where virtual addresses lead.
+// putVirtual adds the VIPs and their endpoints.
 func (r *rules) putVirtual(w *Want, waiting map[hold.Destination]string) {
 	for virtual, endpoints := range balanced(w, r.v6) {
 		if waiting[hold.Destination{Virtual: virtual}] != "" {
@@ -115,7 +115,7 @@ func (r *rules) putVirtual(w *Want, waiting map[hold.Destination]string) {
 	}
 }
 
-// answering returns the addresses that published ports lead to.
+// answering returns the addresses that published ports route to.
 func (r *rules) answering(attachments []Attachment) (addrs []netip.Addr) {
 	for _, a := range attachments {
 		if r.networks[a.Network].Ingress {
@@ -125,7 +125,7 @@ func (r *rules) answering(attachments []Attachment) (addrs []netip.Addr) {
 	return addrs
 }
 
-// putNode says what comes from another node, and how tasks call it.
+// putNode adds the entries for traffic from another node, and for traffic from tasks to that node.
 func (r *rules) putNode(n Node) {
 	mac, own := nodeMAC(n.Index).addr(), r.machine(n)
 	r.PutOrigin(mac, nodeMark(n.Index))
@@ -144,15 +144,15 @@ func (r *rules) putNode(n Node) {
 	}
 }
 
-// machine returns the addresses of the node itself. One that is of tasks is theirs
-// alone, whatever the node says: it would get what is sent to such a task, also what
-// is to be encrypted, and could speak as it.
+// machine returns the node's own addresses. It drops any address in a task subnet, regardless of
+// the node's report. Otherwise the node would receive that task's traffic, including traffic that
+// should be encrypted, and could impersonate the task.
 func (r *rules) machine(n Node) []netip.Addr {
 	return slices.DeleteFunc(ofFamily(append([]netip.Addr{n.Underlay}, n.Addrs...), r.v6),
 		func(a netip.Addr) bool { return within(r.subnets, a) })
 }
 
-// putTask says what a task here may do, and on which ports other nodes may call it.
+// putTask adds the permissions of a local task and the ports on which other nodes may reach it.
 func (r *rules) putTask(task Task) {
 	for _, addr := range ofFamily(confined(task, r.networks), r.v6) {
 		r.PutConfined(addr)
@@ -171,8 +171,8 @@ func (r *rules) putTask(task Task) {
 	}
 }
 
-// apartEncrypted returns the subnets of encrypted networks where not all are: none of
-// their addresses sends anything by the device of the others.
+// apartEncrypted returns the subnets of the encrypted networks if only some networks are encrypted.
+// Their addresses never send over the unencrypted device.
 func apartEncrypted(w *Want, v6 bool) (list []netip.Prefix) {
 	if allEncrypted(w.Networks) {
 		return nil
@@ -181,8 +181,8 @@ func apartEncrypted(w *Want, v6 bool) (list []netip.Prefix) {
 	return subnets(encrypted, v6)
 }
 
-// together returns which prefixes of one family reach which: the subnets of each
-// network of users each other, and so the ends of Plane.Obstructed.
+// together returns the pairs of prefixes, in one family, that may communicate: the subnets within
+// each user-defined network, and the probe endpoints of Plane.Obstructed.
 func together(w *Want, v6 bool) (pairs [][2]netip.Prefix) {
 	apart := make(map[netip.Prefix]bool)
 	for _, p := range subnets(w, v6) {
@@ -212,8 +212,8 @@ func together(w *Want, v6 bool) (pairs [][2]netip.Prefix) {
 	return pairs
 }
 
-// balanced returns the endpoints of each virtual address of one family, in order
-// of address, so that one set of endpoints always gives one state.
+// balanced returns the endpoints of each VIP in one family. They are sorted by address, so that a
+// set of endpoints always yields the same state.
 func balanced(w *Want, v6 bool) map[netip.Addr][]netip.Addr {
 	m := make(map[netip.Addr][]netip.Addr)
 	for _, s := range w.Services.All() {
@@ -226,14 +226,13 @@ func balanced(w *Want, v6 bool) map[netip.Addr][]netip.Addr {
 	return m
 }
 
-// limits are by which addresses of the node a port is called, and by whom: prefixes
-// of one family.
+// limits restricts a port to certain node addresses and clients, as prefixes of one family.
 type limits struct {
 	at      netip.Prefix
 	clients []netip.Prefix
 }
 
-// unlimited is for everybody, at all addresses of the family.
+// unlimited returns limits that allow all clients on all addresses of the family.
 func unlimited(v6 bool) limits {
 	all := netip.PrefixFrom(netip.IPv4Unspecified(), 0)
 	if v6 {
@@ -242,8 +241,8 @@ func unlimited(v6 bool) limits {
 	return limits{at: all, clients: []netip.Prefix{all}}
 }
 
-// limited returns the limits of those ports that are not for everybody, or not at
-// all addresses of the family.
+// limited returns the limits of the ports that are restricted to some clients or to some addresses
+// of the family.
 func limited(w *Want, v6 bool) map[portKey]limits {
 	m := make(map[portKey]limits)
 	all := unlimited(v6)
@@ -262,16 +261,16 @@ func limited(w *Want, v6 bool) map[portKey]limits {
 	return m
 }
 
-// admits reports whether the client may call the port at the address.
+// admits reports whether the client may connect to the port at the called address.
 func (p Port) admits(client, called netip.Addr) bool {
 	within := func(p netip.Prefix) bool { return p.Contains(client) }
 	return (!p.At.IsValid() || p.At.Contains(called)) && (len(p.Allow) == 0 || slices.ContainsFunc(p.Allow, within))
 }
 
-// sameLimits reports whether both are for the same clients at the same addresses.
+// sameLimits reports whether both ports allow the same clients on the same addresses.
 func (p Port) sameLimits(o Port) bool { return p.At == o.At && slices.Equal(p.Allow, o.Allow) }
 
-// putGuard says who may call the tasks.
+// putGuard adds the network policy for the guard's tasks.
 func (r *rules) putGuard(g Guard) {
 	from := make(map[Listener][]netip.Prefix)
 	for _, c := range g.Callers {
@@ -291,14 +290,14 @@ func (r *rules) putGuard(g Guard) {
 	}
 }
 
-// admits reports whether the client may call.
+// admits reports whether the policy allows the client to connect to the listener.
 func (g Guard) admits(client netip.Addr, to Listener) bool {
 	return slices.ContainsFunc(g.Callers, func(c Caller) bool {
 		return (c.To == Listener{} || c.To == to) && slices.ContainsFunc(c.From, func(p netip.Prefix) bool { return p.Contains(client) })
 	})
 }
 
-// guarded returns the guards by the addresses of tasks.
+// guarded returns the guards by task address.
 func guarded(w *Want) map[netip.Addr]Guard {
 	m := make(map[netip.Addr]Guard)
 	for _, g := range w.Guards {

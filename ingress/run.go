@@ -15,17 +15,17 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// How long to wait before trying again what failed.
+// Backoff limits for retrying a failed apply.
 const (
 	minRetry = 100 * time.Millisecond
 	maxRetry = 10 * time.Second
 )
 
-// Run makes the kernel hold what was last set until ctx is done: on every
-// change, when it notices that others changed the kernel, and on a timer. What
-// the kernel holds stays.
+// Run reconciles the kernel with the latest desired state until ctx is done. It does so on every
+// change, when it detects an external change to the kernel, and on a timer. The kernel state
+// remains after Run returns.
 func (p *Plane) Run(ctx context.Context) error {
-	runtime.LockOSThread() // its time is measured
+	runtime.LockOSThread() // the thread's CPU time is measured
 	defer runtime.UnlockOSThread()
 	defer runBeside(ctx, p)()
 	timer := time.NewTimer(p.cfg.Resync)
@@ -33,7 +33,7 @@ func (p *Plane) Run(ctx context.Context) error {
 	var retry time.Duration
 	told := "" // the last reason logged
 	var pace pace
-	var resting <-chan time.Time // from the last change
+	var resting <-chan time.Time // delay after the last change
 	for {
 		full, changed := false, p.changed
 		if resting != nil {
@@ -47,7 +47,7 @@ func (p *Plane) Run(ctx context.Context) error {
 			continue
 		case <-changed:
 		case <-p.watcher.noticed:
-			if retry == 0 && missesAny(ctx, p) { // else it looks anyway
+			if retry == 0 && missesAny(ctx, p) { // a pending retry resyncs anyway
 				timer.Reset(pace.wait(time.Now()))
 			}
 			continue
@@ -70,7 +70,7 @@ func (p *Plane) Run(ctx context.Context) error {
 			return nil
 		case err != nil:
 			retry = min(max(2*retry, minRetry), maxRetry)
-			if reason := err.Error(); reason != told { // not the same again
+			if reason := err.Error(); reason != told { // skip repeats
 				told = reason
 				p.log.WarnContext(ctx, "data plane will retry", "in", retry, "err", err)
 			}
@@ -82,7 +82,8 @@ func (p *Plane) Run(ctx context.Context) error {
 	}
 }
 
-// runBeside starts what else goes on until ctx is done. The result waits for it.
+// runBeside starts the background loops, which run until ctx is done. The returned function waits
+// for them.
 func runBeside(ctx context.Context, p *Plane) (wait func()) {
 	var wg sync.WaitGroup
 	wg.Go(func() { p.watcher.run(ctx) })
@@ -93,10 +94,10 @@ func runBeside(ctx context.Context, p *Plane) (wait func()) {
 	return wg.Wait
 }
 
-// missesAny reports whether something that the kernel should hold may be gone or
-// different, by what was noticed.
+// missesAny reports whether the kernel notifications indicate that desired state may be missing or
+// modified.
 func missesAny(ctx context.Context, p *Plane) bool {
-	release, err := alone(ctx, p) // whoever changes the kernel knows afterwards what it holds
+	release, err := alone(ctx, p) // wait until a change in progress has updated known
 	if err != nil {
 		return false
 	}
@@ -105,7 +106,7 @@ func missesAny(ctx context.Context, p *Plane) bool {
 	return others || p.known == nil || slices.ContainsFunc(lost, func(l loss) bool { return misses(p, l) })
 }
 
-// misses reports whether what is lost should be there.
+// misses reports whether the lost item is part of the desired state.
 func misses(p *Plane, l loss) bool {
 	if l.link == "" && p.known.leads(l.route) {
 		return true
@@ -116,8 +117,8 @@ func misses(p *Plane, l loss) bool {
 	})
 }
 
-// apply makes the kernel hold the current want. With full, or if it is not
-// known what the kernel holds, it looks first.
+// apply programs the current want into the kernel. It first reads the kernel state if full is set
+// or that state is unknown.
 func (p *Plane) apply(ctx context.Context, full bool) error {
 	w := p.want.Load()
 	if w == nil {
@@ -129,8 +130,8 @@ func (p *Plane) apply(ctx context.Context, full bool) error {
 	return errors.Join(err, lost)
 }
 
-// Trouble returns why the kernel does not hold what it should, or nil. That a
-// task cannot be attached is the task's own trouble.
+// Trouble returns the reason why the kernel does not match the desired state, or nil. A failure to
+// attach a task is reported for that task instead.
 func (p *Plane) Trouble() error {
 	if err := p.failure.Load(); err != nil && *err != nil {
 		return *err
@@ -141,7 +142,7 @@ func (p *Plane) Trouble() error {
 	return nil
 }
 
-// applyWant returns what became of attaching tasks apart from the rest.
+// applyWant applies w. It returns task attachment errors in lost, separately from other errors.
 func (p *Plane) applyWant(ctx context.Context, w *Want, full bool) (lost, err error) {
 	if err := w.validate(); err != nil {
 		return nil, err
@@ -187,7 +188,7 @@ func (p *Plane) applyKernel(ctx context.Context, k *kernel, w *Want, full bool) 
 		return nil, err
 	}
 	if !full || len(differences(s.have, s.want, s.tables)) > 0 {
-		p.known = nil // until all is well: some of it may be changed
+		p.known = nil // unknown until the apply succeeds
 	}
 	on, err := k.apply(s.have, s.want, s.tables)
 	if on != nil {
@@ -207,14 +208,14 @@ func (p *Plane) applyKernel(ctx context.Context, k *kernel, w *Want, full bool) 
 	return lost, err
 }
 
-// step is what the kernel has to be changed from and to: all that it holds, or
-// only what a change concerns.
+// step is a transition of the kernel state. It covers either the complete state or only the parts
+// that a change affects.
 type step struct {
 	have, want *state
 	tables     tableChanges
-	known      *state // all that the kernel holds afterwards
-	// was and is are what have and want are made of. was is nil if the kernel was
-	// looked at.
+	known      *state // the complete kernel state afterward
+	// was and is are the Wants that have and want were built from. was is nil if have was read from
+	// the kernel.
 	was, is *Want
 }
 
@@ -247,7 +248,7 @@ func (p *Plane) facts(k *kernel, w *Want) (facts, error) {
 		return facts{}, err
 	}
 	filter, err := readSysctl(filterOfAll)
-	loose, unknown := readSysctl("net/netfilter/nf_conntrack_tcp_loose") // not there before anything is tracked
+	loose, unknown := readSysctl("net/netfilter/nf_conntrack_tcp_loose") // missing until conntrack is in use
 	f := facts{
 		underlay: dev.Name, mtu: dev.MTU, ipv6: k.ipv6, zones: !p.zoneless, strict: filter == "1",
 		noPickup: unknown == nil && loose == "0", vni: p.cfg.VNI, port: vxlanPort(w, p.cfg),
@@ -268,9 +269,9 @@ func (p *Plane) countRepairs(ctx context.Context, lines []string) {
 	p.log.WarnContext(ctx, "kernel state had drifted, repaired", "repairs", len(lines), "first", lines[0])
 }
 
-// attachMissing attaches the tasks that should be and are not: after a
-// restart of this process nothing, unless somebody deleted their veths. Those that
-// entered or left a network while they run get what they should have now.
+// attachMissing attaches the tasks that should be attached but are not. After a restart of this
+// process there are none, unless their veths were deleted. It also updates running tasks that
+// joined or left a network.
 func (p *Plane) attachMissing(ctx context.Context, k *kernel, w *Want, look bool) error {
 	forgetDetached(p, w)
 	var attached map[string]bool
@@ -286,12 +287,12 @@ func (p *Plane) attachMissing(ctx context.Context, k *kernel, w *Want, look bool
 		p.mu.Lock()
 		before, again := p.attached[t.ID]
 		switch has := left[t.ID]; {
-		case len(has) > 0: // it left a network while no process was here, or that failed
+		case len(has) > 0: // it left a network while the daemon was down, or the update failed
 			before, again = t, true
 			before.Attachments = append(slices.Clip(t.Attachments), Attachment{Addrs: has})
 			p.attached[t.ID] = before
 		case !again && attached[t.ID]:
-			p.attached[t.ID] = t // by the process before this one
+			p.attached[t.ID] = t // attached by the previous process
 		}
 		p.mu.Unlock()
 		moved := again && !slices.Equal(before.addrs(), t.addrs())
@@ -311,8 +312,8 @@ func (p *Plane) attachMissing(ctx context.Context, k *kernel, w *Want, look bool
 	return errors.Join(errs...)
 }
 
-// leaving reports whether a task that the want still names is on its way out: it
-// was detached, or has no network namespace.
+// leaving reports whether a task that the want still lists is being removed: it was detached, or
+// has no network namespace.
 func leaving(p *Plane, id string) bool {
 	p.mu.Lock()
 	detached := p.detached[id]
@@ -320,7 +321,7 @@ func leaving(p *Plane, id string) bool {
 	return detached || !namespace.Is(p.netns(id))
 }
 
-// forgetDetached drops the memory of tasks that the want no longer names.
+// forgetDetached deletes the records of detached tasks that the want no longer lists.
 func forgetDetached(p *Plane, w *Want) {
 	named := make(map[string]bool)
 	for _, t := range w.Tasks {

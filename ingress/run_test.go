@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/integration/needs"
 )
 
-// TestRun drives the plane by its loop.
+// TestRun exercises the data plane through its Run loop.
 func TestRun(t *testing.T) {
 	l := newLab(t, 1, false)
 	n := l.nodes[0]
@@ -49,11 +49,11 @@ func TestRun(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatal("the timer repaired nothing")
 		}
-		// In the midst of a look it only spoils that; it may be gone still.
+		// Deleting the link during a check only fails that check; the link may also still be missing.
 		_ = nsenter(n.netns, "ip", "link", "del", "mu0").Run()
 		applied(3) // each tick applies again
 	}
-	// What cannot be applied is tried until it can.
+	// A failed apply is retried until it succeeds.
 	bad := w
 	bad.Index, bad.Self.Underlay = 4, netip.MustParseAddr("10.77.0.200")
 	n.plane.Set(&bad)
@@ -65,7 +65,7 @@ func TestRun(t *testing.T) {
 	}
 }
 
-// TestAttachMany attaches tasks all at once, twice, and detaches them.
+// TestAttachMany attaches tasks concurrently, twice, and detaches them.
 func TestAttachMany(t *testing.T) {
 	const tasks = 100
 	l := newLab(t, 1, false)
@@ -111,7 +111,7 @@ func TestAttachMany(t *testing.T) {
 	}
 }
 
-// TestAttachWaits: an attach may come before the overlay is there.
+// TestAttachWaits checks that Attach may be called before the overlay exists.
 func TestAttachWaits(t *testing.T) {
 	l := newLab(t, 1, false)
 	n := l.nodes[0]

@@ -30,8 +30,8 @@ func (l *lab) spoof(netns string, from, to netip.AddrPort, data []byte) {
 	}
 }
 
-// roundTrip calls a closed port, so that neighbours on the way are resolved and what
-// was sent that way before has arrived.
+// roundTrip connects to a closed port, so that neighbors on the path are resolved and earlier
+// packets on it have arrived.
 func (l *lab) roundTrip(netns string, to netip.Addr) {
 	l.t.Helper()
 	if got := l.get(netns, "tcp", netip.AddrPortFrom(to, 9).String()); got != "refused" {
@@ -39,12 +39,12 @@ func (l *lab) roundTrip(netns string, to netip.Addr) {
 	}
 }
 
-// TestSpoofedAnswers: neither a machine beside the nodes nor a task of another network
-// gets a packet into a connection between two tasks.
+// TestSpoofedAnswers checks that neither a host outside the cluster nor a task on another network
+// can inject a packet into a connection between two tasks.
 func TestSpoofedAnswers(t *testing.T) {
 	l := newLab(t, 2, false)
 	node := l.nodes[0].netns
-	l.in(node, "sysctl", "-qw", "net.ipv4.conf.all.rp_filter=2") // loose, as systemd has it
+	l.in(node, "sysctl", "-qw", "net.ipv4.conf.all.rp_filter=2") // loose, as systemd sets it
 	l.apply()
 	a, b, other := l.task(0, "a", "front"), l.task(1, "b", "front"), l.task(0, "other", "back")
 	l.apply()
@@ -69,7 +69,7 @@ func TestSpoofedAnswers(t *testing.T) {
 	}
 }
 
-// TestNestedFrames: a node does not speak as another by wrapping that one's frame in
+// TestNestedFrames checks that a node cannot impersonate another by nesting that node's frame in
 // its own, where no switch or cloud sees the spoofed address.
 func TestNestedFrames(t *testing.T) {
 	l := newLab(t, 3, false)
@@ -84,7 +84,7 @@ func TestNestedFrames(t *testing.T) {
 	}
 }
 
-// TestFramesOfARemovedNode: a node that goes on as if it were in the cluster reaches no task.
+// TestFramesOfARemovedNode checks that a removed node that keeps sending cannot reach any task.
 func TestFramesOfARemovedNode(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
@@ -102,7 +102,7 @@ func TestFramesOfARemovedNode(t *testing.T) {
 	}
 }
 
-// TestRouterAdvertisementOfANode: no node makes itself another's IPv6 router.
+// TestRouterAdvertisementOfANode checks that a node cannot become another node's IPv6 router.
 func TestRouterAdvertisementOfANode(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()

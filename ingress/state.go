@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// state is kernel state: what it should be, or what it is. Everything in it
-// can be compared, so that a difference is one of sets.
+// state is kernel state, either desired or observed. All entries are comparable, so a diff is a set
+// difference.
 type state struct {
 	overlays map[string]device // the VXLAN devices by name
 	addrs    set[ownAddr]
@@ -41,7 +41,7 @@ func setOf[T comparable](list []T) set[T] {
 	return s
 }
 
-// minus returns what s has and other has not.
+// minus returns the elements of s that are not in other.
 func (s set[T]) minus(other set[T]) []T {
 	var d []T
 	for v := range s {
@@ -52,7 +52,7 @@ func (s set[T]) minus(other set[T]) []T {
 	return d
 }
 
-// device is a VXLAN device. The zero value is one that does not exist.
+// device is a VXLAN device. The zero value means that it does not exist.
 type device struct {
 	vni   int
 	port  int
@@ -71,27 +71,27 @@ type ownAddr struct {
 	addr netip.Prefix
 }
 
-// neigh is the link address of another node's tunnel address.
+// neigh is the neighbor entry for another node's tunnel address.
 type neigh struct {
 	dev string
 	ip  netip.Addr
 	mac mac
 }
 
-// frame says where frames for a link address are sent.
+// frame is a forwarding database entry: the destination of the frames for a MAC address.
 type frame struct {
 	dev string
 	mac mac
 	to  netip.Addr
 }
 
-// route leads to a node by a VXLAN device, or nowhere if via is not valid.
+// route is a route to a node via a VXLAN device, or an unreachable route if via is not valid.
 type route struct {
 	dev   string
 	dst   netip.Prefix
 	via   netip.Addr
 	table uint32
-	mtu   int // in bytes; that of the device if 0
+	mtu   int // in bytes; 0 means the device's MTU
 }
 
 // policy is a policy routing rule.
@@ -102,7 +102,7 @@ type policy struct {
 	mark     uint32
 	mask     uint32
 	table    uint32 // look routes up in this table
-	goTo     int    // or go on with the rule of this priority, or neither
+	goTo     int    // or jump to the rule with this priority; both may be unset
 }
 
 type setting struct{ path, value string }
@@ -120,7 +120,8 @@ func newState() *state {
 
 func (s *state) addTable(t *ruleset.Table) { s.tables[t.ID] = t }
 
-// forgetDevice drops what goes when a VXLAN device goes, or goes down.
+// forgetDevice drops the entries that the kernel removes when a VXLAN device is deleted or goes
+// down.
 func (s *state) forgetDevice(name string) {
 	delete(s.overlays, name)
 	maps.DeleteFunc(s.addrs, func(a ownAddr, _ struct{}) bool { return a.dev == name })
@@ -130,7 +131,7 @@ func (s *state) forgetDevice(name string) {
 	s.sysctls = make(set[setting])
 }
 
-// leads reports whether there is such a route, by whichever device.
+// leads reports whether the route exists on any device.
 func (s *state) leads(r route) bool {
 	for r.dev = range s.overlays {
 		if s.routes.has(r) {
@@ -152,10 +153,11 @@ func diffTables(have, want *state) tableChanges {
 	return c
 }
 
-// drift lists for people what have lacks or has beside want.
+// drift lists, in human-readable form, the entries that are missing from have or extra in it,
+// compared with want.
 func drift(have, want *state) []string { return differences(have, want, diffTables(have, want)) }
 
-// differences is drift where those of the tables are known.
+// differences is drift with precomputed table differences.
 func differences(have, want *state, tables tableChanges) []string {
 	var lines []string
 	for _, name := range []string{Overlay, EncryptedOverlay} {

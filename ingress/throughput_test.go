@@ -11,9 +11,8 @@ import (
 	"github.com/muster/muster/integration/needs"
 )
 
-// BenchmarkThroughput runs iperf3 from a task to one on another node: over a plain
-// VXLAN link between their network namespaces, by the task's own address, and by its
-// service's.
+// BenchmarkThroughput runs iperf3 between tasks on two nodes: over a plain VXLAN link between their
+// network namespaces, to the task's address, and to the service's VIP.
 func BenchmarkThroughput(b *testing.B) {
 	l := newLab(b, 2, false)
 	l.apply()
@@ -38,8 +37,8 @@ type stream struct {
 	addr           netip.Addr
 }
 
-// compareStreams measures the streams by turns, and reports the speed of each, also
-// as a share of the one before it in the same round.
+// compareStreams measures the streams in rotation. It reports each stream's throughput, also as a
+// percentage of the previous stream in the same round.
 func compareStreams(b *testing.B, l *lab, streams ...stream) {
 	b.Helper()
 	needs.Programs(b, "iperf3")
@@ -64,7 +63,7 @@ func compareStreams(b *testing.B, l *lab, streams ...stream) {
 	}
 }
 
-// measure returns the speed of one second, in Gbit/s.
+// measure returns the throughput over one second, in Gbit/s.
 func (s stream) measure(l *lab) float64 {
 	l.t.Helper()
 	server := nsenter(s.to, "iperf3", "--server", "--one-off", "--forceflush")

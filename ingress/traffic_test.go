@@ -12,15 +12,15 @@ import (
 	"github.com/muster/muster/ingress/traffic"
 )
 
-// TestTraffic: a connection is counted while it is open, and remembered though
-// conntrack forgets it with its reset. A health check is neither.
+// TestTraffic checks that a connection is counted while open, and stays recorded after a reset
+// deletes its conntrack entry. Health checks are neither counted nor recorded.
 func TestTraffic(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	n, a, peer := l.nodes[0], l.task(0, "a", "front"), l.task(0, "peer", "front")
 	l.publish(8001, a)
 	l.apply()
-	// Each time by a new meter, as after a restart of the daemon: the kernel remembers.
+	// Use a new meter each time, as after a daemon restart. The state is in the kernel.
 	measure := func(addr netip.Addr) (got traffic.Traffic) {
 		t.Helper()
 		if err := namespace.In(n.netns, func() error {

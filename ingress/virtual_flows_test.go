@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestServiceLeaves follows an endpoint out of its service, while a client on
-// another node and the endpoint itself talk to the service's own address.
+// TestServiceLeaves removes an endpoint from its service while the endpoint itself and a client on
+// another node are connected to the VIP.
 func TestServiceLeaves(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
@@ -37,7 +37,7 @@ func TestServiceLeaves(t *testing.T) {
 	}
 	var tcp, udp []net.Conn
 	for i, v := range virtual {
-		open(a, "tcp", v) // its own, which is nobody's
+		open(a, "tcp", v) // a connection to itself is not counted
 		tcp = append(tcp, open(client, "tcp", v), open(client, "tcp", a.in("front")[i]))
 		udp = append(udp, open(client, "udp", v))
 	}

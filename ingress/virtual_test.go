@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// service gives a service with these tasks an address of its own in the network
-// "front", which ends in the number. It returns its IPv4 and its IPv6 address.
+// service adds a service with these tasks to the network "front". Its VIPs end in number. It
+// returns the IPv4 and IPv6 VIPs.
 func (l *lab) service(number int, tasks ...Task) []netip.Addr {
 	const network = "front"
 	s := Service{Network: network}
@@ -44,7 +44,7 @@ func (t Task) in(network string) []netip.Addr {
 	return nil
 }
 
-// TestVirtualAddresses calls services by their own addresses, over both families.
+// TestVirtualAddresses connects to services by VIP, in both families.
 func TestVirtualAddresses(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
@@ -63,7 +63,7 @@ func TestVirtualAddresses(t *testing.T) {
 					t.Errorf("4 calls of %s by %s: %v, want 2 times %q", at, network, got, want)
 				}
 			}
-			for range 2 { // one of them comes back to itself
+			for range 2 { // one of them is a hairpin connection
 				if got := l.get(l.of(a), network, at); !strings.Contains(got, " saw ") {
 					t.Errorf("an endpoint calls %s by %s: %q", at, network, got)
 				}

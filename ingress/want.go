@@ -11,36 +11,35 @@ import (
 	"github.com/muster/muster/internal/sharded"
 )
 
-// Want is everything the node's kernel should hold. It is always whole, never
-// a difference, and is not changed once handed over.
+// Want is the desired state of the node's kernel. It is always complete, never a delta, and is not
+// modified after it is handed over.
 type Want struct {
 	// Self is this node. Its Tasks are not used.
 	Self Node
-	// Nodes are the other nodes. Those that are down are left out; those
-	// without tasks are not, because clients come in by them.
+	// Nodes are the other nodes, except those that are down. Nodes without tasks are included,
+	// because clients connect through them.
 	Nodes []Node
 	// Tasks are the tasks on this node that have a network namespace.
 	Tasks []Task
 	// Ports are all published ports of the cluster, those without an endpoint included.
 	Ports []Port
-	// Own are ports on which this node itself listens for the cluster. They are
-	// never published, whatever Ports say.
+	// Own are the ports on which this node listens for cluster traffic. They are never published,
+	// even if they are in Ports.
 	Own []Listener
 	// Networks are all networks of the cluster. They do not overlap.
 	Networks []Network
-	// Services are all services of the cluster that have virtual addresses, once
-	// for each network that they are in, by any key. No two have an address in common,
-	// neither their own nor an endpoint's. What the map shares with that of the Want
-	// before is not looked at.
+	// Services are all services with VIPs, once for each of their networks, under arbitrary keys. No
+	// two share a VIP or an endpoint address. Entries that the map shares with the previous Want's
+	// map are not examined.
 	Services sharded.Map[Service]
-	// Guards are for tasks here, also such as are not attached yet.
+	// Guards are the network policies of local tasks, including tasks that are not attached yet.
 	Guards []Guard
 	// Port is the UDP port of VXLAN, the same on all nodes; Config.Port if zero.
 	Port uint16
 	// EncryptedPort is the UDP port of WireGuard, the same on all nodes.
 	EncryptedPort uint16
-	// Index is the index of the cluster state that this was computed from. It
-	// is reported once the kernel holds all of this.
+	// Index is the index of the cluster state that this Want was computed from. It is reported once
+	// the Want is completely applied.
 	Index uint64
 }
 
@@ -59,81 +58,80 @@ type Node struct {
 	// Underlay is the address that VXLAN frames are sent to. All nodes of a
 	// cluster have it in the same family.
 	Underlay netip.Addr
-	// Addrs are further addresses of the node, if known. A client that calls
-	// from one of them, and through another node reaches a task of its own
-	// node, is masqueraded, as is one that calls from Underlay.
+	// Addrs are the node's additional addresses, if known. A client is masqueraded if it connects
+	// from one of them, or from Underlay, and reaches a task on its own node through another node.
 	Addrs []netip.Addr
-	// Found are those of Underlay and Addrs at which managers found the node itself. What
-	// tasks send there goes to it by the tunnel; what they send to others that it names
-	// may be for another machine.
+	// Found are the addresses in Underlay and Addrs that the managers verified as the node's own.
+	// Task traffic to them goes through the tunnel. The other addresses that the node reports may
+	// belong to another host.
 	Found []netip.Addr
-	// Key is the public key of its WireGuard. Without one it is not reached in
-	// encrypted networks.
+	// Key is the node's WireGuard public key. Without a key, the node is unreachable in encrypted
+	// networks.
 	Key wireguard.Key
-	// PathMTU is the largest packet that reaches it by the device Overlay, in bytes; 0 if
-	// that is the device's MTU. The plane finds it out, and overwrites what is here.
+	// PathMTU is the largest packet that reaches the node over the Overlay device, in bytes, or 0 if
+	// that is the device's MTU. The plane discovers it and overwrites this field.
 	PathMTU int
-	// Attachments are those of the tasks on the node.
+	// Attachments are the attachments of the node's tasks.
 	Attachments []Attachment
 }
 
-// Network is where addresses of tasks come from.
+// Network is a network that tasks get their addresses from.
 type Network struct {
 	ID string
-	// Name is what people call it.
+	// Name is its user-facing name.
 	Name string
 	// Subnets are its prefixes, IPv4 and IPv6.
 	Subnets []netip.Prefix
-	// Ingress says that published ports lead into the network. Its addresses are
-	// for nothing else: tasks do not reach each other by them.
+	// Ingress is set if published ports route into the network. Its addresses have no other use:
+	// tasks cannot reach each other through them.
 	Ingress bool
-	// Internal says that the network leads nowhere but to its own tasks.
+	// Internal is set if the network reaches only its own tasks.
 	Internal bool
-	// HostAccess says that its tasks may call all ports of their own node.
+	// HostAccess is set if its tasks may connect to all ports of their own node.
 	HostAccess bool
-	// MTU is the size of the largest packet that tasks send in the network, in
-	// bytes; what their device takes if zero or larger. That of Ingress is also for
-	// what they send outside, as their answers to clients are.
+	// MTU is the largest packet that tasks send in the network, in bytes. If it is zero or exceeds
+	// the device's MTU, the device's MTU applies. The MTU of the Ingress network also applies to
+	// external traffic, such as responses to clients.
 	MTU int
-	// Encrypted says that nodes send each other nothing of it in plain text. Where
-	// published ports lead into an encrypted network, all networks are.
+	// Encrypted is set if nodes never exchange the network's traffic in plain text. If the ingress
+	// network is encrypted, all networks are.
 	Encrypted bool
 }
 
 // Service is a service in one of its networks.
 type Service struct {
-	// Network is its id.
+	// Network is the network ID.
 	Network string
-	// Virtual are the service's own addresses there, IPv4 and IPv6, with those
-	// that it had before and is still called by. A connection to one goes to an
-	// endpoint of the same family.
+	// Virtual are the service's IPv4 and IPv6 VIPs in the network, including former VIPs that are
+	// still in use. A connection to a VIP goes to an endpoint of the same family.
 	Virtual []netip.Addr
-	// Endpoints are the addresses there of those tasks that should get new
-	// connections: IPv4 and IPv6, in any order. Without any the service refuses.
+	// Endpoints are the IPv4 and IPv6 addresses of the tasks that should get new connections, in any
+	// order. If there are none, connections are refused.
 	Endpoints []netip.Addr
 	// OnDemand is as in Port.
 	OnDemand string
 }
 
-// Guard says who may call tasks on this node in one network, where that is not
-// everybody there.
+// Guard is the network policy for local tasks in one network. It exists only if access is
+// restricted.
 type Guard struct {
-	// Tasks are their addresses in that network.
+	// Tasks are the tasks' addresses in that network.
 	Tasks []netip.Addr
-	// Callers are who may. Without any nobody begins to, and who does already goes on.
+	// Callers are the allowed clients. If it is empty, new connections are rejected and existing ones
+	// continue.
 	Callers []Caller
 }
 
-// Caller is who may call a guarded task.
+// Caller is a client that may connect to a guarded task.
 type Caller struct {
 	From []netip.Prefix
-	// To is what they may call; all if zero.
+	// To is the allowed port; all ports if zero.
 	To Listener
 }
 
-// Attachment is what a task, or the tasks of a node, have in one network.
+// Attachment holds the addresses of a task, or of a node's tasks, in one network.
 type Attachment struct {
-	// Network is its id.
+	// Network is the network ID.
 	Network string
 	Addrs   []netip.Addr
 }
@@ -141,11 +139,11 @@ type Attachment struct {
 // Task is a task on this node.
 type Task struct {
 	ID string
-	// Attachments are its networks, that of published ports first: at most one
-	// IPv4 and one IPv6 address in each. All are on its one device.
+	// Attachments are its networks, starting with the ingress network. Each has at most one IPv4 and
+	// one IPv6 address. All are on the task's single device.
 	Attachments []Attachment
-	// Ports are those on which it answers published ports, also while it gets no
-	// new connections: other nodes may not have heard of that yet.
+	// Ports are the targets of its published ports. They stay listed while the task gets no new
+	// connections, because other nodes may not have received that update yet.
 	Ports []Listener
 }
 
@@ -174,29 +172,28 @@ func (w *Want) subnets() (prefixes []netip.Prefix) {
 type Port struct {
 	Protocol  byte // unix.IPPROTO_TCP, IPPROTO_UDP or IPPROTO_SCTP
 	Published uint16
-	// At are the node's addresses that it answers on: one, or all of a family. All
-	// if not valid.
+	// At limits the node addresses that the port is published on, to one address or one family. If it
+	// is not valid, the port is published on all addresses.
 	At netip.Prefix
-	// Allow are the clients that it answers; all if empty.
+	// Allow lists the allowed clients; all if empty.
 	Allow []netip.Prefix
 	// HostMode publishes the port on the nodes of the tasks only. Endpoints
 	// are then those on this node; without any, the port is not published here.
 	HostMode bool
-	// Endpoints are those that should get new connections: healthy and not draining.
+	// Endpoints are the endpoints that should get new connections: healthy and not draining.
 	Endpoints []Endpoint
-	// OnDemand, if set, is the id of a service that a connection starts: while there
-	// is no endpoint, connections are held and not refused, and Config.Wake is called.
+	// OnDemand, if set, is the ID of a service that a connection starts. While there is no endpoint,
+	// connections are held instead of refused, and Config.Wake is called.
 	OnDemand string
 }
 
-// Endpoint is where a task listens. An address that is not valid is one that
-// the task does not have.
+// Endpoint is where a task listens. An invalid address means that the task has none in that family.
 type Endpoint struct {
 	Addr4, Addr6 netip.AddrPort
 }
 
-// sound returns the Want without the nodes that no kernel state can be made of,
-// and says which: one node's bad claim costs that node alone.
+// sound returns the Want without its invalid nodes, and an error for each. One node's bad data
+// therefore affects only that node.
 func (w *Want) sound() (*Want, []error) {
 	var bad []error
 	s := *w
@@ -220,7 +217,7 @@ func (w *Want) sound() (*Want, []error) {
 	return &s, bad
 }
 
-// check refuses a node that cannot be one.
+// check rejects an invalid node.
 func (w *Want) check(n Node) error {
 	switch {
 	case n.Index < 1 || n.Index > MaxNodeIndex:
@@ -234,7 +231,7 @@ func (w *Want) check(n Node) error {
 	return nil
 }
 
-// validate says what no kernel state can be made of.
+// validate returns an error if the Want cannot be converted to kernel state.
 func (w *Want) validate() error {
 	if err := w.check(w.Self); err != nil {
 		return err

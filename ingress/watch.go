@@ -22,13 +22,13 @@ import (
 	"github.com/muster/muster/ingress/wireguard"
 )
 
-// watchBuffer holds notices while we are busy, in bytes. What does not fit is
-// made good by a look at everything.
+// watchBuffer is the size of the socket buffer for notifications, in bytes. An overflow triggers a
+// full resync.
 const watchBuffer = 1 << 20
 
-// routeGroups are the groups whose notices are read (linux/rtnetlink.h). A change of a
-// device's forwarding or rp_filter is told by NETCONF; other sysctls have no
-// notice and are found by the timer.
+// routeGroups returns the netlink groups to subscribe to (linux/rtnetlink.h). NETCONF reports
+// changes to a device's forwarding or rp_filter. Other sysctls have no notification and are checked
+// by the periodic resync.
 func routeGroups() []uint32 {
 	return []uint32{
 		unix.RTNLGRP_LINK, unix.RTNLGRP_NEIGH,
@@ -37,31 +37,32 @@ func routeGroups() []uint32 {
 	}
 }
 
-// watcher notices what others change in the kernel.
+// watcher detects changes that other software makes to the kernel state.
 type watcher struct {
 	netns   string // empty for that of the process
 	log     *slog.Logger
 	noticed chan struct{} // holds one token if others may have changed the kernel
 	// overlays are the VXLAN devices, once there are any.
 	overlays atomic.Pointer[links]
-	// encryption is called when the WireGuard device may be another.
+	// encryption is called when the WireGuard device may have changed.
 	encryption func()
 
 	mu     sync.Mutex
 	lost   []loss // since the last take
-	others bool   // what is not among lost may be different
+	others bool   // state other than lost may have changed
 }
 
-// loss is something with our marks that is gone. We may have removed it.
+// loss is an entry of ours that was deleted, possibly by us.
 type loss struct {
 	route route  // if link is empty
-	link  string // of a task
+	link  string // a task's veth
 }
 
-// maxLost is how many losses are kept apart. With more a look at everything costs less.
+// maxLost is the maximum number of losses that are tracked individually. Beyond it, a full resync
+// is cheaper.
 const maxLost = 1000
 
-// lose notes a loss.
+// lose records a loss.
 func (w *watcher) lose(l loss) {
 	w.mu.Lock()
 	if w.lost = append(w.lost, l); len(w.lost) > maxLost {
@@ -71,7 +72,7 @@ func (w *watcher) lose(l loss) {
 	w.wake()
 }
 
-// take returns what was noticed since it was called last.
+// take returns the changes detected since the last call.
 func (w *watcher) take() (lost []loss, others bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -80,8 +81,8 @@ func (w *watcher) take() (lost []loss, others bool) {
 	return lost, others
 }
 
-// run leaves a token in w.noticed whenever others may have changed what is
-// ours in the kernel, until ctx is done.
+// run signals w.noticed whenever other software may have changed our kernel state, until ctx is
+// done.
 func (w *watcher) run(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { w.watchRoutes(ctx) })
@@ -89,28 +90,28 @@ func (w *watcher) run(ctx context.Context) {
 	wg.Wait()
 }
 
-// watchRoutes notices what becomes of devices, addresses, routes and rules.
+// watchRoutes watches for changes to devices, addresses, routes and rules.
 func (w *watcher) watchRoutes(ctx context.Context) {
 	w.listen(ctx, unix.NETLINK_ROUTE, routeGroups(), w.routeConcerns)
 }
 
-// watchTables notices what others do to nftables.
+// watchTables watches for nftables changes by other processes.
 func (w *watcher) watchTables(ctx context.Context) {
 	comm, _ := os.ReadFile("/proc/self/comm")
 	self := strings.TrimSpace(string(comm))
 	w.listen(ctx, unix.NETLINK_NETFILTER, []uint32{unix.NFNLGRP_NFTABLES}, func(m netlink.Message) bool { return rulesetConcerns(m, self) })
 }
 
-// listen reads the notices of some groups, and begins anew when it cannot.
+// listen reads the notifications of the given groups, and resubscribes after an error.
 func (w *watcher) listen(ctx context.Context, family int, groups []uint32, concerns func(netlink.Message) bool) {
 	for wait := minRetry; ctx.Err() == nil; wait = min(2*wait, maxRetry) {
 		err := w.receive(ctx, family, groups, concerns)
 		if ctx.Err() != nil {
 			return
 		}
-		w.notice() // of what was missed
+		w.notice() // notifications may have been missed
 		if errors.Is(err, unix.ENOBUFS) {
-			wait = minRetry // there was more than fits, which is no fault
+			wait = minRetry // a buffer overflow is not a fault
 		} else {
 			w.log.WarnContext(ctx, "changes of the kernel go unnoticed for now", "in", wait, "err", err)
 		}
@@ -139,7 +140,7 @@ func (w *watcher) receive(ctx context.Context, family int, groups []uint32, conc
 			return fmt.Errorf("join netlink group %d: %w", g, err)
 		}
 	}
-	w.notice() // of what came before
+	w.notice() // covers changes before the subscription
 	stop := context.AfterFunc(ctx, func() { c.Close() })
 	defer stop()
 	for {
@@ -153,7 +154,7 @@ func (w *watcher) receive(ctx context.Context, family int, groups []uint32, conc
 	}
 }
 
-// notice says that the kernel should be looked at.
+// notice requests a resync.
 func (w *watcher) notice() {
 	w.mu.Lock()
 	w.others = true
@@ -168,17 +169,17 @@ func (w *watcher) wake() {
 	}
 }
 
-// routeConcerns reports whether a notice may be of something that we hold and
-// that is now gone or different. Routes and tasks' devices are noted as lost
-// instead: whether they should be there shows once we are done with the change
-// that may have removed them. So no change of our own costs a look at everything.
+// routeConcerns reports whether a notification may mean that one of our entries was deleted or
+// modified. Routes and task devices are recorded as lost instead. Whether they should exist is
+// checked after the change that may have removed them. Our own changes therefore never cause a full
+// resync.
 func (w *watcher) routeConcerns(m netlink.Message) bool {
 	switch uint16(m.Header.Type) {
 	case unix.RTM_DELRULE:
 		return true
 	case unix.RTM_NEWNETCONF:
 		return w.unsettles(m.Data)
-	case unix.RTM_DELADDR: // what all tasks' devices have goes with them
+	case unix.RTM_DELADDR: // gateway addresses are deleted with task devices
 		a, ok := netip.AddrFromSlice(attribute(m.Data, unix.SizeofIfAddrmsg, unix.IFA_ADDRESS))
 		return !ok || a != gateway4() && a != gateway6()
 	case unix.RTM_DELLINK, unix.RTM_NEWLINK:
@@ -202,13 +203,13 @@ func (w *watcher) routeConcerns(m netlink.Message) bool {
 		}
 		return !ok
 	case unix.RTM_DELNEIGH:
-		// Others' neighbours come and go all the time.
+		// Neighbor entries of other devices change constantly.
 		return len(m.Data) >= 8 && w.isOverlay(binary.NativeEndian.Uint32(m.Data[4:])) // ndm_ifindex
 	}
 	return false
 }
 
-// The kernel's numbers of a device's settings (linux/netconf.h).
+// Kernel constants for device settings (linux/netconf.h).
 const (
 	netconfMessage    = 4 // bytes of netconfmsg with its padding
 	netconfIfindex    = 1
@@ -216,9 +217,9 @@ const (
 	netconfRPFilter   = 3
 )
 
-// unsettles reports whether a notice may be of a setting that is not as we have
-// it: not if it is of a new device, which tells all of its settings at once, or of
-// one set as those of tasks are.
+// unsettles reports whether a notification may be about a setting that differs from ours. It
+// returns false for a new device, which reports all of its settings together, and for a value that
+// matches the settings of task devices.
 func (w *watcher) unsettles(data []byte) bool {
 	if len(data) < netconfMessage {
 		return true
@@ -246,7 +247,7 @@ func (w *watcher) unsettles(data []byte) bool {
 	return (settings[0].Type != netconfForwarding || v != 1) && (settings[0].Type != netconfRPFilter || v == 1)
 }
 
-// isOverlay reports whether the index is that of a VXLAN device of ours.
+// isOverlay reports whether the index belongs to one of our VXLAN devices.
 func (w *watcher) isOverlay(index uint32) bool {
 	on := w.overlays.Load()
 	if on == nil {
@@ -260,13 +261,13 @@ func (w *watcher) isOverlay(index uint32) bool {
 	return false
 }
 
-// linkName is the name of the device that a notice about a link is of.
+// linkName returns the device name in a link notification.
 func linkName(data []byte) string {
 	return text(attribute(data, unix.SizeofIfInfomsg, unix.IFLA_IFNAME))
 }
 
-// rulesetConcerns reports whether a process other than this changed nftables:
-// each transaction ends with a notice that carries the name of who made it.
+// rulesetConcerns reports whether another process changed nftables. Each transaction ends with a
+// notification that has the name of its process.
 func rulesetConcerns(m netlink.Message, self string) bool {
 	const header = 4 // struct nfgenmsg
 	if m.Header.Type != unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_NEWGEN || len(m.Data) < header {
@@ -275,8 +276,8 @@ func rulesetConcerns(m netlink.Message, self string) bool {
 	return text(attribute(m.Data, header, unix.NFTA_GEN_PROC_NAME)) != self
 }
 
-// attribute returns the value of an attribute behind a header of so many bytes,
-// nil if it is not there.
+// attribute returns the value of an attribute that follows a header of the given size, or nil if it
+// is missing.
 func attribute(data []byte, header int, typ uint16) []byte {
 	if len(data) < header {
 		return nil

@@ -66,7 +66,8 @@ func TestWatch(t *testing.T) {
 	}
 }
 
-// TestWatchIgnores: what is no business of ours, and what we did, needs no look.
+// TestWatchIgnores checks that unrelated changes and the daemon's own changes do not trigger a
+// check.
 func TestWatchIgnores(t *testing.T) {
 	generation := func(comm string) []byte {
 		b, err := netlink.MarshalAttributes([]netlink.Attribute{{Type: unix.NFTA_GEN_PROC_NAME, Data: append([]byte(comm), 0)}})
@@ -110,8 +111,8 @@ func TestWatchIgnores(t *testing.T) {
 	}
 }
 
-// TestWatchKnowsItsOwn: endpoints and tasks that come and go cost no look at
-// everything, and what others take away does.
+// TestWatchKnowsItsOwn checks that adding and removing endpoints and tasks does not trigger a full
+// check, but an external deletion does.
 func TestWatchKnowsItsOwn(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
@@ -123,14 +124,14 @@ func TestWatchKnowsItsOwn(t *testing.T) {
 		watching := make(chan struct{})
 		go func() { defer close(watching); watch(ctx) }()
 		t.Cleanup(func() { cancel(); <-watching })
-		select { // each begins with a notice
+		select { // each starts with a notification
 		case <-p.watcher.noticed:
 			p.watcher.take()
 		case <-time.After(20 * time.Second):
 			t.Fatal("the watcher does not begin")
 		}
 	}
-	// noticed makes sure that all has been read that came before.
+	// noticed waits until all earlier events have been read.
 	noticed := func() (lost []loss, others bool) {
 		t.Helper()
 		end := route{dst: netip.MustParsePrefix("192.0.2.1/32"), via: addr("192.0.2.2"), table: unix.RT_TABLE_MAIN}
@@ -186,8 +187,8 @@ func runPlane(t testing.TB, p *Plane) {
 	})
 }
 
-// TestAttachWhateverTheDefaults: a task is reached though the node's defaults
-// for new devices would keep it apart.
+// TestAttachWhateverTheDefaults checks that a task is reachable even if the node's defaults for new
+// devices would isolate it.
 func TestAttachWhateverTheDefaults(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()

@@ -13,23 +13,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// way is a route in a task's network namespace. All lead to its node.
+// way is a route in a task's network namespace. All routes go via the task's node.
 type way struct {
 	dst netip.Prefix
-	// from is the source of what the task sends there, unless it chooses one.
+	// from is the source address, unless the task chooses one.
 	from netip.Addr
 	// mtu is Network.MTU.
 	mtu int
-	// narrower is by how many bytes less than its device the task may send there.
+	// narrower is the number of bytes by which the route's MTU is below the device's.
 	narrower int
 }
 
-// ways returns the routes of a task: to everything from its first address of
-// each family, as large as the network of published ports has it, and to the subnets of its further networks from its address
-// there. So the source of a packet says which network it is sent in, which is
-// what the rules between networks go by.
+// ways returns a task's routes. The default route of each family uses the task's first address and
+// the ingress network's MTU. The route to each additional network's subnets uses the task's address
+// in that network. A packet's source address therefore identifies its network, which the
+// inter-network rules rely on.
 //
-// It returns ErrUnavailable when one of these networks is not among those given.
+// It returns ErrUnavailable if one of the additional networks is not in networks.
 func (t Task) ways(networks []Network) (list []way, err error) {
 	for i, at := range t.Attachments {
 		for _, a := range at.Addrs {
@@ -63,8 +63,8 @@ func (t Task) ways(networks []Network) (list []way, err error) {
 	return list, nil
 }
 
-// netlink is the route by the task's device. Whoever gets a connection hears by
-// its first segment how large others may be, so one end that knows is enough.
+// netlink returns the route via the task's device. The first segment of a connection advertises the
+// maximum segment size, so it is enough if one end has the MTU.
 func (w way) netlink(dev *netlink.LinkAttrs) *netlink.Route {
 	gw := gateway4()
 	if w.from.Is6() {
@@ -78,8 +78,8 @@ func (w way) netlink(dev *netlink.LinkAttrs) *netlink.Route {
 	return r
 }
 
-// waitFor waits until the overlay is there and the node has been told of the
-// task's networks, which it is with the task, and returns the task's routes.
+// waitFor waits until the overlay exists and the node has received the task's networks, which
+// arrive with the task. It returns the task's routes.
 func waitFor(ctx context.Context, p *Plane, t Task) ([]way, error) {
 	late := time.After(overlayTimeout)
 	select {
@@ -108,8 +108,8 @@ func waitFor(ctx context.Context, p *Plane, t Task) ([]way, error) {
 	}
 }
 
-// waitForEncryption waits until the node can encrypt, if that is asked for where the
-// task is: otherwise nobody elsewhere reached it.
+// waitForEncryption waits until the node can encrypt, if one of the task's networks requires it.
+// Otherwise other nodes could not reach the task.
 func waitForEncryption(ctx context.Context, p *Plane, t Task, networks []Network) error {
 	known := byID(networks)
 	i := slices.IndexFunc(t.Attachments, func(a Attachment) bool { return known[a.Network].Encrypted })

@@ -50,8 +50,7 @@ func TestWays(t *testing.T) {
 	}
 }
 
-// TestWaysOfPublishedPorts: what a task answers clients is as large as the network of
-// published ports has it.
+// TestWaysOfPublishedPorts checks that a task's replies to clients use the ingress network's MTU.
 func TestWaysOfPublishedPorts(t *testing.T) {
 	networks := labNetworks()
 	networks[0].ID, networks[0].MTU = "ingress", 1300
@@ -61,8 +60,8 @@ func TestWaysOfPublishedPorts(t *testing.T) {
 	}
 }
 
-// TestSources: whom a task calls sees its address in the network of the called
-// address, on this node and on another, also after its device was made anew.
+// TestSources checks that a task's source address is its address in the destination's network. This
+// holds on the same node, across nodes, and after its device is recreated.
 func TestSources(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
@@ -104,9 +103,8 @@ func TestSources(t *testing.T) {
 	ask()
 }
 
-// TestNetworkMTU: tasks send no larger segments in a network than it says, nor
-// does the one whose node has not been told. What is larger than the way counts
-// for nothing.
+// TestNetworkMTU checks that segments do not exceed the network's MTU, even from a task whose node
+// has not received the setting. An MTU larger than the path's is ignored.
 func TestNetworkMTU(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
@@ -115,7 +113,7 @@ func TestNetworkMTU(t *testing.T) {
 	l.nodes[0].plane.Set(w)
 	told, other := l.task(0, "told", "front", "back"), l.task(1, "other", "front", "back")
 	l.apply()
-	const ip4, ip6 = 20 + 20 + 12, 40 + 20 + 12 // headers of IP and TCP, and its timestamps
+	const ip4, ip6 = 20 + 20 + 12, 40 + 20 + 12 // IP and TCP headers, and TCP timestamps
 	for network, mtu := range map[string]int{"front": 1300, "back": 1450} {
 		for i, headers := range []int{ip4, ip6} {
 			for _, ends := range [][2]Task{{told, other}, {other, told}} {
@@ -145,8 +143,8 @@ func largestSegment(t *testing.T, c net.Conn) (bytes int) {
 	return bytes
 }
 
-// TestAttachWaitsForNetworks: a task may be attached just before the data plane
-// is told of its networks.
+// TestAttachWaitsForNetworks checks that a task may be attached just before the data plane receives
+// its networks.
 func TestAttachWaitsForNetworks(t *testing.T) {
 	l := newLab(t, 1, false)
 	n := l.nodes[0]
@@ -171,8 +169,8 @@ func TestAttachWaitsForNetworks(t *testing.T) {
 	}
 }
 
-// TestTaskEntersAndLeaves: a running task reaches a network as long as it is in it, also
-// when it leaves while its node's daemon is away.
+// TestTaskEntersAndLeaves checks that a running task can reach a network only while connected to
+// it, even if it is disconnected while its node's daemon is down.
 func TestTaskEntersAndLeaves(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()

@@ -45,7 +45,8 @@ func (l *lab) dialFrom(source uint16, network string, i int) net.Conn {
 	return c
 }
 
-// askAll asks once on each connection, and expects the task to answer and to see the client.
+// askAll sends one request on each connection. It expects the task to respond and to see the
+// client's address.
 func (l *lab) askAll(when string, conns []net.Conn) {
 	l.t.Helper()
 	for _, c := range conns {
@@ -56,7 +57,7 @@ func (l *lab) askAll(when string, conns []net.Conn) {
 	}
 }
 
-// flowsTo lists the flows of the node that lead to a task.
+// flowsTo lists the node's conntrack flows to a task.
 func (n *labNode) flowsTo(t testing.TB, task Task) (to []conntrack.Flow) {
 	t.Helper()
 	err := namespace.In(n.netns, func() error {
@@ -81,14 +82,14 @@ func (n *labNode) flowsTo(t testing.TB, task Task) (to []conntrack.Flow) {
 	return to
 }
 
-// TestOneSourcePort opens connections from one source port through all nodes to one task, and has
-// them go on through whatever is done to the node of the task.
+// TestOneSourcePort opens connections from one source port through all nodes to one task, and
+// checks that they survive changes on the task's node.
 func TestOneSourcePort(t *testing.T) {
 	for name, v6 := range map[string]bool{"IPv4 underlay": false, "IPv6 underlay": true} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t, 3, v6)
 			l.apply()
-			a := l.task(1, "a") // so that node 2 has packets of the client itself
+			a := l.task(1, "a") // so that node 2 also gets the client's packets directly
 			l.publish(8001, a)
 			l.apply()
 			var conns []net.Conn
@@ -138,9 +139,8 @@ func TestOneSourcePort(t *testing.T) {
 	}
 }
 
-// askAgain has each client ask over its connection, by UDP up to three times:
-// the kernel switches the chains of a new table on one after the other, so a
-// datagram in between may be lost, and its sender sends it again.
+// askAgain sends a request on each connection, with up to three attempts for UDP. The kernel
+// activates a new table's chains one by one, so a datagram may be lost in between.
 func (l *lab) askAgain(conns []net.Conn) {
 	l.t.Helper()
 	for _, c := range conns {
@@ -155,7 +155,7 @@ func (l *lab) askAgain(conns []net.Conn) {
 	}
 }
 
-// TestZoneKept replaces the tables of the mesh all the time while a client goes on asking.
+// TestZoneKept repeatedly replaces the mesh's tables while a client keeps sending requests.
 func TestZoneKept(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
@@ -191,7 +191,7 @@ func TestZoneKept(t *testing.T) {
 	}
 }
 
-// TestStaleInZone: the flows of a task that is gone are cut in whichever zone they are.
+// TestStaleInZone checks that a removed task's flows are deleted in every zone.
 func TestStaleInZone(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
@@ -220,7 +220,7 @@ func TestStaleInZone(t *testing.T) {
 	}
 }
 
-// TestNoZones: on a kernel without zones the mesh works as far as it can.
+// TestNoZones checks that the mesh works, as far as possible, on a kernel without conntrack zones.
 func TestNoZones(t *testing.T) {
 	l := newLab(t, 2, false)
 	for _, n := range l.nodes {

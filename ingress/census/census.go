@@ -1,4 +1,4 @@
-// Package census counts the connections that lead to tasks, at a bounded cost.
+// Package census counts the connections to tasks, at a bounded cost.
 package census
 
 import (
@@ -14,27 +14,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// share is how much of a core the counts may take: one part of so many.
+// share limits counting to 1/share of a CPU.
 const share = 12
 
-// List counts the connections to each address, and tells what that took of a core.
+// List counts the connections to each address, and returns the CPU time used.
 type List[T any] func([]netip.Addr) (n map[netip.Addr]T, cost time.Duration, err error)
 
-// Census counts the connections that lead to each task. Everybody who asks at
-// a time shares one count, of what they ask for and nothing else, and counts
-// that cost much come at longer intervals: tasks that drain cost a share of a
-// core at most, however many they and the node's flows are.
+// Census counts the connections to each task. Concurrent callers share one count, which covers only
+// the addresses that they requested. Expensive counts run at longer intervals. Draining tasks
+// therefore use at most a fixed share of a CPU, regardless of the number of tasks and flows.
 type Census[T any] struct {
 	list List[T]
-	// counting lets one goroutine at a time count, and guards what follows it.
+	// counting serializes counts and guards the fields below.
 	counting *semaphore.Weighted
-	began    time.Time // of the last count
-	next     time.Time // no count before
+	began    time.Time // start of the last count
+	next     time.Time // earliest time of the next count
 	found    map[netip.Addr]T
 	err      error
 
 	mu    sync.Mutex
-	asked map[netip.Addr]int // how many wait for a count of it
+	asked map[netip.Addr]int // number of callers waiting for each address
 }
 
 // New returns a census that has not counted yet.
@@ -42,12 +41,12 @@ func New[T any](list List[T]) *Census[T] {
 	return &Census[T]{list: list, counting: semaphore.NewWeighted(1), asked: make(map[netip.Addr]int)}
 }
 
-// Count returns what was found for each of the addresses, by a count that
-// began after the call. It waits for one no longer than ctx.
+// Count returns the result for each address, from a count that started after the call. It stops
+// waiting when ctx is done.
 func (c *Census[T]) Count(ctx context.Context, addrs []netip.Addr) (map[netip.Addr]T, error) {
 	c.ask(addrs, 1)
 	defer c.ask(addrs, -1)
-	called := time.Now() // what began after that counts these addresses too
+	called := time.Now() // any later count includes these addresses
 	if err := c.counting.Acquire(ctx, 1); err != nil {
 		return nil, fmt.Errorf("wait for a count of connections: %w", err)
 	}
@@ -66,7 +65,7 @@ func (c *Census[T]) Count(ctx context.Context, addrs []netip.Addr) (map[netip.Ad
 	return counts, c.err
 }
 
-// ask says that so many more wait for a count of the addresses.
+// ask adds more to the number of callers waiting for each address.
 func (c *Census[T]) ask(addrs []netip.Addr, more int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -78,14 +77,15 @@ func (c *Census[T]) ask(addrs []netip.Addr, more int) {
 	}
 }
 
-// wanted are the addresses that somebody waits for a count of.
+// wanted returns the addresses that callers are waiting for.
 func (c *Census[T]) wanted() []netip.Addr {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.AppendSeq(make([]netip.Addr, 0, len(c.asked)), maps.Keys(c.asked))
 }
 
-// take counts, once it is time to. The error is that it was not.
+// take waits until the next count is due and runs it. It returns an error only if ctx is done
+// first.
 func (c *Census[T]) take(ctx context.Context) error {
 	if early := time.Until(c.next); early > 0 {
 		select {
@@ -101,7 +101,7 @@ func (c *Census[T]) take(ctx context.Context) error {
 	return nil
 }
 
-// ThreadTime is how long the calling thread has used a core.
+// ThreadTime returns the CPU time of the calling thread.
 func ThreadTime() time.Duration {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t); err != nil {

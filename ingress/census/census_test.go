@@ -11,9 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestCensus: fifty tasks that drain on a node where a list of its flows takes
-// long cost no more than their share of a core, and each is told what is so
-// after it asked.
+// TestCensus drains fifty tasks on a node where listing flows is slow. Counting must stay within
+// its CPU share, and each result must be newer than its request.
 func TestCensus(t *testing.T) {
 	const takes, tasks, run = 500 * time.Millisecond, 50, time.Minute
 	synctest.Test(t, func(t *testing.T) {
@@ -56,8 +55,8 @@ func TestCensus(t *testing.T) {
 	})
 }
 
-// TestCensusGoesByItsCost: a count that waits for a core is not one that uses
-// it, so the next one need not come later. What is counted is what somebody asks for.
+// TestCensusGoesByItsCost checks that time spent waiting for a CPU does not delay the next count,
+// and that only requested addresses are counted.
 func TestCensusGoesByItsCost(t *testing.T) {
 	const cost = 10 * time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
@@ -101,7 +100,7 @@ func TestCensusGoesByItsCost(t *testing.T) {
 	})
 }
 
-// TestCensusWaitsNoLongerThanItsCaller: who gives up does not count.
+// TestCensusWaitsNoLongerThanItsCaller checks that Count returns when the caller's context expires.
 func TestCensusWaitsNoLongerThanItsCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New(func([]netip.Addr) (map[netip.Addr]int, time.Duration, error) {

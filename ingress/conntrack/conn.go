@@ -12,14 +12,13 @@ import (
 	"github.com/muster/muster/ingress/dump"
 )
 
-// patience is how long the kernel may take to forget a flow.
+// patience is the timeout for deleting a flow.
 const patience = 10 * time.Second
 
-// Conn asks the connection tracking of a network namespace. One goroutine at a
-// time may use it.
+// Conn queries the connection tracking of a network namespace. It is not safe for concurrent use.
 type Conn struct {
 	nl *dump.Conn
-	// flow is the one that was read last: one for all, as there may be very many.
+	// flow is the last flow read. It is reused, because there may be very many.
 	flow Flow
 }
 
@@ -32,11 +31,11 @@ func Dial() (*Conn, error) {
 	return &Conn{nl: nl}, nil
 }
 
-// Close ends the connection.
+// Close closes the connection.
 func (c *Conn) Close() error { return c.nl.Close() }
 
-// Each calls do for each flow that matches. The flow is good until do returns,
-// see Keep; do must not use the connection.
+// Each calls do for each matching flow. The flow is valid until do returns; see Keep. do must not
+// use the connection.
 func (c *Conn) Each(f Filter, do func(*Flow)) error {
 	matches := f.matcher()
 	matching := func(flow *Flow) {
@@ -51,7 +50,7 @@ func (c *Conn) Each(f Filter, do func(*Flow)) error {
 		}
 		err = c.list(attributes, q.family, matching)
 		if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EINVAL) {
-			// The kernel knows of filters, but not of this one; so it is for all questions.
+			// The kernel supports filters, but not this one. The other queries would fail too.
 			return c.list(nil, unix.AF_UNSPEC, matching)
 		}
 		if err != nil {
@@ -61,7 +60,7 @@ func (c *Conn) Each(f Filter, do func(*Flow)) error {
 	return nil
 }
 
-// list calls do for each flow that the kernel lists when asked with the attributes.
+// list calls do for each flow in a dump with the given attributes.
 func (c *Conn) list(attributes []byte, family uint8, do func(*Flow)) error {
 	_, err := c.nl.Each(kindOf(messageGet), body(family, attributes), func(kind uint16, data []byte) {
 		if kind == kindOf(messageNew) && c.flow.parse(data) {
@@ -74,8 +73,8 @@ func (c *Conn) list(attributes []byte, family uint8, do func(*Flow)) error {
 	return nil
 }
 
-// Delete has the kernel forget a flow, so that its next packet begins a new
-// one. It returns unix.ENOENT if it has ended meanwhile.
+// Delete deletes a flow, so that its next packet starts a new one. It returns unix.ENOENT if the
+// flow no longer exists.
 func (c *Conn) Delete(f Flow) error {
 	attributes := slices.Concat(padded(f.key.original), padded(f.key.zone), padded(f.key.id))
 	if err := c.nl.SetDeadline(time.Now().Add(patience)); err != nil {
@@ -91,15 +90,15 @@ func (c *Conn) Delete(f Flow) error {
 	return nil
 }
 
-// padded is an attribute that another can stand after.
+// padded pads an attribute so that another can follow it.
 func padded(a []byte) []byte {
 	return append(slices.Clone(a), make([]byte, dump.Align(len(a))-len(a))...)
 }
 
-// kindOf is a message of connection tracking among those of netfilter.
+// kindOf returns the netfilter message type for a conntrack message.
 func kindOf(message uint16) uint16 { return unix.NFNL_SUBSYS_CTNETLINK<<8 | message }
 
-// body is a message without its header.
+// body returns a message without its netlink header.
 func body(family uint8, attributes []byte) []byte {
 	return append([]byte{family, unix.NFNETLINK_V0, 0, 0}, attributes...)
 }

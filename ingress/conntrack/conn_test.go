@@ -14,8 +14,7 @@ import (
 	"github.com/muster/muster/integration/needs"
 )
 
-// unshare moves the test to a network namespace without any flow. Its thread
-// ends with it.
+// unshare moves the test to a new network namespace with no flows. The thread exits with the test.
 func unshare(t testing.TB) {
 	t.Helper()
 	needs.Root(t, "a network namespace")
@@ -25,7 +24,7 @@ func unshare(t testing.TB) {
 	}
 }
 
-// flow is one that another library writes.
+// flow returns a flow to be created through an independent library.
 func flow(protocol uint8, client, called, server string, state uint8) peer.Flow {
 	from, to, by := netip.MustParseAddrPort(client), netip.MustParseAddrPort(called), netip.MustParseAddrPort(server)
 	f := peer.NewFlow(protocol, 0, from.Addr(), to.Addr(), from.Port(), to.Port(), 3600, 0)
@@ -70,7 +69,7 @@ func addrs(texts ...string) []netip.Addr {
 
 func text(f *Flow) string { return fmt.Sprint(f.Protocol, f.Called, f.Server, f.TCPState) }
 
-// TestClient: of a flow the sender of its first packet is known.
+// TestClient checks that a flow's Client is the sender of its first packet.
 func TestClient(t *testing.T) {
 	unshare(t)
 	create(t, flow(unix.IPPROTO_TCP, "[fd01::1]:1000", "[fd77::1]:80", "[fd88::10]:8080", 3))
@@ -84,8 +83,8 @@ func TestClient(t *testing.T) {
 	}
 }
 
-// TestFilters: the kernel lists what matches and nothing else, and each flow is
-// read as it was written.
+// TestFilters checks that the kernel lists only matching flows, and that each flow is read back as
+// written.
 func TestFilters(t *testing.T) {
 	unshare(t)
 	create(t,
@@ -137,7 +136,7 @@ func TestFilters(t *testing.T) {
 	}
 }
 
-// TestQuestions: the kernel lists what was asked for, and nothing else.
+// TestQuestions checks that the kernel lists only the requested flows.
 func TestQuestions(t *testing.T) {
 	unshare(t)
 	create(t,
@@ -149,7 +148,7 @@ func TestQuestions(t *testing.T) {
 	c := dial(t)
 	for name, tt := range map[string]struct {
 		filter Filter
-		want   []int // flows for each question
+		want   []int // flows per query
 	}{
 		"all":         {Filter{}, []int{4}},
 		"protocol":    {Filter{Protocol: unix.IPPROTO_TCP}, []int{2, 1}},
@@ -178,8 +177,8 @@ func TestQuestions(t *testing.T) {
 	}
 }
 
-// TestUnknownFilter: a kernel that refuses or ignores filters gives all flows,
-// and those that match are picked here.
+// TestUnknownFilter checks that flows are filtered in user space when the kernel rejects or ignores
+// the filter.
 func TestUnknownFilter(t *testing.T) {
 	unshare(t)
 	create(t,
@@ -188,13 +187,14 @@ func TestUnknownFilter(t *testing.T) {
 	)
 	c := dial(t)
 	n := 0
-	// A port alone is what this kernel refuses.
+	// This kernel rejects a filter with only a port.
 	if err := c.Each(Filter{Port: 80}, func(*Flow) { n++ }); err != nil || n != 2 {
 		t.Errorf("%d flows, %v", n, err)
 	}
 }
 
-// TestDelete: a flow is deleted once, and another of the same addresses and ports is not.
+// TestDelete checks that a flow is deleted once, and that another flow with the same addresses and
+// ports is not.
 func TestDelete(t *testing.T) {
 	unshare(t)
 	zoned := flow(unix.IPPROTO_TCP, "[fd01::1]:1000", "[fd77::1]:80", "[fd88::10]:8080", 3)
@@ -232,7 +232,7 @@ func TestDelete(t *testing.T) {
 	}
 }
 
-// BenchmarkEach lists 100,000 flows of TCP: all, those of one protocol, those of one address.
+// BenchmarkEach lists 100,000 TCP flows: unfiltered, by protocol and by address.
 func BenchmarkEach(b *testing.B) {
 	unshare(b)
 	var flows []peer.Flow
@@ -260,7 +260,7 @@ func BenchmarkEach(b *testing.B) {
 	}
 }
 
-// TestParseCutOff: a message that is cut off anywhere is no flow, and harms nobody.
+// TestParseCutOff checks that a message truncated at any point is safely rejected.
 func TestParseCutOff(t *testing.T) {
 	b, err := (Filter{Protocol: unix.IPPROTO_TCP}).attributes(question{family: unix.AF_INET, server: netip.MustParseAddr("10.88.0.10")})
 	if err != nil {

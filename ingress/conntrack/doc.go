@@ -1,8 +1,7 @@
 // Package conntrack lists and deletes the flows that the kernel tracks.
 //
-// A node may have hundreds of thousands, and a list of them all costs the
-// kernel most of what it costs. So the kernel is asked for those of one address,
-// protocol or port wherever that is all that matters (CTA_FILTER, since Linux
-// 5.8; older kernels list all, and what does not match is left out here), and
-// what it lists is read where it lies, without an allocation a flow.
+// A node may have hundreds of thousands of flows, and most of the cost of a full dump is in the
+// kernel. Where possible, the package therefore has the kernel filter by address, protocol or port
+// (CTA_FILTER, since Linux 5.8). Older kernels dump all flows, and the package filters them.
+// Results are parsed in place, without an allocation per flow.
 package conntrack

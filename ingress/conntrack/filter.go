@@ -9,31 +9,31 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Filter says which flows matter. The zero value is for all of them.
+// Filter selects flows. The zero value matches all of them.
 type Filter struct {
-	// Protocol is that of IP; any if zero.
+	// Protocol is the IP protocol; any if zero.
 	Protocol uint8
 	// Servers are the addresses that replies come from; any if nil.
 	Servers []netip.Addr
-	// Port is the port that the client called, of a Protocol that has ports; any if zero.
+	// Port is the original destination port, for a Protocol that has ports; any if zero.
 	Port uint16
 }
 
-// maxWalks is how many addresses the kernel is asked for one by one. For each
-// it goes through all of its flows, which costs a fifth of listing them.
+// maxWalks is the maximum number of addresses that are queried individually. For each one the
+// kernel walks all of its flows, which costs a fifth of a full dump.
 const maxWalks = 4
 
-// question is what the kernel is asked: the flows of a family and, of IPv4,
-// those whose replies come from an address.
+// question is one kernel query: the flows of a family and, for IPv4, optionally only those with a
+// given reply source.
 type question struct {
 	family uint8
-	server netip.Addr // not valid: any
+	server netip.Addr // any if not valid
 }
 
-// questions are what to ask for all that matches. The kernel takes a filter for
-// one family at a time. By an address of IPv6 it lists the flows of all others
-// (ipv6_addr_cmp in the kernel's ctnetlink_filter_match_tuple; Linux 6.18 still
-// does), so it is asked for all of IPv6 instead.
+// questions returns the queries that cover all matching flows. The kernel accepts a filter for one
+// family at a time. Its IPv6 address filter is inverted and returns the flows of all other
+// addresses (ipv6_addr_cmp in ctnetlink_filter_match_tuple, still in Linux 6.18). The query is
+// therefore for all IPv6 flows instead.
 func (f Filter) questions() []question {
 	all4, all6 := question{family: unix.AF_INET}, question{family: unix.AF_INET6}
 	if f.Servers == nil {
@@ -57,7 +57,7 @@ func (f Filter) questions() []question {
 	return append(by4, by6...)
 }
 
-// matcher returns whether a flow matches.
+// matcher returns a function that reports whether a flow matches.
 func (f Filter) matcher() func(*Flow) bool {
 	servers := make(map[netip.Addr]bool, len(f.Servers))
 	for _, a := range f.Servers {
@@ -77,7 +77,7 @@ const (
 	compareDestinationPort = 1 << 5
 )
 
-// attributes are those of a request for what answers the question.
+// attributes returns the request attributes for a query.
 func (f Filter) attributes(q question) ([]byte, error) {
 	e := netlink.NewAttributeEncoder()
 	e.ByteOrder = binary.BigEndian
@@ -115,7 +115,7 @@ func (f Filter) attributes(q question) ([]byte, error) {
 	return e.Encode()
 }
 
-// nested encodes attributes within one.
+// nested encodes a nested attribute.
 func nested(e *netlink.AttributeEncoder, kind uint16, fill func(*netlink.AttributeEncoder)) {
 	e.Nested(kind, func(e *netlink.AttributeEncoder) error {
 		fill(e)

@@ -8,17 +8,18 @@ import (
 	"github.com/muster/muster/ingress/dump"
 )
 
-// Flow is one connection, or what is taken for one, as the kernel tracks it.
+// Flow is one conntrack entry: a connection or a pseudo-connection.
 type Flow struct {
-	// Protocol is that of IP, as unix.IPPROTO_TCP.
+	// Protocol is the IP protocol, such as unix.IPPROTO_TCP.
 	Protocol uint8
-	// Client is who sent the first packet, before its address was translated.
+	// Client is the source of the first packet, before NAT.
 	Client netip.Addr
-	// Called is where the client sent its first packet. Ports are 0 where the protocol has none.
+	// Called is the destination of the first packet. Ports are 0 if the protocol has none.
 	Called netip.AddrPort
-	// Server is where the replies come from: another address than Called where that was translated.
+	// Server is the source of the replies. It differs from Called if the destination was translated.
 	Server netip.AddrPort
-	// TCPState is the kernel's state of a TCP flow (linux/netfilter/nf_conntrack_tcp.h), 0 of others.
+	// TCPState is the kernel's state of a TCP flow (linux/netfilter/nf_conntrack_tcp.h), or 0 for
+	// other protocols.
 	TCPState uint8
 
 	key key
@@ -35,16 +36,16 @@ const (
 // IsOpen reports whether the flow is a TCP connection on which data may still flow.
 func (f *Flow) IsOpen() bool { return f.TCPState >= TCPSynSent && f.TCPState <= TCPCloseWait }
 
-// key names a flow to the kernel. Its parts are attributes as the kernel gave
-// them, and lie in the buffer that the flow was read from. The id tells a flow
-// from a later one of the same addresses and ports.
+// key identifies a flow to the kernel. Its parts are raw attributes that point into the buffer that
+// the flow was read from. The id distinguishes a flow from a later one with the same addresses and
+// ports.
 type key struct {
 	family             uint8
 	original, zone, id []byte
 }
 
-// Keep returns the flow so that it can be deleted later: what Each hands out is
-// good until its function returns.
+// Keep returns a copy of the flow that can be deleted later. A flow from Each is valid only until
+// the callback returns.
 func (f Flow) Keep() Flow {
 	f.key.original, f.key.zone, f.key.id = bytes.Clone(f.key.original), bytes.Clone(f.key.zone), bytes.Clone(f.key.id)
 	return f
@@ -83,7 +84,7 @@ const (
 // genericHeader is the length of the kernel's struct nfgenmsg, before the attributes.
 const genericHeader = 4
 
-// parse makes f the flow of a message without its header, and reports whether there is one.
+// parse decodes a message without its header into f, and reports whether it contains a flow.
 func (f *Flow) parse(b []byte) bool {
 	*f = Flow{}
 	if len(b) < genericHeader {

@@ -20,8 +20,8 @@ import (
 	"github.com/muster/muster/integration/needs"
 )
 
-// cluster is so many services with three endpoints each, and clients that know
-// them all.
+// cluster returns an update with the given number of three-endpoint services, and clients that can
+// resolve all of them.
 func cluster(services int, clients ...names.Client) *names.Update {
 	u := &names.Update{Whole: true, Index: 1, Networks: []names.Network{{ID: "n"}}}
 	addr := netip.MustParseAddr("10.0.0.1")
@@ -40,7 +40,7 @@ func cluster(services int, clients ...names.Client) *names.Update {
 	return u
 }
 
-// BenchmarkAnswers asks a resolver on one core for names of 10,000 services.
+// BenchmarkAnswers queries a single-core resolver for the names of 10,000 services.
 func BenchmarkAnswers(b *testing.B) {
 	needs.Programs(b, "taskset")
 	for _, form := range []string{"svc%d.", "tasks.svc%d."} {
@@ -62,7 +62,7 @@ func BenchmarkAnswers(b *testing.B) {
 	}
 }
 
-// pinned starts a resolver that has one core for itself, and returns its process id.
+// pinned starts a resolver pinned to one core and returns its PID.
 func (n *node) pinned() int {
 	n.Helper()
 	plain := n.command()
@@ -72,7 +72,7 @@ func (n *node) pinned() int {
 	return cmd.Process.Pid
 }
 
-// cpu is how much time a process had of a processor.
+// cpu returns the CPU time that a process has used.
 func cpu(t testing.TB, pid int) time.Duration {
 	t.Helper()
 	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
@@ -90,7 +90,7 @@ func cpu(t testing.TB, pid int) time.Duration {
 	return total
 }
 
-// load has clients ask one question at a time each, and returns how long each took.
+// load runs clients that each send one query at a time, and returns each query's latency.
 func (n *node) load(netns, form string, clients int, d time.Duration) (took []time.Duration) {
 	n.Helper()
 	var mu sync.Mutex
@@ -126,8 +126,8 @@ func (n *node) load(netns, form string, clients int, d time.Duration) (took []ti
 	return took
 }
 
-// BenchmarkChange is from the change of an endpoint to its being in effect,
-// beside 10,000 services with three endpoints each.
+// BenchmarkChange measures the time until an endpoint change takes effect, with 10,000 services of
+// three endpoints each.
 func BenchmarkChange(b *testing.B) {
 	n := newNode(b)
 	n.resolver()
@@ -148,7 +148,7 @@ func BenchmarkChange(b *testing.B) {
 	}
 }
 
-// BenchmarkDaemonRestarts asks 100,000 questions while daemons come and go.
+// BenchmarkDaemonRestarts sends 100,000 queries while the daemon restarts repeatedly.
 func BenchmarkDaemonRestarts(b *testing.B) {
 	n := newNode(b)
 	n.resolver()
@@ -217,7 +217,7 @@ func BenchmarkRestart(b *testing.B) {
 	}
 }
 
-// rss is how much memory a process has.
+// rss returns a process's resident memory in bytes.
 func rss(t testing.TB, pid int) int {
 	t.Helper()
 	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))

@@ -24,8 +24,7 @@ import (
 	"github.com/muster/muster/integration/needs"
 )
 
-// A process of this test is a resolver where these name its socket and the
-// resolv.conf that it reads.
+// The test binary runs as a resolver when these variables specify its socket and its resolv.conf.
 const (
 	socketEnv = "MUSTER_TEST_RESOLVER"
 	resolvEnv = "MUSTER_TEST_RESOLV_CONF"
@@ -46,7 +45,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// node is a node of tests: a directory, namespaces of tasks, and a feed.
+// node is a test node: a directory, task namespaces and a feed.
 type node struct {
 	testing.TB
 	dir  string
@@ -56,7 +55,7 @@ type node struct {
 	mu      sync.Mutex
 	index   uint64
 	trouble map[string]string
-	told    chan struct{} // closed when the resolver said something
+	told    chan struct{} // closed when the resolver reports
 	stop    func()
 }
 
@@ -76,7 +75,7 @@ func newNode(t testing.TB) *node {
 
 func (n *node) socket() string { return filepath.Join(n.dir, "resolver.sock") }
 
-// daemon starts a feed in place of the one there is.
+// daemon starts a feed, replacing the current one.
 func (n *node) daemon() {
 	if n.stop != nil {
 		n.stop()
@@ -102,7 +101,7 @@ func (n *node) daemon() {
 	})
 }
 
-// until waits until what the resolver says fulfils a condition.
+// until waits until the resolver's report satisfies cond.
 func (n *node) until(what string, cond func(index uint64, trouble map[string]string) bool) {
 	n.Helper()
 	timeout := time.After(time.Minute)
@@ -121,7 +120,7 @@ func (n *node) until(what string, cond func(index uint64, trouble map[string]str
 	}
 }
 
-// eventually looks until cond holds, at most twenty seconds.
+// eventually polls until cond is true, for at most twenty seconds.
 func eventually(t testing.TB, what string, cond func() bool) {
 	t.Helper()
 	deadline := time.Now().Add(20 * time.Second)
@@ -134,7 +133,7 @@ func eventually(t testing.TB, what string, cond func() bool) {
 	}
 }
 
-// change has the resolver take in an update, and waits until it has.
+// change sends an update to the resolver and waits until it is applied.
 func (n *node) change(u names.Update) {
 	n.Helper()
 	if err := n.feed.Change(&u); err != nil {
@@ -143,7 +142,7 @@ func (n *node) change(u names.Update) {
 	n.until(fmt.Sprint("index ", u.Index), func(index uint64, _ map[string]string) bool { return index == u.Index })
 }
 
-// command is that of a resolver.
+// command returns the command that runs a resolver.
 func (n *node) command() *exec.Cmd {
 	n.Helper()
 	nsenter, err := exec.LookPath("nsenter")
@@ -156,7 +155,7 @@ func (n *node) command() *exec.Cmd {
 	return cmd
 }
 
-// resolver starts a resolver. It ends with the test.
+// resolver starts a resolver that is killed when the test ends.
 func (n *node) resolver() *exec.Cmd {
 	n.Helper()
 	cmd := n.command()
@@ -175,7 +174,7 @@ func (n *node) begin(cmd *exec.Cmd) {
 	})
 }
 
-// netns makes the network namespace of a task, as the data plane does.
+// netns creates a task's network namespace, as the data plane does.
 func (n *node) netns(task string) string {
 	n.Helper()
 	path := filepath.Join(n.dir, "netns", task)
@@ -195,7 +194,7 @@ func (n *node) in(netns string, command ...string) {
 	}
 }
 
-// link connects two namespaces: what is "v0" in the one goes when the other ends.
+// link connects two namespaces with a veth pair. "v0" in one disappears when other is destroyed.
 func (n *node) link(one, other string) {
 	n.Helper()
 	n.in(one, "ip", "link", "add", "v0", "type", "veth", "peer", "name", "v1")
@@ -204,7 +203,7 @@ func (n *node) link(one, other string) {
 		n.Fatal(err)
 	}
 	defer f.Close()
-	// ip wants a name or a process id.
+	// The ip command would need a namespace name or a PID.
 	err = namespace.In(one, func() error {
 		link, err := netlink.LinkByName("v1")
 		if err != nil {
@@ -237,7 +236,7 @@ func (n *node) connect(netns, network string) *dns.Conn {
 	return &dns.Conn{Conn: conn}
 }
 
-// ask asks for a name, and gives the answer's code and addresses.
+// ask queries a name and returns the response code and addresses.
 func (n *node) ask(conn *dns.Conn, name string) string {
 	n.Helper()
 	q := new(dns.Msg)
@@ -262,11 +261,10 @@ func (n *node) ask(conn *dns.Conn, name string) string {
 	return said
 }
 
-// server answers every question for an address on both protocols, in a
-// namespace, until the test ends.
+// server responds to every query with addr, over UDP and TCP in a namespace, until the test ends.
 func (n *node) server(netns, at, addr string) { n.slowServer(netns, at, addr, 0) }
 
-// slowServer takes its time.
+// slowServer is like server, but delays each response.
 func (n *node) slowServer(netns, at, addr string, takes time.Duration) {
 	n.Helper()
 	handler := dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {
@@ -298,7 +296,7 @@ func (n *node) slowServer(netns, at, addr string, takes time.Duration) {
 	}
 }
 
-// service is one with an address of its own.
+// service returns a service with a VIP.
 func service(network, name, addr string) names.Service {
 	return names.Service{Key: names.Key{Network: network, Name: name}, Virtual: []netip.Addr{netip.MustParseAddr(addr)}}
 }

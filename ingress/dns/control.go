@@ -19,8 +19,8 @@ import (
 	"github.com/muster/muster/ingress/dns/names"
 )
 
-// listen makes the socket at path, in place of that of another resolver: its
-// connections stay, and new ones are ours.
+// listen creates the socket at path, replacing any other resolver's socket. That resolver keeps its
+// connections, and new ones come here.
 func listen(ctx context.Context, path string) (net.Listener, error) {
 	draft := fmt.Sprintf("%s.%d", path, os.Getpid())
 	if err := os.Remove(draft); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -38,8 +38,8 @@ func listen(ctx context.Context, path string) (net.Listener, error) {
 	return l, nil
 }
 
-// join counts this process among the resolvers of a socket until leave is
-// called, and reports whether there are others.
+// join registers this process as a resolver of the socket until leave is called, and reports
+// whether there are others.
 func join(socket string) (others bool, leave func() error, err error) {
 	f, err := os.OpenFile(socket+".lock", os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -58,9 +58,9 @@ func join(socket string) (others bool, leave func() error, err error) {
 	return others, f.Close, nil
 }
 
-// serve takes the table from who connects, the one that connected last, until
-// ctx is done and the listener closed. Without a daemon the table stays, and
-// what becomes of the clients' namespaces is looked after.
+// serve receives the table from the most recently connected daemon, until ctx is done and the
+// listener is closed. Without a daemon, it keeps the table and continues to monitor the clients'
+// namespaces.
 func (r *resolver) serve(ctx context.Context, l net.Listener) {
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -108,9 +108,9 @@ func (r *resolver) serve(ctx context.Context, l net.Listener) {
 	}
 }
 
-// apply takes in an update, or a part of one. Names are in effect before their
-// clients can ask. Only where there are none yet clients may ask before: what
-// they ask then waits, and is not lost.
+// apply applies an update, or one part of it. Names take effect before their clients can send
+// queries. The exception is before the first table: clients may query earlier, and their queries
+// wait instead of being lost.
 func (r *resolver) apply(from *talk, u *names.Update) {
 	if from.draft == nil {
 		from.draft, from.parts = r.table.Load(), names.Update{}
@@ -141,19 +141,19 @@ func (r *resolver) apply(from *talk, u *names.Update) {
 	from.force(trouble, r.others.Silent(), r.count.stats())
 }
 
-// talk is the connection to a daemon; nil is none.
+// talk is the connection to a daemon. nil means no connection.
 type talk struct {
 	conn net.Conn
 	got  chan *names.Update
 	done chan struct{}
-	said applied // last
-	// draft is the table of an update of which there is more to come, parts what
-	// it said of clients.
+	said applied // the last status sent
+	// draft is the table of a multi-part update in progress. parts accumulates that update's client
+	// changes.
 	draft *names.Table
 	parts names.Update
 }
 
-// begin greets a daemon and reads its updates.
+// begin sends the hello to a daemon and reads its updates.
 func (r *resolver) begin(conn net.Conn) *talk {
 	t := &talk{conn: conn, got: make(chan *names.Update), done: make(chan struct{})}
 	_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
@@ -165,7 +165,7 @@ func (r *resolver) begin(conn net.Conn) *talk {
 		for {
 			u := new(names.Update)
 			if err := read(in, u); err != nil {
-				_ = conn.Close() // it connects again
+				_ = conn.Close() // the daemon reconnects
 				return
 			}
 			select {
@@ -185,16 +185,15 @@ func (t *talk) updates() <-chan *names.Update {
 	return t.got
 }
 
-// tell tells the daemon the clients' trouble, the silent servers and the counts, if
-// any of that is new.
+// tell sends the client errors, the unresponsive servers and the counters to the daemon, if any of
+// them changed.
 func (t *talk) tell(trouble map[string]string, silent []netip.AddrPort, stats Stats) {
 	if t != nil && t.said.Updates > 0 && (!maps.Equal(t.said.Trouble, trouble) || !slices.Equal(t.said.Silent, silent) || t.said.Stats != stats) {
 		t.force(trouble, silent, stats)
 	}
 }
 
-// force tells the daemon how things are. A daemon that does not listen has to
-// connect again.
+// force sends the current status to the daemon. A daemon that does not read it must reconnect.
 func (t *talk) force(trouble map[string]string, silent []netip.AddrPort, stats Stats) {
 	t.said.Trouble, t.said.Silent, t.said.Stats = trouble, silent, stats
 	_ = t.conn.SetWriteDeadline(time.Now().Add(time.Second))

@@ -1,6 +1,5 @@
-// Package dns is the resolver of a node's tasks: a process that outlives the
-// daemon and answers at 127.0.0.11 in the network namespace of each of them.
-// [Run] is its main function, [Feed] what the daemon tells it names by. What the
-// names mean is in ingress/dns/names, who else is asked in ingress/dns/upstream;
-// DESIGN.md says why it is so.
+// Package dns is the DNS resolver for a node's tasks. It is a process that outlives the daemon and
+// listens on 127.0.0.11 in each task's network namespace. [Run] is its main function, and the
+// daemon sends it names through a [Feed]. ingress/dns/names resolves the names, and
+// ingress/dns/upstream forwards other queries. DESIGN.md gives the rationale.
 package dns

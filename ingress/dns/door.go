@@ -13,13 +13,12 @@ import (
 	"github.com/muster/muster/ingress/dns/upstream"
 )
 
-// Address is where tasks ask, in their own network namespaces.
+// Address is the resolver's address in each task's network namespace.
 var Address = upstream.Self //nolint:gochecknoglobals // a constant
 
-// The port at which tasks ask, and the one at which the resolver listens. They are not the
-// same: a task that serves DNS itself may take the first on all addresses (see
-// redirect.go). The second is outside of those that Linux gives to whoever asks
-// for any.
+// The port that tasks query, and the port that the resolver listens on. They differ so that a task
+// that serves DNS itself can bind the first on all addresses (see redirect.go). The second is
+// outside Linux's ephemeral port range.
 const (
 	askedPort    = 53
 	listenedPort = 61053
@@ -27,19 +26,18 @@ const (
 
 var listenedAddr = Address.As4() //nolint:gochecknoglobals // a constant
 
-// maxConns is how many connections one client may have, and all together maxAllConns.
+// maxConns limits the connections of one client, and maxAllConns those of all clients.
 const (
 	maxConns    = 32
 	maxAllConns = 1000
 	backlog     = 128
 )
 
-// door is where one client asks: two sockets in its network namespace.
+// door holds the UDP and TCP sockets that serve one client, inside the client's network namespace.
 type door struct {
 	client string
 	netns  string
-	// room is the namespace that the sockets are in. Another one may come to have
-	// the same path.
+	// room identifies the namespace of the sockets. Another namespace may later reuse the same path.
 	room roomID
 
 	mu       sync.RWMutex
@@ -48,10 +46,10 @@ type door struct {
 	conns    map[net.Conn]bool
 }
 
-// roomID tells network namespaces apart.
+// roomID identifies a network namespace.
 type roomID struct{ dev, ino uint64 }
 
-// roomAt is the namespace at path.
+// roomAt returns the ID of the namespace at path.
 func roomAt(path string) (roomID, error) {
 	var st unix.Stat_t
 	if err := unix.Stat(path, &st); err != nil {
@@ -68,8 +66,8 @@ func (d *door) in(enter func(string) error, f func() error) error {
 	return f()
 }
 
-// open makes the sockets, in the network namespace of the calling thread. They
-// take over from those of another resolver if it succeeds one.
+// open creates the sockets in the network namespace of the calling thread. If succeeds is set, they
+// take over the traffic from the previous resolver's sockets.
 func (d *door) open(succeeds bool) (err error) {
 	d.udp, d.tcp = -1, -1
 	defer func() {
@@ -93,8 +91,8 @@ func (d *door) open(succeeds bool) (err error) {
 	return errors.Join(steer(d.udp), steer(d.tcp))
 }
 
-// bound makes a socket that is bound to our address, beside one that another
-// resolver has there: the next one listens before this one stops.
+// bound creates a socket bound to our address. It can share the address with another resolver's
+// socket, because the new resolver listens before the old one stops.
 func bound(kind int) (fd int, err error) {
 	fd, err = unix.Socket(unix.AF_INET, kind|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -121,9 +119,8 @@ func bound(kind int) (fd int, err error) {
 	return fd, nil
 }
 
-// steer has the second of two sockets that share an address take all that comes:
-// the first is that of the resolver to be replaced, which reads what it has and
-// goes. A socket that is alone takes all in any case.
+// steer directs all traffic to the second of two sockets that share an address. The first belongs
+// to the old resolver, which drains its queue and exits. A single socket gets all traffic anyway.
 func steer(fd int) error {
 	program := []unix.SockFilter{{Code: unix.BPF_RET | unix.BPF_K, K: 1}}
 	err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_REUSEPORT_CBPF,
@@ -134,7 +131,7 @@ func steer(fd int) error {
 	return nil
 }
 
-// receive reads one packet; nil where there is none.
+// receive reads one packet. It returns nil if there is none.
 func (d *door) receive(buf []byte) (packet []byte, from unix.Sockaddr) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
@@ -144,7 +141,7 @@ func (d *door) receive(buf []byte) (packet []byte, from unix.Sockaddr) {
 	for {
 		n, from, err := unix.Recvfrom(d.udp, buf, unix.MSG_DONTWAIT)
 		if errors.Is(err, unix.EINTR) || errors.Is(err, unix.ECONNREFUSED) {
-			continue // the latter is about an answer that nobody waited for
+			continue // ECONNREFUSED is for a response that the client abandoned
 		}
 		if err != nil {
 			return nil, nil
@@ -153,7 +150,7 @@ func (d *door) receive(buf []byte) (packet []byte, from unix.Sockaddr) {
 	}
 }
 
-// send sends one packet, if its client takes it now.
+// send sends one packet without blocking, or drops it.
 func (d *door) send(packet []byte, to unix.Sockaddr) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
@@ -204,7 +201,7 @@ func (d *door) busy() int {
 	return len(d.conns)
 }
 
-// hurry has connections end soon.
+// hurry sets a short deadline on all connections.
 func (d *door) hurry() {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
@@ -213,7 +210,7 @@ func (d *door) hurry() {
 	}
 }
 
-// close closes the sockets, which lets the namespace end.
+// close closes the sockets, which releases the namespace.
 func (d *door) close() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// doors are where all clients ask.
+// doors holds the listeners of all clients.
 type doors struct {
 	resolver *resolver
 	loop     *loop
@@ -27,8 +27,8 @@ func newDoors(r *resolver, log *slog.Logger) *doors {
 	return &doors{resolver: r, log: log, of: make(map[string]*door), trouble: make(map[string]string)}
 }
 
-// update opens and closes what an update says; the table has it already. It
-// returns why clients have no door, by client.
+// update opens and closes doors according to an update that t already includes. It returns the
+// errors of the clients without a door.
 func (ds *doors) update(t *names.Table, u *names.Update) map[string]string {
 	if u.Whole {
 		return ds.look(t)
@@ -50,8 +50,8 @@ func (ds *doors) update(t *names.Table, u *names.Update) map[string]string {
 	return maps.Clone(ds.trouble)
 }
 
-// look makes the doors those of the table's clients, whatever became of their
-// network namespaces. It returns why clients have none.
+// look reconciles the doors with the table's clients and their current network namespaces. It
+// returns the errors of the clients without a door.
 func (ds *doors) look(t *names.Table) map[string]string {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
@@ -79,7 +79,7 @@ func (ds *doors) open(clients iter.Seq[*names.Client]) {
 		for _, d := range closed {
 			ds.note(d.client, d.in(enter, func() error { return ds.begin(d) }))
 		}
-		// Where there was a resolver before, questions are led to the sockets already.
+		// If a resolver ran here before, queries are already redirected to the sockets.
 		for _, d := range closed {
 			if ds.of[d.client] != d {
 				continue
@@ -96,8 +96,8 @@ func (ds *doors) open(clients iter.Seq[*names.Client]) {
 	}
 }
 
-// closed returns the doors that are to be opened. A door in another namespace
-// than its client's is closed: a socket would keep that one.
+// closed returns the doors that must be opened. It closes any door that is not in its client's
+// current namespace, because the sockets would keep the old namespace alive.
 func (ds *doors) closed(clients iter.Seq[*names.Client]) (closed []*door) {
 	for c := range clients {
 		room, err := roomAt(c.Netns)
@@ -130,8 +130,8 @@ func (ds *doors) begin(d *door) error {
 	return nil
 }
 
-// note remembers why a client has no door, nil if it has one, and logs what is new.
-// A namespace that is not there is none of our trouble: its task starts or ends.
+// note records why a client has no door, or clears the record if err is nil, and logs new errors. A
+// missing namespace is not logged: its task is starting or exiting.
 func (ds *doors) note(client string, err error) {
 	if err == nil {
 		delete(ds.trouble, client)
@@ -155,8 +155,8 @@ func (ds *doors) forget(client string) {
 	}
 }
 
-// drain takes what waits at each door, once the loop has ended, and has
-// connections end.
+// drain handles the pending queries at each door after the loop has stopped, and sets a short
+// deadline on connections.
 func (ds *doors) drain() {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()

@@ -14,46 +14,46 @@ import (
 	"github.com/muster/muster/ingress/dns/names"
 )
 
-// How often a daemon looks for its resolver while there is none, at first and
-// at last: one that was killed is back within a tenth of a second.
+// The initial and maximum delay between attempts to connect to the resolver. A killed resolver is
+// back within a tenth of a second.
 const (
 	firstRetry = 5 * time.Millisecond
 	lastRetry  = 500 * time.Millisecond
-	// maxBehind is how many updates wait for a resolver before it is told the whole.
+	// maxBehind is the maximum number of queued updates. Beyond it, the resolver gets the complete
+	// table instead.
 	maxBehind = 100
 )
 
-// FeedConfig is what a Feed needs.
+// FeedConfig configures a Feed.
 type FeedConfig struct {
-	// Socket is that of the resolver's Config.
+	// Socket is the Socket in the resolver's Config.
 	Socket string
-	// Applied is called with the index of the table that is in effect, and why
-	// clients cannot ask, by client, whenever either changes. Calls do not
-	// overlap. May be nil.
+	// Applied is called with the index of the active table and the errors of clients that cannot
+	// query, whenever either changes. Calls do not overlap. It may be nil.
 	Applied func(index uint64, trouble map[string]string)
 	Log     *slog.Logger
 }
 
-// Feed keeps the resolver told what names mean: the whole table when it is found,
-// then what changes.
+// Feed keeps the resolver's table up to date. It sends the complete table on connect, and then the
+// changes.
 type Feed struct {
 	cfg FeedConfig
 
 	mu     sync.Mutex
 	table  *names.Table
-	told   bool            // there was a change
-	behind []*names.Update // what the resolver was not told yet
+	told   bool            // Change was called at least once
+	behind []*names.Update // updates not yet sent
 	sent   uint64          // updates on this connection
-	wanted int             // the process to talk to; 0 for whichever is there
-	ready  int             // the process that has what was last said
+	wanted int             // PID to connect to; 0 for any
+	ready  int             // PID of the resolver that has the latest table
 	conn   net.Conn
-	said   applied       // by the resolver, last
+	said   applied       // the resolver's last status
 	reason error         // why there is no connection
 	woken  chan struct{} // closed when something above changed
 }
 
-// NewFeed returns a feed that has nothing to say before the first change: until
-// then a resolver goes on with what an earlier daemon told it.
+// NewFeed returns a feed that sends nothing before the first change. Until then, the resolver keeps
+// the table from the previous daemon.
 func NewFeed(cfg FeedConfig) *Feed {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -64,8 +64,8 @@ func NewFeed(cfg FeedConfig) *Feed {
 	return &Feed{cfg: cfg, table: names.Empty(), woken: make(chan struct{})}
 }
 
-// Change takes in what changed. What it gives must not be changed any more. The
-// error is about what is not sound in the update and is left out.
+// Change applies an update, which the caller must not modify afterward. The error describes the
+// invalid parts of the update, which are skipped.
 func (f *Feed) Change(u *names.Update) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -79,13 +79,13 @@ func (f *Feed) Change(u *names.Update) error {
 	return err
 }
 
-// Succeed waits until the resolver with that process id has the table and
-// answers all questions, so that the one before it may end.
+// Succeed waits until the resolver with the given PID has the table and serves all queries, so that
+// the previous resolver can exit.
 func (f *Feed) Succeed(ctx context.Context, pid int) error {
 	f.mu.Lock()
 	f.wanted = pid
 	if f.conn != nil && f.ready != pid {
-		_ = f.conn.Close() // it may be that of another process
+		_ = f.conn.Close() // it may be connected to another process
 	}
 	f.wake()
 	f.mu.Unlock()
@@ -111,13 +111,13 @@ func (f *Feed) Succeed(ctx context.Context, pid int) error {
 	}
 }
 
-// wake tells who waits that something changed.
+// wake notifies all waiters of a change.
 func (f *Feed) wake() {
 	close(f.woken)
 	f.woken = make(chan struct{})
 }
 
-// Run tells the resolver, whenever there is one, until ctx is done.
+// Run sends updates to the resolver, whenever one is running, until ctx is done.
 func (f *Feed) Run(ctx context.Context) error {
 	if !f.awaitFirst(ctx) {
 		return nil
@@ -161,14 +161,14 @@ func (f *Feed) awaitFirst(ctx context.Context) bool {
 	}
 }
 
-// isWaiting reports whether a resolver is to take the place of another.
+// isWaiting reports whether a resolver handover is in progress.
 func (f *Feed) isWaiting() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.wanted != 0
 }
 
-// talk tells one resolver until the connection breaks.
+// talk sends updates to one resolver until the connection breaks.
 func (f *Feed) talk(ctx context.Context) error {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "unix", f.cfg.Socket)
@@ -214,8 +214,8 @@ func (f *Feed) talk(ctx context.Context) error {
 	}
 }
 
-// begin makes a connection the one that is told what changes, and returns what
-// it is told first.
+// begin makes conn the connection that receives updates, and returns the complete table to send
+// first.
 func (f *Feed) begin(conn net.Conn, pid int) (whole *names.Update, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -240,7 +240,7 @@ func (f *Feed) take() (updates []*names.Update, woken <-chan struct{}) {
 	return updates, f.woken
 }
 
-// listen takes in what the resolver says.
+// listen reads the resolver's status messages.
 func (f *Feed) listen(in *bufio.Reader, pid int) error {
 	var last applied
 	for {

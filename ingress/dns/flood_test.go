@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/ingress/dns/names"
 )
 
-// TestFlood: a task that asks without end, and opens connections without end,
-// costs only itself.
+// TestFlood checks that a task that floods the resolver with queries and connections affects only
+// itself.
 func TestFlood(t *testing.T) {
 	n := newNode(t)
 	n.slowServer(n.home, "127.0.0.1:53", "192.0.2.9", 500*time.Millisecond)

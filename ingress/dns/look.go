@@ -18,16 +18,15 @@ import (
 )
 
 const (
-	// askTimeout bounds how long the resolver may take to answer what it knows.
+	// askTimeout limits a query that the resolver answers from its own table.
 	askTimeout = 2 * time.Second
-	// lookUpTimeout bounds how long it may take to ask others.
+	// lookUpTimeout limits a query that may be forwarded upstream.
 	lookUpTimeout = 10 * time.Second
-	// maxAsked is in how many tasks a probe asks.
+	// maxAsked is the maximum number of tasks that a probe queries from.
 	maxAsked = 20
 )
 
-// Trouble returns why tasks cannot look up names, nil if they can. It asks in one
-// of them.
+// Trouble returns an error if tasks cannot look up names. It sends a test query from one task.
 func (f *Feed) Trouble(ctx context.Context) error {
 	lines := f.look(ctx, 1)
 	if len(lines) == 0 {
@@ -36,8 +35,8 @@ func (f *Feed) Trouble(ctx context.Context) error {
 	return errors.New(lines[0])
 }
 
-// Probe asks for a name in tasks of the node, at most 20, and lists for people
-// what is wrong: with the resolver, and with the servers that it asks.
+// Probe sends a test query from at most 20 of the node's tasks. It lists the problems with the
+// resolver and its upstream servers in human-readable form.
 func (f *Feed) Probe(ctx context.Context) []string {
 	lines := f.look(ctx, maxAsked)
 	f.mu.Lock()
@@ -49,13 +48,14 @@ func (f *Feed) Probe(ctx context.Context) []string {
 	return lines
 }
 
-// look lists what keeps tasks from looking up names, and asks in some of them.
+// look lists the problems that keep tasks from looking up names, and sends test queries from some
+// tasks.
 func (f *Feed) look(ctx context.Context, asked int) (lines []string) {
 	f.mu.Lock()
 	table, told, connected, reason, trouble := f.table, f.told, f.conn != nil, f.reason, f.said.Trouble
 	f.mu.Unlock()
 	if !told {
-		return nil // nobody needs it yet
+		return nil // the resolver is not needed yet
 	}
 	if !connected {
 		return []string{fmt.Sprintf("the resolver of tasks does not run, or takes no names: %v", reason)}
@@ -80,13 +80,13 @@ func (f *Feed) look(ctx context.Context, asked int) (lines []string) {
 	return lines
 }
 
-// isThere reports whether a network namespace is there: a task may have ended.
+// isThere reports whether a network namespace exists; its task may have exited.
 func isThere(netns string) bool {
 	_, err := os.Stat(netns)
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// ask asks in a task's network namespace for a name that it knows.
+// ask queries one of the task's own host names from its network namespace.
 func ask(ctx context.Context, c *names.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -102,7 +102,7 @@ func ask(ctx context.Context, c *names.Client) error {
 	return nil
 }
 
-// question asks in a task's network namespace.
+// question sends a query from a task's network namespace.
 func question(ctx context.Context, c *names.Client, name string, kind uint16) (*dns.Msg, error) {
 	conn, err := dial(ctx, c.Netns, "udp", fmt.Sprintf("%s:%d", Address, askedPort))
 	if err != nil {
@@ -120,8 +120,8 @@ func question(ctx context.Context, c *names.Client, name string, kind uint16) (*
 	return on.ReadMsg()
 }
 
-// LookUp returns the addresses that a task is told by a name, IPv4 then IPv6; none
-// where nobody knows the name. The error is that nobody could tell.
+// LookUp returns the addresses that a name resolves to for a task, IPv4 first. It returns none if
+// the name does not exist, and an error if the lookup fails.
 func (f *Feed) LookUp(ctx context.Context, taskID, name string) (found []netip.Addr, err error) {
 	f.mu.Lock()
 	c := f.table.Client(taskID)
@@ -141,7 +141,7 @@ func (f *Feed) LookUp(ctx context.Context, taskID, name string) (found []netip.A
 		case m.Rcode == dns.RcodeServerFailure:
 			return nil, errors.New("the name servers that are asked for names outside of the cluster do not answer")
 		case m.Rcode == dns.RcodeRefused && c.Internal:
-			return nil, nil // nobody outside is asked for it
+			return nil, nil // internal clients have no upstream
 		case m.Rcode != dns.RcodeSuccess && m.Rcode != dns.RcodeNameError:
 			return nil, fmt.Errorf("it is answered %s", dns.RcodeToString[m.Rcode])
 		}

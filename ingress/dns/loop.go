@@ -8,16 +8,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// burst is how many packets of one client are answered before the others have
-// their turn.
+// burst is the number of packets that are served for one client before the others get a turn.
 const burst = 16
 
-// loop answers at all doors, on one thread: a goroutine and a buffer for each of
-// thousands of sockets would cost more memory than all else.
+// loop serves all doors on one thread. A goroutine and a buffer for each of thousands of sockets
+// would use more memory than everything else.
 type loop struct {
 	resolver *resolver
 	epoll    int
-	event    int // wakes the loop when it should end
+	event    int // wakes the loop to stop it
 	buf      []byte
 
 	mu    sync.RWMutex
@@ -50,8 +49,7 @@ func (l *loop) watch(fd int) error {
 	return nil
 }
 
-// add begins to answer at a door, remove ends it. A socket that is closed is not
-// watched any more.
+// add starts serving a door, and remove stops it. A closed socket is no longer watched.
 func (l *loop) add(d *door) error {
 	l.mu.Lock()
 	l.doors[int32(d.udp)], l.doors[int32(d.tcp)] = d, d
@@ -69,7 +67,7 @@ func (l *loop) remove(d *door) {
 	}
 }
 
-// run answers until stop is called.
+// run serves queries until stop is called.
 func (l *loop) run() error {
 	events := make([]unix.EpollEvent, 128)
 	for {
@@ -98,7 +96,7 @@ func (l *loop) run() error {
 	}
 }
 
-// packets answers up to n packets at a door, and reports whether there were as many.
+// packets serves up to n packets at a door, and reports whether it read all n.
 func (l *loop) packets(d *door, n int) bool {
 	for range n {
 		packet, from := d.receive(l.buf)
@@ -110,7 +108,7 @@ func (l *loop) packets(d *door, n int) bool {
 	return true
 }
 
-// accept takes up a connection; one too many is closed at once.
+// accept accepts a connection. A connection over the limit is closed immediately.
 func (l *loop) accept(d *door) bool {
 	conn := d.accept()
 	if conn == nil {
@@ -120,7 +118,7 @@ func (l *loop) accept(d *door) bool {
 	return true
 }
 
-// drain answers what waits at a door, once the loop has ended.
+// drain serves the pending queries at a door after the loop has stopped.
 func (l *loop) drain(d *door) {
 	for l.accept(d) {
 	}
@@ -128,7 +126,7 @@ func (l *loop) drain(d *door) {
 	}
 }
 
-// stop ends run.
+// stop makes run return.
 func (l *loop) stop() {
 	_, _ = unix.Write(l.event, []byte{1, 0, 0, 0, 0, 0, 0, 0})
 }

@@ -10,21 +10,21 @@ import (
 )
 
 const (
-	// plainSize is how large an answer over UDP may be for a client that does not
-	// say; maxSize what we allow, and say of ourselves. It is all on one machine.
+	// plainSize is the maximum UDP response size for a client that does not advertise one. maxSize is
+	// the size that we allow and advertise. All of this traffic stays on one host.
 	plainSize = dns.MinMsgSize
 	maxSize   = 4096
 	headerLen = 12
 )
 
-// answer has reply called once, with what to send back to a client for a packet;
-// nil for nothing, as whoever sent it is no client of DNS. That is at once or
-// later, by another goroutine. A stream has no limit but that of the format.
+// answer calls reply exactly once with the response to a client's packet, or with nil if the sender
+// is not a DNS client. The call happens immediately, or later from another goroutine. Responses on
+// a stream are limited only by the DNS format.
 func (r *resolver) answer(client string, packet []byte, stream bool, reply func([]byte)) {
 	q := new(dns.Msg)
 	err := q.Unpack(packet)
 	if len(packet) < headerLen || q.Response {
-		reply(nil) // an answer to an answer could go on for ever
+		reply(nil) // responding to a response could loop forever
 		return
 	}
 	size := dns.MaxMsgSize
@@ -40,7 +40,7 @@ func (r *resolver) answer(client string, packet []byte, stream bool, reply func(
 	t := r.table.Load()
 	c := t.Client(client)
 	if c == nil {
-		reply(nil) // it comes, or goes
+		reply(nil) // the client is being added or removed
 		return
 	}
 	if a := t.Answer(c, q.Question[0]); a.Ours {
@@ -56,7 +56,7 @@ func (r *resolver) answer(client string, packet []byte, stream bool, reply func(
 	r.others.Answer(upstream.Source{Client: c.ID, Netns: c.Netns, Servers: c.Upstreams}, q, r.count.forwarding(send))
 }
 
-// judge says what is wrong with a query; RcodeSuccess for nothing.
+// judge validates a query. It returns RcodeSuccess if the query is valid.
 func judge(q *dns.Msg, unpack error) int {
 	switch opt := q.IsEdns0(); {
 	case unpack != nil:
@@ -73,7 +73,7 @@ func judge(q *dns.Msg, unpack error) int {
 	return dns.RcodeSuccess
 }
 
-// sizeOf is how large an answer the client takes over UDP.
+// sizeOf returns the largest UDP response that the client accepts.
 func sizeOf(q *dns.Msg) int {
 	if opt := q.IsEdns0(); opt != nil {
 		return min(max(int(opt.UDPSize()), plainSize), maxSize)
@@ -91,8 +91,7 @@ func failure(q *dns.Msg, rcode int) *dns.Msg {
 	return m
 }
 
-// compose makes a message of an answer of ours, its records in another order
-// each time.
+// compose builds the response for a local answer, with its records shuffled.
 func compose(q *dns.Msg, a names.Answer) *dns.Msg {
 	m := new(dns.Msg)
 	m.SetRcode(q, a.Rcode)
@@ -104,7 +103,7 @@ func compose(q *dns.Msg, a names.Answer) *dns.Msg {
 	return m
 }
 
-// pack makes a packet of an answer, as much of it as fits.
+// pack encodes a response, truncated to size.
 func pack(m, q *dns.Msg, size int) []byte {
 	if opt := q.IsEdns0(); opt != nil {
 		m.SetEdns0(maxSize, opt.Do())

@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/ingress/dns/upstream"
 )
 
-// pure is a resolver that asks nobody, of one client "c" and a service "many"
-// with so many endpoints.
+// pure returns a resolver with no reachable upstream, one client "c", and a service "many" with the
+// given number of endpoints.
 func pure(t testing.TB, endpoints int) *resolver {
 	t.Helper()
 	many := names.Service{Key: names.Key{Network: "n", Name: "many"}}
@@ -42,7 +42,7 @@ func pure(t testing.TB, endpoints int) *resolver {
 	return r
 }
 
-// say asks a packet, and gives the answer; nil for none.
+// say sends a packet to the resolver and returns the response, or nil.
 func (r *resolver) say(t testing.TB, packet []byte, stream bool) *dns.Msg {
 	t.Helper()
 	got := make(chan []byte, 1)
@@ -71,7 +71,7 @@ func packed(t testing.TB, change func(m *dns.Msg)) []byte {
 	return raw
 }
 
-// TestBadPackets are answered with what is wrong, or not at all.
+// TestBadPackets checks that bad packets get an error code or no response.
 func TestBadPackets(t *testing.T) {
 	r := pure(t, 0)
 	good := packed(t, func(*dns.Msg) {})
@@ -110,8 +110,8 @@ func TestBadPackets(t *testing.T) {
 	}
 }
 
-// TestSize: an answer over UDP is as large as the client takes, and says what is
-// left out; over TCP it is whole. The client's question comes back as it was.
+// TestSize checks that a UDP response fits the client's limit and is marked if truncated, and that
+// a TCP response is complete. The question is echoed unchanged.
 func TestSize(t *testing.T) {
 	r := pure(t, 500)
 	for name, tt := range map[string]struct {
@@ -144,7 +144,8 @@ func TestSize(t *testing.T) {
 	}
 }
 
-// TestShuffled: whoever takes the first address spreads what it asks for.
+// TestShuffled checks that addresses are shuffled, so clients that use the first one spread their
+// load.
 func TestShuffled(t *testing.T) {
 	r := pure(t, 4)
 	q := packed(t, func(m *dns.Msg) { m.Question[0].Name = "many." })
@@ -168,7 +169,7 @@ func FuzzAnswer(f *testing.F) {
 	f.Add(packed(f, func(m *dns.Msg) { m.Question[0].Name = "_http._tcp.many." }), false)
 	f.Add(packed(f, func(m *dns.Msg) { m.Question[0].Name = "1.0.1.10.in-addr.arpa." }), false)
 	r := pure(f, 30)
-	// What is not ours is refused here: to ask takes time.
+	// Refuse external names here, because forwarding is slow.
 	table, _ := r.table.Load().Apply(&names.Update{Clients: []names.Client{{ID: "c", Networks: []string{"n"}, Internal: true}}})
 	r.table.Store(table)
 	f.Fuzz(func(t *testing.T, packet []byte, stream bool) {

@@ -15,26 +15,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// redirectTable is the table in the network namespace of each task that leads
-// what is asked at 127.0.0.11:53 to the port we listen at, and gives answers
-// the port that was asked. It changes ports and keeps no connection, so the
-// task's other packets are not tracked for it.
+// redirectTable is the nftables table in each task's network namespace that redirects queries for
+// 127.0.0.11:53 to our listening port, and restores port 53 on responses. It rewrites ports
+// statelessly, so it does not enable connection tracking for the task's other packets.
 //
-// Without it we would have to take port 53 ourselves, and a task that serves
-// DNS, on all addresses as most do, could not start.
+// Without it, we would have to bind port 53. A task that serves DNS on all addresses, as most DNS
+// servers do, could then not start.
 const redirectTable = "muster_dns"
 
 // loopback is the index of the loopback device of each network namespace.
 const loopback = 1
 
-// redirect makes the table, in the network namespace of the calling thread, if
-// it is not there. It stays there when the resolver goes.
+// redirect creates the table in the network namespace of the calling thread, if it is missing. The
+// table remains after the resolver exits.
 func redirect() error {
 	there, err := redirects()
 	if there || err != nil {
 		return err
 	}
-	// Newer kernels let no rule write into packets where a user namespace owns the network.
+	// Newer kernels do not let rules modify packets in a network namespace owned by a user namespace.
 	if err = makeTable(byRewriting); errors.Is(err, unix.EPERM) {
 		err = makeTable(byNAT)
 	}
@@ -72,9 +71,9 @@ func byNAT(c *nftables.Conn, t *nftables.Table) {
 
 // byRewriting redirects without any state.
 func byRewriting(c *nftables.Conn, t *nftables.Table) {
-	// Connection tracking, where a task has it, sees port 53 in both directions:
-	// what it has seen going out is not looked at again coming in, and answers are
-	// changed before it sees them.
+	// If the task uses connection tracking, it sees port 53 in both directions. A packet that it
+	// tracked on output is not tracked again on input, and responses are rewritten before it sees
+	// them.
 	asked := c.AddChain(&nftables.Chain{
 		Table: t, Name: "asked", Type: nftables.ChainTypeFilter,
 		Hooknum: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityRaw,
@@ -93,8 +92,8 @@ func byRewriting(c *nftables.Conn, t *nftables.Table) {
 	}
 }
 
-// redirects reports whether the table is there. The library takes 0.4 ms to say
-// so, this 25 µs, and a resolver that starts anew asks for each task of a node.
+// redirects reports whether the table exists. This takes 25 µs, compared with 0.4 ms through the
+// library, and a restarted resolver checks every task on the node.
 func redirects() (bool, error) {
 	fail := func(err error) (bool, error) {
 		return false, fmt.Errorf("look for nftables table %s: %w", redirectTable, err)

@@ -11,19 +11,18 @@ import (
 	"github.com/muster/muster/ingress/dns/upstream"
 )
 
-// Config of a resolver.
+// Config configures a resolver.
 type Config struct {
-	// Socket is the path at which the daemon tells the resolver its table.
+	// Socket is the path of the socket on which the daemon sends the table.
 	Socket string
-	// Upstream is whom to ask what is not the cluster's. Its Dial is ours.
+	// Upstream configures the forwarding of non-cluster queries. Run overrides its Dial.
 	Upstream upstream.Config
 	Log      *slog.Logger
 }
 
-// Run answers the tasks of this node until ctx is done. It is the main function
-// of the resolver process. Where another one runs, that one gets no more
-// questions from the moment on at which this one has its table; what it has is
-// for it to answer.
+// Run serves DNS for this node's tasks until ctx is done. It is the main function of the resolver
+// process. If another resolver is running, it gets no new queries once this one has its table, but
+// must still answer those it has received.
 func Run(ctx context.Context, cfg Config) error {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -67,7 +66,7 @@ func Run(ctx context.Context, cfg Config) error {
 	<-serving.Done()
 	_ = control.Close()
 	<-told
-	// What was asked is answered.
+	// Answer the queries that were already received.
 	l.stop()
 	err = <-looped
 	l.streams.ending.Store(true)
@@ -78,21 +77,21 @@ func Run(ctx context.Context, cfg Config) error {
 	return errors.Join(err, l.close())
 }
 
-// resolver is what the parts of the process share.
+// resolver is the state that the parts of the process share.
 type resolver struct {
 	cfg    Config
 	table  atomic.Pointer[names.Table]
 	others *upstream.Forwarder
 	doors  *doors
 	count  counters
-	// succeeds says that another resolver ran when this one began.
+	// succeeds is set if another resolver was running when this one started.
 	succeeds bool
-	// knows says that there was a table, known is closed then. The former is for
-	// who takes it in alone.
+	// knows is set, and known is closed, once the first table has arrived. Only the goroutine that
+	// applies updates may use knows.
 	knows bool
 	known chan struct{}
 }
 
-// lookPeriod is how often the resolver looks whether the namespaces of its
-// clients are those it knows, and tries again what failed.
+// lookPeriod is how often the resolver checks whether its clients' namespaces have changed, and
+// retries failures.
 const lookPeriod = time.Second

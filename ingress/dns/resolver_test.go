@@ -18,7 +18,7 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// two tells a resolver of two tasks in networks of their own.
+// two configures the resolver with two tasks in separate networks.
 func two(n *node) (front, back string) {
 	front, back = n.netns("front"), n.netns("back")
 	n.change(names.Update{
@@ -30,9 +30,8 @@ func two(n *node) (front, back string) {
 	return front, back
 }
 
-// TestNames: each task finds the names of its own networks at 127.0.0.11, over
-// both protocols, and what is others' to answer by the node's servers, or not
-// at all.
+// TestNames checks that each task resolves its own networks' names at 127.0.0.11, over UDP and TCP.
+// External names are forwarded to the node's servers or refused.
 func TestNames(t *testing.T) {
 	n := newNode(t)
 	n.server(n.home, "127.0.0.1:53", "192.0.2.9")
@@ -42,7 +41,7 @@ func TestNames(t *testing.T) {
 		for _, tt := range []struct{ netns, name, want string }{
 			{front, "web.", "NOERROR 10.1.0.2"},
 			{back, "db.", "NOERROR 10.2.0.2"},
-			{front, "db.", "NOERROR 192.0.2.9"}, // whatever is called so elsewhere
+			{front, "db.", "NOERROR 192.0.2.9"}, // resolved upstream
 			{front, "example.com.", "NOERROR 192.0.2.9"},
 			{back, "web.", "REFUSED"},
 			{back, "example.com.", "REFUSED"},
@@ -62,8 +61,8 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// TestTaskServesNames: a task may serve DNS itself, on all addresses, before and
-// after the resolver comes, and may ask a server of its own.
+// TestTaskServesNames checks that a task can serve DNS on all addresses, before or after the
+// resolver starts, and can use its own server as upstream.
 func TestTaskServesNames(t *testing.T) {
 	n := newNode(t)
 	early, late := n.netns("early"), n.netns("late")
@@ -90,8 +89,8 @@ func TestTaskServesNames(t *testing.T) {
 	}
 }
 
-// TestNamespaceEnds: the resolver keeps no namespace that its task has let go of,
-// also while no daemon tells it to, and finds one that comes in its place.
+// TestNamespaceEnds checks that the resolver releases a deleted namespace, even without a daemon,
+// and picks up its replacement.
 func TestNamespaceEnds(t *testing.T) {
 	for name, daemon := range map[string]bool{"told": true, "without a daemon": false} {
 		t.Run(name, func(t *testing.T) {
@@ -106,7 +105,7 @@ func TestNamespaceEnds(t *testing.T) {
 			} else {
 				n.stop()
 			}
-			_ = tcp.Close() // ours, in the namespace
+			_ = tcp.Close() // our socket in the namespace
 			if err := namespace.Delete(back); err != nil {
 				t.Fatal(err)
 			}
@@ -123,8 +122,8 @@ func TestNamespaceEnds(t *testing.T) {
 	}
 }
 
-// TestNamespaceIsReplaced: another namespace at the same path is found without
-// anybody's word, and until it is there the daemon hears of it.
+// TestNamespaceIsReplaced checks that the resolver detects a new namespace at the same path
+// automatically, and reports the missing one to the daemon until then.
 func TestNamespaceIsReplaced(t *testing.T) {
 	n := newNode(t)
 	n.resolver()
@@ -140,7 +139,7 @@ func TestNamespaceIsReplaced(t *testing.T) {
 	}
 }
 
-// TestNewsWithoutResolver: what changes while there is none is known to the next.
+// TestNewsWithoutResolver checks that changes made while no resolver runs reach the next one.
 func TestNewsWithoutResolver(t *testing.T) {
 	n := newNode(t)
 	cmd := n.resolver()
@@ -160,7 +159,8 @@ func TestNewsWithoutResolver(t *testing.T) {
 	}
 }
 
-// TestDaemonRestarts: names stay while there is no daemon, and the next one's are taken.
+// TestDaemonRestarts checks that names resolve while no daemon runs, and that the next daemon's
+// names are applied.
 func TestDaemonRestarts(t *testing.T) {
 	n := newNode(t)
 	n.resolver()
@@ -182,8 +182,7 @@ func TestDaemonRestarts(t *testing.T) {
 	}
 }
 
-// TestNothingToSayYet: a daemon that has just started does not make a resolver
-// forget what it knows.
+// TestNothingToSayYet checks that a newly started daemon does not clear the resolver's table.
 func TestNothingToSayYet(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: socket})
@@ -220,7 +219,8 @@ func TestNothingToSayYet(t *testing.T) {
 	}
 }
 
-// TestLook: what keeps tasks from looking up names is told, by who is to blame.
+// TestLook checks that the probe reports why tasks cannot resolve names, and which component is at
+// fault.
 func TestLook(t *testing.T) {
 	n := newNode(t)
 	task := n.netns("task")
@@ -250,17 +250,17 @@ func TestLook(t *testing.T) {
 		t.Errorf("others' server is taken for trouble of the node's: %v", err)
 	}
 	_ = cmd.Process.Signal(syscall.SIGSTOP)
-	eventually(t, "a resolver that hangs to be told", func() bool { // it may still be on a core
+	eventually(t, "a resolver that hangs to be told", func() bool { // it may still be running
 		err := n.feed.Trouble(t.Context())
 		return err != nil && strings.Contains(err.Error(), "does not answer in task task")
 	})
 	_ = cmd.Process.Signal(syscall.SIGCONT)
 }
 
-// TestAskedEarly: what is asked before the table is known is answered when it is.
+// TestAskedEarly checks that queries received before the table is loaded are answered once it is.
 func TestAskedEarly(t *testing.T) {
 	n := newNode(t)
-	n.stop() // this test is the daemon
+	n.stop() // the test acts as the daemon
 	n.resolver()
 	task := n.netns("task")
 	var daemon net.Conn

@@ -9,35 +9,35 @@ import (
 	"github.com/muster/muster/internal/histogram"
 )
 
-// Stats count the queries that a resolver has answered since its process began. Each
-// query is in one of the four counters.
+// Stats counts the queries that a resolver has answered since its process started. Each query is in
+// exactly one of the four counters.
 type Stats struct {
-	// Cluster were about names of the cluster.
+	// Cluster counts queries for cluster names.
 	Cluster uint64 `json:"cluster"`
-	// Forwarded were answered by upstream servers or from the cache of their answers.
+	// Forwarded counts queries answered by upstream servers or from the cache.
 	Forwarded uint64 `json:"forwarded"`
-	// Failed were for upstream servers, which failed, refused or were silent.
+	// Failed counts queries whose upstream servers failed, refused or did not respond.
 	Failed uint64 `json:"failed"`
-	// Refused were malformed or not allowed.
+	// Refused counts queries that were malformed or not allowed.
 	Refused uint64 `json:"refused"`
-	// Upstream is how long forwarded and failed queries took.
+	// Upstream is the latency of forwarded and failed queries.
 	Upstream histogram.Counts `json:"upstream"`
 }
 
-// Stats returns what the resolver reported last, which it does every second.
+// Stats returns the resolver's last report. The resolver reports every second.
 func (f *Feed) Stats() Stats {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.said.Stats
 }
 
-// counters are Stats while they are counted.
+// counters holds the live values for Stats.
 type counters struct {
 	cluster, forwarded, failed, refused atomic.Uint64
 	upstream                            histogram.Histogram
 }
 
-// forwarding wraps what sends the answer to a query that is forwarded now.
+// forwarding wraps send to record the result and latency of a query that is forwarded now.
 func (c *counters) forwarding(send func(*dns.Msg)) func(*dns.Msg) {
 	began := time.Now()
 	return func(m *dns.Msg) {

@@ -10,15 +10,14 @@ import (
 )
 
 const (
-	// idleFor is how long a connection may be silent, and how long its client may
-	// take to accept an answer.
+	// idleFor is how long a connection may be idle, and how long its client may take to read a
+	// response.
 	idleFor = 10 * time.Second
-	// lastWords is how long a question may take that is on its way when the
-	// resolver ends.
+	// lastWords is the timeout for a query that is in flight when the resolver stops.
 	lastWords = 300 * time.Millisecond
 )
 
-// streams answers over TCP.
+// streams serves DNS over TCP.
 type streams struct {
 	resolver *resolver
 	ending   atomic.Bool
@@ -26,8 +25,8 @@ type streams struct {
 	serving  sync.WaitGroup
 }
 
-// serve answers a connection on a goroutine of its own, until it ends or its
-// door is closed. A client that has too many loses the new one.
+// serve serves a connection on its own goroutine, until the connection or its door is closed. If
+// there are too many connections, it closes the new one.
 func (s *streams) serve(d *door, conn net.Conn) {
 	if n := s.open.Add(1); n > maxAllConns || d.busy() > maxConns {
 		s.open.Add(-1)
@@ -42,7 +41,7 @@ func (s *streams) serve(d *door, conn net.Conn) {
 	})
 }
 
-// once answers one question, and reports whether there may be more.
+// once answers one query, and reports whether there may be more.
 func (s *streams) once(client string, conn net.Conn) bool {
 	packet, err := readFrame16(conn, s.patience())
 	if err != nil {
@@ -66,7 +65,7 @@ func (s *streams) patience() time.Duration {
 	return idleFor
 }
 
-// readFrame16 reads a message after its length.
+// readFrame16 reads a message with a 16-bit length prefix.
 func readFrame16(conn net.Conn, patience time.Duration) ([]byte, error) {
 	_ = conn.SetReadDeadline(time.Now().Add(patience))
 	var size [2]byte

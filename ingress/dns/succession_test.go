@@ -19,8 +19,8 @@ import (
 	"github.com/muster/muster/worker/supervise"
 )
 
-// supervised runs a resolver as the daemon does, until stop is called. The
-// resolver ends with the test. An option makes it one of another version.
+// supervised runs a resolver as the daemon does, until stop is called. The resolver exits with the
+// test. An option makes it count as a different version.
 func (n *node) supervised(option ...string) (c *supervise.Child, stop func()) {
 	n.Helper()
 	cmd := n.command()
@@ -47,14 +47,15 @@ func (n *node) supervised(option ...string) (c *supervise.Child, stop func()) {
 	return c, stop
 }
 
-// asking is clients that ask without end, one question at a time each.
+// asking is a set of clients that query continuously, one query at a time each.
 type asking struct {
 	answered, failed atomic.Int64
-	longest          atomic.Int64 // nanoseconds without an answer, of any client
+	longest          atomic.Int64 // longest wait of any client, in nanoseconds
 	stop             func()
 }
 
-// askAll has clients ask for a name in a namespace, each once more after patience. An answer must be want.
+// askAll starts clients that query a name in a namespace and retry after the timeout patience.
+// Every response must equal want.
 func (n *node) askAll(netns, network, name, want string, clients int, patience time.Duration) *asking {
 	n.Helper()
 	a := new(asking)
@@ -84,7 +85,7 @@ func (n *node) askAll(netns, network, name, want string, clients int, patience t
 						_ = conn.Close()
 						conn = nil
 						if network == "udp" && patience >= time.Second {
-							break // it must not take another try
+							break // it must not need a retry
 						}
 					}
 				}
@@ -106,7 +107,7 @@ func (n *node) askAll(netns, network, name, want string, clients int, patience t
 	return a
 }
 
-// exchange asks once and gives what is said, or why nothing is.
+// exchange sends one query and returns the response or the error, as text.
 func exchange(conn *dns.Conn, name string, patience time.Duration) string {
 	q := new(dns.Msg)
 	q.SetQuestion(name, dns.TypeA)
@@ -132,15 +133,15 @@ func exchange(conn *dns.Conn, name string, patience time.Duration) string {
 	}
 }
 
-// after waits until an asker has had n more answers.
+// after waits until the clients have received n more responses.
 func (a *asking) after(t testing.TB, n int64) {
 	t.Helper()
 	goal := a.answered.Load() + n
 	eventually(t, "answers", func() bool { return a.answered.Load() >= goal })
 }
 
-// TestReplaced: a resolver of another version takes over with no look-up failing
-// or asked twice: names, others' names that take their time, over both protocols.
+// TestReplaced checks that a resolver of another version takes over without a failed or retried
+// lookup. It covers local names, slow external names, and both protocols.
 func TestReplaced(t *testing.T) {
 	n := newNode(t)
 	n.slowServer(n.home, "127.0.0.1:53", "192.0.2.9", 30*time.Millisecond)
@@ -169,7 +170,7 @@ func TestReplaced(t *testing.T) {
 	}
 }
 
-// zombie reports whether a process has ended, and nobody has asked how.
+// zombie reports whether a process has exited but was not reaped, or is gone.
 func zombie(pid int) bool {
 	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	var id int
@@ -178,7 +179,7 @@ func zombie(pid int) bool {
 	return err != nil || n == 3 && state == "Z"
 }
 
-// TestKilled: over a kill -9 of the resolver clients that ask again are answered.
+// TestKilled checks that clients that retry get responses across a kill -9 of the resolver.
 func TestKilled(t *testing.T) {
 	n := newNode(t)
 	c, _ := n.supervised()
@@ -197,8 +198,8 @@ func TestKilled(t *testing.T) {
 	t.Logf("%d answers, the last to come after %s", udp.answered.Load(), time.Duration(udp.longest.Load()))
 }
 
-// TestLastWords: what waits at a resolver that is to end is answered by it, and
-// what comes meanwhile by the next.
+// TestLastWords checks that an exiting resolver answers its queued queries, and that its successor
+// answers new ones.
 func TestLastWords(t *testing.T) {
 	n := newNode(t)
 	old := n.resolver()
@@ -207,7 +208,7 @@ func TestLastWords(t *testing.T) {
 	if err := old.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	const waiting = 200 // about as many as the kernel keeps
+	const waiting = 200 // about the socket buffer's capacity
 	q := new(dns.Msg)
 	q.SetQuestion("web.", dns.TypeA)
 	for i := range uint16(waiting) {
@@ -216,7 +217,7 @@ func TestLastWords(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// One that ends before it is ready leaves the next one as much to take over.
+	// A successor that exits before it is ready does not affect the next takeover.
 	failed := n.resolver()
 	if err := n.feed.Succeed(t.Context(), failed.Process.Pid); err != nil {
 		t.Fatal(err)
@@ -254,7 +255,7 @@ func TestLastWords(t *testing.T) {
 	}
 }
 
-// TestEndsInTime: a client that takes no answers does not keep the resolver.
+// TestEndsInTime checks that a client that reads no responses does not block the resolver's exit.
 func TestEndsInTime(t *testing.T) {
 	n := newNode(t)
 	cmd := n.resolver()

@@ -11,39 +11,38 @@ import (
 	"github.com/muster/muster/ingress/dns/names"
 )
 
-// Format is the version of what a daemon and a resolver say to each other. It
-// changes only where an older resolver would take something wrong; new fields
-// alone do not.
+// Format is the version of the protocol between the daemon and the resolver. It changes only if an
+// older resolver would misinterpret a message. New fields alone do not change it.
 const Format = 1
 
-// maxFrame is how large a message may be: 10,000 clients are a tenth of it.
+// maxFrame is the maximum message size. 10,000 clients take a tenth of it.
 const maxFrame = 64 << 20
 
-// hello is what a resolver says first.
+// hello is the resolver's first message.
 type hello struct {
 	Format int `json:"format"`
 	Pid    int `json:"pid"`
 }
 
-// applied is what a resolver says after each update, and when the rest of it
-// changes. The daemon says names.Update alone.
+// applied is the status that a resolver sends after each update and whenever another field changes.
+// The daemon sends only names.Update.
 type applied struct {
 	Index uint64 `json:"index"`
-	// Updates of this connection that are in effect; one in parts is one.
+	// Updates counts the applied updates on this connection. A multi-part update counts as one.
 	Updates uint64 `json:"updates"`
-	// Trouble says why clients cannot ask, by client.
+	// Trouble maps each client that cannot query to its error.
 	Trouble map[string]string `json:"trouble,omitempty"`
-	// Silent are the node's servers that did not answer when they were last asked.
+	// Silent are the node's upstream servers that did not respond to their last query.
 	Silent []netip.AddrPort `json:"silent,omitempty"`
 	Stats  Stats            `json:"stats,omitzero"`
 }
 
-// partSize is how many services one part of an update has at most: decoding it
-// takes memory that nobody needs afterwards.
+// partSize is the maximum number of services in one part of an update. It limits the temporary
+// memory needed for decoding.
 const partSize = 500
 
-// parts splits an update. Clients come first, so that they can ask before all
-// that there is to answer is known; what they ask waits for it.
+// parts splits an update. Clients come first, so that they can send queries before the table is
+// complete. Those queries wait for the table.
 func parts(u *names.Update) []*names.Update {
 	if len(u.Services) <= partSize {
 		return []*names.Update{u}
@@ -58,7 +57,7 @@ func parts(u *names.Update) []*names.Update {
 	return all
 }
 
-// write writes a message: its length in 4 bytes, and JSON.
+// write writes a message as a 4-byte length followed by JSON.
 func write(w io.Writer, message any) error {
 	raw, err := json.Marshal(message)
 	if err != nil {
@@ -73,7 +72,7 @@ func write(w io.Writer, message any) error {
 	return nil
 }
 
-// read reads a message into what message points to.
+// read decodes one message into message, which must be a pointer.
 func read(r io.Reader, message any) error {
 	var size [4]byte
 	if _, err := io.ReadFull(r, size[:]); err != nil {

@@ -1,5 +1,5 @@
-// Package dump has the kernel list what it holds by netlink, of which there may
-// be very many things: it reads much at a time and leaves no garbage.
+// Package dump reads netlink dumps, which may be very large. It reads in large batches and produces
+// no garbage.
 package dump
 
 import (
@@ -14,12 +14,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readSize is the size of the buffer for what the kernel lists, in bytes. It
-// sends up to half as much at a time, and what it goes on from it finds by
-// counting: a long list costs as much again for each part that it comes in.
+// readSize is the size of the read buffer, in bytes. The kernel sends up to half of it at a time,
+// and finds its resume position by counting entries. Each additional batch therefore costs another
+// walk of the list.
 const readSize = 64 << 10
 
-// patience is how long the kernel may take for one answer, which it gives at once.
+// patience is the timeout for one response. The kernel normally responds immediately.
 const patience = 10 * time.Second
 
 // The lengths of the headers of a message and of an attribute.
@@ -28,15 +28,15 @@ const (
 	attributeHeader = unix.SizeofNlAttr
 )
 
-// Conn asks one part of the kernel. One goroutine at a time may use it.
+// Conn is a connection to one netlink subsystem. It is not safe for concurrent use.
 type Conn struct {
 	*netlink.Conn
 	raw syscall.RawConn
 	buf []byte
 }
 
-// Dial connects to a part of the kernel, such as unix.NETLINK_ROUTE, in the
-// network namespace of the calling thread.
+// Dial connects to a netlink subsystem, such as unix.NETLINK_ROUTE, in the network namespace of the
+// calling thread.
 func Dial(protocol int) (*Conn, error) {
 	nl, err := netlink.Dial(protocol, nil)
 	if err != nil {
@@ -50,9 +50,9 @@ func Dial(protocol int) (*Conn, error) {
 	return &Conn{Conn: nl, raw: raw, buf: make([]byte, readSize)}, nil
 }
 
-// Each asks for a list and calls do for each message of it, without its header.
-// The data is good until do returns; do must not use the connection. interrupted
-// says that the list changed meanwhile, so that it may lack some of it.
+// Each requests a dump and calls do for each message, without its header. The data is valid until
+// do returns; do must not use the connection. interrupted is set if the list changed during the
+// dump, so entries may be missing.
 func (c *Conn) Each(kind uint16, request []byte, do func(kind uint16, data []byte)) (interrupted bool, err error) {
 	sent, err := c.Send(netlink.Message{
 		Header: netlink.Header{Type: netlink.HeaderType(kind), Flags: netlink.Request | netlink.Dump},
@@ -70,8 +70,8 @@ func (c *Conn) Each(kind uint16, request []byte, do func(kind uint16, data []byt
 	return interrupted, err
 }
 
-// each calls do for each message in b and reports whether these are the last. It
-// passes over answers to other requests.
+// each calls do for each message in b and reports whether the dump is complete. It skips responses
+// to other requests.
 func each(b []byte, sequence uint32, do func(kind uint16, data []byte)) (done, interrupted bool, err error) {
 	for len(b) >= messageHeader {
 		n := int(binary.NativeEndian.Uint32(b))
@@ -94,7 +94,7 @@ func each(b []byte, sequence uint32, do func(kind uint16, data []byte)) (done, i
 	return false, interrupted, nil
 }
 
-// errno is the error that a message begins with, nil if none.
+// errno returns the error code at the start of a message, or nil.
 func errno(data []byte) error {
 	if len(data) < 4 {
 		return nil
@@ -105,7 +105,7 @@ func errno(data []byte) error {
 	return nil
 }
 
-// read returns the next messages. They lie in the connection's buffer.
+// read returns the next messages. They point into the connection's buffer.
 func (c *Conn) read() ([]byte, error) {
 	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
 		return nil, err
@@ -119,14 +119,14 @@ func (c *Conn) read() ([]byte, error) {
 	return c.buf[:max(n, 0)], cmp.Or(err, failed)
 }
 
-// Attribute is one attribute of a message. Whole has its header, padding aside.
+// Attribute is one attribute of a message. Whole includes its header, but not its padding.
 type Attribute struct {
 	Kind  uint16
 	Data  []byte
 	Whole []byte
 }
 
-// Next splits the first attribute off. Without a sound one ok is false.
+// Next splits off the first attribute. ok is false if there is no valid one.
 func Next(b []byte) (a Attribute, rest []byte, ok bool) {
 	if len(b) < attributeHeader {
 		return Attribute{}, nil, false
@@ -139,5 +139,5 @@ func Next(b []byte) (a Attribute, rest []byte, ok bool) {
 	return Attribute{kind, b[attributeHeader:n], b[:n]}, b[min(Align(n), len(b)):], true
 }
 
-// Align is the length with its padding.
+// Align returns the length including padding.
 func Align(n int) int { return (n + unix.NLMSG_ALIGNTO - 1) &^ (unix.NLMSG_ALIGNTO - 1) }

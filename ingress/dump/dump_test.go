@@ -12,7 +12,7 @@ import (
 // TestEach lists the devices of a new network namespace.
 func TestEach(t *testing.T) {
 	needs.Root(t, "a network namespace")
-	runtime.LockOSThread() // it ends with its thread
+	runtime.LockOSThread() // the namespace is destroyed with the thread
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		t.Fatal(err)
 	}
@@ -39,7 +39,7 @@ func TestEach(t *testing.T) {
 	}
 }
 
-// TestNext: what is cut short or says another length than it has is no attribute.
+// TestNext checks that truncated attributes and wrong lengths are rejected.
 func TestNext(t *testing.T) {
 	for want, b := range map[string][]byte{
 		"":   {3, 0, 1, 0},

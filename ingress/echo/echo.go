@@ -1,5 +1,4 @@
-// Package echo asks for answers by ICMP, along a way that the caller chooses and
-// with packets of a size.
+// Package echo sends ICMP echo requests with a route and packet size that the caller chooses.
 package echo
 
 import (
@@ -22,24 +21,25 @@ import (
 )
 
 const (
-	// tries is how often an echo is asked for, and patience how long each time:
-	// packets get lost, and kernels limit how many errors they send.
+	// tries is the number of attempts per echo request, and patience is the timeout of each. Packets
+	// get lost, and kernels rate-limit ICMP errors.
 	tries    = 3
 	patience = 400 * time.Millisecond
 )
 
-// Request is a packet that is to be answered.
+// Request is one ICMP echo request.
 type Request struct {
 	To netip.Addr
-	// Mark chooses the way, by policy routing.
+	// Mark is the firewall mark that selects the route, through policy routing.
 	Mark uint32
-	// Size is that of the IP packet, in bytes. It is not fragmented here.
+	// Size is the IP packet size in bytes. The packet is not fragmented locally.
 	Size int
 }
 
-// Answered sends the requests, all of one family, from the network namespace of
-// the calling thread and reports which were answered: by a reply, or by a
-// kernel that has no task there, whose word also came back all the way.
+// Answered sends the requests from the network namespace of the calling thread and reports which
+// got a response. All requests must have the same address family. An echo reply counts as a
+// response. So does "host unreachable" from a kernel with no task at that address, because it also
+// proves the round trip.
 func Answered(ctx context.Context, echoes []Request) ([]bool, error) {
 	got := make([]bool, len(echoes))
 	if len(echoes) == 0 {
@@ -76,13 +76,13 @@ func Answered(ctx context.Context, echoes []Request) ([]bool, error) {
 	return got, nil
 }
 
-// family is what differs between ICMP and ICMPv6.
+// family holds the parameters that differ between ICMP and ICMPv6.
 type family struct {
 	network, any           string
-	protocol, header       int // of ICMP, and bytes of the IP header
-	noHost                 int // the code of a route that is unreachable
+	protocol, header       int // ICMP protocol number; IP header size in bytes
+	noHost                 int // ICMP code for an unreachable route
 	request                icmp.Type
-	level, option, noSplit int // do not split packets, and do not remember what the path takes
+	level, option, noSplit int // socket option: do not fragment, do not cache the path MTU
 }
 
 func familyOf(to netip.Addr) family {
@@ -98,7 +98,7 @@ func familyOf(to netip.Addr) family {
 	}
 }
 
-const icmpHeader = 8 // bytes of an echo before its data
+const icmpHeader = 8 // size of the echo header in bytes
 
 func (f family) send(conn *net.IPConn, e Request, id, seq int) error {
 	raw, err := conn.SyscallConn()
@@ -122,12 +122,12 @@ func (f family) send(conn *net.IPConn, e Request, id, seq int) error {
 	}
 	_, err = conn.WriteTo(msg, &net.IPAddr{IP: e.To.AsSlice()})
 	if lost(err) {
-		return nil // that there is no way is what is asked about
+		return nil // a missing route is a probe result, not an error
 	}
 	return err
 }
 
-// lost reports whether the kernel has no way for a packet.
+// lost reports whether err means that the kernel cannot route the packet.
 func lost(err error) bool {
 	var errno syscall.Errno
 	return errors.As(err, &errno) && slices.Contains([]syscall.Errno{
@@ -135,7 +135,7 @@ func lost(err error) bool {
 	}, errno)
 }
 
-// collect notes answers until all have come or the time is up.
+// collect records responses until all have arrived or the timeout expires.
 func (f family) collect(conn net.PacketConn, id int, got []bool) error {
 	if err := conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
 		return fmt.Errorf("set up a socket for ICMP: %w", err)
@@ -156,7 +156,8 @@ func (f family) collect(conn net.PacketConn, id int, got []bool) error {
 	return nil
 }
 
-// answer returns which echo of id a message answers.
+// answer returns the sequence number of the echo request that a message responds to, if the request
+// has the given id.
 func (f family) answer(b []byte, id int) (seq int, ok bool) {
 	msg, err := icmp.ParseMessage(f.protocol, b)
 	if err != nil {
@@ -168,9 +169,10 @@ func (f family) answer(b []byte, id int) (seq int, ok bool) {
 		return body.Seq, isReply && body.ID == id
 	case *icmp.DstUnreach:
 		if msg.Code != f.noHost {
-			return 0, false // some firewall's
+			return 0, false // sent by a firewall
 		}
-		// The start of our own packet: its header, then type, code, checksum, id and number.
+		// The body quotes our request: the IP header, then type, code, checksum, ID and sequence
+		// number.
 		if len(body.Data) < f.header+icmpHeader {
 			return 0, false
 		}

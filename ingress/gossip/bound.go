@@ -12,28 +12,28 @@ import (
 )
 
 const (
-	// maxStreams are the connections at once that others opened, in all and from
-	// one address. Each is over after one message, and after ten seconds.
+	// maxStreams and maxStreamsEach limit concurrent inbound connections, in total and per source
+	// address. A connection ends after one message or ten seconds.
 	maxStreams, maxStreamsEach = 64, 8
 
-	// maxMessage is what a connection may bring, in bytes, beside what each node
-	// of the cluster takes in it. The whole is read before it can be decrypted:
-	// memberlist takes 20 MiB of anybody.
+	// maxMessage is the number of bytes that a connection may deliver, plus maxMessageEach per
+	// cluster node. A message must be read completely before it can be decrypted, and memberlist
+	// accepts 20 MiB from any sender.
 	maxMessage, maxMessageEach = 128 << 10, 512
 )
 
-// bounded is a transport on which strangers cannot take much memory: they open
-// few connections, and say little on each.
+// bounded is a transport that limits the memory that unauthenticated clients can consume. It limits
+// the number of connections and the bytes read from each.
 type bounded struct {
 	memberlist.Transport
 
-	// nodes is how many nodes there are, as far as this one knows.
+	// nodes returns the cluster size as seen by this node.
 	nodes   func() int
 	open    *quota.Quota
 	streams chan net.Conn
 
-	over  chan struct{} // closed once nobody takes connections any more
-	ended chan struct{} // closed once none comes any more
+	over  chan struct{} // closed when memberlist stops accepting connections
+	ended chan struct{} // closed when no more connections can arrive
 	pump  sync.WaitGroup
 	shut  func() error
 }
@@ -51,8 +51,8 @@ func bound(inner memberlist.Transport, nodes func() int) *bounded {
 // StreamCh implements memberlist.Transport.
 func (b *bounded) StreamCh() <-chan net.Conn { return b.streams }
 
-// DialTimeout implements memberlist.Transport. What answers is not yet known for
-// a node either.
+// DialTimeout implements memberlist.Transport. Outbound connections are limited too, because the
+// peer is not yet authenticated.
 func (b *bounded) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	conn, err := b.Transport.DialTimeout(addr, timeout)
 	if err != nil {
@@ -61,11 +61,11 @@ func (b *bounded) DialTimeout(addr string, timeout time.Duration) (net.Conn, err
 	return b.limit(conn, func() {}), nil
 }
 
-// Shutdown implements memberlist.Transport. It may be called again.
+// Shutdown implements memberlist.Transport. It is idempotent.
 func (b *bounded) Shutdown() error { return b.shut() }
 
-// shutdown goes on taking what the inner transport waits to hand over, which
-// would not end before.
+// shutdown keeps draining the inner transport, whose own shutdown would otherwise block on pending
+// deliveries.
 func (b *bounded) shutdown() error {
 	close(b.over)
 	var packets sync.WaitGroup
@@ -96,7 +96,7 @@ func (b *bounded) accept() {
 	}
 }
 
-// hand gives a connection to memberlist, unless there are too many.
+// hand passes a connection to memberlist, or closes it if the limit is reached.
 func (b *bounded) hand(conn net.Conn) {
 	release, ok := b.open.Take(quota.Source(conn))
 	if !ok {
@@ -115,12 +115,12 @@ func (b *bounded) limit(conn net.Conn, release func()) *limited {
 	return &limited{Conn: conn, most: maxMessage + maxMessageEach*b.nodes(), release: release}
 }
 
-// limited is a connection that brings so many bytes and no more.
+// limited is a connection with a limit on the total bytes read.
 type limited struct {
 	net.Conn
 
 	most, read int
-	release    func() // called when it is closed
+	release    func() // called on Close
 }
 
 // Read implements net.Conn.

@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-// encrypted begins a message of so many bytes that nobody can decrypt.
+// encrypted returns the header of an n-byte message that cannot be decrypted.
 func encrypted(n uint32) []byte {
 	const encryptMsg = 10
 	return binary.BigEndian.AppendUint32([]byte{encryptMsg}, n)
 }
 
-// TestStrangersTakeLittleMemory: who has no key opens connections, as many as
-// are taken, and on each sends most of a message as large as memberlist takes.
+// TestStrangersTakeLittleMemory opens as many connections as are accepted, without a key. Each
+// sends most of a message of memberlist's maximum size.
 func TestStrangersTakeLittleMemory(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -40,7 +40,7 @@ func TestStrangersTakeLittleMemory(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- g.Run(ctx) }()
 	select {
-	case <-g.Changed(): // it listens, and is alive by its own view
+	case <-g.Changed(): // listening, and alive in its own view
 	case err := <-ended:
 		t.Fatal(err)
 	}
@@ -76,7 +76,7 @@ func TestStrangersTakeLittleMemory(t *testing.T) {
 	}
 }
 
-// inUse is the memory that is in use.
+// inUse returns the size of the live heap.
 func inUse() int64 {
 	runtime.GC()
 	var m runtime.MemStats
@@ -92,8 +92,8 @@ type from struct {
 
 func (f from) RemoteAddr() net.Addr { return f.addr }
 
-// TestStreamsAreFew: those of one address leave room for the others, and one
-// that is closed for another.
+// TestStreamsAreFew checks that one address cannot use up all streams, and that closing a stream
+// frees a slot.
 func TestStreamsAreFew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := new(wires).add()
@@ -143,8 +143,8 @@ func TestStreamsAreFew(t *testing.T) {
 	})
 }
 
-// TestMessagesGrowWithTheCluster: what a connection brings is bounded by how
-// many nodes there are.
+// TestMessagesGrowWithTheCluster checks that a connection's read limit scales with the number of
+// nodes.
 func TestMessagesGrowWithTheCluster(t *testing.T) {
 	for _, nodes := range []int{1, 1000} {
 		synctest.Test(t, func(t *testing.T) {
@@ -169,7 +169,7 @@ func TestMessagesGrowWithTheCluster(t *testing.T) {
 			if err := b.Shutdown(); err != nil {
 				t.Error(err)
 			}
-			time.Sleep(time.Second) // the writer ends
+			time.Sleep(time.Second) // let the writer exit
 		})
 	}
 }

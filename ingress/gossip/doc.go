@@ -1,8 +1,8 @@
-// Package gossip finds the nodes of a cluster and notices fast when one stops
-// answering, by memberlist.
+// Package gossip uses memberlist to discover the nodes of a cluster and to detect failed nodes
+// quickly.
 //
-// What it says is a hint and never a verdict: a node that is suspected makes
-// the leader look at the node's session, and the session decides. All traffic
-// is encrypted with keys that the managers give and rotate, and labelled with
-// the cluster's id, so that clusters on one network do not meet.
+// Its results are only hints. When a node is suspected, the leader checks the node's session, and
+// the session state is authoritative. All traffic is encrypted with keys that the managers
+// distribute and rotate. It is labeled with the cluster ID, so that clusters on the same network
+// stay separate.
 package gossip

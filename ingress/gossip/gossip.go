@@ -19,43 +19,42 @@ import (
 // DefaultPort is the TCP and UDP port of gossip.
 const DefaultPort = 7946
 
-// reclaim is after how long a node that is dead may come back with another address.
+// reclaim is the time after which a dead node may rejoin with a different address.
 const reclaim = 30 * time.Second
 
-// leaveTimeout bounds how long a node that stops waits until somebody heard that it leaves.
+// leaveTimeout limits how long a stopping node waits for its leave message to reach a peer.
 const leaveTimeout = 2 * time.Second
 
 // Config configures gossip.
 type Config struct {
-	// ID is the node's id, under which others see it.
+	// ID is the node ID, which identifies this node to its peers.
 	ID string
 	// BindAddr is the address to listen on; all addresses if empty.
 	BindAddr string
 	// BindPort is the TCP and UDP port; DefaultPort if zero.
 	BindPort int
-	// Advertise is the address by which others reach this node; if empty, one of the machine's.
+	// Advertise is the address at which peers reach this node; a host address if empty.
 	Advertise string
-	// Keys are the keys that others may encrypt with, 16, 24 or 32 bytes each.
-	// The first encrypts what this node sends. There must be one.
+	// Keys are the keys accepted for decryption, 16, 24 or 32 bytes each. The first encrypts outgoing
+	// messages. At least one is required.
 	Keys [][]byte
 	// Label is the cluster's id.
 	Label string
-	// Meta is told to the other nodes, at most MaxMeta bytes.
+	// Meta is sent to the other nodes, at most MaxMeta bytes.
 	Meta []byte
-	// Seeds returns the addresses, HOST or HOST:PORT, of nodes that are known
-	// from elsewhere. It is asked now and then, to find each other again after
-	// all had lost each other.
+	// Seeds returns the addresses, HOST or HOST:PORT, of nodes known from outside gossip. It is
+	// called periodically, so that nodes can rejoin after a complete loss of contact.
 	Seeds func() []string
-	// Rejoin is how often to contact the seeds that do not seem alive; 30 s if zero. While
-	// this node is alone it is tried every second.
+	// Rejoin is the interval for contacting seeds that do not appear alive; 30 s if zero. A node
+	// without live peers retries every second.
 	Rejoin time.Duration
 	// Transport replaces the network, for tests; nil for UDP and TCP.
 	Transport memberlist.Transport
-	// Log is where to log, at debug level; slog.Default() if nil.
+	// Log receives debug messages; slog.Default() if nil.
 	Log *slog.Logger
 }
 
-// Gossip is one node's part in the gossip.
+// Gossip is one node's membership in the gossip cluster.
 type Gossip struct {
 	cfg  Config
 	view *view
@@ -64,8 +63,8 @@ type Gossip struct {
 	keys *memberlist.Keyring
 }
 
-// New checks the configuration. It returns ErrInvalidArgument without a key,
-// with one of a wrong size, or with too much metadata: unencrypted gossip does not exist.
+// New validates the configuration. It returns ErrInvalidArgument if there is no key, a key has the
+// wrong size, or the metadata is too large. Unencrypted gossip is not supported.
 func New(cfg Config) (*Gossip, error) {
 	if cfg.ID == "" {
 		return nil, fmt.Errorf("gossip: no node id: %w", errdefs.ErrInvalidArgument)
@@ -98,8 +97,7 @@ func New(cfg Config) (*Gossip, error) {
 	return &Gossip{cfg: cfg, keys: keys, view: newView()}, nil
 }
 
-// Run takes part in the gossip until ctx is done, then tells the others that
-// this node leaves on purpose.
+// Run participates in gossip until ctx is done, then announces a graceful leave.
 func (g *Gossip) Run(ctx context.Context) error {
 	self := &delegate{meta: g.cfg.Meta}
 	list, err := g.create(g.config(self))
@@ -117,7 +115,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 	return nil
 }
 
-// create begins to listen, on a transport that bounds strangers.
+// create starts listening on a transport that limits unauthenticated clients.
 func (g *Gossip) create(c *memberlist.Config) (*memberlist.Memberlist, error) {
 	inner := c.Transport
 	if inner == nil {
@@ -135,8 +133,8 @@ func (g *Gossip) create(c *memberlist.Config) (*memberlist.Memberlist, error) {
 	return list, nil
 }
 
-// rejoin contacts the seeds that are not alive, again and again until ctx is
-// done: gossip alone does not find back nodes that all sides hold dead.
+// rejoin periodically contacts the seeds that are not alive, until ctx is done. Gossip alone does
+// not reconnect nodes that consider each other dead.
 func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist) {
 	for {
 		if absent := g.absent(); len(absent) > 0 {
@@ -156,7 +154,7 @@ func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist) {
 	}
 }
 
-// absent returns the seeds at whose address nobody is alive.
+// absent returns the seed addresses that have no live member.
 func (g *Gossip) absent() []string {
 	alive := g.view.addresses()
 	var absent []string
@@ -188,9 +186,9 @@ func (g *Gossip) config(self *delegate) *memberlist.Config {
 	return c
 }
 
-// SetKeys replaces the keys; the first encrypts from now on. To rotate without
-// a gap, first give all nodes the new key behind the old, then before it, and
-// then alone. It returns ErrInvalidArgument if there is no key or one is of a wrong size.
+// SetKeys replaces the keys; the first is used for encryption from now on. To rotate without
+// interruption, give all nodes the new key after the old key, then before the old key, and finally
+// alone. It returns ErrInvalidArgument if there is no key or a key has the wrong size.
 func (g *Gossip) SetKeys(keys [][]byte) error {
 	if err := validateKeys(keys); err != nil {
 		return err
@@ -228,8 +226,8 @@ func validateKeys(keys [][]byte) error {
 	return nil
 }
 
-// View returns what this node believes of each node it has heard of, itself included.
+// View returns this node's view of every known node, including itself.
 func (g *Gossip) View() map[string]Member { return g.view.members() }
 
-// Changed holds one token when the view has changed since it was last received from.
+// Changed returns a channel that holds one token if the view has changed since the last receive.
 func (g *Gossip) Changed() <-chan struct{} { return g.view.changed }

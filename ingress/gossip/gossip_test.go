@@ -27,7 +27,7 @@ type member struct {
 	stop func()
 }
 
-// start starts a node that knows the nodes started before.
+// start starts a node with the earlier nodes as its seeds.
 func (n *network) start(id, label string, keys ...[]byte) member {
 	n.t.Helper()
 	w := n.wires.add()
@@ -84,7 +84,7 @@ func bubble(t *testing.T, f func(n *network)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		f(&network{t: t})
-		time.Sleep(time.Minute) // memberlist's probes under way end by themselves
+		time.Sleep(time.Minute) // let memberlist's in-flight probes finish
 	})
 }
 
@@ -102,13 +102,13 @@ func TestLife(t *testing.T) {
 		}
 		<-a.Changed()
 
-		c.wire.set(true) // c no longer answers
+		c.wire.set(true) // c stops responding
 		d := eventually(t, 5*time.Second, a, "a alive, b alive, c suspect")
 		<-a.Changed()
 		d += eventually(t, 20*time.Second, a, "a alive, b alive, c dead")
 		t.Logf("dead after %s", d)
 
-		c.wire.set(false) // it asks its seeds, and is back
+		c.wire.set(false) // c rejoins through its seeds
 		for _, g := range []member{a, b, c} {
 			eventually(t, 60*time.Second, g, "a alive, b alive, c alive")
 		}
@@ -170,7 +170,7 @@ func TestRotation(t *testing.T) {
 				if err := g.SetKeys(keys); err != nil {
 					t.Fatal(err)
 				}
-				for range 50 { // some probes with only one of both changed
+				for range 50 { // some probes with only one node rotated
 					time.Sleep(100 * time.Millisecond)
 					if sees(a) != "a alive, b alive" || sees(b) != "a alive, b alive" {
 						t.Fatalf("while rotating a sees %q, b sees %q", sees(a), sees(b))

@@ -6,17 +6,17 @@ import (
 	"strings"
 )
 
-// suspicion is how memberlist says that a node did not answer. There is no
-// callback for it; gossip_test.go notices if a new version says it differently.
+// suspicion matches memberlist's log line for a node that did not respond. There is no callback for
+// this event. gossip_test.go fails if a new version changes the text.
 var suspicion = regexp.MustCompile(`Suspect (\S+) has failed`)
 
-// logWriter turns memberlist's log lines into ours.
+// logWriter forwards memberlist's log lines to our logger.
 type logWriter struct {
 	log     *slog.Logger
 	suspect func(id string)
 }
 
-// Write takes one line.
+// Write handles one log line.
 func (w *logWriter) Write(line []byte) (int, error) {
 	text := strings.TrimSpace(string(line))
 	if m := suspicion.FindStringSubmatch(text); m != nil {

@@ -6,16 +6,16 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// What the first byte of a node's metadata says; the user's follow.
+// Values of the first byte of a node's metadata. The caller's metadata follows it.
 const (
 	staying = 0
 	leaving = 1
 )
 
-// MaxMeta is how much metadata a node can have, in bytes.
+// MaxMeta is the maximum size of a node's metadata, in bytes.
 const MaxMeta = memberlist.MetaMaxSize - 1
 
-// delegate tells memberlist this node's metadata, and nothing else.
+// delegate provides this node's metadata to memberlist. Its other methods are no-ops.
 type delegate struct {
 	meta    []byte
 	leaving atomic.Bool

@@ -11,22 +11,22 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Liveness is what gossip believes of a node.
+// Liveness is a node's state according to gossip.
 type Liveness int
 
 // The states of a node.
 const (
-	// Alive answers.
+	// Alive means that the node responds.
 	Alive Liveness = iota
-	// Suspect did not answer this node just now, neither directly nor through others.
+	// Suspect means that the node just failed this node's direct and indirect probes.
 	Suspect
-	// Dead has been suspect for a while and did not object.
+	// Dead means that the node did not refute the suspicion in time.
 	Dead
-	// Left said that it leaves.
+	// Left means that the node announced a graceful leave.
 	Left
 )
 
-// String names the state.
+// String returns the name of the state.
 func (l Liveness) String() string {
 	switch l {
 	case Alive:
@@ -44,14 +44,14 @@ func (l Liveness) String() string {
 // Member is a node as gossip sees it.
 type Member struct {
 	Liveness Liveness
-	Since    time.Time // when it became so for this node
-	Addr     string    // HOST:PORT of its gossip
+	Since    time.Time // when this node observed the state change
+	Addr     string    // gossip address, HOST:PORT
 	Meta     []byte
-	leaving  bool // it said that it will be gone
+	leaving  bool // the node announced that it is leaving
 }
 
-// view keeps what memberlist tells. Its methods are called with memberlist's
-// locks held and never call back.
+// view stores the membership events from memberlist. Its methods are called with memberlist's locks
+// held and never call back.
 type view struct {
 	changed chan struct{}
 
@@ -63,7 +63,8 @@ func newView() *view {
 	return &view{changed: make(chan struct{}, 1), nodes: make(map[string]Member)}
 }
 
-// set changes the state of a node if it is one of from, or whatever it is if from is empty.
+// set changes the state of a node if its current state is in from, or unconditionally if from is
+// empty.
 func (v *view) set(id string, to Liveness, from ...Liveness) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -98,7 +99,7 @@ func (v *view) tellLocked() {
 	}
 }
 
-// NotifyJoin is called by memberlist when a node is alive that was not.
+// NotifyJoin is called by memberlist when a node becomes alive.
 func (v *view) NotifyJoin(n *memberlist.Node) {
 	v.learn(n)
 	v.set(n.Name, Alive)
@@ -107,8 +108,8 @@ func (v *view) NotifyJoin(n *memberlist.Node) {
 // NotifyUpdate is called by memberlist when a node's address or metadata changed.
 func (v *view) NotifyUpdate(n *memberlist.Node) { v.learn(n) }
 
-// NotifyLeave is called by memberlist when a node is dead or has left. It does
-// not tell which; the node's metadata does.
+// NotifyLeave is called by memberlist when a node is dead or has left. Only the node's metadata
+// distinguishes the two cases.
 func (v *view) NotifyLeave(n *memberlist.Node) {
 	v.learn(n)
 	if v.members()[n.Name].leaving {
@@ -118,15 +119,15 @@ func (v *view) NotifyLeave(n *memberlist.Node) {
 	}
 }
 
-// AckPayload is part of what memberlist asks of a ping delegate; we add nothing.
+// AckPayload is required of a memberlist ping delegate. It returns no payload.
 func (v *view) AckPayload() []byte { return nil }
 
-// NotifyPingComplete is called by memberlist when a node answered this node.
+// NotifyPingComplete is called by memberlist when a node responds to this node's ping.
 func (v *view) NotifyPingComplete(n *memberlist.Node, _ time.Duration, _ []byte) {
 	v.set(n.Name, Alive, Suspect)
 }
 
-// suspect is called when a node did not answer.
+// suspect is called when a node fails to respond.
 func (v *view) suspect(id string) { v.set(id, Suspect, Alive) }
 
 func (v *view) members() map[string]Member {
@@ -135,7 +136,7 @@ func (v *view) members() map[string]Member {
 	return maps.Clone(v.nodes)
 }
 
-// addresses returns where somebody is alive.
+// addresses returns the addresses of the live members.
 func (v *view) addresses() map[string]bool {
 	alive := make(map[string]bool)
 	for _, m := range v.members() {
@@ -146,5 +147,5 @@ func (v *view) addresses() map[string]bool {
 	return alive
 }
 
-// alone reports whether nobody but this node is alive.
+// alone reports whether this node is the only live member.
 func (v *view) alone() bool { return len(v.addresses()) <= 1 }

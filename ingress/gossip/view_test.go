@@ -13,12 +13,12 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// told is a node as memberlist tells of it; state is the first byte of its metadata.
+// told returns a node as memberlist reports it. state is the first byte of its metadata.
 func told(id string, state byte) *memberlist.Node {
 	return &memberlist.Node{Name: id, Addr: net.IPv4(192, 0, 2, id[0]), Port: DefaultPort, Meta: []byte{state, 'm'}}
 }
 
-// What happened to node b is read as a word each.
+// play applies events to node b, one word per event.
 func play(v *view, story string) {
 	for word := range strings.FieldsSeq(story) {
 		switch word {
@@ -47,7 +47,7 @@ func TestWhatIsBelievedOfANode(t *testing.T) {
 		"joins silent answers":       "alive",
 		"joins silent gone":          "dead",
 		"joins gone":                 "dead",
-		"joins gone answers":         "dead", // an answer that was on its way
+		"joins gone answers":         "dead", // an in-flight response
 		"joins gone silent":          "dead",
 		"joins gone joins":           "alive",
 		"joins left":                 "left",
@@ -57,7 +57,7 @@ func TestWhatIsBelievedOfANode(t *testing.T) {
 		"joins left silent":          "left",
 		"joins left joins":           "alive",
 		"joins left joins gone":      "dead",
-		"silent":                     "", // of nobody we know
+		"silent":                     "", // an unknown node
 		"answers":                    "",
 		"joins silent silent":        "suspect",
 		"joins silent gone joins":    "alive",
@@ -103,7 +103,7 @@ func TestSinceIsWhenItBecameSo(t *testing.T) {
 	})
 }
 
-// The reader is woken once for whatever changed, and not for what did not.
+// The reader is woken once for any number of changes, and not at all without one.
 func TestChangesAreTold(t *testing.T) {
 	v := newView()
 	changed := func() bool {
@@ -139,15 +139,14 @@ func TestViewIsACopy(t *testing.T) {
 	v := newView()
 	node := told("b", staying)
 	v.NotifyJoin(node)
-	node.Meta[1] = 'x' // memberlist's own
+	node.Meta[1] = 'x' // memberlist owns this slice
 	delete(v.members(), "b")
 	if got := v.members()["b"]; string(got.Meta) != "m" || got.Addr != "192.0.2.98:7946" {
 		t.Errorf("node b is %+v", got)
 	}
 }
 
-// Only seeds at whose address nobody is alive are asked: not a node that is
-// known under another name of the same address.
+// A seed is contacted only if no live node has its address, even in a different notation.
 func TestSeedsToAsk(t *testing.T) {
 	tests := map[string]struct {
 		story string
@@ -202,7 +201,7 @@ func TestNodeSaysInItsMetadataThatItLeaves(t *testing.T) {
 }
 
 func TestLogLines(t *testing.T) {
-	tests := map[string]string{ // whom a line is about that did not answer
+	tests := map[string]string{ // log line to the node that it suspects
 		"[INFO] memberlist: Suspect n1 has failed, no acks received\n":  "n1",
 		"[INFO] memberlist: Marking n1 as failed, suspect timeout\n":    "",
 		"[WARN] memberlist: Was able to connect to n1 over TCP but UDP": "",
@@ -224,7 +223,7 @@ func TestLogLines(t *testing.T) {
 	}
 }
 
-// Unencrypted gossip does not exist, and keys that cannot be used change nothing.
+// Gossip is always encrypted, and invalid keys change nothing.
 func TestKeysThatCannotBeUsed(t *testing.T) {
 	tests := map[string]struct {
 		keys [][]byte

@@ -10,8 +10,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// wires is a network in memory. Unlike memberlist's own, it loses what is
-// sent to a node that has stopped.
+// wires is an in-memory network. Unlike memberlist's own, it drops packets sent to a stopped node.
 type wires struct {
 	mu    sync.Mutex
 	wires map[string]*wire // by HOST:PORT
@@ -52,7 +51,7 @@ func (w *wire) set(cut bool) {
 	w.cut = cut
 }
 
-// peer returns who is at addr, or nil if nothing gets there.
+// peer returns the transport at addr, or nil if it is unreachable.
 func (w *wire) peer(addr string) *wire {
 	w.net.mu.Lock()
 	defer w.net.mu.Unlock()

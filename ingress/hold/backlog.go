@@ -8,26 +8,28 @@ import (
 )
 
 const (
-	// maxPerService keeps a flood for a service that does not start from filling the
-	// queue of all.
+	// maxPerService prevents a flood to one service that does not start from filling the shared
+	// queue.
 	maxPerService = 256
-	// maxWait is how long a packet is held. A TCP client that still waits has sent
-	// another one by then.
+	// maxWait is how long a packet is held. A TCP client that is still waiting has retransmitted by
+	// then.
 	maxWait = time.Minute
-	// wakeEvery is how often managers are told of a service while packets wait for it.
+	// wakeEvery is the interval between wake requests to the managers while packets wait for a
+	// service.
 	wakeEvery = 3 * time.Second
 )
 
-// backlog decides what becomes of the packets in the queue.
+// backlog decides the verdicts for the queued packets.
 type backlog struct {
 	serviceOf func(packet) string
 	verdict   func(id uint32, verdict int)
-	// lines are by service. Under "" are packets that came while the kernel's rules
-	// changed. They go with the next release: at once, they could go round without a pause.
+	// lines is keyed by service ID. The key "" holds packets that arrived while the kernel's rules
+	// were changing. They are reinjected at the next release, because immediate reinjection could
+	// cause a busy loop.
 	lines map[string]*line
 }
 
-// line is what waits for one service, oldest first.
+// line holds the packets waiting for one service, oldest first.
 type line struct {
 	packets []waiting
 	wokenAt time.Time
@@ -45,7 +47,7 @@ func (b *backlog) add(p packet, now time.Time) {
 		b.lines[id] = new(line)
 	}
 	l := b.lines[id]
-	unreadable := id == "" && !p.hasPort() // it would come back for ever
+	unreadable := id == "" && !p.hasPort() // it would be requeued forever
 	if unreadable || len(l.packets) == maxPerService {
 		b.verdict(p.id, nfqueue.NfDrop)
 		return
@@ -53,8 +55,8 @@ func (b *backlog) add(p packet, now time.Time) {
 	l.packets = append(l.packets, waiting{p, now})
 }
 
-// release sends the packets through the rules again whose destination is no longer
-// held, and drops those that have waited too long.
+// release reinjects the packets whose destination is no longer held, and drops the packets that
+// have waited too long.
 func (b *backlog) release(now time.Time) {
 	for id, l := range b.lines {
 		l.packets = slices.DeleteFunc(l.packets, func(w waiting) bool {
@@ -74,8 +76,8 @@ func (b *backlog) release(now time.Time) {
 	}
 }
 
-// wake calls tell with the services that managers should hear of. If it declines, they
-// are offered again the next time.
+// wake calls tell with the services that are due for a wake request. If tell returns false, they
+// are offered again on the next call.
 func (b *backlog) wake(tell func(serviceIDs []string) bool, now time.Time) {
 	var due []string
 	for id, l := range b.lines {

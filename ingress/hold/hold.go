@@ -1,6 +1,6 @@
-// Package hold keeps the first packets of connections to services that are scaled to
-// zero. They wait in a queue of the kernel while managers are asked for a replica, and
-// then pass the node's rules again as if they had just arrived.
+// Package hold queues the first packets of connections to services that are scaled to zero. The
+// packets wait in a kernel queue while a replica is requested from the managers. They then traverse
+// the node's rules again as if they had just arrived.
 package hold
 
 import (
@@ -15,33 +15,33 @@ import (
 )
 
 const (
-	// tick is how often waiting packets are looked at, if there are any.
+	// tick is the polling interval while packets are waiting.
 	tick = 100 * time.Millisecond
-	// maxRetry bounds the pause before the queue is opened again.
+	// maxRetry is the maximum backoff before the queue is reopened.
 	maxRetry = time.Minute
-	// maxCalls is how many calls to managers may be under way.
+	// maxCalls limits concurrent calls to the managers.
 	maxCalls = 2
 )
 
-// Config is what a Holder needs.
+// Config configures a Holder.
 type Config struct {
-	// Netns is the path of the network namespace; empty for that of the process.
+	// Netns is the path of the network namespace; empty for the process's namespace.
 	Netns string
-	// Wake asks for a replica of each service, and bounds how long that takes. It is
-	// called again every few seconds while packets wait.
+	// Wake requests a replica of each service and must apply its own timeout. It is called again
+	// every few seconds while packets wait.
 	Wake func(ctx context.Context, serviceIDs []string) error
 	Log  *slog.Logger
 }
 
-// Holder looks after the packets that wait on one node.
+// Holder manages the queued packets of one node.
 type Holder struct {
 	cfg     Config
 	open    func(ctx context.Context, netns string, packets chan<- packet, failed func(error)) (queue, error)
-	changed chan struct{} // holds a token if services did
+	changed chan struct{} // holds a token if services changed
 
 	mu       sync.Mutex
 	services map[Destination]string
-	failure  error // of the last attempt to open the queue
+	failure  error // result of the last attempt to open the queue
 }
 
 // New returns a holder that does nothing until it is run.
@@ -49,8 +49,8 @@ func New(cfg Config) *Holder {
 	return &Holder{cfg: cfg, open: openQueue, changed: make(chan struct{}, 1), services: make(map[Destination]string)}
 }
 
-// Replace says that the kernel now queues packets for the destinations of is, each with
-// the id of its service, in place of those of was; a nil was stands for all.
+// Replace records that the kernel now queues packets for the destinations in is instead of those in
+// was. Both map a destination to its service ID. A nil was means all destinations.
 func (h *Holder) Replace(was, is map[Destination]string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -70,7 +70,8 @@ func (h *Holder) Replace(was, is map[Destination]string) {
 	}
 }
 
-// Trouble returns why packets are not held although some should be, or nil.
+// Trouble returns the error that prevents packets from being held, or nil if there is none or no
+// service needs it.
 func (h *Holder) Trouble() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -87,8 +88,8 @@ func (h *Holder) serviceOf(p packet) string {
 	return cmp.Or(h.services[p.address], h.services[p.port])
 }
 
-// Run holds packets until ctx is done. It leaves the kernel alone until there is a first
-// destination.
+// Run holds packets until ctx is done. It does not open the kernel queue until the first
+// destination is set.
 func (h *Holder) Run(ctx context.Context) {
 	select {
 	case <-ctx.Done():

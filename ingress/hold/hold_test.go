@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// recorder is a queue and the managers. It counts what they are told.
+// recorder fakes the packet queue and the managers, and counts the calls to them.
 type recorder struct {
 	mu      sync.Mutex
 	told    map[string]int

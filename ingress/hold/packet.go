@@ -7,22 +7,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Destination is what clients call: a virtual address, or else a published port.
+// Destination is the target of a client connection: either a VIP or a published port.
 type Destination struct {
 	Virtual  netip.Addr
-	Protocol byte // as unix.IPPROTO_TCP
+	Protocol byte // for example unix.IPPROTO_TCP
 	Port     uint16
 }
 
-// packet is one that waits in the kernel.
+// packet is a packet waiting in the kernel queue.
 type packet struct {
-	id uint32 // the kernel's
-	// address and port are the two things that it may be for.
+	id uint32 // assigned by the kernel
+	// address and port are the two destinations that the packet may match.
 	address, port Destination
 }
 
-// parse reads where an IPv4 or IPv6 packet goes; what it is too short for stays zero.
-// TCP, UDP and SCTP all have the port at the same place.
+// parse reads the destination of an IPv4 or IPv6 packet. Fields beyond the end of a short packet
+// stay zero. TCP, UDP and SCTP all have the port at the same offset.
 func parse(id uint32, b []byte) packet {
 	p := packet{id: id}
 	var protocol byte
@@ -44,8 +44,8 @@ func parse(id uint32, b []byte) packet {
 	return p
 }
 
-// isExtension reports whether an IPv6 header leads on to another. Fragments were put
-// together before.
+// isExtension reports whether an IPv6 header is an extension header. Fragments have already been
+// reassembled.
 func isExtension(header byte) bool {
 	return header == unix.IPPROTO_HOPOPTS || header == unix.IPPROTO_ROUTING || header == unix.IPPROTO_DSTOPTS
 }

@@ -14,21 +14,21 @@ import (
 )
 
 const (
-	// maxPackets is how many packets the kernel holds for all services together. It
-	// drops further ones, which TCP sends again.
+	// maxPackets is the kernel queue length, shared by all services. The kernel drops additional
+	// packets, and TCP retransmits them.
 	maxPackets = 4096
 	// headerBytes is how much of a packet is read; the packet itself stays in the kernel.
 	headerBytes = 256
 )
 
-// queue is the kernel's queue of packets. Closing it drops what is in it.
+// queue is the kernel's packet queue. Closing it drops the queued packets.
 type queue interface {
 	SetVerdict(id uint32, verdict int) error
 	Close() error
 }
 
-// openQueue binds the queue of a network namespace, and sends each packet that enters it
-// until ctx is done, which it must be before Close. failed is told if that ends early.
+// openQueue binds the queue of a network namespace and sends each queued packet to packets until
+// ctx is done. ctx must be done before Close is called. failed is called if reading stops early.
 func openQueue(ctx context.Context, netns string, packets chan<- packet, failed func(error)) (queue, error) {
 	var q *nfqueue.Nfqueue
 	err := namespace.In(netns, func() (err error) {
@@ -53,8 +53,8 @@ func openQueue(ctx context.Context, netns string, packets chan<- packet, failed 
 		return 0
 	}
 	broken := func(err error) (stop int) {
-		// ENOENT answers a verdict on a packet that went with its device; ENOBUFS says that
-		// the kernel dropped some of a burst.
+		// ENOENT is the response to a verdict on a packet that was removed with its device. ENOBUFS
+		// means that the kernel dropped part of a burst.
 		if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOBUFS) {
 			return 0
 		}

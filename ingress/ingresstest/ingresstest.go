@@ -1,5 +1,5 @@
-// Package ingresstest is a data plane without a kernel, for tests of what
-// uses one.
+// Package ingresstest provides a fake data plane that does not use the kernel, for testing code
+// that depends on a data plane.
 package ingresstest
 
 import (
@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/ingress"
 )
 
-// Plane has the methods of [ingress.Plane]. Whatever is set is applied at
-// once, and all of it is recorded.
+// Plane has the methods of [ingress.Plane]. Every desired state is applied immediately and
+// recorded.
 type Plane struct {
 	// Applied, if set, is called with the index of each Want.
 	Applied func(index uint64)
@@ -29,7 +29,7 @@ type Plane struct {
 	fail        error
 }
 
-// New returns a plane that holds nothing.
+// New returns an empty plane.
 func New() *Plane {
 	return &Plane{
 		attached: make(map[string]ingress.Task), netns: make(map[string]bool), connections: make(map[netip.Addr]int),
@@ -42,7 +42,7 @@ func (p *Plane) Run(ctx context.Context) error {
 	return nil
 }
 
-// Set records the want and reports it applied.
+// Set records the desired state and reports it as applied.
 func (p *Plane) Set(w *ingress.Want) {
 	p.mu.Lock()
 	p.wants = append(p.wants, w)
@@ -52,7 +52,7 @@ func (p *Plane) Set(w *ingress.Want) {
 	}
 }
 
-// Attach records the task, or returns what Fail was given.
+// Attach records the task, or returns the error passed to Fail.
 func (p *Plane) Attach(_ context.Context, t ingress.Task) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -66,7 +66,7 @@ func (p *Plane) Attach(_ context.Context, t ingress.Task) error {
 	return nil
 }
 
-// Detach forgets the task.
+// Detach removes the task's attachment.
 func (p *Plane) Detach(_ context.Context, taskID string) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -74,7 +74,7 @@ func (p *Plane) Detach(_ context.Context, taskID string) error {
 	return nil
 }
 
-// CreateNetns records that the task has a network namespace and makes up a path.
+// CreateNetns records that the task has a network namespace and returns a fake path.
 func (p *Plane) CreateNetns(taskID string) (path string, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -82,7 +82,7 @@ func (p *Plane) CreateNetns(taskID string) (path string, err error) {
 	return "/run/netns/" + taskID, nil
 }
 
-// DeleteNetns forgets that the task has one.
+// DeleteNetns removes the record of the task's network namespace.
 func (p *Plane) DeleteNetns(taskID string) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -90,10 +90,10 @@ func (p *Plane) DeleteNetns(taskID string) error {
 	return nil
 }
 
-// Silent returns none: all tasks listen.
+// Silent returns no ports: all tasks are listening.
 func (*Plane) Silent(context.Context, string, []uint16) ([]uint16, error) { return nil, nil }
 
-// Connections returns what SetConnections was given for the addresses, or zero.
+// Connections returns the sum of the counts set by SetConnections for the addresses, or zero.
 func (p *Plane) Connections(_ context.Context, addrs []netip.Addr) (n int, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -106,7 +106,7 @@ func (p *Plane) Connections(_ context.Context, addrs []netip.Addr) (n int, err e
 // Diff finds no drift.
 func (p *Plane) Diff(context.Context) ([]string, error) { return nil, nil }
 
-// Index is that of the last Want, 0 before.
+// Index returns the index of the last Want, or 0 if there is none.
 func (p *Plane) Index() uint64 {
 	if w := p.Want(); w != nil {
 		return w.Index
@@ -114,10 +114,10 @@ func (p *Plane) Index() uint64 {
 	return 0
 }
 
-// Repairs is zero: nothing drifts.
+// Repairs returns zero, because nothing drifts.
 func (p *Plane) Repairs() uint64 { return 0 }
 
-// Remove forgets the attachments.
+// Remove deletes all attachments.
 func (p *Plane) Remove(context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -125,7 +125,7 @@ func (p *Plane) Remove(context.Context) error {
 	return nil
 }
 
-// Want returns what was last set, or nil.
+// Want returns the last desired state that was set, or nil.
 func (p *Plane) Want() *ingress.Want {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -135,7 +135,7 @@ func (p *Plane) Want() *ingress.Want {
 	return p.wants[len(p.wants)-1]
 }
 
-// Wants returns all that was set, in order.
+// Wants returns every desired state that was set, in order.
 func (p *Plane) Wants() []*ingress.Want {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -156,14 +156,14 @@ func (p *Plane) Netns() (taskIDs []string, err error) {
 	return slices.Sorted(maps.Keys(p.netns)), nil
 }
 
-// SetConnections says how many connections lead to an address.
+// SetConnections sets the number of connections to an address.
 func (p *Plane) SetConnections(a netip.Addr, n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.connections[a] = n
 }
 
-// Fail makes Attach return err from now on, or work again if err is nil.
+// Fail makes Attach return err from now on, or succeed again if err is nil.
 func (p *Plane) Fail(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/ingress/ingresstest"
 )
 
-// plane is what both data planes can do.
+// plane is the interface that both data planes implement.
 type plane interface {
 	Run(ctx context.Context) error
 	Set(w *ingress.Want)

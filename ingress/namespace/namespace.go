@@ -1,5 +1,4 @@
-// Package namespace makes the network namespaces of tasks, lets go of them, and
-// has code run inside them.
+// Package namespace creates and deletes the network namespaces of tasks, and runs code inside them.
 package namespace
 
 import (
@@ -12,16 +11,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// timeWait is how many closed connections a task's kernel remembers: none. A
-// client that uses one source port through two nodes within a minute meets
-// what is remembered of the first connection, whose TCP timestamps another
-// clock gave, and is not answered for a second or more: 3 % of the connections
-// of one that asks three nodes 2,000 times a second. What the memory is for,
-// packets that come late, the nodes' connection tracking keeps away.
+// timeWait is the sysctl that limits TIME_WAIT sockets. It is set to zero for tasks. Otherwise a
+// client that reuses a source port through two nodes within a minute hits the TIME_WAIT socket of
+// the first connection, whose TCP timestamps came from another clock. The client then gets no
+// response for a second or more. This affected 3% of connections for a client that sent 2,000
+// requests per second to three nodes. TIME_WAIT protects against late packets, and the nodes'
+// connection tracking already filters those.
 const timeWait = "/proc/sys/net/ipv4/tcp_max_tw_buckets"
 
-// Create makes a network namespace and keeps it at path, whose directory is
-// made if need be. It does nothing if path is one already.
+// Create creates a network namespace and bind-mounts it at path, creating the directory if
+// necessary. It does nothing if path is already a network namespace.
 func Create(path string) error {
 	if Is(path) {
 		return nil
@@ -29,7 +28,8 @@ func Create(path string) error {
 	return keep(path, func() error { return os.NewSyscallError("unshare", unix.Unshare(unix.CLONE_NEWNET)) })
 }
 
-// Adopt is Create for the network namespace at from. It replaces one that is at path.
+// Adopt is like Create, but uses the existing network namespace at from. It replaces any namespace
+// at path.
 func Adopt(path, from string) error {
 	if err := Delete(path); err != nil {
 		return err
@@ -37,7 +37,8 @@ func Adopt(path, from string) error {
 	return keep(path, func() error { return join(from) })
 }
 
-// keep sets up the network namespace that enter brings a thread into, and keeps it at path.
+// keep calls enter to move a thread into a network namespace, configures that namespace and
+// bind-mounts it at path.
 func keep(path string, enter func() error) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o711); err != nil {
 		return fmt.Errorf("create network namespace: %w", err)
@@ -66,8 +67,8 @@ func keep(path string, enter func() error) error {
 	return nil
 }
 
-// Delete lets go of the network namespace at path, if there is one. It ends
-// with its last process and its last socket.
+// Delete unmounts the network namespace at path, if there is one. The kernel destroys it when its
+// last process and last socket are gone.
 func Delete(path string) error {
 	err := unix.Unmount(path, unix.MNT_DETACH)
 	if err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
@@ -100,14 +101,14 @@ func In(path string, f func() error) error {
 	})
 }
 
-// Visit calls f on a thread of its own, which each call of enter brings into
-// another network namespace. It is for many of them: a thread costs more than
-// entering does.
+// Visit calls f on a dedicated thread. Each call of enter moves that thread into another network
+// namespace. Use it to visit many namespaces, because a new thread costs more than entering a
+// namespace.
 func Visit(f func(enter func(path string) error) error) error {
 	return onThread(func() error { return f(join) })
 }
 
-// join brings the calling thread into the network namespace at path.
+// join moves the calling thread into the network namespace at path.
 func join(path string) error {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -120,8 +121,8 @@ func join(path string) error {
 	return nil
 }
 
-// onThread calls f, which may leave the network namespace, on a thread of its
-// own. A thread that cannot be brought back ends with its goroutine.
+// onThread calls f, which may switch network namespaces, on a dedicated thread. If the thread
+// cannot return to its original namespace, it exits with its goroutine.
 func onThread(f func() error) error {
 	done := make(chan error, 1)
 	go func() {

@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/integration/needs"
 )
 
-// TestNoTimeWait: a namespace of a task remembers no closed connections, and
-// that of the node is left alone.
+// TestNoTimeWait checks that a task's namespace keeps no TIME_WAIT sockets, and that the node's
+// namespace is unchanged.
 func TestNoTimeWait(t *testing.T) {
 	needs.Root(t, "network namespaces")
 	before, err := os.ReadFile(timeWait)

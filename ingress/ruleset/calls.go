@@ -11,14 +11,15 @@ import (
 )
 
 const (
-	// calledSet has the addresses of tasks to which a flow began within callMemory. Packets
-	// fill it, so its elements are never compared with anything.
+	// calledSet contains the addresses of tasks that received a new flow within callMemory. The
+	// packet path populates it, so its elements are never compared.
 	calledSet  = "called"
 	callMemory = 2 * time.Hour
 )
 
-// NewCalls returns the table that notes when a flow to each task last began. tasks is
-// as in Names. The node's own flows count only by a published port: others are health checks.
+// NewCalls returns the table that records when the last flow to each task started. tasks is as in
+// Names. Flows from the node itself count only if they use a published port, because the others are
+// health checks.
 func NewCalls(fam nftables.TableFamily, tasks string) *Table {
 	f := familyOf(fam)
 	note := func(why string, which []expr.Any) Rule {
@@ -44,8 +45,8 @@ func NewCalls(fam nftables.TableFamily, tasks string) *Table {
 	}
 }
 
-// LastCalls reads the table of NewCalls: how long ago each address was last called, if
-// that was within two hours. It works in the network namespace of the calling thread.
+// LastCalls reads the table of NewCalls and returns the time since the last new flow to each
+// address, if it was within two hours. It operates in the network namespace of the calling thread.
 func LastCalls(fam nftables.TableFamily) (map[netip.Addr]time.Duration, error) {
 	c, err := open()
 	if err != nil {

@@ -20,12 +20,12 @@ import (
 // length of a list in 16 bits and silently loses elements beyond 64 KiB.
 const chunk = 500
 
-// socketBuffer is the size of the socket's buffers: a transaction is sent at
-// once and acknowledged message by message. 20,000 endpoints need about 3 MiB.
+// socketBuffer is the size of the socket's buffers. A transaction is sent in one write and
+// acknowledged message by message. 20,000 endpoints need about 3 MiB.
 const socketBuffer = 64 << 20
 
-// Read returns the kernel's table, or nil if there is none. It works in the
-// network namespace of the calling thread, as all of this file.
+// Read returns the kernel's table, or nil if there is none. Like every function in this file, it
+// operates in the network namespace of the calling thread.
 func Read(id ID) (*Table, error) {
 	t, err := readRules(id)
 	if t == nil || err != nil {
@@ -93,8 +93,8 @@ func (t *Table) readChains(c *nftables.Conn) error {
 	return nil
 }
 
-// Apply makes the changes, which must come from Diff(_, want), in one
-// transaction: all of them or none, and no packet sees a table in between.
+// Apply commits the changes, which must come from Diff(_, want), in one atomic transaction. No
+// packet sees an intermediate table.
 func Apply(changes Changes, want *Table) error {
 	if changes.Len() == 0 {
 		return nil
@@ -106,8 +106,8 @@ func Apply(changes Changes, want *Table) error {
 	if err != nil {
 		return err
 	}
-	// Closing waits until the kernel has freed what was deleted, an RCU grace period
-	// of some 10 ms. The change holds before that.
+	// Closing waits until the kernel has freed the deleted objects, an RCU grace period of about 10
+	// ms. The change takes effect before that.
 	defer func() { go c.CloseLasting() }() //nolint:errcheck // nothing is buffered
 	w := writer{c, &nftables.Table{Name: want.Name, Family: want.Family}}
 	if changes.Rebuild != "" {
@@ -172,7 +172,7 @@ type writer struct {
 func (w writer) rebuild(want *Table, create bool) error {
 	w.c.AddTable(w.t)
 	if !create {
-		w.c.DelTable(w.t) // it is there, by the first AddTable at the latest
+		w.c.DelTable(w.t) // it exists, at the latest after the first AddTable
 		w.c.AddTable(w.t)
 	}
 	for i, name := range slices.Sorted(maps.Keys(want.Sets)) {
@@ -193,8 +193,8 @@ func (w writer) rebuild(want *Table, create bool) error {
 	return nil
 }
 
-// update keeps the order that references demand: chains before the elements
-// that name them, and an element away before its key comes with another value.
+// update applies changes in dependency order. Chains are added before the elements that reference
+// them. An element is deleted before its key is added with another value.
 func (w writer) update(changes Changes, want *Table) error {
 	if err := w.addChains(want, changes.AddChains); err != nil {
 		return err
@@ -226,9 +226,8 @@ func (w writer) update(changes Changes, want *Table) error {
 	return nil
 }
 
-// refill writes the sets of intervals anew that differ. The kernel refuses an
-// element that begins or ends within an interval, as the elements of a
-// difference may do until the last of them is made.
+// refill flushes and rewrites the interval sets that differ. The kernel rejects an element that
+// starts or ends inside an existing interval, which can happen while a diff is partly applied.
 func (w writer) refill(changes Changes, want *Table) error {
 	for name, s := range want.Sets {
 		if !s.hasEnds() || len(changes.DelElements[name])+len(changes.AddElements[name]) == 0 {
@@ -284,8 +283,8 @@ func (w writer) elements(s *Set, es map[Element]string, do func(*nftables.Set, [
 	return nil
 }
 
-// order returns the elements in an order that the kernel takes: intervals by
-// their addresses, and where two touch, one ends before the next begins.
+// order returns the elements in an order that the kernel accepts. Intervals are sorted by address.
+// If two are adjacent, the end of the first precedes the start of the second.
 func (s *Set) order(es map[Element]string) []Element {
 	if !s.Spec.Interval {
 		return slices.Collect(maps.Keys(es))

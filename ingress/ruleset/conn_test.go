@@ -16,8 +16,8 @@ import (
 
 var errSent = errors.New("sent")
 
-// sent returns the messages that a change becomes, which no kernel sees:
-// "newchain d1_16", "newsetelem endpoints 2" and so on.
+// sent returns the netlink messages for a change, without sending them to the kernel: "newchain
+// d1_16", "newsetelem endpoints 2" and so on.
 func sent(t *testing.T, have, want *Table) (messages []string) {
 	t.Helper()
 	c, err := nftables.New(nftables.WithTestDial(func(all []netlink.Message) ([]netlink.Message, error) {
@@ -85,8 +85,8 @@ func describe(t *testing.T, m netlink.Message) string {
 	return kind + about
 }
 
-// Chains come before the elements that name them and go after those are gone;
-// an element is away before its key comes with another value.
+// Chains are created before the elements that reference them, and deleted after those elements. An
+// element is deleted before its key is added with another value.
 func TestChangesComeInTheOrderOfTheirReferences(t *testing.T) {
 	got := sent(t, mesh(map[uint16]int{80: 1}), mesh(map[uint16]int{80: 2}))
 	if got[0] != "begin" || got[len(got)-1] != "end" {
@@ -166,8 +166,8 @@ func TestManyElementsGoInManyMessages(t *testing.T) {
 	}
 }
 
-// The kernel refuses an interval that would begin or end within another, if
-// only until the next element is there.
+// The kernel rejects an interval that starts or ends inside another, even temporarily until the
+// next element is added.
 func TestIntervalsAreWrittenWholeAndInOrder(t *testing.T) {
 	have, want := mesh(nil), mesh(nil)
 	have.PutSubnet(netip.MustParsePrefix("10.0.0.0/24"))
@@ -191,7 +191,7 @@ func TestIntervalsAreWrittenWholeAndInOrder(t *testing.T) {
 	}
 }
 
-// The transaction that the library cannot say has the same form as its own.
+// The custom transaction, which the library cannot express, has the same format as the library's.
 func TestOwnTransactionIsInTheKernelsForm(t *testing.T) {
 	tx := transaction{fam: nftables.TableFamilyIPv6}
 	tx.add(unix.NFT_MSG_NEWTABLE, netlink.Create, func(e *netlink.AttributeEncoder) { e.String(unix.NFTA_TABLE_NAME, "x") })
@@ -215,7 +215,7 @@ func TestOwnTransactionIsInTheKernelsForm(t *testing.T) {
 	}
 }
 
-// What cannot be encoded is not sent without it.
+// If one message cannot be encoded, the transaction is not sent.
 func TestTransactionThatCannotBeEncodedIsNotSent(t *testing.T) {
 	tx := transaction{fam: nftables.TableFamilyIPv4}
 	broken := errors.New("too long")
@@ -245,7 +245,7 @@ func TestElementOfAVerdictMapNamesItsChain(t *testing.T) {
 	accept := verdict(func(e *netlink.AttributeEncoder) { e.Uint32(unix.NFTA_VERDICT_CODE, 1) })
 	for want, raw := range map[string][]byte{"d1_16": jump, "": accept} {
 		var e element
-		for cut := range raw { // what is cut short is no fault of ours
+		for cut := range raw { // truncated input must not panic
 			e.parse(raw[:cut])
 		}
 		if e.parse(raw); string(e.value) != want {

@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// Changes is what turns one table into another.
+// Changes lists the operations that turn one table into another.
 type Changes struct {
-	// Rebuild says that chains, rules or sets differ in themselves and why: the whole table
-	// is replaced, in one transaction.
+	// Rebuild, if set, describes a structural difference in chains, rules or sets. The whole table is
+	// then replaced in one transaction.
 	Rebuild string
-	// Create says that there is no table to replace: to delete one costs 10 ms.
+	// Create is true if there is no table to replace. Deleting a table costs 10 ms.
 	Create bool
 	// Otherwise only balancers and elements differ.
 	AddChains, DelChains []string
@@ -20,7 +20,7 @@ type Changes struct {
 	DelElements          map[string]map[Element]string
 }
 
-// Len is how many things differ.
+// Len returns the number of differences.
 func (c Changes) Len() int {
 	n := len(c.AddChains) + len(c.DelChains)
 	if c.Rebuild != "" {
@@ -35,7 +35,8 @@ func (c Changes) Len() int {
 	return n
 }
 
-// Diff returns what turns have into want. A nil have is a table that does not exist.
+// Diff returns the changes that turn have into want. A nil have means that the table does not
+// exist.
 func Diff(have, want *Table) Changes {
 	if have == nil {
 		return Changes{Rebuild: "the table is missing", Create: true}
@@ -70,7 +71,7 @@ func Diff(have, want *Table) Changes {
 	return c
 }
 
-// missing returns the elements of a that b lacks or has with another value.
+// missing returns the elements of a that are missing from b or have a different value there.
 func missing(a, b map[Element]string) map[Element]string {
 	m := make(map[Element]string)
 	for k, v := range a {
@@ -81,7 +82,8 @@ func missing(a, b map[Element]string) map[Element]string {
 	return m
 }
 
-// structure says what differs beside elements and whole balancers, or "".
+// structure describes a difference other than in elements and complete balancer chains, or returns
+// "".
 func structure(have, want *Table) string {
 	if have.dormant {
 		return "the table is dormant"
@@ -116,8 +118,8 @@ func structure(have, want *Table) string {
 	return ""
 }
 
-// sameOptions compares the options that can make a set reject or lose elements. The kernel
-// chooses the size of a set that packets fill.
+// sameOptions compares the options that can make a set reject or lose elements. The kernel chooses
+// the size of a dynamic set.
 func sameOptions(have, want *Set) bool {
 	h, w := &have.Spec, &want.Spec
 	return h.Constant == w.Constant && h.HasTimeout == w.HasTimeout && (w.Dynamic || h.Size == w.Size)
@@ -141,7 +143,7 @@ func chainDiffers(name string, have, want *Chain) string {
 	return ""
 }
 
-// Describe lists the changes for people, prefixed by the family.
+// Describe lists the changes in human-readable form, prefixed by the family.
 func (c Changes) Describe(t *Table) []string {
 	fam := "ip"
 	if familyOf(t.Family).addrLen == 16 {

@@ -10,7 +10,7 @@ import (
 	"github.com/google/nftables"
 )
 
-// mesh publishes tcp ports with so many endpoints each.
+// mesh returns a table that publishes each TCP port with the given number of endpoints.
 func mesh(ports map[uint16]int) *Table {
 	t := New(nftables.TableFamilyIPv4).Hook(names)
 	for port, n := range ports {
@@ -92,7 +92,7 @@ func TestDiff(t *testing.T) {
 	}
 }
 
-// What differs is listed in the same order each time, for both families.
+// Changes are always listed in the same order, for both families.
 func TestChangesAreListedInOrder(t *testing.T) {
 	for fam, name := range map[nftables.TableFamily]string{nftables.TableFamilyIPv4: "ip", nftables.TableFamilyIPv6: "ip6"} {
 		var all []*Table

@@ -6,9 +6,9 @@ import (
 	"net/netip"
 )
 
-// PutPort publishes a port: connections to it are spread over the endpoints,
-// or refused at once when there are none. Endpoints must be of the table's
-// family. Their order is the order of their slots.
+// PutPort publishes a port. Connections to it are balanced across the endpoints, or rejected
+// immediately if there are none. Endpoints must be of the table's family. Their order is the order
+// of their slots.
 func (t *Table) PutPort(proto byte, published uint16, endpoints []netip.AddrPort) {
 	key := portKey(proto, published)
 	if len(endpoints) == 0 {
@@ -32,7 +32,7 @@ func (t *Table) PutOrigin(mac net.HardwareAddr, mark uint32) {
 	t.put(Origin, string(mac), string(native(mark)))
 }
 
-// PutPeer lets an address send VXLAN frames, which are of the node with the MAC address.
+// PutPeer allows an address to send VXLAN frames, and assigns it to the node with the MAC address.
 func (t *Table) PutPeer(mac net.HardwareAddr, a netip.Addr) {
 	t.put(Peers, string(a.AsSlice()), "")
 	t.PutHome(mac, a)
@@ -43,7 +43,7 @@ func (t *Table) PutHairpin(client, task netip.Addr) {
 	t.put(Hairpin, string(client.AsSlice())+string(task.AsSlice()), "")
 }
 
-// PutSubnet says that task addresses come from the prefix. Prefixes must not overlap.
+// PutSubnet registers the prefix as a source of task addresses. Prefixes must not overlap.
 func (t *Table) PutSubnet(p netip.Prefix) { t.putRange(Subnets, p) }
 
 func (t *Table) putRange(set string, p netip.Prefix) {
@@ -54,30 +54,30 @@ func (t *Table) putRange(set string, p netip.Prefix) {
 	}
 }
 
-// PutConfined leaves a task's address here no way to the outside.
+// PutConfined blocks external traffic from a local task address.
 func (t *Table) PutConfined(a netip.Addr) { t.put(Confined, string(a.AsSlice()), "") }
 
-// PutTarget lets connections from other nodes in to a task's port.
+// PutTarget allows connections from other nodes to a task's port.
 func (t *Table) PutTarget(proto byte, at netip.AddrPort) {
 	t.put(Targets, string(at.Addr().AsSlice())+portKey(proto, at.Port()), "")
 }
 
-// PutHome says that a task's address, or the node's own, is on the node with the
-// MAC address: from other nodes it is forged.
+// PutHome records that a task or node address belongs to the node with the MAC address. Packets
+// with that source from other nodes are spoofed.
 func (t *Table) PutHome(mac net.HardwareAddr, a netip.Addr) {
 	t.put(Homes, string(mac)+"\x00\x00"+string(a.AsSlice()), "")
 }
 
-// PutMachine has tasks call another node itself by its tunnel. Of several nodes
-// with one address, such as that of a bridge, the first has it.
+// PutMachine routes traffic from tasks to another node's host address through that node's tunnel.
+// If several nodes share an address, such as a bridge address, the first wins.
 func (t *Table) PutMachine(a netip.Addr, mark uint32) {
 	if _, taken := t.Sets[Machines].Elements[Element{Key: string(a.AsSlice())}]; !taken {
 		t.put(Machines, string(a.AsSlice()), string(native(mark)))
 	}
 }
 
-// PutTogether lets the addresses of two prefixes reach each other, from the
-// first to the second. The prefixes of different calls must not overlap.
+// PutTogether allows traffic from the first prefix to the second. The prefixes of different calls
+// must not overlap.
 func (t *Table) PutTogether(from, to netip.Prefix) {
 	e := Element{
 		Key:  string(from.Masked().Addr().AsSlice()) + string(to.Masked().Addr().AsSlice()),

@@ -102,8 +102,7 @@ virtual_endpoints fd99::fa . 0x1 : fd99::2
 	}
 }
 
-// The kernel refuses, or worse misreads, an element whose length is not that
-// of its set's type.
+// The kernel rejects, or worse misreads, an element whose length does not match its set's type.
 func TestElementsAreAsLongAsTheirTypes(t *testing.T) {
 	for fam, table := range node() {
 		for name, s := range table.Sets {
@@ -172,8 +171,7 @@ func TestPublishing(t *testing.T) {
 	}
 }
 
-// Whatever the addresses before and behind a subnet are, only what is in it is
-// a task's.
+// Only addresses inside a subnet count as task addresses, regardless of the adjacent addresses.
 func TestSubnets(t *testing.T) {
 	tests := map[string]struct {
 		subnets, within, without string
@@ -218,7 +216,7 @@ func TestLastAddr(t *testing.T) {
 	}
 }
 
-// The last that is said of a key counts.
+// The last value put for a key wins.
 func TestPuttingAgainReplaces(t *testing.T) {
 	table := New(nftables.TableFamilyIPv4).Hook(names)
 	mac := net.HardwareAddr{2, 0, 0, 0, 0, 7}

@@ -6,12 +6,12 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// PutEncrypted says that what comes from the prefix by the overlay of plain networks
-// is forged. Prefixes must not overlap.
+// PutEncrypted marks the prefix as encrypted: packets from it that arrive on the unencrypted
+// overlay are spoofed. Prefixes must not overlap.
 func (t *Table) PutEncrypted(p netip.Prefix) { t.putRange(Encrypted, p) }
 
-// plainText drops what comes in plain text from the address of an encrypted network:
-// also what pretends to be of a connection that is known.
+// plainText drops unencrypted packets with a source address in an encrypted network, even if they
+// appear to belong to a tracked connection.
 func plainText(f family, n Names) Rule {
 	return rule(f.nft, "encrypted networks send no plain text", iif(n.Overlay), []expr.Any{f.addr(false, 0), in(Encrypted, false)},
 		counter(), verdict(expr.VerdictDrop))
@@ -24,20 +24,20 @@ func framesOf(n Names, vni uint32) []expr.Any {
 		match(expr.CmpOpEq, []byte{byte(vni >> 16), byte(vni >> 8), byte(vni)}))
 }
 
-// encryptedLeave drops encrypted frames that would leave in plain text: without the
-// WireGuard device their way leads to the outside.
+// encryptedLeave drops frames of encrypted networks that would leave in plain text. Without the
+// WireGuard device, they would be routed to the external network.
 func encryptedLeave(f family, n Names) Rule {
 	return rule(f.nft, "encrypted frames leave by WireGuard", framesOf(n, n.EncryptedVNI), oifNot(n.Wireguard),
 		counter(), verdict(expr.VerdictDrop))
 }
 
-// encryptedCome drops frames that should be encrypted and came in plain text.
+// encryptedCome drops frames that should be encrypted but arrived in plain text.
 func encryptedCome(f family, n Names) Rule {
 	return rule(f.nft, "encrypted frames come by WireGuard", framesOf(n, n.EncryptedVNI), iifNot(n.Wireguard),
 		counter(), verdict(expr.VerdictDrop))
 }
 
-// framesAlone has WireGuard carry nothing but frames between the nodes themselves.
+// framesAlone restricts WireGuard to VXLAN frames between the nodes themselves.
 func framesAlone(f family, n Names) []Rule {
 	const why = "WireGuard is for frames"
 	return []Rule{

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestEncryption: what is of an encrypted network neither leaves nor comes in plain
-// text, and WireGuard leads to nothing else.
+// TestEncryption checks that traffic of an encrypted network is never sent or accepted in plain
+// text, and that WireGuard carries no other traffic.
 func TestEncryption(t *testing.T) {
 	tests := map[string]struct {
 		chain string

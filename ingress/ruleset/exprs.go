@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The kernel's numbers for what the rules match (linux/netfilter/nf_conntrack_common.h, linux/rtnetlink.h).
+// Kernel constants used in rule matches (linux/netfilter/nf_conntrack_common.h, linux/rtnetlink.h).
 const (
 	ctInvalid     = 1
 	ctEstablished = 1 << 1
@@ -36,7 +36,7 @@ func native(v uint32) []byte { return binary.NativeEndian.AppendUint32(nil, v) }
 // match compares the first register with a value.
 func match(op expr.CmpOp, v []byte) expr.Any { return &expr.Cmp{Op: op, Register: reg(0), Data: v} }
 
-// ifname matches an interface name, or all that begin with it if it ends in *.
+// ifname matches an interface name, or a name prefix if name ends in *.
 func ifname(key expr.MetaKey, op expr.CmpOp, name string) []expr.Any {
 	v := make([]byte, unix.IFNAMSIZ)
 	copy(v, name)
@@ -73,14 +73,14 @@ func ctDirection(d byte) []expr.Any {
 	return []expr.Any{&expr.Ct{Key: expr.CtKeyDIRECTION, Register: reg(0)}, match(expr.CmpOpEq, []byte{d})}
 }
 
-// toPort matches datagrams of UDP to a port.
+// toPort matches UDP datagrams to a port.
 func toPort(port uint16) []expr.Any {
 	return append(l4proto(unix.IPPROTO_UDP),
 		destinationPort(0),
 		match(expr.CmpOpEq, []byte{byte(port >> 8), byte(port)}))
 }
 
-// tcpWithout matches segments of TCP with none of the flags.
+// tcpWithout matches TCP segments that have none of the flags set.
 func tcpWithout(flags byte) []expr.Any {
 	return append(l4proto(unix.IPPROTO_TCP),
 		&expr.Payload{DestRegister: reg(0), Base: expr.PayloadBaseTransportHeader, Offset: 13, Len: 1},
@@ -109,10 +109,10 @@ func (f family) addr(dst bool, i int) expr.Any {
 	return p
 }
 
-// pair loads source and destination address as a key of concatenations.
+// pair loads the source and destination address as a concatenated key.
 func (f family) pair() []expr.Any { return []expr.Any{f.addr(false, 0), f.addr(true, f.portReg)} }
 
-// prohibit tells the sender that it may not.
+// prohibit rejects the packet with ICMP "administratively prohibited".
 func (f family) prohibit() []expr.Any {
 	return []expr.Any{&expr.Counter{}, &expr.Reject{Type: icmpReject, Code: f.filtered}}
 }
@@ -141,34 +141,35 @@ func destinationPort(i int) expr.Any {
 	return &expr.Payload{DestRegister: reg(i), Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2}
 }
 
-// sourceMAC loads the link address of whoever sent the frame, which takes two registers.
+// sourceMAC loads the frame's source MAC address, which takes two registers.
 func sourceMAC() expr.Any {
 	return &expr.Payload{DestRegister: reg(0), Base: expr.PayloadBaseLLHeader, Offset: 6, Len: 6}
 }
 
-// in matches when what the registers hold is, or is not, in the set.
+// in matches if the register contents are in the set, or, with not, if they are absent from it.
 func in(set string, not bool) expr.Any {
 	return &expr.Lookup{SourceRegister: reg(0), SetName: set, Invert: not}
 }
 
-// hasEndpoint matches what port has loaded if an endpoint is there: any port that
-// is for everybody has a slot 0.
+// hasEndpoint matches if the key loaded by port has an endpoint. Every unrestricted port with
+// endpoints has a slot 0.
 func hasEndpoint() []expr.Any {
 	return append([]expr.Any{&expr.Immediate{Register: reg(2), Data: native(0)}}, inMap(Endpoints)...)
 }
 
-// inMap matches when what the registers hold is a key of the map, none of whose values
-// may begin with four zero bytes. Linux 5.10 does not take a map for a set, so the
-// value is loaded; and it is compared because "nft list" leaves out a lookup whose
-// value is not used, as if the rule were for all packets.
+// inMap matches if the register contents are a key of the map. No value in the map may start with
+// four zero bytes. Linux 5.10 does not accept a map in a set lookup, so the value is loaded. It is
+// also compared, because "nft list" omits a lookup whose value is unused and the rule would appear
+// to match all packets.
 func inMap(set string) []expr.Any { return []expr.Any{pick(set), match(expr.CmpOpNeq, native(0))} }
 
-// pick replaces what the registers hold by its value in the map.
+// pick looks up the register contents in the map and replaces them with the value.
 func pick(set string) expr.Any {
 	return &expr.Lookup{SourceRegister: reg(0), DestRegister: reg(0), IsDestRegSet: true, SetName: set}
 }
 
-// jumpTo goes through the chain that the verdict map names, if it names one.
+// jumpTo looks up the register contents in the verdict map and jumps to the resulting chain, if
+// any.
 func jumpTo(set string) expr.Any {
 	return &expr.Lookup{SourceRegister: reg(0), DestRegister: unix.NFT_REG_VERDICT, IsDestRegSet: true, SetName: set}
 }
@@ -179,7 +180,7 @@ func masquerade() []expr.Any { return []expr.Any{&expr.Masq{}} }
 
 func counter() []expr.Any { return []expr.Any{&expr.Counter{}} }
 
-// family is what differs between the two tables.
+// family holds the parameters that differ between the IPv4 and IPv6 tables.
 type family struct {
 	nft       nftables.TableFamily
 	srcOffset uint32 // of the source address in the network header
@@ -187,7 +188,7 @@ type family struct {
 	portReg   int // register after an address
 	addrType  nftables.SetDatatype
 	icmpPort  byte
-	filtered  byte // code of the ICMP message that says that rules forbid it
+	filtered  byte // ICMP code for "administratively prohibited"
 }
 
 func familyOf(f nftables.TableFamily) family {

@@ -8,7 +8,7 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// Dropper is a chain of somebody else's that drops what it does not accept.
+// Dropper is a third-party chain that drops packets by default.
 type Dropper struct {
 	Family nftables.TableFamily
 	Table  string
@@ -23,10 +23,9 @@ func (d Dropper) String() string {
 	return fmt.Sprintf("chain %s of table %s %s", d.Chain, family, d.Table)
 }
 
-// Droppers lists, in the kernel's order, the chains of others that are asked
-// about packets at the hook and drop or refuse what they do not accept: by
-// their policy or by their last rule. An accept of ours does not override them.
-// It works in the network namespace of the calling thread.
+// Droppers lists, in the kernel's order, the third-party chains at the hook that drop or reject
+// packets by default, through either their policy or their last rule. An accept in our tables does
+// not override them. It operates in the network namespace of the calling thread.
 func Droppers(hook *nftables.ChainHook) ([]Dropper, error) {
 	c, err := open()
 	if err != nil {
@@ -44,7 +43,7 @@ func Droppers(hook *nftables.ChainHook) ([]Dropper, error) {
 		}
 		drops := chain.Policy != nil && *chain.Policy == nftables.ChainPolicyDrop
 		if !drops {
-			// Rules that the library cannot read are no proof.
+			// A chain whose rules the library cannot read is not reported.
 			rules, err := c.GetRules(chain.Table, chain)
 			drops = err == nil && len(rules) > 0 && refusesAll(rules[len(rules)-1].Exprs)
 		}
@@ -57,7 +56,7 @@ func Droppers(hook *nftables.ChainHook) ([]Dropper, error) {
 
 func ours(t *nftables.Table) bool { return t.Name == Mesh || t.Name == Zones || t.Name == Calls }
 
-// refusesAll reports whether a rule drops or refuses whatever reaches it.
+// refusesAll reports whether a rule drops or rejects every packet that reaches it.
 func refusesAll(exprs []expr.Any) bool {
 	exprs = slices.DeleteFunc(slices.Clone(exprs), func(e expr.Any) bool {
 		switch e.(type) {

@@ -12,8 +12,8 @@ import (
 	"github.com/google/nftables"
 )
 
-// String lists the elements of the table, one set after the other, as people
-// read them. Chains are shown by nft itself.
+// String lists the elements of the table, set by set, in human-readable form. Use nft to view the
+// chains.
 func (t *Table) String() string {
 	var b strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(t.Sets)) {
@@ -29,7 +29,7 @@ func (t *Table) String() string {
 	return b.String()
 }
 
-// format writes an element as people read it.
+// format returns an element in human-readable form.
 func (s *Set) format(e Element, value string) string {
 	text := decode(e.Key, s.Spec.KeyType)
 	if e.End {

@@ -6,7 +6,7 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// PutGuarded has a task here called in its network by its callers alone.
+// PutGuarded restricts access to a local task, within its network, to its allowed callers.
 func (t *Table) PutGuarded(task netip.Addr) {
 	const chain = "callers"
 	if t.Chains[chain] == nil {
@@ -15,15 +15,15 @@ func (t *Table) PutGuarded(task netip.Addr) {
 	t.put(Guarded, string(task.AsSlice()), chain)
 }
 
-// PutCaller lets the addresses of a prefix call a guarded task: one port, or all if
-// both it and the protocol are 0. For one port the prefixes must not overlap.
+// PutCaller allows the addresses of a prefix to reach one port of a guarded task, or all ports if
+// both port and proto are 0. Prefixes for the same port must not overlap.
 func (t *Table) PutCaller(task netip.Addr, from netip.Prefix, proto byte, port uint16) {
 	key := func(a netip.Addr) string { return string(task.AsSlice()) + string(a.AsSlice()) + portKey(proto, port) }
 	t.Sets[Callers].Elements[Element{Key: key(from.Masked().Addr()), Last: key(lastAddr(from))}] = ""
 }
 
-// onlyCallers returns to the other rules for who may call the task, and tells all
-// others that they may not.
+// onlyCallers builds the chain that returns to the calling chain for allowed clients and rejects
+// all others.
 func onlyCallers(f family) *Chain {
 	pair, proto := []expr.Any{f.addr(true, 0), f.addr(false, f.portReg)}, 2*f.portReg
 	all := append(pair[:2:2], &expr.Immediate{Register: reg(proto), Data: native(0)}, &expr.Immediate{Register: reg(proto + 1), Data: native(0)})
@@ -35,17 +35,16 @@ func onlyCallers(f family) *Chain {
 	}, forbid(f, "not for this caller")...)}
 }
 
-// revoked ends, for a guarded task, what is left of a connection whose client may not
-// call it any more. The kernel has forgotten that, and would take what the task sends
-// first for a call of its own. The task itself is among its callers, which tells that it
-// is guarded.
+// revoked resets a guarded task's side of a connection whose client is no longer allowed. The
+// conntrack entry is gone, so the kernel would treat the task's next packet as a new outbound
+// connection. A guarded task is recognized by being listed among its own callers.
 func revoked(f family, n Names) Rule {
 	const syn = 1 << 1
 	proto := 2 * f.portReg
 	all := []expr.Any{&expr.Immediate{Register: reg(proto), Data: native(0)}, &expr.Immediate{Register: reg(proto + 1), Data: native(0)}}
 	one := []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: reg(proto)},
-		&expr.Payload{DestRegister: reg(proto + 1), Base: expr.PayloadBaseTransportHeader, Offset: 0, Len: 2}, // where it comes from
+		&expr.Payload{DestRegister: reg(proto + 1), Base: expr.PayloadBaseTransportHeader, Offset: 0, Len: 2}, // source port
 	}
 	return rule(f.nft, "its caller may not any more", iif(n.Tasks), tcpWithout(syn),
 		[]expr.Any{f.addr(false, 0), f.addr(false, f.portReg)}, all, []expr.Any{in(Callers, false)},
@@ -53,8 +52,8 @@ func revoked(f family, n Names) Rule {
 		counter(), []expr.Any{&expr.Reject{Type: tcpReset}})
 }
 
-// forbid tells who matches that they may not. The middle of a connection, which was
-// allowed when it began, is answered by a reset: it would wait for long otherwise.
+// forbid rejects matching packets as prohibited. A mid-stream packet of a previously allowed
+// connection gets a TCP reset instead, because the client would otherwise hang for a long time.
 func forbid(f family, why string, which ...expr.Any) []Rule {
 	const syn = 1 << 1
 	return []Rule{

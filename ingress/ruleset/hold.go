@@ -17,8 +17,8 @@ const HoldQueue = 4789
 
 var errNoQueue = errors.New("the kernel has neither nft_queue nor xt_NFQUEUE")
 
-// HoldPort is PutLimitedPort for a port without endpoints whose new connections wait in
-// HoldQueue. Those of other clients are refused as ever.
+// HoldPort is like PutLimitedPort for a port without endpoints, but new connections wait in
+// HoldQueue. Connections from clients that are not allowed are still rejected.
 func HoldPort(t *Table, proto byte, published uint16, at netip.Prefix, clients []netip.Prefix) {
 	const chain = "l_hold"
 	if f := familyOf(t.Family); t.Chains[chain] == nil {
@@ -39,21 +39,21 @@ func HoldVirtual(t *Table, virtual netip.Addr) {
 	t.put(Virtual, string(virtual.AsSlice()), chain)
 }
 
-// hold queues a packet. While no process reads the queue the kernel drops it, and the
-// client sends it again. A kernel that cannot queue goes on to refuse it.
+// hold queues a packet. If no process reads the queue, the kernel drops the packet and the client
+// retransmits it. On a kernel without queue support, the following rules reject it.
 func hold(f family) []Rule {
 	return append([]Rule{rule(f.nft, "wait for an endpoint", []expr.Any{&expr.Queue{Num: HoldQueue}})}, refuse(f)...)
 }
 
-// supported returns what a rule does in a form that this kernel takes. Rules are
-// compared by their tags, so it stays the same rule.
+// supported returns a rule's expressions in a form that this kernel accepts. Rules are compared by
+// tag, so the substitution does not change the rule's identity.
 func supported(r Rule) ([]expr.Any, error) {
 	if !queues(r) {
 		return r.Exprs, nil
 	}
 	queue, err := queueExpr()
 	if errors.Is(err, errNoQueue) {
-		return counter(), nil // the rest of the table must not fail with it; CheckQueue tells
+		return counter(), nil // do not fail the whole table; CheckQueue reports the error
 	}
 	return []expr.Any{queue}, err
 }
@@ -62,14 +62,14 @@ func queues(r Rule) bool {
 	return slices.ContainsFunc(r.Exprs, func(e expr.Any) bool { _, ok := e.(*expr.Queue); return ok })
 }
 
-// CheckQueue returns why the kernel cannot hold packets, or nil.
+// CheckQueue returns an error if the kernel cannot queue packets.
 func CheckQueue() error {
 	_, err := queueExpr()
 	return err
 }
 
-// queueExpr finds out how the kernel queues: by nftables' own expression, or by
-// iptables' target, which is all that some kernels for virtual machines have.
+// queueExpr probes which queue expression the kernel supports: the native nftables one or the
+// iptables target. Some virtual machine kernels have only the latter.
 func queueExpr() (e expr.Any, err error) {
 	info := make(xt.Unknown, 8) // struct xt_NFQ_info, aligned
 	binary.NativeEndian.PutUint16(info, HoldQueue)
@@ -81,7 +81,7 @@ func queueExpr() (e expr.Any, err error) {
 	return nil, errNoQueue
 }
 
-// try has the kernel check an expression, in a table that the same transaction deletes.
+// try validates an expression in the kernel, using a table that the same transaction deletes.
 func try(e expr.Any) error {
 	c, err := open()
 	if err != nil {

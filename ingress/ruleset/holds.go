@@ -11,9 +11,9 @@ import (
 	"github.com/muster/muster/ingress/dump"
 )
 
-// HoldsRules reports whether the kernel's table has the chains, rules and sets of
-// t, whatever is in the sets. It is false also if the kernel does not say. It works
-// in the network namespace of the calling thread, as HoldsSet.
+// HoldsRules reports whether the kernel's table has the chains, rules and sets of t, ignoring set
+// elements. It also returns false if the table cannot be read. Like HoldsSet, it operates in the
+// network namespace of the calling thread.
 func (t *Table) HoldsRules() bool {
 	have, err := readRules(t.ID)
 	if err != nil || have == nil || structure(have, t) != "" || len(have.Chains) != len(t.Chains) {
@@ -27,8 +27,8 @@ func (t *Table) HoldsRules() bool {
 	return true
 }
 
-// HoldsSet reports whether the kernel's set has the elements of that of t, and no
-// others. It builds no table, so that it takes a small part of what Read does.
+// HoldsSet reports whether the kernel's set has exactly the elements of the same set in t. It
+// builds no table, so it is much cheaper than Read.
 func (t *Table) HoldsSet(name string) bool {
 	elements, n, same := t.Sets[name].Elements, 0, true
 	err := eachElement(t.ID, name, func(e *element) {
@@ -38,15 +38,15 @@ func (t *Table) HoldsSet(name string) bool {
 	return err == nil && same && n == len(elements)
 }
 
-// element is one of a set as the kernel lists it. value is the chain that a verdict jumps to.
+// element is a set element as the kernel lists it. For a verdict, value is the chain to jump to.
 type element struct {
 	key, last, value []byte
 	end              bool
 }
 
-// eachElement calls do for each element of a set, which is good until do returns.
-// Only one goroutine at a time changes our sets, and it reads none meanwhile: what
-// else interrupts the list is of other tables.
+// eachElement calls do for each element of a set. The element is valid only until do returns. Only
+// one goroutine at a time changes our sets, and it does not read them meanwhile, so an interrupted
+// dump can only be caused by other tables.
 func eachElement(id ID, set string, do func(*element)) error {
 	c, err := dump.Dial(unix.NETLINK_NETFILTER)
 	if err != nil {
@@ -97,7 +97,7 @@ func (e *element) parse(b []byte) {
 	}
 }
 
-// datum returns a value, or of a verdict the chain that it jumps to.
+// datum returns a data value, or for a verdict the chain that it jumps to.
 func datum(b []byte) []byte {
 	a, _, _ := dump.Next(b)
 	if a.Kind != unix.NFTA_DATA_VERDICT {

@@ -6,15 +6,15 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// forward lets pass what isolation allows, and from outside only what was
-// published. Rules that only the first packet of a connection meets come behind
-// that of known connections. What a task may not do is refused, so that people
-// see it at once; what only a node that pretends can send is dropped.
+// forward accepts the traffic that network isolation allows. From outside, it accepts only traffic
+// to published ports. Rules that apply only to the first packet of a connection come after the rule
+// for established connections. Forbidden traffic from a task is rejected, so that users see the
+// error immediately. Traffic that only a spoofing node can send is dropped.
 func forward(f family, n Names) []Rule {
 	accept, drop := verdict(expr.VerdictAccept), verdict(expr.VerdictDrop)
 	outside := slices.Concat(iifNot(n.Tasks), n.notFromNodes())
 	return slices.Concat([]Rule{
-		// They would leave with the node's address, which other nodes trust.
+		// These frames would leave with the node's address, which other nodes trust.
 		rule(f.nft, "frames do not come from tasks", toPort(n.VXLANPort), iif(n.Tasks), counter(), drop),
 		rule(f.nft, "answers come from the task's node", ctDirection(ctReply), n.fromNodes(), ctAny(expr.CtKeySTATE, ctEstablished),
 			f.notHome(), counter(), drop),
@@ -38,10 +38,10 @@ func forward(f family, n Names) []Rule {
 	})
 }
 
-// shielded keeps tasks away from the node itself: of its ports they reach those
-// that are published, which are translated before and do not get here. Tasks of
-// other nodes are told so as well: only this node knows what it publishes. Tasks
-// here that have host access are left to the machine's own rules.
+// shielded blocks tasks from the node itself. They can reach only its published ports, which are
+// translated earlier and never reach this chain. Tasks on other nodes are also rejected here,
+// because only this node has the list of ports that it publishes. Local tasks with host access are
+// left to the host's own rules.
 func shielded(f family, n Names) []Rule {
 	isNew, ofTasks := ctAny(expr.CtKeySTATE, ctNew), []expr.Any{f.addr(false, 0), in(Subnets, false)}
 	return []Rule{
@@ -51,16 +51,16 @@ func shielded(f family, n Names) []Rule {
 	}
 }
 
-// notHome matches when the source is no task of the node whose frame brought it,
-// nor that node itself.
+// notHome matches if the source address belongs neither to the node that sent the frame nor to one
+// of its tasks.
 func (f family) notHome() []expr.Any {
 	return []expr.Any{sourceMAC(), f.addr(false, 2), in(Homes, true)}
 }
 
-// misnamed matches a VXLAN frame with the source MAC of another node than the one
-// that sent it: all that is asked of a sender goes by that MAC.
+// misnamed matches a VXLAN frame whose source MAC does not belong to the sending node. All sender
+// checks rely on that MAC.
 func (f family) misnamed() []expr.Any {
-	const source = 8 + 8 + 6 // behind the headers of UDP and VXLAN, and the destination
+	const source = 8 + 8 + 6 // after the UDP and VXLAN headers and the destination MAC
 	return []expr.Any{
 		&expr.Payload{DestRegister: reg(0), Base: expr.PayloadBaseTransportHeader, Offset: source, Len: 6},
 		f.addr(false, 2), in(Homes, true),

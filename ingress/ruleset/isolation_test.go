@@ -7,8 +7,7 @@ import (
 	"github.com/google/nftables"
 )
 
-// Who may reach whom, over both families: the addresses below are those of IPv4,
-// and .N stands for ::N where IPv6 is tried.
+// Checks reachability in both families. The addresses below are IPv4; for IPv6, .N maps to ::N.
 func TestIsolation(t *testing.T) {
 	const (
 		node7 = "02:00:00:00:00:07"
@@ -39,7 +38,7 @@ func TestIsolation(t *testing.T) {
 		"an error about one":               {"input", packet{in: "mt12", from: "10.99.0.7", to: "192.0.2.1", proto: icmp, state: ctRelated}, ""},
 		"the search for a neighbour":       {"input", packet{in: "mt12", from: "10.99.0.7", to: "169.254.1.1", proto: 58, state: ctUntracked}, ""},
 
-		// The task .2, which .7 may call, and .9 on one port.
+		// Task .2 allows .7 on all ports and .9 on one port.
 		"who may":                             {"forward", packet{in: "mt12", out: "mt13", from: "10.99.0.7", to: "10.99.0.2", proto: udp, state: ctNew}, "accept"},
 		"who may, without a port":             {"forward", packet{in: "mt12", out: "mt13", from: "10.99.0.7", to: "10.99.0.2", proto: icmp, state: ctNew}, "accept"},
 		"who may not":                         {"forward", packet{in: "mt12", out: "mt13", from: "10.99.0.1", to: "10.99.0.2", proto: tcp, flags: 2, state: ctNew}, prohibited},
@@ -50,13 +49,13 @@ func TestIsolation(t *testing.T) {
 		"who may not any more":                {"forward", packet{in: "mt12", out: "mt13", from: "10.99.0.1", to: "10.99.0.2", proto: tcp, flags: 0x10, state: ctNew}, reset},
 		"who may, but is in no network of it": {"forward", packet{in: "mt12", out: "mt13", from: "10.88.0.2", to: "10.99.0.2", proto: tcp, flags: 2, state: ctNew}, prohibited},
 
-		// Tasks that have no way out.
+		// Tasks without external access.
 		"in there, to the outside":        {"forward", packet{in: "mt12", out: "eth0", from: "10.99.0.3", to: "198.51.100.9", proto: tcp, state: ctNew}, prohibited},
 		"in there, to its network":        {"forward", packet{in: "mt12", out: "mt13", from: "10.99.0.3", to: "10.99.0.1", proto: tcp, state: ctNew}, "accept"},
 		"in there, answering the outside": {"forward", packet{in: "mt12", out: "eth0", from: "10.99.0.3", to: "198.51.100.9", proto: tcp, state: ctEstablished, reply: true}, "accept"},
 		"of the same network, not in it":  {"forward", packet{in: "mt12", out: "eth0", from: "10.99.0.7", to: "198.51.100.9", proto: tcp, state: ctNew}, "accept"},
 
-		// What other nodes send.
+		// Traffic from other nodes.
 		"a frame within a frame":             {"guard", packet{in: "mu0", from: "192.0.2.2", to: "192.0.2.1:4789", proto: udp, local: true}, "drop"},
 		"theirs, in one network":             {"forward", packet{in: "mu0", mac: node7, out: "mt12", from: "10.99.0.9", to: "10.99.0.7", proto: tcp, state: ctNew}, "accept"},
 		"theirs, in two networks":            {"forward", packet{in: "mu0", mac: node7, out: "mt12", from: "10.88.0.9", to: "10.99.0.7", proto: tcp, state: ctNew}, "drop"},
@@ -81,7 +80,7 @@ func TestIsolation(t *testing.T) {
 		"of another node itself, to this":    {"input", packet{in: "mu0", mac: node7, from: "169.254.128.7", to: "169.254.128.1", proto: icmp, state: ctNew}, ""},
 		"its answer to a task's node itself": {"input", packet{in: "mu0", mac: node7, from: "10.88.0.9", to: "169.254.128.1", proto: tcp, state: ctEstablished, reply: true}, ""},
 
-		// What is from outside and another's.
+		// External and unrelated traffic.
 		"spoofed as a task, from outside":  {"guard", packet{in: "eth0", from: "10.99.0.9", to: "10.99.0.7", proto: udp, forged: true}, "drop"},
 		"of a LAN that overlaps":           {"guard", packet{in: "eth0", from: "10.99.0.9", to: "192.0.2.1:22", proto: tcp}, ""},
 		"a client, routed asymmetrically":  {"guard", packet{in: "eth0", from: "198.51.100.9", to: "192.0.2.1:22", proto: tcp, forged: true}, ""},
@@ -103,8 +102,7 @@ func TestIsolation(t *testing.T) {
 	}
 }
 
-// inFamily returns an address of these tests in a family, with the port 4000
-// where it has none.
+// inFamily converts a test address to the given family. The port defaults to 4000.
 func inFamily(fam nftables.TableFamily, s string) string {
 	ip, port, ok := strings.Cut(s, ":")
 	if !ok {

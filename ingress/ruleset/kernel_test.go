@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/integration/needs"
 )
 
-// inKernel calls f in a network namespace that has no tables, and ends with it.
+// inKernel calls f in a temporary network namespace that has no tables.
 func inKernel(t *testing.T, f func() error) {
 	t.Helper()
 	needs.Root(t, "network namespaces")
@@ -35,7 +35,7 @@ func inKernel(t *testing.T, f func() error) {
 	}
 }
 
-// bring makes the kernel hold want, and tells what had to be changed.
+// bring applies want to the kernel and returns the changes that were needed.
 func bring(want *Table) (Changes, error) {
 	have, err := Read(want.ID)
 	if err != nil {
@@ -54,7 +54,7 @@ func bring(want *Table) (Changes, error) {
 	return changes, nil
 }
 
-// holds reports whether the kernel holds the table, by what tells it quickly.
+// holds reports whether the kernel has the table, using the quick checks.
 func holds(want *Table) bool {
 	for name := range want.Sets {
 		if !want.HoldsSet(name) {
@@ -64,8 +64,8 @@ func holds(want *Table) bool {
 	return want.HoldsRules()
 }
 
-// What was written is read back as it was meant: whatever a table held before,
-// afterwards it differs in nothing.
+// After an apply, the table read from the kernel equals the desired table, regardless of its
+// previous contents.
 func TestKernelHoldsWhatItIsTold(t *testing.T) {
 	for _, fam := range families {
 		t.Run(fmt.Sprint("family ", fam), func(t *testing.T) {
@@ -94,8 +94,8 @@ func TestKernelHoldsWhatItIsTold(t *testing.T) {
 	}
 }
 
-// Ranges that touch, and the last addresses of all, are where kernels and
-// libraries trip: every list of subnets follows on every other.
+// Kernels and libraries tend to mishandle adjacent ranges and the highest addresses. The test
+// covers the transition between every pair of subnet lists.
 func TestKernelHoldsSubnets(t *testing.T) {
 	var tables []*Table
 	for _, subnets := range []string{
@@ -131,7 +131,7 @@ func TestKernelHoldsSubnets(t *testing.T) {
 	})
 }
 
-// Networks come and go one by one, also side by side, of all sizes.
+// Networks of all sizes, including adjacent ones, are added and removed individually.
 func TestKernelHoldsNetworks(t *testing.T) {
 	lists := map[nftables.TableFamily][]string{
 		nftables.TableFamilyIPv4: {"10.0.0.0/24", "", "10.0.0.0/25 10.0.0.128/25 255.255.255.0/24", "10.0.0.0/24 10.0.1.0/24 0.0.0.0/8 10.0.2.7/32", "10.0.0.0/8"},
@@ -170,7 +170,7 @@ func TestKernelHoldsZones(t *testing.T) {
 	})
 }
 
-// What somebody else did to the table is undone, and only to it.
+// External changes to the table are reverted. Other tables are left alone.
 func TestStrangersChangesAreUndone(t *testing.T) {
 	ours := &nftables.Table{Name: Mesh, Family: nftables.TableFamilyIPv4}
 	tests := map[string]func(*nftables.Conn){
@@ -227,7 +227,7 @@ func TestStrangersChangesAreUndone(t *testing.T) {
 	}
 }
 
-// A change that cannot be made as a whole is not made at all.
+// Changes are applied atomically.
 func TestAllOrNothing(t *testing.T) {
 	inKernel(t, func() error {
 		before := node()[nftables.TableFamilyIPv4]
@@ -237,7 +237,7 @@ func TestAllOrNothing(t *testing.T) {
 		peer := map[Element]string{{Key: "\x0a\x00\x00\x01"}: ""}
 		impossible := Changes{
 			AddElements: map[string]map[Element]string{Peers: peer},
-			DelChains:   []string{"d2_16"}, // which a port goes to
+			DelChains:   []string{"d2_16"}, // still referenced by a port
 		}
 		if err := Apply(impossible, before); err == nil {
 			return errors.New("a chain in use was deleted")

@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// PutLimitedPort is PutPort for a port that is called by some of the node's
-// addresses alone, or by some clients: the prefixes of each must not overlap.
-// Whoever calls the port by another address finds what the node itself has there.
+// PutLimitedPort is like PutPort for a port that is restricted to some of the node's addresses or
+// to some clients. The prefixes of each kind must not overlap. A connection to the port on another
+// address reaches the node's own listener, if any.
 func (t *Table) PutLimitedPort(proto byte, published uint16, endpoints []netip.AddrPort, at netip.Prefix, clients []netip.Prefix) {
 	chain := fmt.Sprintf("l%d_%d", len(endpoints), published%shards)
 	if len(endpoints) == 0 {
@@ -27,7 +27,8 @@ func (t *Table) PutLimitedPort(proto byte, published uint16, endpoints []netip.A
 	putLimits(t, key, at, clients)
 }
 
-// putLimits says at which addresses the port of a key answers, and whom.
+// putLimits sets the local addresses on which the port identified by key is published, and its
+// allowed clients.
 func putLimits(t *Table, key string, at netip.Prefix, clients []netip.Prefix) {
 	put := func(set string, p netip.Prefix) {
 		e := Element{Key: key + string(p.Masked().Addr().AsSlice()), Last: key + string(lastAddr(p).AsSlice())}
@@ -39,13 +40,13 @@ func putLimits(t *Table, key string, at netip.Prefix, clients []netip.Prefix) {
 	}
 }
 
-// limitedSlot is the first slot of limited ports, and not 0, by which hasEndpoint
-// knows the others: what they are called by is in PortAddresses.
+// limitedSlot is the first slot of a limited port. It is not 0, because hasEndpoint uses slot 0 to
+// recognize unrestricted ports. The addresses of limited ports are in PortAddresses.
 const limitedSlot = 1
 
-// limitedBalancer is a balancer for ports that are not for everybody. Who may not
-// is told so: a port that is silent among others that answer is no secret, but
-// who should have been let in waits for it.
+// limitedBalancer is a balancer for restricted ports. Other clients are rejected, not dropped.
+// Dropping would not hide the port when other ports respond, and a client left off the list by
+// mistake would wait for a timeout.
 func limitedBalancer(f family, endpoints int) *Chain {
 	rules := limit(f)
 	if endpoints == 0 {
@@ -54,15 +55,15 @@ func limitedBalancer(f family, endpoints int) *Chain {
 	return &Chain{Rules: append(rules, spread(f, endpoints, limitedSlot)...)}
 }
 
-// limit lets only those packets go on that a limited port is for.
+// limit passes only packets that match a limited port's addresses and allowed clients.
 func limit(f family) []Rule {
 	return append([]Rule{
 		rule(f.nft, "by another address", port(), []expr.Any{f.addr(true, 2), in(PortAddresses, true)}, verdict(expr.VerdictReturn)),
 	}, forbid(f, "not for this client", append(port(), f.addr(false, 2), in(PortClients, true))...)...)
 }
 
-// calledPorts match what is sent to a published port by an address at which it
-// answers: of ports that are for everybody those with endpoints.
+// calledPorts returns matches for packets sent to a published port on an address where it is
+// published. Unrestricted ports match only if they have endpoints.
 func calledPorts(f family) [][]expr.Any {
 	return [][]expr.Any{
 		append(port(), hasEndpoint()...),
@@ -70,9 +71,9 @@ func calledPorts(f family) [][]expr.Any {
 	}
 }
 
-// spread translates to the endpoints of a port in turns. A packet that got here as
-// its slot was taken away is dropped: the client sends it again, whereas without a
-// match it would be refused.
+// spread applies DNAT to the endpoints of a port in round-robin order. A packet that arrives just
+// as its slot is removed is dropped, so the client retransmits it. Without a matching rule it would
+// be rejected.
 func spread(f family, endpoints int, first uint32) []Rule {
 	return []Rule{
 		rule(f.nft, "spread", port(), []expr.Any{

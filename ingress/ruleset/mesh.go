@@ -12,27 +12,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Names are what the rules need to know of the node's other kernel state.
+// Names identifies the node's other kernel state that the rules refer to.
 type Names struct {
-	Overlay      string // the VXLAN device by which published ports lead to other nodes
+	Overlay      string // VXLAN device that carries published-port traffic to other nodes
 	OverlayGroup uint32 // device group of all VXLAN devices
-	Wireguard    string // the device by which encrypted frames go
+	Wireguard    string // device that carries encrypted frames
 	Tasks        string // the host ends of tasks' veths, with a trailing *
-	MarkTag      uint32 // what the marks of ingress nodes have in common
-	MarkTagMask  uint32 // the bits of MarkTag; the others tell the nodes apart
-	// HostAccessGroup is the device group of those tasks' veths that may call the node
-	// itself; not 0, which all others have.
+	MarkTag      uint32 // bits common to the marks of all ingress nodes
+	MarkTagMask  uint32 // mask of MarkTag; the other bits identify the node
+	// HostAccessGroup is the device group for the veths of tasks that may connect to the node itself.
+	// It must not be 0, the group of all other veths.
 	HostAccessGroup uint32
-	// VNI is the VXLAN network identifier of plain frames, EncryptedVNI that of those
-	// within WireGuard; 24 bits.
+	// VNI is the VXLAN network identifier of unencrypted frames, and EncryptedVNI is the identifier
+	// of frames inside WireGuard. Both have 24 bits.
 	VNI, EncryptedVNI uint32
 	VXLANPort         uint16
-	// NoPickup says that the middle of a connection which the kernel does not
-	// know is invalid, and not new (net.netfilter.nf_conntrack_tcp_loose is 0).
+	// NoPickup is true if conntrack classifies a mid-stream packet of an untracked connection as
+	// invalid instead of new (net.netfilter.nf_conntrack_tcp_loose is 0).
 	NoPickup bool
 }
 
-// fromNodes and toNodes match what comes and goes by the VXLAN devices.
+// fromNodes and toNodes match packets that enter and leave through the VXLAN devices.
 func (n Names) fromNodes() []expr.Any {
 	return ifgroup(expr.MetaKeyIIFGROUP, expr.CmpOpEq, n.OverlayGroup)
 }
@@ -49,7 +49,7 @@ func (n Names) notToNodes() []expr.Any {
 	return ifgroup(expr.MetaKeyOIFGROUP, expr.CmpOpNeq, n.OverlayGroup)
 }
 
-// senders are those whose packets are looked at more closely: tasks here, then other
+// senders yields matches for the sources whose packets get extra checks: local tasks, then other
 // nodes.
 func senders(n Names) iter.Seq2[string, []expr.Any] {
 	return func(yield func(string, []expr.Any) bool) {
@@ -61,36 +61,35 @@ func senders(n Names) iter.Seq2[string, []expr.Any] {
 const (
 	Ports            = "ports"             // protocol . published port → jump to the balancer for its endpoint count
 	Endpoints        = "endpoints"         // protocol . published port . slot → task address . task port
-	Empty            = "empty"             // protocol . published port of those with no endpoint
-	PortAddresses    = "port_addresses"    // protocol . published port . address, of a port that not all addresses of the node answer on, or not everybody
-	PortClients      = "port_clients"      // protocol . published port . client, of the same ports
-	Virtual          = "virtual"           // a service's own address → jump to the balancer for its endpoint count
-	VirtualEndpoints = "virtual_endpoints" // a service's own address . slot → task address
-	Together         = "together"          // source . destination, when both are of one network
-	Guarded          = "guarded"           // task here that not everybody in its network may call → jump to who may
+	Empty            = "empty"             // protocol . published port, for ports with no endpoint
+	PortAddresses    = "port_addresses"    // protocol . published port . address, for ports restricted by node address or client
+	PortClients      = "port_clients"      // protocol . published port . client, for the same ports
+	Virtual          = "virtual"           // VIP → jump to the balancer for its endpoint count
+	VirtualEndpoints = "virtual_endpoints" // VIP . slot → task address
+	Together         = "together"          // source . destination, when both are in the same network
+	Guarded          = "guarded"           // local task with restricted callers → jump to the caller check
 	Callers          = "callers"           // such a task . caller . protocol . port; 0 . 0 for all ports
-	Confined         = "confined"          // addresses of tasks here that lead to no place outside
-	Targets          = "targets"           // address . protocol . port on which tasks here answer published ports
-	Homes            = "homes"             // MAC of a node's VXLAN device . address of a task there, or its own
-	Machines         = "machines"          // address of another node itself → the node's mark
+	Confined         = "confined"          // addresses of local tasks without external access
+	Targets          = "targets"           // address . protocol . port on which local tasks serve published ports
+	Homes            = "homes"             // MAC of a node's VXLAN device . address of the node or one of its tasks
+	Machines         = "machines"          // host address of another node → the node's mark
 	Origin           = "origin"            // MAC of a node's VXLAN device → mark
 	Peers            = "peers"             // data-path addresses that may send VXLAN frames
-	Subnets          = "subnets"           // where task addresses come from
-	Encrypted        = "encrypted"         // those of encrypted networks, where there are others
+	Subnets          = "subnets"           // subnets of task addresses
+	Encrypted        = "encrypted"         // subnets of encrypted networks, if there are also unencrypted ones
 	Hairpin          = "hairpin"           // client address . task address, when both are on one node
-	Itself           = "itself"            // task address . the same → its service's own address
+	Itself           = "itself"            // task address . the same address → its service's VIP
 )
 
-// New returns the table of a mesh with empty sets, which no packet meets before
-// [Table.Hook].
+// New returns a mesh table with empty sets. No packet traverses it until [Table.Hook] is called.
 func New(fam nftables.TableFamily) *Table {
 	t := &Table{ID: ID{Family: fam, Name: Mesh}, Chains: make(map[string]*Chain), Sets: make(map[string]*Set)}
 	t.addSets(familyOf(fam))
 	return t
 }
 
-// Hook adds the chains that every packet meets, and returns t. Their rules ask
-// first what is cheap to tell and true of few, and last for the name of a device.
+// Hook adds the base chains, which every packet traverses, and returns t. Their rules test cheap,
+// selective conditions first and device names last.
 func (t *Table) Hook(n Names) *Table {
 	f := familyOf(t.Family)
 	hook := func(name string, typ nftables.ChainType, h *nftables.ChainHook, prio *nftables.ChainPriority, rules ...Rule) {
@@ -145,16 +144,15 @@ func (t *Table) addSets(f family) {
 	}
 }
 
-// guard keeps tasks and peers away from the node's loopback addresses, which
-// route_localnet on their devices would open to them. It runs before
-// conntrack rewrites replies, so that the answers to a process that called
-// 127.0.0.1 are not yet addressed to it here.
+// guard blocks tasks and peers from the node's loopback addresses, which route_localnet on their
+// devices would expose. It runs before conntrack rewrites replies, so replies to a process that
+// connected to 127.0.0.1 are not yet addressed to it here.
 //
-// It also drops what a task sends from an address that does not lead back to
-// its own device: services trust the address of their client. The same goes for a
-// task's address from outside, which conntrack would take for part of that task's
-// connections; a machine whose own network overlaps with the tasks' still hears it.
-// A frame within a frame could name any node as its sender.
+// It also drops a task's packets if the source address does not route back to the task's own
+// device, because services trust client addresses. The same check applies to external packets with
+// a task's source address, which conntrack would treat as part of that task's connections. A host
+// whose own network overlaps with the task subnets still receives traffic from that network. Nested
+// VXLAN frames are dropped, because they could name any node as the sender.
 func guard(f family, n Names) []Rule {
 	noWayBack := []expr.Any{
 		&expr.Fib{Register: reg(0), FlagSADDR: true, FlagIIF: true, ResultOIF: true},
@@ -181,18 +179,18 @@ func guard(f family, n Names) []Rule {
 	return rules
 }
 
-// untracked keeps frames to other nodes, and guard those from them, out of
-// connection tracking: for each connection within them they are two more, from
-// another port each and without a reply, and the table of a node with many would
-// be full three times as soon.
+// untracked exempts outgoing VXLAN frames from connection tracking; guard does the same for
+// incoming frames. Otherwise each inner connection would add two more entries, each with its own
+// source port and no reply, and the conntrack table of a busy node would fill three times as fast.
 func untracked(f family, n Names) []Rule {
 	return []Rule{encryptedLeave(f, n), rule(f.nft, "frames are not tracked", toPort(n.VXLANPort),
 		[]expr.Any{f.addr(true, 0), in(Peers, false), &expr.Notrack{}})}
 }
 
-// remember notes by which node a connection came in, or is to leave because a
-// task calls that node itself, and marks what tasks send on it so that policy
-// routing takes that way. An address that is this node's too is its own.
+// remember records in the connection mark which node a connection arrived through, or which node a
+// task is connecting to. It copies that mark to the packets that tasks send on the connection, so
+// that policy routing sends them to that node. An address that this node also has is treated as
+// local.
 func remember(f family, n Names) []Rule {
 	noteMark := &expr.Ct{Key: expr.CtKeyMARK, SourceRegister: true, Register: reg(0)}
 	return []Rule{
@@ -215,8 +213,8 @@ func remember(f family, n Names) []Rule {
 	}
 }
 
-// forget clears the mark once it has chosen the route: the outer packet would
-// inherit it and be routed into the tunnel again.
+// forget clears the mark after it has selected the route. Otherwise the outer packet would inherit
+// it and be routed into the tunnel again.
 func forget(f family, n Names) []Rule {
 	return []Rule{rule(f.nft, "the outer packet has no mark", []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyMARK, Register: reg(0)},
@@ -233,18 +231,18 @@ func publish(f family, n Names) []Rule {
 	return slices.Concat([]Rule{ports}, publishVirtual(f, n), nobody(f, n))
 }
 
-// nobody refuses what tasks send to an address of the cluster's that nobody has.
-// Without it the kernel says so by its routes, but only now and then, and callers
-// wait in vain: it limits messages of ICMP, though not resets.
+// nobody rejects packets from tasks to an unassigned cluster address. The kernel's routes would
+// also report the address as unreachable, but only intermittently, so clients would hang. The
+// kernel rate-limits ICMP messages, but not TCP resets.
 func nobody(f family, n Names) []Rule {
 	return refuse(f, iif(n.Tasks), []expr.Any{f.addr(true, 0), in(Subnets, false)}, []expr.Any{
 		&expr.Fib{Register: reg(0), FlagDADDR: true, ResultOIF: true}, match(expr.CmpOpEq, native(0)),
 	})
 }
 
-// publishLocal is publish for the node's own processes. ::1 is left out: the
-// kernel sends nothing from ::1 to another interface, so the connection would
-// hang; refused, clients of localhost go on to 127.0.0.1.
+// publishLocal is like publish for the node's own processes. ::1 is excluded: the kernel does not
+// send packets from ::1 to another interface, so the connection would hang. When it is rejected
+// instead, clients of localhost fall back to 127.0.0.1.
 func publishLocal(f family) []Rule {
 	return []Rule{rule(f.nft, "published ports, from this node", notLoopback(f), toLocal(), port(), []expr.Any{jumpTo(Ports)})}
 }
@@ -257,10 +255,10 @@ func notLoopback(f family) []expr.Any {
 	return []expr.Any{f.addr(true, 0), match(expr.CmpOpNeq, netip.IPv6Loopback().AsSlice())}
 }
 
-// input refuses VXLAN frames of strangers and in another node's name, and at once
-// what is published but has no endpoint; an unpublished service of the host on that
-// port stays out of sight. What was to be translated and was not is dropped, see
-// missed. All else is the node's own, which tasks do not reach.
+// input drops VXLAN frames from unknown senders or with another node's identity. It immediately
+// rejects connections to a published port that has no endpoint, so an unpublished host service on
+// that port stays hidden. Packets that should have been translated but were not are dropped; see
+// missed. All other traffic is for the node itself, which tasks cannot reach.
 func input(f family, n Names) []Rule {
 	rules := append(outOfWindow(f, n), missed(f)...)
 	rules = append(rules, encryptedCome(f, n))
@@ -272,8 +270,7 @@ func input(f family, n Names) []Rule {
 	return append(rules, shielded(f, n)...)
 }
 
-// refuse answers what matches, and finds no endpoint, as a machine does on which
-// nobody listens.
+// refuse rejects matching packets that have no endpoint, as a host does for a closed port.
 func refuse(f family, matches ...[]expr.Any) []Rule {
 	const why = "no endpoint"
 	which := slices.Concat(matches...)
@@ -283,11 +280,11 @@ func refuse(f family, matches ...[]expr.Any) []Rule {
 	}
 }
 
-// missed drops what begins a connection to a published port and has come to the
-// node itself. The kernel walks the rules of the generation in which a packet
-// came, but looks into a set again when that changes meanwhile: it may find a
-// balancer that has no rules in the older generation. The client sends the packet
-// again, whereas the node would refuse it.
+// missed drops the first packet of a connection to a published port if it reaches the node
+// untranslated. The kernel evaluates the rules of the generation in which a packet arrived, but
+// repeats a set lookup if the set changes meanwhile. It may then find a balancer that has no rules
+// in the older generation. After a drop the client retransmits, whereas the node would reject the
+// connection.
 func missed(f family) (rules []Rule) {
 	for _, called := range calledPorts(f) {
 		rules = append(rules, rule(f.nft, "a change overtook it", ctAny(expr.CtKeySTATE, ctNew), notLoopback(f), called,
@@ -296,10 +293,10 @@ func missed(f family) (rules []Rule) {
 	return rules
 }
 
-// outOfWindow drops, of what reaches the node itself, what belongs to a
-// connection of a task but was not translated, see invalid. A client that ends a
-// connection which nobody knows any more is told so as ever; where the middle of
-// one is invalid too, it is told by these.
+// outOfWindow drops packets that belong to a task's connection but reach the node itself
+// untranslated; see invalid. A client that closes a connection that is no longer tracked still gets
+// the usual reset. If mid-stream packets of untracked connections are invalid too (NoPickup), they
+// also trigger that reset.
 func outOfWindow(f family, n Names) []Rule {
 	rules := invalid(f, n)
 	if n.NoPickup {
@@ -313,9 +310,9 @@ func outOfWindow(f family, n Names) []Rule {
 	return rules
 }
 
-// invalid drops what tasks and other nodes send that is of no connection to the
-// kernel, such as an old segment that comes late. It is not translated, so
-// whoever got it would not know it, and would reset the connection that it is of.
+// invalid drops packets from tasks and other nodes that conntrack classifies as invalid, such as a
+// late old segment. Such a packet is not translated, so the receiver would not recognize it and
+// would reset the connection that it belongs to.
 func invalid(f family, n Names) (rules []Rule) {
 	for who, from := range senders(n) {
 		rules = append(rules, rule(f.nft, "out of its connection's window, from "+who, ctAny(expr.CtKeySTATE, ctInvalid),
@@ -324,8 +321,8 @@ func invalid(f family, n Names) (rules []Rule) {
 	return rules
 }
 
-// outbound replaces the client's address where a reply to it would not
-// come back this way, and a task's address where nobody outside knows it.
+// outbound applies source NAT to a client address if the reply would not return through this node,
+// and to a task address that is not routable outside the cluster.
 func outbound(f family, n Names) []Rule {
 	var rules []Rule
 	if f.nft == nftables.TableFamilyIPv4 {
@@ -335,12 +332,14 @@ func outbound(f family, n Names) []Rule {
 			rule(f.nft, "localhost to a task elsewhere", oif(n.Overlay), f.inPrefix(false, loopback), masquerade()))
 	}
 	return append(rules,
-		// By an address of its network: it would answer any other from elsewhere, see way.
+		// Use an address in the task's network. A reply to any other address would take a different
+		// route; see way.
 		rule(f.nft, "a task and itself, by its service", oif(n.Tasks), f.pair(), []expr.Any{
 			pick(Itself), &expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(f.nft), RegAddrMin: reg(0)},
 		}),
 		rule(f.nft, "client and task on one node", f.pair(), []expr.Any{in(Hairpin, false)}, masquerade()),
-		// A connection of another node's task that leads on: who gets it knows the task from there alone.
+		// A connection from another node's task that is forwarded again. The receiver accepts that
+		// task's address only from the task's own node.
 		rule(f.nft, "a task to a task elsewhere, through this node", n.toNodes(), ctAny(expr.CtKeySTATUS, ctDNAT), []expr.Any{
 			&expr.Ct{Key: expr.CtKeyMARK, Register: reg(0)},
 			and(n.MarkTagMask),
@@ -351,8 +350,8 @@ func outbound(f family, n Names) []Rule {
 			[]expr.Any{f.addr(false, 0), in(Subnets, false)}, masquerade()))
 }
 
-// shards is how many round-robin counters there are for each endpoint count.
-// With one, two ports called in turns would each reach every second endpoint only.
+// shards is the number of round-robin counters per endpoint count. With a single counter, two ports
+// used alternately would each reach only every second endpoint.
 const shards = 64
 
 func balancerName(endpoints int, published uint16) string {

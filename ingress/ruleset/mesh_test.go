@@ -14,12 +14,12 @@ const (
 	tcp = unix.IPPROTO_TCP
 	udp = unix.IPPROTO_UDP
 
-	// What becomes of packets to a published port or service without endpoints.
+	// Verdicts for packets to a published port or service without endpoints.
 	reset           = "reject 1/0"
 	unreachable     = "reject 0/3" // ICMP: port unreachable
 	unreachableIPv6 = "reject 0/4" // ICMPv6: port unreachable
 
-	// What becomes of packets that are not allowed.
+	// Verdicts for packets that are not allowed.
 	prohibited     = "reject 0/13" // ICMP: communication administratively prohibited
 	prohibitedIPv6 = "reject 0/1"  // ICMPv6: the same
 )
@@ -34,12 +34,15 @@ const mark7 = 7<<16 | 0x1000
 
 var families = []nftables.TableFamily{nftables.TableFamilyIPv4, nftables.TableFamilyIPv6}
 
-// node is the tables of a node that publishes tcp port 80 with two endpoints,
-// udp port 53 with one and port 81 with none, 443 at .1 for clients of 198.51.100.0/24 with one, 444 there with none, has the peer .2 and a task that
-// it calls itself; node 7 is .7 or ::7. Tasks are in 10.88.0.0/16 and fd88::/64, and in the network
-// 10.99.0.0/24 and fd99::/64, where the service .250 or ::fa has two endpoints
-// and .251 or ::fb none. On node 7 are the tasks .9 or ::9 of both. The task .3 or
-// ::3 of the network has no way out. 10.98.0.0/24 and fd98::/64 are encrypted.
+// node returns the tables of an example node:
+//   - It publishes TCP port 80 with two endpoints, UDP port 53 with one and port 81 with none.
+//   - On .1 it publishes 443 for clients in 198.51.100.0/24 with one endpoint, and 444 with none.
+//   - It has the peer .2, and a task that the node itself connects to.
+//   - Tasks are in 10.88.0.0/16 and fd88::/64, and in the network 10.99.0.0/24 and fd99::/64.
+//   - In that network, service .250 or ::fa has two endpoints, and .251 or ::fb has none.
+//   - Node 7 is .7 or ::7. It runs the tasks .9 or ::9 of both networks.
+//   - Task .3 or ::3 of the network has no external access.
+//   - 10.98.0.0/24 and fd98::/64 are encrypted.
 func node() map[nftables.TableFamily]*Table {
 	tables := make(map[nftables.TableFamily]*Table)
 	for _, fam := range families {
@@ -72,7 +75,7 @@ func node() map[nftables.TableFamily]*Table {
 		mac, _ := net.ParseMAC("02:00:00:00:00:07")
 		t.PutOrigin(mac, mark7)
 		t.PutMachine(addr("192.0.2.7", "2001:db8::7"), mark7)
-		t.PutMachine(addr("192.0.2.7", "2001:db8::7"), 8<<16|0x1000) // the first has it
+		t.PutMachine(addr("192.0.2.7", "2001:db8::7"), 8<<16|0x1000) // the first entry wins
 		t.PutHome(mac, addr("192.0.2.7", "2001:db8::7"))
 		t.PutHome(mac, addr("10.88.0.9", "fd88::9"))
 		t.PutHome(mac, addr("10.99.0.9", "fd99::9"))
@@ -88,7 +91,7 @@ func node() map[nftables.TableFamily]*Table {
 	return tables
 }
 
-// What each chain does with one packet; "" lets it go on.
+// Checks each chain's verdict for one packet; "" means that the packet continues.
 func TestPackets(t *testing.T) {
 	const (
 		client  = "198.51.100.9:4000"
@@ -112,7 +115,7 @@ func TestPackets(t *testing.T) {
 		"from the node to its own IPv6 address":   {"publish_local", packet{from: "[2001:db8::1]:4000", to: "[2001:db8::1]:80", proto: tcp, local: true}, "to [fd88::1]:8080"},
 		"from the node to that port of another":   {"publish_local", packet{from: "192.0.2.1:4000", to: "203.0.113.1:80", proto: tcp}, ""},
 
-		// Ports that are not for everybody.
+		// Ports with restricted access.
 		"to a limited port":                     {"publish", packet{from: client, to: "192.0.2.1:443", proto: tcp, local: true}, "to 10.88.0.2:8443"},
 		"to a limited port, IPv6":               {"publish", packet{from: client6, to: "[2001:db8::1]:443", proto: tcp, local: true}, "to [fd88::2]:8443"},
 		"to it from the node itself":            {"publish_local", packet{from: "192.0.2.1:4000", to: "192.0.2.1:443", proto: tcp, local: true}, "to 10.88.0.2:8443"},
@@ -126,7 +129,7 @@ func TestPackets(t *testing.T) {
 		"to that one's number somewhere else":   {"publish", packet{from: client, to: "192.0.2.9:444", proto: tcp, local: true}, ""},
 		"to a limited port in another protocol": {"publish", packet{from: client, to: "192.0.2.1:443", proto: udp, local: true}, ""},
 
-		// Virtual addresses of services.
+		// Service VIPs.
 		"to a service":                       {"publish", packet{in: "mt12", from: "10.99.0.7:4000", to: "10.99.0.250:6379", proto: tcp}, "to 10.99.0.1"},
 		"to a service, IPv6":                 {"publish", packet{in: "mt12", from: "[fd99::7]:4000", to: "[fd99::fa]:53", proto: udp}, "to fd99::1"},
 		"to a service, an echo":              {"publish", packet{in: "mt12", from: "10.99.0.7:0", to: "10.99.0.250:0", proto: 1}, "to 10.99.0.1"},
@@ -179,7 +182,7 @@ func TestPackets(t *testing.T) {
 		"a task's own, IPv6":            {"forward", packet{in: "mt12", out: "eth0", from: "[fd88::1]:4000", to: "[2001:db8::2]:4789", proto: udp, state: ctNew}, "drop"},
 		"a task's tcp":                  {"forward", packet{in: "mt12", out: "eth0", from: "10.88.0.1:4000", to: "192.0.2.2:4789", proto: tcp, state: ctNew}, "accept"},
 
-		// Old segments that come late, which the kernel translates no more.
+		// Late segments, which the kernel no longer translates.
 		"late, from a task here":              {"forward", packet{in: "mt12", out: "eth0", from: "10.88.0.1:80", to: client, proto: tcp, state: ctInvalid}, "drop"},
 		"late, from a task here, IPv6":        {"forward", packet{in: "mt12", out: "eth0", from: "[fd88::1]:80", to: client6, proto: tcp, state: ctInvalid}, "drop"},
 		"late, from another node":             {"forward", packet{in: "mu0", out: "eth0", from: "10.88.9.1:80", to: client, proto: tcp, state: ctInvalid}, "drop"},
@@ -193,7 +196,7 @@ func TestPackets(t *testing.T) {
 		"late, what is another's":             {"forward", packet{in: "eth0", out: "docker0", from: client, to: "172.17.0.2:80", proto: tcp, state: ctInvalid}, ""},
 		"an error about what nobody knows":    {"forward", packet{in: "mu0", out: "mt12", from: client, to: "10.88.0.1:0", proto: 1, state: ctInvalid}, "drop"},
 
-		// Addresses that a task does not have.
+		// Spoofed source addresses from a task.
 		"a task as another":       {"guard", packet{in: "mt12", from: "10.88.0.9:4000", to: client, proto: udp, forged: true}, "drop"},
 		"a task as another, IPv6": {"guard", packet{in: "mt12", from: "[fd88::9]:4000", to: client6, proto: udp, forged: true}, "drop"},
 		"a client by another way": {"guard", packet{in: "mu0", from: client, to: "10.88.0.1:80", proto: udp, forged: true}, ""},
@@ -220,7 +223,7 @@ func TestPackets(t *testing.T) {
 		"from a task to outside":       {"forward", packet{in: "mt12", out: "eth0", from: "10.88.0.1:4000", to: client, proto: tcp, state: ctNew}, "accept"},
 		"from another node to a task":  {"forward", packet{in: "mu0", out: "mt12", from: client, to: "10.88.0.1:8080", proto: tcp, state: ctNew}, "accept"},
 
-		// Whose address is replaced.
+		// Source NAT.
 		"a client's to a task here":              {"outbound", packet{out: "mt12", from: client, to: "10.88.0.2:8080"}, ""},
 		"a client's to a task elsewhere":         {"outbound", packet{out: "mu0", from: client, to: "10.88.9.1:8080"}, ""},
 		"localhost's to a task here":             {"outbound", packet{out: "mt12", from: "127.0.0.1:4000", to: "10.88.0.1:8080"}, "masquerade"},
@@ -277,8 +280,8 @@ func TestConnectionsAreSpreadEvenly(t *testing.T) {
 	}
 }
 
-// A service's connections are spread like those of a port, and services called
-// in turns have turns of their own.
+// A service's connections are balanced like a port's. Services that are called alternately have
+// separate round-robin counters.
 func TestServicesAreSpreadEvenly(t *testing.T) {
 	table := node()[nftables.TableFamilyIPv4]
 	table.PutVirtual(netip.MustParseAddr("10.99.0.249"), []netip.Addr{netip.MustParseAddr("10.99.0.1"), netip.MustParseAddr("10.99.0.2")})
@@ -296,8 +299,8 @@ func TestServicesAreSpreadEvenly(t *testing.T) {
 	}
 }
 
-// The kernel may lead a packet to a balancer that is newer than the packet, and
-// so has no rules for it, or whose slots have changed meanwhile.
+// The kernel may send a packet to a balancer that is newer than the packet and so has no rules for
+// it, or to a balancer whose slots have since changed.
 func TestPacketToAServiceThatAChangeOvertakesIsDropped(t *testing.T) {
 	for name, overtake := range map[string]func(*Table){
 		"another balancer": func(t *Table) { t.Chains["v2_58"].Rules = nil },
@@ -312,7 +315,7 @@ func TestPacketToAServiceThatAChangeOvertakesIsDropped(t *testing.T) {
 	}
 }
 
-// taskAddrs returns that many endpoints.
+// taskAddrs returns n endpoints.
 func taskAddrs(fam nftables.TableFamily, n int) (list []netip.AddrPort) {
 	a := netip.MustParseAddr("10.88.0.0")
 	if fam == nftables.TableFamilyIPv6 {
@@ -325,8 +328,8 @@ func taskAddrs(fam nftables.TableFamily, n int) (list []netip.AddrPort) {
 	return list
 }
 
-// Ports called in turns have turns of their own, so that neither reaches every
-// second endpoint only.
+// Ports that are called alternately have separate round-robin counters. Otherwise each would reach
+// only every second endpoint.
 func TestNeighbouringPortsDoNotTakeEachOthersTurns(t *testing.T) {
 	table := New(nftables.TableFamilyIPv4).Hook(names)
 	for port := uint16(80); port < 80+shards; port++ {
@@ -345,7 +348,7 @@ func TestNeighbouringPortsDoNotTakeEachOthersTurns(t *testing.T) {
 	}
 }
 
-// A client whose endpoint goes as its first packet is on its way sends it again.
+// If an endpoint is removed while a client's first packet is in flight, the client retransmits it.
 func TestPacketToASlotThatHasJustGoneIsDropped(t *testing.T) {
 	table := node()[nftables.TableFamilyIPv4]
 	clear(table.Sets[Endpoints].Elements)

@@ -17,13 +17,13 @@ import (
 // packet is one packet as a chain sees it.
 type packet struct {
 	in, out  string // devices
-	mac      string // source of the frame that brought it, or of the one within
+	mac      string // source of the carrying frame, or of the inner frame
 	from, to string // ADDR:PORT
 	proto    byte
-	vni      uint32 // of the frame within, when the packet carries one
+	vni      uint32 // of the inner frame, if any
 	local    bool   // the destination is the node itself
 	flags    byte   // of TCP
-	forged   bool   // the source does not lead back to the device it came by
+	forged   bool   // the source fails the reverse path check
 
 	// The packet's connection.
 	state, status uint32
@@ -33,8 +33,8 @@ type packet struct {
 	mark uint32
 }
 
-// machine carries rules out as the kernel does, for the expressions that the
-// rules of this package use. The tests of package ingress ask the kernel itself.
+// machine emulates the kernel's rule evaluation for the expressions that this package uses. The
+// tests of package ingress use the real kernel.
 type machine struct {
 	t     *testing.T
 	table *Table
@@ -42,8 +42,8 @@ type machine struct {
 
 	p       packet
 	regs    [16][4]byte
-	verdict string // what became of the packet, "" while it goes on
-	left    bool   // the chain was left before its end
+	verdict string // the verdict; "" while the packet continues
+	left    bool   // the chain returned early
 }
 
 func newMachine(t *testing.T, table *Table) *machine {
@@ -51,8 +51,8 @@ func newMachine(t *testing.T, table *Table) *machine {
 	return &machine{t: t, table: table, turns: make(map[expr.Any]uint32)}
 }
 
-// send takes a packet through a chain. It returns what became of it, "" if the
-// chain lets it go on, and the packet with the marks that it and its connection have then.
+// send passes a packet through a chain. It returns the verdict ("" if the packet continues) and the
+// packet with its resulting packet and connection marks.
 func (m *machine) send(chain string, p packet) (string, packet) {
 	m.t.Helper()
 	m.p, m.verdict = p, ""
@@ -80,7 +80,7 @@ func (m *machine) walk(chain string) {
 	}
 }
 
-// do carries one expression out and tells whether the rule goes on.
+// do evaluates one expression and reports whether the rule continues.
 func (m *machine) do(e expr.Any) bool {
 	m.t.Helper()
 	switch e := e.(type) {
@@ -157,7 +157,7 @@ func (m *machine) meta(e *expr.Meta) {
 	}
 }
 
-// groupOf is the group of a device: mu0 and mu1 are the overlays.
+// groupOf returns a device's group. mu0 and mu1 are the overlays.
 func groupOf(dev string) uint32 {
 	if dev == "mu0" || dev == "mu1" {
 		return names.OverlayGroup
@@ -192,7 +192,7 @@ func (m *machine) payload(e *expr.Payload) bool {
 	return true
 }
 
-// header is the packet's header of a layer, as far as the rules read it.
+// header returns the packet's header for a layer, up to the last field that the rules read.
 func (p packet) header(t *testing.T, base expr.PayloadBase) []byte {
 	t.Helper()
 	from, to := netip.MustParseAddrPort(p.from), netip.MustParseAddrPort(p.to)
@@ -215,7 +215,7 @@ func (p packet) header(t *testing.T, base expr.PayloadBase) []byte {
 		h = append(h, 8, 0, 0, 0)                                           // the VXLAN header's flags
 		h = binary.BigEndian.AppendUint32(h, p.vni<<8)
 		frame := make([]byte, 12)
-		if mac, err := net.ParseMAC(p.mac); err == nil { // else it is of nobody
+		if mac, err := net.ParseMAC(p.mac); err == nil { // otherwise the source stays zero
 			copy(frame[6:], mac)
 		}
 		h = append(h, frame...)
@@ -246,8 +246,8 @@ func (m *machine) lookup(e *expr.Lookup) bool {
 	return true
 }
 
-// find looks a key up: in a set of intervals the last element at or before it
-// counts, in one of concatenations each part is looked at by itself.
+// find looks up a key. In an interval set, the last element at or before the key decides. In a set
+// of concatenations, each part is matched separately.
 func (s *Set) find(key string) (value string, found bool) {
 	if !s.Spec.Interval {
 		value, found = s.Elements[Element{Key: key}]
@@ -274,7 +274,7 @@ func (s *Set) find(key string) (value string, found bool) {
 	return "", found
 }
 
-// load reads bytes from a register on; a register holds four.
+// load reads n bytes starting at a register. Each register holds four bytes.
 func (m *machine) load(register, n uint32) (b []byte) {
 	for i := register - unix.NFT_REG32_00; uint32(len(b)) < n; i++ {
 		b = append(b, m.regs[i][:]...)
@@ -290,7 +290,8 @@ func (m *machine) store(register uint32, v []byte) {
 	}
 }
 
-// Rules may be tried on packets of both families; an IPv6 address says which.
+// family returns the packet's address family, based on its destination. Rules may be tested with
+// both.
 func (p packet) family() nftables.TableFamily {
 	if strings.HasPrefix(p.to, "[") {
 		return nftables.TableFamilyIPv6

@@ -2,10 +2,9 @@ package ruleset
 
 import "slices"
 
-// Patch makes the changes to t, and returns what of them the kernel lacks that
-// holds t. They come from Diff(_, part), of tables with a part of what t holds:
-// other elements of t may lead to the same balancers. Once t was patched, nothing
-// else may change it.
+// Patch applies the changes to t and returns those still needed in a kernel that matches the old t.
+// The changes come from Diff(_, part), on tables that cover only part of t, so other elements of t
+// may use the same balancers. After the first Patch, t must not be changed in any other way.
 func (t *Table) Patch(c Changes, part *Table) Changes {
 	for name, s := range t.Sets {
 		s.patch(c.DelElements[name], c.AddElements[name])
@@ -36,8 +35,7 @@ func (s *Set) patch(del, add map[Element]string) {
 	}
 }
 
-// hasValue reports whether an element maps to the value. Only the first call goes
-// through all of them.
+// hasValue reports whether an element maps to the value. Only the first call scans all elements.
 func (s *Set) hasValue(value string) bool {
 	if s.values == nil {
 		s.values = make(map[string]int)

@@ -9,13 +9,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// steadyTries is how often a list is asked for that changes while the kernel gives it.
+// steadyTries is the number of attempts to read a list that changes during the dump.
 const steadyTries = 10
 
-// steadyChains lists chains of one moment. The kernel gives those of all tables
-// in parts and goes on by counting: where others delete some meanwhile it passes
-// over as many, which may be ours. It says so in a flag that the library does
-// not look at, so the number of the ruleset is compared, before and after.
+// steadyChains returns a consistent snapshot of the chains. The kernel dumps the chains of all
+// tables in batches and resumes by position. If another process deletes chains meanwhile, the
+// kernel skips as many, possibly ours. It reports this in a flag that the library ignores, so the
+// ruleset generation is compared before and after.
 func steadyChains(list func() ([]*nftables.Chain, error)) ([]*nftables.Chain, error) {
 	before, err := generation()
 	if err != nil {
@@ -38,8 +38,8 @@ func steadyChains(list func() ([]*nftables.Chain, error)) ([]*nftables.Chain, er
 	return nil, fmt.Errorf("list nftables chains: others changed some each of %d times: %w", steadyTries, unix.EAGAIN)
 }
 
-// generation is the number of the ruleset of the calling thread's network
-// namespace, which each transaction changes.
+// generation returns the ruleset generation of the calling thread's network namespace. Every
+// transaction changes it.
 func generation() (uint32, error) {
 	answers, err := ask(nftables.TableFamilyUnspecified, unix.NFT_MSG_GETGEN, netlink.Request, func(*netlink.AttributeEncoder) {})
 	if err != nil {

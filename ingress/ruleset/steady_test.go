@@ -9,7 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestSteadyChains: chains are listed again when others changed some meanwhile, and not for ever.
+// TestSteadyChains checks that listing chains is retried after a concurrent change, a limited
+// number of times.
 func TestSteadyChains(t *testing.T) {
 	for changes, want := range map[int]struct {
 		lists int

@@ -9,20 +9,20 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// The names of our tables, of which there is one in each family.
+// The names of our tables. Each exists once per address family.
 const (
-	Mesh  = "muster"       // what carries connections to tasks
-	Zones = "muster_zones" // what keeps those of different ingress nodes apart
-	Calls = "muster_calls" // what notes when tasks were last called, once that is asked
+	Mesh  = "muster"       // routes connections to tasks
+	Zones = "muster_zones" // separates connections by ingress node
+	Calls = "muster_calls" // records each task's last new flow; created on demand
 )
 
-// ID tells the tables of a kernel apart.
+// ID identifies a table in the kernel.
 type ID struct {
-	Family nftables.TableFamily // ip or ip6; no type of nftables holds both
+	Family nftables.TableFamily // ip or ip6; no nftables data type covers both
 	Name   string
 }
 
-// Table is one nftables table: what it should hold, or what the kernel holds.
+// Table is one nftables table, either the desired state or the kernel's current state.
 type Table struct {
 	ID
 	Chains map[string]*Chain
@@ -41,14 +41,14 @@ type Chain struct {
 	drops bool
 }
 
-// Rule is one rule. What was read from the kernel has a Tag and no Exprs.
+// Rule is one rule. A rule read from the kernel has a Tag and no Exprs.
 type Rule struct {
-	// Tag is the rule's comment in the kernel: why the rule is there, and a
-	// digest of its expressions, so that two rules with one tag are one rule.
+	// Tag is the rule's comment in the kernel. It contains the rule's purpose and a digest of its
+	// expressions, so rules with the same tag are identical.
 	Tag   string
 	Exprs []expr.Any
-	// encoded is what the rule does in the kernel's form, if the library has
-	// no expressions for it.
+	// encoded holds the rule's expressions in the kernel's format, if the library cannot represent
+	// them.
 	encoded [][]byte
 	// outline is the result of outlineOf for its expressions; empty if not compared.
 	outline string
@@ -59,7 +59,7 @@ type Rule struct {
 type Set struct {
 	Spec     nftables.Set // without Table and ID
 	Elements map[Element]string
-	// values counts the elements by their value, once hasValue was asked.
+	// values counts the elements by value. The first call of hasValue builds it.
 	values map[string]int
 }
 
@@ -68,16 +68,16 @@ type Element struct {
 	Key string
 	// End marks the first key after an interval.
 	End bool
-	// Last is the last key of an interval in a set of concatenations, which
-	// holds whole intervals and not their ends.
+	// Last is the last key of an interval in a set of concatenations. Such a set stores each interval
+	// as one element, not as two boundaries.
 	Last string
 }
 
-// hasEnds reports whether the elements are where intervals begin and end.
+// hasEnds reports whether the elements are interval boundaries.
 func (s *Set) hasEnds() bool { return s.Spec.Interval && !s.Spec.Concatenation }
 
-// isBalancer reports whether the chain spreads connections over endpoints.
-// These chains come and go with the endpoint counts in use; all others stay.
+// isBalancer reports whether the chain balances connections across endpoints. These chains are
+// added and deleted as the endpoint counts change; all others are permanent.
 func (c *Chain) isBalancer() bool { return c.Hook == nil }
 
 // verdicts reports whether the values of the set are chains to jump to.
@@ -85,7 +85,7 @@ func (s *Set) verdicts() bool {
 	return s.Spec.IsMap && s.Spec.DataType.Name == nftables.TypeVerdict.Name
 }
 
-// rule makes a rule that says why it is there.
+// rule builds a rule whose tag includes its purpose, why.
 func rule(family nftables.TableFamily, why string, parts ...[]expr.Any) Rule {
 	exprs := slices.Concat(parts...)
 	encoded := encode(family, exprs)
@@ -101,7 +101,7 @@ func tag(why string, encoded [][]byte) string {
 	return fmt.Sprintf("%s [%x]", why, sum[:4])
 }
 
-// encode brings expressions into the kernel's form.
+// encode converts expressions to the kernel's format.
 func encode(family nftables.TableFamily, exprs []expr.Any) [][]byte {
 	encoded := make([][]byte, 0, len(exprs))
 	for _, e := range exprs {

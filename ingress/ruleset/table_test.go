@@ -8,13 +8,13 @@ import (
 	"github.com/google/nftables"
 )
 
-// What is read from the kernel is told apart by tags alone: a rule that does
-// something else must have another.
+// Rules read from the kernel are compared only by tag, so rules that behave differently must have
+// different tags.
 func TestTagTellsRulesApart(t *testing.T) {
 	base := Names{Overlay: "mu0", OverlayGroup: 7, Wireguard: "wg0", Tasks: "mt*", MarkTag: 0x1000, MarkTagMask: 0xff00ffff, VNI: 1, EncryptedVNI: 3, VXLANPort: 4789}
 	changes := map[string]struct {
 		change func(*Names)
-		chains []string // that differ then
+		chains []string // the chains that change
 	}{
 		"nothing":            {func(*Names) {}, nil},
 		"the overlay device": {func(n *Names) { n.Overlay = "mu1" }, []string{"forget", "guard", "outbound", "remember"}},

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// listRules returns the tags and outlines of a table's rules, in order, by chain. The
-// library would also decode what the rules do, and cannot for those it cannot write.
+// listRules returns the tags and outlines of a table's rules, in order, by chain. The library would
+// also decode the expressions, and fails on those that it cannot write.
 func listRules(id ID) (map[string][]Rule, error) {
 	rules, err := ask(id.Family, unix.NFT_MSG_GETRULE, netlink.Request|netlink.Dump, func(e *netlink.AttributeEncoder) {
 		e.String(unix.NFTA_RULE_TABLE, id.Name)
@@ -45,7 +45,7 @@ func listRules(id ID) (map[string][]Rule, error) {
 	return byChain, nil
 }
 
-// ask sends one request and returns the answers.
+// ask sends one request and returns the responses.
 func ask(
 	fam nftables.TableFamily, kind uint16, flags netlink.HeaderFlags, fill func(*netlink.AttributeEncoder),
 ) ([]netlink.Message, error) {

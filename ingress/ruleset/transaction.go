@@ -9,12 +9,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// transaction is a list of messages that the kernel acts on together or not
-// at all. It is for what the library cannot say; all else is left to the library.
+// transaction is a list of messages that the kernel applies atomically. It is used only for
+// operations that the library cannot express.
 type transaction struct {
 	fam      nftables.TableFamily
 	messages []netlink.Message
-	err      error // of the first message that cannot be encoded
+	err      error // first encoding error
 }
 
 // add queues a message.
@@ -26,8 +26,8 @@ func (t *transaction) add(kind uint16, flags netlink.HeaderFlags, fill func(*net
 	t.messages = append(t.messages, m)
 }
 
-// commit sends all of it. Only the last message asks for an answer: errors
-// are answered unasked, and come first.
+// commit sends all messages. Only the last one requests an acknowledgment. Errors are always
+// reported, and they arrive first.
 func (t *transaction) commit() error {
 	if t.err != nil {
 		return t.err
@@ -46,7 +46,7 @@ func (t *transaction) commit() error {
 	return err
 }
 
-// edge is the message that begins or ends a transaction.
+// edge returns the message that begins or ends a transaction.
 func edge(kind netlink.HeaderType) netlink.Message {
 	return netlink.Message{
 		Header: netlink.Header{Type: kind, Flags: netlink.Request},
@@ -54,7 +54,7 @@ func edge(kind netlink.HeaderType) netlink.Message {
 	}
 }
 
-// message is one message; fill encodes its attributes.
+// message builds one message; fill encodes its attributes.
 func message(
 	fam nftables.TableFamily, kind uint16, flags netlink.HeaderFlags, fill func(*netlink.AttributeEncoder),
 ) (netlink.Message, error) {
@@ -82,7 +82,7 @@ func attributes(fill func(*netlink.AttributeEncoder)) ([]byte, error) {
 	return e.Encode()
 }
 
-// nested encodes attributes within one.
+// nested encodes a nested attribute.
 func nested(e *netlink.AttributeEncoder, kind uint16, fill func(*netlink.AttributeEncoder)) {
 	e.Nested(kind, func(e *netlink.AttributeEncoder) error {
 		fill(e)

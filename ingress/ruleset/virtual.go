@@ -8,10 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// PutVirtual gives a service an address of its own: connections to it from the
-// same network are spread over the endpoints, on all ports and protocols, or
-// refused at once when there are none. All must be of the table's family. The
-// order of the endpoints is that of their slots.
+// PutVirtual adds a service VIP. Connections to it from the same network are balanced across the
+// endpoints, on all ports and protocols, or rejected immediately if there are none. All addresses
+// must be of the table's family. The order of the endpoints is the order of their slots.
 func (t *Table) PutVirtual(virtual netip.Addr, endpoints []netip.Addr) {
 	chain := virtualName(virtual, len(endpoints))
 	if t.Chains[chain] == nil {
@@ -24,9 +23,9 @@ func (t *Table) PutVirtual(virtual netip.Addr, endpoints []netip.Addr) {
 	}
 }
 
-// PutItself has a task here that calls its own service see it called by the
-// service's virtual address: it would answer itself directly. Of several, as a
-// service has while it moves to another, it is the lowest in whatever order they come.
+// PutItself makes a local task's connection to itself through its own service appear to come from
+// the VIP. Otherwise the task would reply to itself directly. A service has several VIPs while it
+// moves to a new one; the lowest is used, regardless of call order.
 func (t *Table) PutItself(task, virtual netip.Addr) {
 	key, value := string(task.AsSlice())+string(task.AsSlice()), string(virtual.AsSlice())
 	if other, ok := t.Sets[Itself].Elements[Element{Key: key}]; !ok || value < other {
@@ -43,20 +42,20 @@ func virtualName(a netip.Addr, endpoints int) string {
 	return fmt.Sprintf("v%d_%d", endpoints, b[len(b)-1]%shards)
 }
 
-// publishVirtual translates virtual addresses for tasks here. Where the address
-// is one, its balancer has the last word; only if that is newer than the packet
-// it has no rules yet, and the packet goes on, see missed.
+// publishVirtual translates VIPs for local tasks. For a VIP, the balancer chain gives the final
+// verdict. The exception is a balancer that is newer than the packet: it has no rules yet, and the
+// packet falls through; see missed.
 func publishVirtual(f family, n Names) []Rule {
 	return []Rule{
 		rule(f.nft, "virtual addresses", iif(n.Tasks), []expr.Any{f.addr(true, 0), jumpTo(Virtual)}),
 		rule(f.nft, "a change overtook it", iif(n.Tasks), []expr.Any{
-			f.addr(true, 0), &expr.Immediate{Register: reg(f.portReg), Data: native(0)}, // any has a slot 0
+			f.addr(true, 0), &expr.Immediate{Register: reg(f.portReg), Data: native(0)}, // every VIP with endpoints has a slot 0
 		}, inMap(VirtualEndpoints), counter(), verdict(expr.VerdictDrop)),
 	}
 }
 
-// virtualBalancer spreads connections evenly over the endpoints of a virtual
-// address, see balancer. It is for those in the address's network alone.
+// virtualBalancer spreads connections evenly over the endpoints of a VIP; see balancer. It serves
+// only clients in the VIP's network.
 func virtualBalancer(f family, endpoints int) *Chain {
 	foreign := otherNetworks(f)
 	if endpoints == 0 {
@@ -74,7 +73,7 @@ func virtualBalancer(f family, endpoints int) *Chain {
 	}}
 }
 
-// otherNetworks refuses who calls a virtual address from outside its network.
+// otherNetworks rejects connections to a VIP from outside its network.
 func otherNetworks(f family) Rule {
 	return rule(f.nft, "another network's", f.pair(), []expr.Any{in(Together, true)}, f.prohibit())
 }

@@ -11,19 +11,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrNoZones says that the kernel was built without conntrack zones.
+// ErrNoZones indicates that the kernel was built without conntrack zones.
 var ErrNoZones = errors.New("the kernel has no conntrack zones")
 
-// NewZones returns the table that puts what comes in by the overlay into the
-// conntrack zone of the node it came in by: two connections from one source
-// port through two nodes then differ. Only the original direction is in the
-// zone, as a task's reply does not say which node it is for. Where two
-// replies would be the same, the kernel's NAT chooses another source port.
+// NewZones returns the table that assigns overlay packets to the conntrack zone of their ingress
+// node. This keeps two connections from the same source port through two nodes distinct. Only the
+// original direction is zoned, because a task's reply does not identify the ingress node. If two
+// reply tuples would collide, the kernel's NAT chooses another source port.
 //
-// The zone is the last two bytes of the frame's source MAC, which are the
-// node's index. So the table never changes, and it is not part of the mesh's,
-// which is replaced at times: a packet that missed its zone would begin a
-// connection anew.
+// The zone is the last two bytes of the frame's source MAC, which are the node's index, so the
+// table never changes. It is separate from the mesh table, which is sometimes replaced: a packet
+// that missed its zone would start a new connection.
 func NewZones(fam nftables.TableFamily, n Names) *Table {
 	index := &expr.Payload{DestRegister: reg(0), Base: expr.PayloadBaseLLHeader, Offset: 10, Len: 2}
 	host := &expr.Byteorder{SourceRegister: reg(0), DestRegister: reg(0), Op: expr.ByteorderNtoh, Len: 2, Size: 2}
@@ -50,7 +48,7 @@ func setOriginalZone() []byte {
 		})
 	})
 	if err != nil {
-		panic(fmt.Sprintf("ruleset: encode a zone: %v", err)) // it is always the same
+		panic(fmt.Sprintf("ruleset: encode a zone: %v", err)) // the input is constant
 	}
 	return b
 }
@@ -61,7 +59,7 @@ func rebuildEncoded(t *Table, create bool) error {
 	table := func(e *netlink.AttributeEncoder) { e.String(unix.NFTA_TABLE_NAME, t.Name) }
 	tx.add(unix.NFT_MSG_NEWTABLE, netlink.Create, table)
 	if !create {
-		tx.add(unix.NFT_MSG_DELTABLE, 0, table) // it is there, by the first message at the latest
+		tx.add(unix.NFT_MSG_DELTABLE, 0, table) // it exists, at the latest after the first message
 		tx.add(unix.NFT_MSG_NEWTABLE, netlink.Create, table)
 	}
 	for name, c := range t.Chains {

@@ -1,6 +1,6 @@
-// Package traffic tells how much a node's tasks are called. Open connections are counted
-// in conntrack. That forgets most short ones at once, so a table of nftables notes when
-// the last one began; it is made when the node is first asked.
+// Package traffic measures the traffic to a node's tasks. Open connections are counted in
+// conntrack. Conntrack drops most short connections immediately, so an nftables table records when
+// the last one started. The table is created on the first measurement.
 package traffic
 
 import (
@@ -19,11 +19,11 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// Traffic is what leads to one address, without the node's health checks.
+// Traffic describes the traffic to one address, excluding the node's health checks.
 type Traffic struct {
-	// Connections are the open ones of TCP.
+	// Connections is the number of open TCP connections.
 	Connections int
-	// Idle is for how long no flow of any protocol is known to have begun; 0 while one is open.
+	// Idle is the time since the last known flow of any protocol started; 0 while a flow is open.
 	Idle time.Duration
 }
 
@@ -31,26 +31,26 @@ type Traffic struct {
 type Meter struct {
 	census    *census.Census[Traffic]
 	taskLinks string
-	// madeAt is when this process last made a table, which knows nothing of the time
-	// before. The census guards it.
+	// madeAt is when this process last created a table. The table has no data from before that time.
+	// It is guarded by the census.
 	madeAt time.Time
 }
 
-// NewMeter returns a meter for the tasks whose devices' names begin with the prefix.
+// NewMeter returns a meter for the tasks whose device names start with the prefix.
 func NewMeter(taskLinkPrefix string) *Meter {
 	m := &Meter{taskLinks: taskLinkPrefix + "*"}
 	m.census = census.New(m.list)
 	return m
 }
 
-// Measure returns the traffic to each address. Calls share their counts, and wait where
-// these are costly: see package census.
+// Measure returns the traffic to each address. Calls share their counts, and are delayed if
+// counting is expensive; see package census.
 func (m *Meter) Measure(ctx context.Context, addrs []netip.Addr) (map[netip.Addr]Traffic, error) {
 	return m.census.Count(ctx, addrs)
 }
 
 func (m *Meter) list(addrs []netip.Addr) (map[netip.Addr]Traffic, time.Duration, error) {
-	runtime.LockOSThread() // its time is measured
+	runtime.LockOSThread() // thread time is measured
 	defer runtime.UnlockOSThread()
 	began := census.ThreadTime()
 	found, err := m.idle(addrs)
@@ -60,7 +60,7 @@ func (m *Meter) list(addrs []netip.Addr) (map[netip.Addr]Traffic, time.Duration,
 	return found, census.ThreadTime() - began, err
 }
 
-// idle returns for how long no flow to each address has begun.
+// idle returns the time since the last flow to each address started.
 func (m *Meter) idle(addrs []netip.Addr) (found map[netip.Addr]Traffic, err error) {
 	found = make(map[netip.Addr]Traffic, len(addrs))
 	calls := make(map[nftables.TableFamily]map[netip.Addr]time.Duration)
@@ -83,7 +83,8 @@ func (m *Meter) idle(addrs []netip.Addr) (found map[netip.Addr]Traffic, err erro
 	return found, nil
 }
 
-// lastCalls reads the table of a family, after making it if it is missing or was changed.
+// lastCalls reads the table of a family. It first recreates the table if it is missing or was
+// modified.
 func (m *Meter) lastCalls(family nftables.TableFamily) (map[netip.Addr]time.Duration, error) {
 	if t := ruleset.NewCalls(family, m.taskLinks); !t.HoldsRules() {
 		if err := ruleset.Apply(ruleset.Changes{Rebuild: "it is missing or differs"}, t); err != nil {
@@ -108,10 +109,10 @@ func addOpen(found map[netip.Addr]Traffic, addrs []netip.Addr) error {
 	return c.Each(conntrack.Filter{Servers: addrs}, func(f *conntrack.Flow) {
 		switch task := f.Server.Addr(); {
 		case own[f.Client] && f.Called == f.Server: // a health check
-		case f.Client == task: // a task's connection to itself is no load
-		case f.IsOpen() && f.TCPState >= conntrack.TCPEstablished: // a forged SYN is no load
+		case f.Client == task: // a task's connection to itself is not load
+		case f.IsOpen() && f.TCPState >= conntrack.TCPEstablished: // a spoofed SYN is not load
 			found[task] = Traffic{Connections: found[task].Connections + 1}
-		case f.Protocol != unix.IPPROTO_TCP: // open until conntrack forgets it
+		case f.Protocol != unix.IPPROTO_TCP: // open until its conntrack entry expires
 			found[task] = Traffic{Connections: found[task].Connections}
 		}
 	})

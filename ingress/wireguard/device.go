@@ -19,10 +19,10 @@ import (
 // Device is the name of the device.
 const Device = "muwg0"
 
-// kind is the type of the kernel's own devices.
+// kind is the link type of kernel WireGuard devices.
 const kind = "wireguard"
 
-// apply makes the device as wanted, or takes it away if w is nil.
+// apply reconciles the device with w, or deletes it if w is nil.
 func (l *Link) apply(w *Want) error {
 	return namespace.In(l.cfg.Netns, func() error {
 		nl, err := netlink.NewHandle(unix.NETLINK_ROUTE)
@@ -56,7 +56,7 @@ func (l *Link) apply(w *Want) error {
 	})
 }
 
-// find returns the device, nil if it is not there.
+// find returns the device, or nil if it does not exist.
 func find(nl *netlink.Handle) (netlink.Link, error) {
 	link, err := nl.LinkByName(Device)
 	if errors.As(err, &netlink.LinkNotFoundError{}) {
@@ -68,7 +68,7 @@ func find(nl *netlink.Handle) (netlink.Link, error) {
 	return link, nil
 }
 
-// add makes a device of the kernel's, or has a process make one.
+// add creates a kernel device, or requests the userspace process to create one.
 func (l *Link) add(nl *netlink.Handle, mtu int) (netlink.Link, error) {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.MTU = Device, mtu
@@ -94,8 +94,8 @@ func remove(nl *netlink.Handle, link netlink.Link) error {
 	return nil
 }
 
-// configure gives the device, known by that name, its key, port and peers, as far as
-// it has others.
+// configure updates the key, port and peers of the named device where they differ from the desired
+// state.
 func (l *Link) configure(name string, w *Want) error {
 	c, err := wgctrl.New()
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package wireguard keeps the device through which a node's encrypted traffic
-// reaches the other nodes: WireGuard of the kernel or, where that has none, of a
-// process that runs [Serve]. Both are configured alike.
+// Package wireguard manages the device that carries a node's encrypted traffic to other nodes. It
+// uses kernel WireGuard or, if that is unavailable, a userspace process that runs [Serve]. Both are
+// configured the same way.
 package wireguard

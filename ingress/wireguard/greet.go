@@ -8,26 +8,27 @@ import (
 )
 
 const (
-	// minGreeting is how soon a peer that has not answered is greeted again.
+	// minGreeting is the minimum delay before a handshake is retried with a peer that has not
+	// responded.
 	minGreeting = 200 * time.Millisecond
-	// ownGreeting is when WireGuard does so by itself.
+	// ownGreeting is the delay after which WireGuard retries the handshake automatically.
 	ownGreeting = 5 * time.Second
 )
 
-// meeting is since when the device has a peer, and when it greeted it last.
+// meeting records when a peer was added to the device and when the last handshake was initiated.
 type meeting struct{ since, greeted time.Time }
 
-// isDue reports whether a peer that does not answer is to be greeted again: each time
-// after as long as it took up to the last.
+// isDue reports whether the handshake with an unresponsive peer should be retried. Each delay
+// equals the time from adding the peer to the last attempt.
 func (m meeting) isDue(now time.Time) bool {
 	return now.Sub(m.greeted) >= max(minGreeting, m.greeted.Sub(m.since))
 }
 
-// greet returns what has the device greet new peers again that have not answered. The
-// first greeting is lost where the peer does not know this node yet, or greets it at
-// the same moment, as then both wait for an answer; and both often hear of each other
-// together. So of two nodes the one with the lower key greets again. next is met as it
-// is then, and more whether any is still to answer.
+// greet returns the peer changes that retry the handshake with new peers that have not responded.
+// The first handshake is lost if the peer has not added this node yet. It is also lost if both
+// initiate simultaneously, because both then wait for a response; this is common, since both often
+// receive the update together. Therefore only the node with the lower key retries. next is the
+// updated met, and more reports whether a response is still pending.
 func greet(self Key, have []wgtypes.Peer, want map[Key]Peer, met map[Key]meeting, now time.Time) (list []wgtypes.PeerConfig, next map[Key]meeting, more bool) {
 	there := make(map[Key]wgtypes.Peer, len(have))
 	for _, p := range have {
@@ -43,7 +44,7 @@ func greet(self Key, have []wgtypes.Peer, want map[Key]Peer, met map[Key]meeting
 		isNew, answered := now.Sub(m.since) < ownGreeting, p.LastHandshakeTime.Unix() > 0
 		if isNew && !answered && bytes.Compare(self[:], key[:]) < 0 {
 			more = true
-			if m.isDue(now) { // one that is made anew is greeted at once
+			if m.isDue(now) { // re-adding a peer triggers an immediate handshake
 				list = append(list, wgtypes.PeerConfig{PublicKey: key, Remove: true}, w.config(key))
 				m.greeted = now
 			}

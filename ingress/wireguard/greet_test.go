@@ -9,16 +9,16 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
 
-// TestGreet: a new peer is greeted again and again until it answers, or WireGuard itself
-// does so.
+// TestGreet checks that the handshake with a new peer is retried until the peer responds or
+// WireGuard takes over the retries.
 func TestGreet(t *testing.T) {
 	key := Key{1}
 	want := map[Key]Peer{key: {Endpoint: netip.MustParseAddrPort("192.0.2.1:7947"), Addr: netip.MustParseAddr("240.109.0.1")}}
 	for name, tt := range map[string]struct {
 		self    Key
-		answers time.Duration // after which it does
+		answers time.Duration // delay before the peer responds
 		greeted []time.Duration
-		asked   time.Duration // for how long an answer is waited for
+		asked   time.Duration // how long a response is awaited
 	}{
 		"never answers":    {Key{}, time.Hour, []time.Duration{200, 400, 800, 1600, 3200}, 4900},
 		"answers late":     {Key{}, time.Second, []time.Duration{200, 400, 800}, 900},

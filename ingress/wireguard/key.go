@@ -11,12 +11,12 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
 
-// Key is a private or a public key of WireGuard. The zero value is none.
+// Key is a private or public WireGuard key. The zero value means no key.
 type Key = wgtypes.Key
 
-// LoadKey returns the node's private key, which the file keeps for as long as the
-// machine runs: path is in a directory that a reboot empties. Where there is no
-// key it makes one. Nobody but root can read it.
+// LoadKey returns the node's private key, and generates one if the file has none. The key lasts
+// until the host reboots, because path is in a directory that a reboot empties. Only root can read
+// the file.
 func LoadKey(path string) (Key, error) {
 	raw, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -35,7 +35,7 @@ func LoadKey(path string) (Key, error) {
 	return key, nil
 }
 
-// save writes the key so that a crash leaves a whole one or none.
+// save writes the key atomically, so that a crash cannot leave a partial key.
 func save(path string, key Key) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o711); err != nil {
 		return err

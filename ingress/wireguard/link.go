@@ -14,48 +14,47 @@ import (
 )
 
 const (
-	// resync is how often the device is looked at if nothing is noticed.
+	// resync is the interval at which the device is checked when there are no events.
 	resync = 30 * time.Second
-	// How long to wait before trying again what failed.
+	// Backoff limits for retries after a failure.
 	minRetry = 50 * time.Millisecond
 	maxRetry = 10 * time.Second
-	// patience is how long the device may be other than it should before anybody
-	// is told: a process in the place of the kernel is started again faster.
+	// patience is how long the device may differ from the desired state before that is reported. The
+	// userspace process restarts faster than this.
 	patience = 3 * time.Second
 )
 
-// Config of a Link.
+// Config configures a Link.
 type Config struct {
-	// Netns is the path of the network namespace to work in; empty for that of the
-	// process.
+	// Netns is the path of the network namespace to work in; empty for the process's namespace.
 	Netns string
 	// Key is the node's private key.
 	Key Key
-	// Name is given to [Serve] where the kernel has no WireGuard.
+	// Name is passed to [Serve] if the kernel has no WireGuard.
 	Name string
-	// Serve is called with whether a process that runs [Serve] is needed, again and
-	// again. It must not block. Where it is nil there is none.
+	// Serve is called repeatedly with whether a process that runs [Serve] is needed. It must not
+	// block. If it is nil, no such process is available.
 	Serve func(needed bool)
 	Log   *slog.Logger
 }
 
-// Link keeps a node's device as it should be.
+// Link keeps a node's WireGuard device in the desired state.
 type Link struct {
 	cfg  Config
-	due  chan struct{}   // holds one token when the device has to be looked at
-	told map[Key]Peer    // the peers that the device was given last; of apply alone
-	met  map[Key]meeting // how it has got on with each of these; of apply alone
+	due  chan struct{}   // holds one token when the device must be checked
+	told map[Key]Peer    // peers last configured; used only by apply
+	met  map[Key]meeting // handshake state of these peers; used only by apply
 
 	mu     sync.Mutex
 	want   *Want
-	asked  bool          // want was set: until then the device stays as the last daemon left it
-	made   *Want         // that the device is as, nil while it is other than any
-	err    error         // why it is not as wanted
-	began  time.Time     // when that was first so
-	logged string        // the last reason that was logged
-	silent []Key         // peers that do not answer
-	greets bool          // peers are new, and have not answered yet
-	turned chan struct{} // closed when made or err is another
+	asked  bool          // want was set; until then the previous daemon's device is kept
+	made   *Want         // state that the device matches, or nil
+	err    error         // why the device differs from want
+	began  time.Time     // when it started to differ
+	logged string        // last error logged
+	silent []Key         // unresponsive peers
+	greets bool          // new peers have not responded yet
+	turned chan struct{} // closed when made or err changes
 }
 
 // New returns a link that does nothing until it is run.
@@ -69,7 +68,7 @@ func New(cfg Config) *Link {
 	return &Link{cfg: cfg, due: make(chan struct{}, 1), turned: make(chan struct{})}
 }
 
-// Set says what the device should be from now on, nil for none. It does not wait.
+// Set sets the desired state of the device; nil means no device. It does not block.
 func (l *Link) Set(w *Want) {
 	l.mu.Lock()
 	same := l.asked && reflect.DeepEqual(l.want, w)
@@ -82,7 +81,7 @@ func (l *Link) Set(w *Want) {
 	}
 }
 
-// Look says that somebody may have changed the device.
+// Look schedules a check of the device, which may have been changed externally.
 func (l *Link) Look() {
 	select {
 	case l.due <- struct{}{}:
@@ -90,7 +89,8 @@ func (l *Link) Look() {
 	}
 }
 
-// Run makes the device what was last set until ctx is done. The device stays.
+// Run reconciles the device with the desired state until ctx is done. It leaves the device in
+// place.
 func (l *Link) Run(ctx context.Context) {
 	var retry time.Duration
 	for ctx.Err() == nil {
@@ -112,8 +112,8 @@ func (l *Link) Run(ctx context.Context) {
 	}
 }
 
-// try makes the device what was last set. A process that serves it may hang: this
-// waits for it, and tells.
+// try applies the latest desired state. If the userspace process hangs, try reports that and keeps
+// waiting.
 func (l *Link) try(ctx context.Context) error {
 	l.mu.Lock()
 	w, asked := l.want, l.asked
@@ -132,7 +132,7 @@ func (l *Link) try(ctx context.Context) error {
 		case <-late:
 			l.turn(ctx, w, fmt.Errorf("device %s does not answer: %w", Device, errdefs.ErrUnavailable))
 		case <-ctx.Done():
-			select { // else it could make the device after Remove
+			select { // otherwise apply could create the device after Remove
 			case err := <-done:
 				return errors.Join(ctx.Err(), err)
 			case <-time.After(patience):
@@ -142,7 +142,7 @@ func (l *Link) try(ctx context.Context) error {
 	}
 }
 
-// turn notes what came of making the device as w.
+// turn records the result of applying w.
 func (l *Link) turn(ctx context.Context, w *Want, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -152,7 +152,7 @@ func (l *Link) turn(ctx context.Context, w *Want, err error) {
 	if err != nil && l.err == nil {
 		l.began = time.Now()
 	}
-	if err != nil && time.Since(l.began) >= patience && err.Error() != l.logged { // not the same again
+	if err != nil && time.Since(l.began) >= patience && err.Error() != l.logged { // do not repeat the same error
 		l.logged = err.Error()
 		l.cfg.Log.WarnContext(ctx, "encrypted traffic waits", "err", err)
 	}
@@ -166,8 +166,8 @@ func (l *Link) turn(ctx context.Context, w *Want, err error) {
 	l.turned = make(chan struct{})
 }
 
-// Trouble returns why the device is not as it should be, if that is so for longer
-// than it takes to make it.
+// Trouble returns the reason why the device differs from the desired state, if it has differed for
+// longer than setup normally takes.
 func (l *Link) Trouble() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -183,16 +183,16 @@ func (l *Link) isGreeting() bool {
 	return l.greets
 }
 
-// Silent returns the peers that did not answer for longer than they may, as of some
-// 30 s ago at most.
+// Silent returns the peers that have not responded within the timeout. The result is at most about
+// 30 s old.
 func (l *Link) Silent() []Key {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.silent
 }
 
-// Ready waits until the device is as it should be. It returns why it is not when
-// ctx is done before.
+// Ready waits until the device is in the desired state. If ctx is done first, it returns the reason
+// why the device is not ready.
 func (l *Link) Ready(ctx context.Context) error {
 	for {
 		l.mu.Lock()
@@ -209,6 +209,6 @@ func (l *Link) Ready(ctx context.Context) error {
 	}
 }
 
-// Remove takes the device away, unless a process serves it, with which it goes. It
-// must not be called while Run runs.
+// Remove deletes a kernel device. A userspace device disappears with its process. Remove must not
+// be called while Run is running.
 func (l *Link) Remove() error { return l.apply(nil) }

@@ -24,13 +24,13 @@ import (
 
 func TestMain(m *testing.M) { wireguardtest.Main(m) }
 
-// end is one of two machines that a cable connects.
+// end is one of two directly connected hosts.
 type end struct {
 	*wireguard.Link
 	t     *testing.T
 	netns string
 	name  string
-	addr  netip.Addr // within
+	addr  netip.Addr // inside the tunnel
 	cfg   wireguard.Config
 	want  wireguard.Want
 	*wireguardtest.Process
@@ -53,7 +53,7 @@ func (e *end) ready() {
 	}
 }
 
-// pair returns two ends that know each other.
+// pair returns two ends configured as peers.
 func pair(t *testing.T) [2]*end {
 	t.Helper()
 	needs.Root(t, "network namespaces")
@@ -98,7 +98,7 @@ func pair(t *testing.T) [2]*end {
 	return ends
 }
 
-// echo answers whatever comes to a port.
+// echo echoes datagrams sent to port 80.
 func (e *end) echo(t *testing.T) {
 	t.Helper()
 	err := namespace.In(e.netns, func() error {
@@ -124,7 +124,7 @@ func (e *end) echo(t *testing.T) {
 	}
 }
 
-// call asks the other end until it answers.
+// call sends datagrams to the other end until it responds.
 func (e *end) call(to netip.Addr, patience time.Duration) (err error) {
 	for until := time.Now().Add(patience); time.Now().Before(until); {
 		err = namespace.In(e.netns, func() error {
@@ -143,15 +143,15 @@ func (e *end) call(to netip.Addr, patience time.Duration) (err error) {
 		if err == nil {
 			return nil
 		}
-		if !errors.Is(err, os.ErrDeadlineExceeded) { // there is no way there yet
+		if !errors.Is(err, os.ErrDeadlineExceeded) { // no route yet
 			time.Sleep(time.Millisecond)
 		}
 	}
 	return err
 }
 
-// TestLink has two ends talk: from the start, while one's daemon restarts, after its
-// process was killed, and not once the other does not know it any more.
+// TestLink checks that two ends can communicate initially, during a daemon restart and after the
+// WireGuard process is killed, but not after the peer is removed.
 func TestLink(t *testing.T) {
 	ends := pair(t)
 	a, b := ends[0], ends[1]
@@ -170,7 +170,7 @@ func TestLink(t *testing.T) {
 		t.Errorf("without a daemon: %v", err)
 	}
 	a.Link = wireguard.New(a.cfg)
-	a.run()() // nobody has told it yet what should be
+	a.run()() // it has no desired state yet
 	if err := a.call(b.addr, time.Second); err != nil {
 		t.Errorf("with a daemon that waits for managers: %v", err)
 	}
@@ -184,7 +184,7 @@ func TestLink(t *testing.T) {
 
 	a.Kill()
 	began := time.Now()
-	a.Look() // as the data plane does when it hears of it
+	a.Look() // as the data plane does when notified
 	if err := b.call(a.addr, 10*time.Second); err != nil {
 		t.Errorf("after the process was killed: %v", err)
 	}
@@ -211,7 +211,7 @@ func TestLink(t *testing.T) {
 	}
 }
 
-// TestEndsBetweenChanges: what comes after Run finds no change half done.
+// TestEndsBetweenChanges checks that Run does not return in the middle of a change.
 func TestEndsBetweenChanges(t *testing.T) {
 	cfg := pair(t)[0].cfg
 	begun, goOn := make(chan struct{}), make(chan struct{})
@@ -232,7 +232,7 @@ func TestEndsBetweenChanges(t *testing.T) {
 	<-ended
 }
 
-// TestServerThatHangs: whoever asks is told, and the daemon can end.
+// TestServerThatHangs checks that callers get an error and that the daemon can still exit.
 func TestServerThatHangs(t *testing.T) {
 	a := pair(t)[0]
 	stop := a.run()

@@ -9,14 +9,14 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
 
-// Want is what the device should be. It is not changed once handed over.
+// Want is the desired state of the device. It must not be modified after it is passed to Set.
 type Want struct {
-	// Addr is the node's own address within, and the prefix that all nodes have
-	// theirs in. Only IPv4.
+	// Addr is the node's tunnel address, with the prefix that contains the tunnel addresses of all
+	// nodes. IPv4 only.
 	Addr netip.Prefix
 	// MTU in bytes.
 	MTU int
-	// Port is the UDP port on which nodes take encrypted packets.
+	// Port is the UDP port on which nodes receive encrypted packets.
 	Port uint16
 	// Peers are the other nodes by their public keys.
 	Peers map[Key]Peer
@@ -26,20 +26,19 @@ type Want struct {
 type Peer struct {
 	// Endpoint is where encrypted packets for it are sent.
 	Endpoint netip.AddrPort
-	// Addr is its address within: it may send from no other.
+	// Addr is the peer's tunnel address, its only allowed source address.
 	Addr netip.Addr
 }
 
-// keepalive is how often something is sent to a peer to which nothing else is. It
-// keeps firewalls on the way open. And it begins at once, so that a node which was
-// started anew agrees on new keys with all others, who would wait 15 s before they
-// find out that it has forgotten the old ones.
+// keepalive is the interval between keepalives to an otherwise idle peer. It keeps firewalls on the
+// path open. The first keepalive is sent immediately, so a restarted node negotiates new keys with
+// all peers. They would otherwise take 15 s to detect that it has lost the old keys.
 const keepalive = 25 * time.Second
 
-// changes returns what makes the peers that a device has those wanted. told are
-// the peers as it was configured last: a device sends to where a peer sent from, so
-// that the endpoint which it has says nothing. Peers that stay as they are lose no
-// packet.
+// changes returns the updates that turn a device's current peers into the desired peers. told holds
+// the peers as last configured. It is needed because a device replies to a peer's latest source
+// address, so the endpoint that it reports may not be the configured one. Unchanged peers lose no
+// packets.
 func changes(have []wgtypes.Peer, want, told map[Key]Peer) (list []wgtypes.PeerConfig) {
 	there := make(map[Key]bool, len(have))
 	for _, p := range have {
@@ -80,14 +79,15 @@ func host(a netip.Addr) net.IPNet {
 }
 
 const (
-	// handshakes is how old the keys of a peer that answers can be: it agrees on new
-	// ones every two minutes, and a keepalive makes sure that it has to.
+	// handshakes is the maximum age of the last handshake with a responsive peer. Peers rekey every
+	// two minutes, and the keepalive ensures that they do.
 	handshakes = 3 * time.Minute
-	// firstHandshake is how long that may take with a new peer: it is tried every 5 s.
+	// firstHandshake is the timeout for the first handshake with a new peer, which is attempted every
+	// 5 s.
 	firstHandshake = 20 * time.Second
 )
 
-// silent returns the peers that do not answer.
+// silent returns the unresponsive peers.
 func silent(have []wgtypes.Peer, met map[Key]meeting, now time.Time) (keys []Key) {
 	for _, p := range have {
 		m, ok := met[p.PublicKey]

@@ -18,7 +18,7 @@ func peer(endpoint, addr string) Peer {
 	return Peer{Endpoint: netip.MustParseAddrPort(endpoint), Addr: netip.MustParseAddr(addr)}
 }
 
-// as is how a device has a peer.
+// as returns a peer as a device reports it.
 func as(key Key, endpoint, allowed string) wgtypes.Peer {
 	_, only, _ := net.ParseCIDR(allowed)
 	return wgtypes.Peer{PublicKey: key, Endpoint: net.UDPAddrFromAddrPort(netip.MustParseAddrPort(endpoint)), AllowedIPs: []net.IPNet{*only}}
@@ -77,7 +77,8 @@ func TestChanges(t *testing.T) {
 	}
 }
 
-// TestLoadKey: the key stays for as long as its file does, and nobody else reads it.
+// TestLoadKey checks that the key persists as long as its file does, and that only the owner can
+// read it.
 func TestLoadKey(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "wireguard", "key")
 	first, err := LoadKey(path)

@@ -16,18 +16,17 @@ import (
 	"golang.zx2c4.com/wireguard/tun"
 )
 
-// SocketOf is where a process that runs [Serve] under that name takes its
-// configuration. The library knows no other directory.
+// SocketOf returns the path of the configuration socket of a process that runs [Serve] under that
+// name. The library supports no other directory.
 func SocketOf(name string) string { return "/var/run/wireguard/" + name + ".sock" }
 
-// memoryLimit is what the Go runtime tries to keep the process below, in bytes: left
-// alone it holds on to 260 MB of buffers.
+// memoryLimit is the Go runtime's soft memory limit for the process, in bytes. Without it the
+// process retains 260 MB of buffers.
 const memoryLimit = 64 << 20
 
-// Serve is WireGuard for a kernel that has none: it makes the device and carries its
-// packets until ctx is done, and the device goes with it. A [Link] configures it by
-// that name, which is unique to the node among those of a machine. port is the UDP
-// port that it takes packets on.
+// Serve runs userspace WireGuard, for kernels without WireGuard. It creates the device and forwards
+// its packets until ctx is done; the device is then removed. A [Link] configures it by name, which
+// must be unique among the nodes on a host. port is the UDP port to listen on.
 func Serve(ctx context.Context, name string, port uint16, log *slog.Logger) error {
 	debug.SetMemoryLimit(memoryLimit)
 	socket, err := ipc.UAPIOpen(name)
@@ -45,7 +44,7 @@ func Serve(ctx context.Context, name string, port uint16, log *slog.Logger) erro
 		},
 	})
 	defer dev.Close()
-	// Up it is from now on, which the library takes from the kernel.
+	// Set the link up. The library follows the link state in the kernel.
 	link, err := netlink.LinkByName(Device)
 	if err == nil {
 		err = netlink.LinkSetUp(link)
@@ -74,20 +73,21 @@ func Serve(ctx context.Context, name string, port uint16, log *slog.Logger) erro
 	}
 }
 
-// keepOneHandshakeWorker is the library's verbose log, and ends each handshake worker
-// but the first as it announces itself there: the library has no setting for that.
+// keepOneHandshakeWorker is installed as the library's verbose logger. It stops every handshake
+// worker except the first when the worker logs its start, because the library has no setting for
+// the worker count.
 //
-// When two nodes begin a handshake at once, one worker may take the peer's initiation
-// while another takes its response. ConsumeMessageResponse does not check its state
-// again after it let go of the lock, so the two mix their keys: the handshake seems
-// complete, and nothing passes for the 15 s until the next.
+// When two nodes start a handshake simultaneously, one worker may process the peer's initiation
+// while another processes its response. ConsumeMessageResponse does not recheck its state after
+// releasing the lock, so the two mix their keys. The handshake appears complete, but no traffic
+// passes until the next one, 15 s later.
 func keepOneHandshakeWorker(format string, args ...any) {
 	if format == "Routine: handshake worker %d - started" && args[0] != 1 {
 		runtime.Goexit()
 	}
 }
 
-// take hands each client of the socket to the device.
+// take accepts connections on the socket and passes each to the device.
 func take(orders net.Listener, dev *device.Device) error {
 	for {
 		c, err := orders.Accept()

@@ -12,7 +12,7 @@ import (
 	"golang.zx2c4.com/wireguard/tun/tuntest"
 )
 
-// TestOneHandshakeWorker fails when the library words its log otherwise.
+// TestOneHandshakeWorker fails if the library changes the wording of its log messages.
 func TestOneHandshakeWorker(t *testing.T) {
 	var working atomic.Int32
 	announced := make(chan struct{}, runtime.NumCPU())

@@ -9,26 +9,27 @@ import (
 	"github.com/miekg/dns"
 )
 
-// How long who asks may keep an answer, in seconds. Where an endpoint is, it
-// may not: it is out of all tables before it stops, and must be out of use then.
+// Record TTLs, in seconds. Endpoint addresses must not be cached: an endpoint is removed from all
+// tables before it stops, and must be out of use by then.
 const (
 	ttl         = 1
 	ttlEndpoint = 0
 )
 
-// Answer is what a table says to a question.
+// Answer is a table's response to a question.
 type Answer struct {
-	// Ours says that the question is about the cluster. All else in an answer that
-	// is not ours means nothing: others are to be asked.
+	// Ours is set if the question is about the cluster. Otherwise the other fields are meaningless,
+	// and the question must be forwarded upstream.
 	Ours bool
-	// Rcode is of DNS. Success without records says that the name has others.
+	// Rcode is the DNS response code. Success without records means that the name has records of
+	// other types.
 	Rcode   int
 	Records []dns.RR
 	Extra   []dns.RR
 }
 
-// Answer answers a client's question, with the records in the table's order.
-// The client may be nil: one that has gone knows no names.
+// Answer answers a client's question, with the records in the table's order. The client may be nil:
+// a removed client resolves no names.
 func (t *Table) Answer(c *Client, q dns.Question) Answer {
 	if c == nil || q.Qclass != dns.ClassINET && q.Qclass != dns.ClassANY {
 		return Answer{}
@@ -54,7 +55,7 @@ func (c *Client) host(name string) ([]netip.Addr, bool) {
 	return c.Hosts[i].Addrs, true
 }
 
-// meaning is what a name stands for.
+// meaning is the result of resolving a name.
 type meaning struct {
 	services []*Service
 	slot     string
@@ -72,10 +73,9 @@ const (
 	ports                // _PORT._PROTOCOL.NAME
 )
 
-// resolve finds what a name stands for. Of names
-// with dots only those of known services are ours, and a slot that a service
-// does not have only where it is a number: mail.com may be another's, although
-// there is a service "mail".
+// resolve resolves a name. A dotted name is ours only if it refers to a known service. A slot that
+// the service does not have is ours only if it is a number: mail.com may be an external name even
+// if there is a service "mail".
 func (t *Table) resolve(c *Client, name string) (meaning, bool) {
 	if s := t.find(c, name); s != nil {
 		return meaning{services: s}, true
@@ -101,9 +101,8 @@ func (t *Table) resolve(c *Client, name string) (meaning, bool) {
 	return meaning{}, false
 }
 
-// find returns the services of a name or alias in the client's networks. Those
-// without endpoints are left out where another has some: a service that moves
-// from one network to another is called in both.
+// find returns the services with a name or alias in the client's networks. If any of them has
+// endpoints, those without are omitted: a service that moves between networks has its name in both.
 func (t *Table) find(c *Client, name string) (all []*Service) {
 	for _, id := range c.Networks {
 		n := t.networks[id]
@@ -135,7 +134,7 @@ func hasSlot(services []*Service, slot string) bool {
 	})
 }
 
-// found is addresses that may be kept for some seconds.
+// found is a list of addresses with their TTL.
 type found struct {
 	addrs []netip.Addr
 	ttl   uint32
@@ -155,7 +154,7 @@ func (m meaning) answer(q dns.Question) Answer {
 	return addresses(q, all)
 }
 
-// of is what the name stands for of one service.
+// of returns the addresses that the name resolves to for one service.
 func (m meaning) of(s *Service) (all []found) {
 	if m.kind == service && len(s.Virtual) > 0 {
 		return []found{{addrs: s.Virtual, ttl: ttl}}
@@ -168,8 +167,7 @@ func (m meaning) of(s *Service) (all []found) {
 	return all
 }
 
-// addresses answers with what there is of the type that the question asks for.
-// Nothing of that type is an answer, too.
+// addresses answers with the records of the requested type. An empty answer is valid too.
 func addresses(q dns.Question, all []found) Answer {
 	a := Answer{Ours: true}
 	for _, f := range all {
@@ -192,8 +190,8 @@ func address(name string, addr netip.Addr, seconds uint32) dns.RR {
 	return &dns.AAAA{Hdr: h, AAAA: addr.AsSlice()}
 }
 
-// srv tells the port, and where it is: at the service's own address, or at each
-// endpoint that has a name.
+// srv answers an SRV question with the port and its targets: the service's VIP, or each endpoint
+// that has a name.
 func (m meaning) srv(q dns.Question) Answer {
 	labels := dns.SplitDomainName(q.Name)
 	suffix := strings.Join(labels[2:], ".") + "."

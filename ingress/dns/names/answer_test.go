@@ -17,7 +17,7 @@ func addrs(s string) (all []netip.Addr) {
 	return all
 }
 
-// shop is two networks: web is in both, cache in front alone, db in back alone.
+// shop returns two networks: web is in both, cache only in front, and db only in back.
 func shop() *Update {
 	in := func(network, name string) Key { return Key{Network: network, Name: name} }
 	return &Update{
@@ -63,7 +63,8 @@ func table(t testing.TB, updates ...*Update) *Table {
 	return tab
 }
 
-// say writes an answer as "TYPE data/ttl" of each record, sorted, or what stands for none.
+// say formats an answer as a sorted list of "TYPE data/ttl", or as the reason that it has no
+// records.
 func say(a Answer) string {
 	if !a.Ours {
 		return "others"
@@ -103,7 +104,7 @@ func TestAnswer(t *testing.T) {
 		{"f", "3.web. A", "nxdomain"},
 		{"f", "node-b.cache. A", "A 10.1.0.22/0"},
 		{"f", "cache.NODE-B. A", "A 10.1.0.22/0"},
-		// Another's domain may have the name of a service.
+		// An external domain may contain a service's name.
 		{"f", "web.com. A", "others"},
 		{"f", "www.cache. A", "others"},
 		{"f", "a.b.web. A", "others"},
@@ -111,12 +112,12 @@ func TestAnswer(t *testing.T) {
 		{"f", "nas. A", "others"},
 		{"f", "tasks.nas. A", "others"},
 		{"f", ". NS", "others"},
-		// Scope: what one network knows, the other does not.
+		// Scope: a network's names are not visible in other networks.
 		{"f", "db. A", "others"},
 		{"fb", "db. A", "A 10.2.0.2/1"},
 		{"fb", "web. A", "A 10.1.0.2/1, A 10.2.0.3/1"},
 		{"none", "web. A", "others"},
-		// Who moves from one network to another is called where it serves.
+		// A service that moves between networks resolves to the network where it serves.
 		{"fb", "moved. A", "A 10.2.0.4/1"},
 		{"f", "moved. A", "A 10.1.0.4/1"},
 		{"nobody", "web. A", "others"},
@@ -133,7 +134,7 @@ func TestAnswer(t *testing.T) {
 		{"f", "_redis._tcp.cache. A", "nodata"},
 		{"f", "_redis._tcp.db. SRV", "others"},
 		{"f", "web. SRV", "nodata"},
-		// Whose an address is.
+		// Reverse lookups.
 		{"f", "2.0.1.10.in-addr.arpa. PTR", "PTR web./1"},
 		{"f", "11.0.1.10.in-addr.arpa. PTR", "PTR 1.web./1"},
 		{"fb", "22.0.1.10.in-addr.arpa. PTR", "PTR node-b.cache./1"},
@@ -159,8 +160,8 @@ func TestAnswer(t *testing.T) {
 	}
 }
 
-// TestServiceLeads: where a record leads to is told along with it, and is a name
-// that leads there.
+// TestServiceLeads checks that an SRV answer includes its targets' addresses, and that each target
+// resolves to the same address.
 func TestServiceLeads(t *testing.T) {
 	tab := table(t, shop())
 	c := tab.Client("f")
@@ -176,7 +177,7 @@ func TestServiceLeads(t *testing.T) {
 	}
 }
 
-// TestPointersLeadBack: the name of each address has that address.
+// TestPointersLeadBack checks that the PTR name of each address resolves to that address.
 func TestPointersLeadBack(t *testing.T) {
 	tab := table(t, shop())
 	c := tab.Client("f")

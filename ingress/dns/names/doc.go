@@ -1,5 +1,4 @@
-// Package names knows what the names of services mean to the tasks of a node,
-// and answers questions about them. It is pure: a [Table] never changes, an
-// [Update] makes another one of it, and what a table answers follows from the
-// table, the asking client and the question alone.
+// Package names resolves service names for the tasks of a node. It is pure: a [Table] is immutable,
+// an [Update] produces a new one, and an answer depends only on the table, the client and the
+// question.
 package names

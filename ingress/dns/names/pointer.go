@@ -8,8 +8,8 @@ import (
 	"github.com/miekg/dns"
 )
 
-// pointer answers whose an address is. Of an address of the cluster's networks
-// only those who are in the network hear it; nobody else is asked.
+// pointer answers a reverse lookup. An address in a cluster network resolves only for clients in
+// that network, and is never forwarded upstream.
 func (t *Table) pointer(c *Client, q dns.Question, addr netip.Addr) Answer {
 	a := Answer{Rcode: dns.RcodeNameError}
 	for id, n := range t.networks {
@@ -34,7 +34,7 @@ func (t *Table) pointer(c *Client, q dns.Question, addr netip.Addr) Answer {
 	return a
 }
 
-// name is one that leads back to the address.
+// name returns a name that resolves back to the address.
 func (o owner) name() string {
 	name := o.service.Name
 	switch {
@@ -46,8 +46,7 @@ func (o owner) name() string {
 	return dns.Fqdn(name)
 }
 
-// reversed is the address that a whole name below in-addr.arpa or ip6.arpa
-// stands for.
+// reversed parses a complete in-addr.arpa or ip6.arpa name into its address.
 func reversed(name string) (netip.Addr, bool) {
 	if digits, ok := strings.CutSuffix(name, ".in-addr.arpa"); ok {
 		parts := strings.Split(digits, ".")

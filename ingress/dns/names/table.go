@@ -12,15 +12,15 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 )
 
-// Table is what names mean to the clients of a node. It never changes. Making
-// another one of it costs as much as what differs.
+// Table holds the names for the clients of a node. It is immutable. The cost of deriving a new
+// table is proportional to the change.
 type Table struct {
 	index    uint64
 	networks map[string]*network
 	clients  *iradix.Tree[*Client]
 }
 
-// network is what is known in one network.
+// network holds the names in one network.
 type network struct {
 	Network
 	services *iradix.Tree[*Service]   // by name
@@ -28,22 +28,23 @@ type network struct {
 	owners   *iradix.Tree[[]owner]    // by address
 }
 
-// owner is whose an address is: a service's own where slot is virtual.
+// owner is the owner of an address: the service itself if virtual is set, otherwise one of its
+// endpoints.
 type owner struct {
 	service *Service
 	slot    string
 	virtual bool
 }
 
-// Empty is the table in which nothing means anything.
+// Empty returns a table without entries.
 func Empty() *Table {
 	return &Table{networks: make(map[string]*network), clients: iradix.New[*Client]()}
 }
 
-// Index is that of the last update.
+// Index returns the index of the last update.
 func (t *Table) Index() uint64 { return t.index }
 
-// Clients are all that may ask, in the order of their ids.
+// Clients yields all clients in ID order.
 func (t *Table) Clients() iter.Seq[*Client] {
 	return func(yield func(*Client) bool) {
 		it := t.clients.Root().Iterator()
@@ -58,8 +59,8 @@ func (t *Table) Client(id string) *Client {
 	return c
 }
 
-// Apply returns the table after an update. A service without a name, or of a
-// network that is not there, is left out and named by the error; the rest applies.
+// Apply returns the table after an update. It skips a service with no name or an unknown network
+// and reports it in the error. The rest of the update is applied.
 func (t *Table) Apply(u *Update) (*Table, error) {
 	if u.Whole {
 		t = Empty()
@@ -95,7 +96,7 @@ func (t *Table) Apply(u *Update) (*Table, error) {
 	return d.commit(), errors.Join(errs...)
 }
 
-// Whole is the update that makes the table of an empty one.
+// Whole returns the update that builds this table from an empty one.
 func (t *Table) Whole() *Update {
 	u := &Update{Whole: true, Index: t.index}
 	for _, id := range slices.Sorted(maps.Keys(t.networks)) {
@@ -112,14 +113,14 @@ func (t *Table) Whole() *Update {
 	return u
 }
 
-// draft is a table in the making.
+// draft is a table under construction.
 type draft struct {
 	table   *Table
 	clients *iradix.Txn[*Client]
-	open    map[string]*openNetwork // those that change
+	open    map[string]*openNetwork // networks being modified
 }
 
-// openNetwork is a network in the making.
+// openNetwork is a network under construction.
 type openNetwork struct {
 	Network
 	services *iradix.Txn[*Service]
@@ -180,7 +181,7 @@ func (n *openNetwork) remove(name string) {
 	}
 }
 
-// aliases of a service, each once.
+// aliases returns a service's aliases without duplicates.
 func aliases(s *Service) []string {
 	all := make([]string, 0, len(s.Aliases))
 	for _, alias := range s.Aliases {
@@ -191,7 +192,7 @@ func aliases(s *Service) []string {
 	return all
 }
 
-// owned are the addresses of a service.
+// owned yields the addresses of a service.
 func owned(s *Service) iter.Seq2[netip.Addr, owner] {
 	return func(yield func(netip.Addr, owner) bool) {
 		for _, a := range s.Virtual {
@@ -209,7 +210,7 @@ func owned(s *Service) iter.Seq2[netip.Addr, owner] {
 	}
 }
 
-// insert and withdraw change a copy of the list at key: readers have the old one.
+// insert and withdraw modify a copy of the list at key, because readers still use the old list.
 func insert[T any](tree *iradix.Txn[[]T], key []byte, v T) {
 	list, _ := tree.Get(key)
 	tree.Insert(key, append(slices.Clip(list), v))
@@ -224,5 +225,5 @@ func withdraw[T any](tree *iradix.Txn[[]T], key []byte, is func(T) bool) {
 	tree.Delete(key)
 }
 
-// fold makes names that mean the same equal.
+// fold normalizes a name for comparison.
 func fold(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }

@@ -9,7 +9,7 @@ import (
 	"github.com/miekg/dns"
 )
 
-// TestUpdate changes one thing at a time; the table before stays as it was.
+// TestUpdate changes one thing at a time. The previous table must stay unchanged.
 func TestUpdate(t *testing.T) {
 	ask := func(tab *Table, client, name string) string {
 		return say(tab.Answer(tab.Client(client), dns.Question{Name: name, Qtype: dns.TypeA, Qclass: dns.ClassINET}))
@@ -56,7 +56,7 @@ func TestUpdate(t *testing.T) {
 	}
 }
 
-// TestTwoOfOne: what one table becomes is nothing to what else is made of it.
+// TestTwoOfOne checks that two tables derived from the same base are independent.
 func TestTwoOfOne(t *testing.T) {
 	alike := func(i int) Service {
 		return Service{Key: Key{"n", fmt.Sprint("s", i)}, Aliases: []string{"all"}, Virtual: addrs(fmt.Sprint("10.0.0.", i))}
@@ -85,8 +85,8 @@ func TestUpdateOfNothing(t *testing.T) {
 	}
 }
 
-// TestDifferencesMakeTheWhole: after any updates the table is the one that its
-// whole makes, indexes of aliases and addresses included.
+// TestDifferencesMakeTheWhole checks that after any updates the table equals one built from its
+// full snapshot, including the alias and address indexes.
 func TestDifferencesMakeTheWhole(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	pick := func(kind string, n int) string { return fmt.Sprint(kind, rnd.IntN(n)) }
@@ -105,7 +105,7 @@ func TestDifferencesMakeTheWhole(t *testing.T) {
 		if rnd.IntN(9) == 0 {
 			u.GoneNetworks = []string{pick("n", 4)}
 		}
-		tab, _ = tab.Apply(u) // services of networks that are gone are left out
+		tab, _ = tab.Apply(u) // services of removed networks are skipped
 		again := table(t, tab.Whole())
 		if !reflect.DeepEqual(again.Whole(), tab.Whole()) {
 			t.Fatalf("the whole makes another table after %+v", u)

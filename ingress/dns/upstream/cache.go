@@ -9,25 +9,24 @@ import (
 
 const (
 	maxKept    = time.Hour
-	maxMissing = 30 * time.Second // that there is no such name: it may just be made
-	// maxEntry is how large an answer may be that is kept, overhead what keeping
-	// one costs beside it.
+	maxMissing = 30 * time.Second // for negative answers: the name may be created soon
+	// maxEntry is the size of the largest cached response. overhead is the additional cost of each
+	// entry.
 	maxEntry = 8 << 10
 	overhead = 200
 )
 
-// cache keeps packed answers, at most size bytes of them. An answer that nobody
-// asked for again makes room first, so that one who asks for names at random
-// drives out no other's.
+// cache stores packed responses, up to size bytes. Entries that were never hit are evicted first,
+// so a client that queries random names does not evict the entries of others.
 type cache struct {
 	size    int
 	entries map[key]*list.Element
-	fresh   segment // asked for once
-	wanted  segment // asked for again
+	fresh   segment // requested once
+	wanted  segment // requested more than once
 }
 
 type segment struct {
-	list.List // the one used last is in front
+	list.List // most recently used first
 
 	bytes int
 }
@@ -42,7 +41,7 @@ type entry struct {
 
 func newCache(size int) *cache { return &cache{size: size, entries: make(map[key]*list.Element)} }
 
-// get returns an answer with what is left of its records' times, nil if there is none.
+// get returns a cached response with its remaining TTLs, or nil.
 func (c *cache) get(k key, now time.Time) *dns.Msg {
 	el := c.entries[k]
 	if el == nil {
@@ -65,7 +64,7 @@ func (c *cache) get(k key, now time.Time) *dns.Msg {
 	return m
 }
 
-// put keeps an answer, if it may be.
+// put stores a response if it is cacheable.
 func (c *cache) put(k key, m *dns.Msg, now time.Time) {
 	keep := lifetime(m)
 	if keep <= 0 {
@@ -82,8 +81,8 @@ func (c *cache) put(k key, m *dns.Msg, now time.Time) {
 	c.push(&c.fresh, &entry{key: k, raw: raw, stored: now, until: now.Add(keep)})
 }
 
-// push puts an entry in front of a segment and makes room for it. What was
-// asked for again may fill all but a quarter.
+// push adds an entry to the front of a segment and evicts entries as needed. The wanted segment may
+// use up to three quarters of the cache.
 func (c *cache) push(to *segment, e *entry) {
 	e.in = to
 	to.bytes += len(e.raw) + overhead
@@ -103,9 +102,8 @@ func (c *cache) drop(el *list.Element) {
 	delete(c.entries, e.key)
 }
 
-// lifetime is how long an answer may be kept: as long as the first of its
-// records ends, or, where it says that there is nothing, as long as RFC 2308
-// has the zone say. 0 for not at all.
+// lifetime returns how long a response may be cached: until its first record expires or, for a
+// negative response, for the zone's negative TTL (RFC 2308). 0 means that it is not cacheable.
 func lifetime(m *dns.Msg) time.Duration {
 	if m.Truncated || m.Rcode != dns.RcodeSuccess && m.Rcode != dns.RcodeNameError {
 		return 0
@@ -125,8 +123,8 @@ func lifetime(m *dns.Msg) time.Duration {
 	return 0
 }
 
-// found reports whether a name has what was asked for. One that is only another
-// name of nothing has not.
+// found reports whether a response has a record of the requested type. A dangling CNAME does not
+// count.
 func found(m *dns.Msg) bool {
 	q := m.Question[0].Qtype
 	for _, rr := range m.Answer {

@@ -10,7 +10,7 @@ import (
 
 const soa = "example.com. 20 SOA ns.example.com. admin.example.com. 1 2 3 4 10"
 
-// TestKept: how long an answer is kept, and what of it is left to others.
+// TestKept checks how long a response is cached, and the remaining TTL that clients get.
 func TestKept(t *testing.T) {
 	for name, tt := range map[string]struct {
 		rcode   int
@@ -53,7 +53,7 @@ func TestKept(t *testing.T) {
 	}
 }
 
-// TestKeptApart: one answer is not another's.
+// TestKeptApart checks that different queries do not share a cache entry.
 func TestKeptApart(t *testing.T) {
 	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{
 		first: always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.9"), second: always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.8"),
@@ -84,7 +84,7 @@ func TestKeptApart(t *testing.T) {
 	})
 }
 
-// TestCacheIsBounded: who asks for names at random drives out only such answers.
+// TestCacheIsBounded checks that queries for random names evict only other such entries.
 func TestCacheIsBounded(t *testing.T) {
 	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{first: func(_ string, q *dns.Msg) []*dns.Msg {
 		return []*dns.Msg{answer(q, 0, q.Question[0].Name+" 3600 A 192.0.2.9")}

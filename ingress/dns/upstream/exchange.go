@@ -16,34 +16,33 @@ import (
 )
 
 const (
-	// patience is for how long a question is asked: less than the five seconds
-	// after which a client asks again.
+	// patience is the total timeout for a query. It is less than the five seconds after which a
+	// client retries.
 	patience = 4500 * time.Millisecond
-	// tryFor is how long one server is waited for; retryFor one that did not
-	// answer the last time.
+	// tryFor is the timeout for one server. retryFor is the timeout for a server that did not respond
+	// last time.
 	tryFor   = 1500 * time.Millisecond
 	retryFor = 300 * time.Millisecond
-	// udpSize is how large an answer may be that is not fragmented on its way.
+	// udpSize is the largest response size that avoids fragmentation.
 	udpSize = 1232
-	// maxForged are answers to something else, after which the question is put
-	// over TCP: somebody guesses.
+	// maxForged is the number of mismatched responses after which the query is retried over TCP,
+	// because they suggest a spoofing attempt.
 	maxForged = 16
-	// rounds is how often each server is asked while none answers, minPause how
-	// long an attempt takes that fails: one that is refused fails at once, as
-	// while a server restarts.
+	// rounds is how often each server is tried while none responds. minPause is the minimum duration
+	// of a failed attempt, because a refused attempt fails immediately, for example while a server
+	// restarts.
 	rounds   = 3
 	minPause = 200 * time.Millisecond
 )
 
-// server is an upstream server and the network namespace it is asked from.
+// server is an upstream server and the network namespace that it is queried from.
 type server struct {
 	netns string
 	addr  netip.AddrPort
 }
 
-// ask asks the servers one after the other, until one knows, or ctx is done. It
-// returns the last answer that is none where nobody knows; nil if nobody
-// answers.
+// ask queries the servers in turn until one gives a definitive answer or ctx is done. Without a
+// definitive answer it returns the last error response, or nil if no server responded.
 func (f *Forwarder) ask(ctx context.Context, query *dns.Msg, servers []server) (poor *dns.Msg) {
 	for range rounds {
 		answered := false
@@ -63,13 +62,13 @@ func (f *Forwarder) ask(ctx context.Context, query *dns.Msg, servers []server) (
 			poor, answered = m, true
 		}
 		if answered {
-			break // asking again would not help
+			break // a retry would not help
 		}
 	}
 	return poor
 }
 
-// try asks one server, without EDNS0 if it does not know that.
+// try queries one server, and retries without EDNS0 if the server does not support it.
 func (f *Forwarder) try(ctx context.Context, query *dns.Msg, t attempt) (*dns.Msg, error) {
 	ctx, cancel := context.WithTimeout(ctx, t.patience)
 	defer cancel()
@@ -97,7 +96,7 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// exchange asks over UDP, and over TCP if the answer does not fit.
+// exchange queries over UDP, and over TCP if the response does not fit.
 func (f *Forwarder) exchange(ctx context.Context, query *dns.Msg, s server) (*dns.Msg, error) {
 	query = query.Copy()
 	var id [2]byte
@@ -113,15 +112,15 @@ func (f *Forwarder) exchange(ctx context.Context, query *dns.Msg, s server) (*dn
 	}
 	whole, tcpErr := f.over(ctx, "tcp", query, raw, s)
 	if tcpErr != nil && m != nil {
-		return m, nil // its beginning is better than nothing
+		return m, nil // a truncated response is better than none
 	}
 	return whole, tcpErr
 }
 
 var errForged = errors.New("too many answers to something else")
 
-// over sends a question from a socket of its own, whose port the kernel draws,
-// and reads until the answer to it comes.
+// over sends a query from a new socket with a random port, and reads until the matching response
+// arrives.
 func (f *Forwarder) over(ctx context.Context, network string, query *dns.Msg, raw []byte, s server) (*dns.Msg, error) {
 	conn, err := f.cfg.Dial(ctx, s.netns, network, s.addr.String())
 	if err != nil {
@@ -153,7 +152,7 @@ func (f *Forwarder) over(ctx context.Context, network string, query *dns.Msg, ra
 // receive reads one message.
 func receive(conn net.Conn, network string) ([]byte, error) {
 	if network != "tcp" {
-		buf := make([]byte, 4096) // some send more than they were asked to
+		buf := make([]byte, 4096) // some servers exceed the advertised size
 		n, err := conn.Read(buf)
 		return buf[:n], err
 	}
@@ -166,8 +165,7 @@ func receive(conn net.Conn, network string) ([]byte, error) {
 	return buf, err
 }
 
-// answers reports whether a message is the answer to a query, as far as can be
-// told. A server that fails may leave out the question.
+// answers reports whether a message matches a query. An error response may omit the question.
 func answers(m, query *dns.Msg) bool {
 	if m.Id != query.Id || !m.Response || m.Opcode != dns.OpcodeQuery {
 		return false

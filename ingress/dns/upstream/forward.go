@@ -12,36 +12,35 @@ import (
 	"github.com/miekg/dns"
 )
 
-// Self is where tasks find this resolver in their own network namespace.
+// Self is this resolver's address in each task's network namespace.
 var Self = netip.MustParseAddr("127.0.0.11") //nolint:gochecknoglobals // a constant
 
-// Config of a Forwarder. A number that is 0 stands for the default.
+// Config configures a Forwarder. A zero number selects the default.
 type Config struct {
 	// Dial opens a socket to a server from within a network namespace, "" for the
 	// node's.
 	Dial func(ctx context.Context, netns, network, addr string) (net.Conn, error)
-	// Resolv names the node's servers: /etc/resolv.conf. Where that names
-	// systemd-resolved's stub, Resolved has its servers:
-	// /run/systemd/resolve/resolv.conf.
+	// Resolv is the file that lists the node's servers, /etc/resolv.conf. If it lists
+	// systemd-resolved's stub, the real servers come from Resolved, /run/systemd/resolve/resolv.conf.
 	Resolv, Resolved string
-	// MaxQueries are under way at a time, 1,000; MaxOfClient for one client, 100.
-	// More are answered SERVFAIL at once.
+	// MaxQueries limits concurrent queries (default 1,000), and MaxOfClient those of one client
+	// (default 100). Additional queries get SERVFAIL immediately.
 	MaxQueries, MaxOfClient int
-	// CacheSize is how many bytes of answers are kept, 2 MiB.
+	// CacheSize is the size of the response cache in bytes (default 2 MiB).
 	CacheSize int
 	Log       *slog.Logger
 }
 
-// Source is who asks.
+// Source is the client of a query.
 type Source struct {
 	Client string
-	// Netns and Servers are where and whom the client wants to be asked; without
-	// servers the node's are, from the node's namespace.
+	// Netns and Servers are the client's network namespace and its own upstream servers. Without
+	// Servers, the node's servers are queried from the node's namespace.
 	Netns   string
 	Servers []netip.AddrPort
 }
 
-// Forwarder asks upstream servers.
+// Forwarder queries upstream servers.
 type Forwarder struct {
 	cfg    Config
 	node   resolvConf
@@ -51,11 +50,11 @@ type Forwarder struct {
 	mu      sync.Mutex
 	cache   *cache
 	flights map[key]*flight
-	total   int            // of those who wait for a flight
+	total   int            // queries waiting for a flight
 	clients map[string]int // by client
 }
 
-// flight is a question under way and who waits for its answer.
+// flight is an upstream query in progress and the clients that wait for it.
 type flight struct{ waiting []waiting }
 
 type waiting struct {
@@ -64,7 +63,7 @@ type waiting struct {
 	reply  func(*dns.Msg)
 }
 
-// New returns a forwarder that knows nothing yet.
+// New returns a forwarder with an empty cache.
 func New(cfg Config) *Forwarder {
 	for n, otherwise := range map[*int]int{&cfg.MaxQueries: 1000, &cfg.MaxOfClient: 100, &cfg.CacheSize: 2 << 20} {
 		if *n == 0 {
@@ -84,12 +83,12 @@ func New(cfg Config) *Forwarder {
 	}
 }
 
-// Answer has reply called with the answer to a query, which has one question:
-// before it returns where the answer is kept, or none is to be had, else by
-// another goroutine within five seconds. The answer is reply's to change.
+// Answer calls reply with the response to a query, which must have one question. If the response is
+// cached or the query is rejected, it calls reply before it returns. Otherwise another goroutine
+// calls reply within five seconds. reply may modify the response.
 //
-// One question is asked once at a time, however many wait for it. So a server
-// that asks us what it was asked makes us wait, and nothing more.
+// Identical concurrent queries share one upstream query. A server that forwards a query back to us
+// therefore causes only a wait, not a loop.
 func (f *Forwarder) Answer(from Source, query *dns.Msg, reply func(*dns.Msg)) {
 	servers, ours := f.serversOf(from)
 	if len(servers) == 0 {
@@ -122,11 +121,10 @@ func (f *Forwarder) Answer(from Source, query *dns.Msg, reply func(*dns.Msg)) {
 	f.asking.Go(func() { f.fly(k, query, servers) })
 }
 
-// Wait returns when no question is under way.
+// Wait returns when no query is in progress.
 func (f *Forwarder) Wait() { f.asking.Wait() }
 
-// Silent returns those of the node's servers that did not answer when they were
-// last asked.
+// Silent returns the node's servers that did not respond to their last query.
 func (f *Forwarder) Silent() (silent []netip.AddrPort) {
 	for _, addr := range f.node.servers(time.Now()) {
 		if f.health.isSilent(server{addr: addr}) {
@@ -136,7 +134,7 @@ func (f *Forwarder) Silent() (silent []netip.AddrPort) {
 	return silent
 }
 
-// serversOf returns whom to ask for a client, without ourselves, and whether
+// serversOf returns the upstream servers for a client, excluding this resolver, and reports whether
 // they are the node's.
 func (f *Forwarder) serversOf(from Source) (servers []server, nodes bool) {
 	if len(from.Servers) == 0 {
@@ -153,7 +151,7 @@ func (f *Forwarder) serversOf(from Source) (servers []server, nodes bool) {
 	return servers, false
 }
 
-// fly asks, and answers all who wait.
+// fly runs the upstream query and replies to all waiters.
 func (f *Forwarder) fly(k key, query *dns.Msg, servers []server) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -181,7 +179,7 @@ func (f *Forwarder) fly(k key, query *dns.Msg, servers []server) {
 	}
 }
 
-// key is what an answer is to: the same for all who are answered alike.
+// key identifies the queries that get the same response.
 type key struct {
 	scope  string // "" for the node's servers
 	name   string
@@ -205,8 +203,8 @@ func keyOf(query *dns.Msg, servers []server, nodes bool) key {
 	return k
 }
 
-// question is what upstream servers are asked in place of a client's query:
-// nothing else of it is theirs to see.
+// question builds the upstream query for a client's query. Upstream servers see nothing else from
+// the original.
 func question(query *dns.Msg) *dns.Msg {
 	q := query.Question[0]
 	m := &dns.Msg{Question: []dns.Question{{Name: strings.ToLower(q.Name), Qtype: q.Qtype, Qclass: q.Qclass}}}
@@ -216,7 +214,7 @@ func question(query *dns.Msg) *dns.Msg {
 	return m
 }
 
-// fit makes an answer that of a query: its id, and its way of writing the name.
+// fit adapts a response to a query, using the query's ID and its capitalization of the name.
 func fit(m, query *dns.Msg) *dns.Msg {
 	q := query.Question[0]
 	m.Id, m.Question = query.Id, []dns.Question{q}

@@ -12,7 +12,7 @@ import (
 	"github.com/miekg/dns"
 )
 
-// TestAsked: what upstream servers see of a query, and what comes of the answer.
+// TestAsked checks the query sent upstream and the response returned to the client.
 func TestAsked(t *testing.T) {
 	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{first: always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.9")}}
 	bubble(t, s, Config{}, func(fw *Forwarder) {
@@ -40,14 +40,14 @@ func TestAsked(t *testing.T) {
 	})
 }
 
-// TestFailOver: who is asked, in which order, and how long that takes.
+// TestFailOver checks which servers are queried, in which order, and how long that takes.
 func TestFailOver(t *testing.T) {
 	good := always(dns.RcodeSuccess, "example.com. 0 A 192.0.2.9")
 	for name, tt := range map[string]struct {
 		first, second func(string, *dns.Msg) []*dns.Msg
 		rcode         int
 		took          time.Duration
-		then          time.Duration // the next one takes
+		then          time.Duration // duration of the next query
 	}{
 		"the first answers":          {good, silent, dns.RcodeSuccess, 0, 0},
 		"the first is silent":        {silent, good, dns.RcodeSuccess, tryFor, 0},
@@ -74,8 +74,8 @@ func TestFailOver(t *testing.T) {
 	}
 }
 
-// TestBackOff: a server that was silent is asked again first when its time is
-// up, ever later, and for less long; one that answers again is as any other.
+// TestBackOff checks that an unresponsive server is tried first again after a growing backoff, with
+// a shorter timeout. A server that responds again is treated normally.
 func TestBackOff(t *testing.T) {
 	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{
 		first:  silent,
@@ -94,7 +94,7 @@ func TestBackOff(t *testing.T) {
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
-		// At 0, 1, 2, 4, 8, 16 and 30 seconds after each other.
+		// The backoffs are 0, 1, 2, 4, 8, 16 and 30 seconds.
 		if len(slow) != 6 || slow[0] != tryFor || slow[5] != retryFor {
 			t.Errorf("a silent server costs %v within a minute", slow)
 		}
@@ -109,7 +109,7 @@ func TestBackOff(t *testing.T) {
 	})
 }
 
-// TestTruncated: an answer that does not fit is fetched over TCP.
+// TestTruncated checks that a truncated response is retried over TCP.
 func TestTruncated(t *testing.T) {
 	long := func(network string, q *dns.Msg) []*dns.Msg {
 		m := answer(q, dns.RcodeSuccess)
@@ -138,7 +138,7 @@ func TestTruncated(t *testing.T) {
 	})
 }
 
-// TestWithoutEDNS: a server that does not know EDNS0 is asked without.
+// TestWithoutEDNS checks that the query is retried without EDNS0 if the server does not support it.
 func TestWithoutEDNS(t *testing.T) {
 	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{first: func(_ string, q *dns.Msg) []*dns.Msg {
 		if q.IsEdns0() != nil {
@@ -155,8 +155,8 @@ func TestWithoutEDNS(t *testing.T) {
 	})
 }
 
-// TestForged: answers to something else are not taken, and after some of them
-// the question is asked in a way that nobody can guess.
+// TestForged checks that mismatched responses are ignored. After several of them, the query is
+// resent in a way that cannot be spoofed by guessing.
 func TestForged(t *testing.T) {
 	forge := map[string]func(m *dns.Msg){
 		"id":       func(m *dns.Msg) { m.Id++ },
@@ -194,7 +194,8 @@ func TestForged(t *testing.T) {
 	}
 }
 
-// TestOnlyOthersAreAsked: a task that names its own resolver is not led in circles.
+// TestOnlyOthersAreAsked checks that a task that lists its own resolver as an upstream causes no
+// loop.
 func TestOnlyOthersAreAsked(t *testing.T) {
 	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{first: always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.9")}}
 	bubble(t, s, Config{}, func(fw *Forwarder) {
@@ -213,8 +214,8 @@ func TestOnlyOthersAreAsked(t *testing.T) {
 	})
 }
 
-// TestCircle: a server that asks us what it was asked waits for itself, once; it
-// makes no storm.
+// TestCircle checks that an upstream that forwards the query back waits on itself once and causes
+// no query storm.
 func TestCircle(t *testing.T) {
 	var fw *Forwarder
 	s := &servers{says: make(map[string]func(string, *dns.Msg) []*dns.Msg)}
@@ -236,8 +237,8 @@ func TestCircle(t *testing.T) {
 	})
 }
 
-// TestLimits: a client that asks too much is refused, and another is not; nor
-// is more under way than there may be.
+// TestLimits checks that a client over its query limit is rejected without affecting others, and
+// that the global in-flight limit is enforced.
 func TestLimits(t *testing.T) {
 	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{first: silent}}
 	bubble(t, s, Config{MaxOfClient: 5, MaxQueries: 12}, func(fw *Forwarder) {

@@ -10,30 +10,30 @@ import (
 const (
 	firstBackOff = time.Second
 	lastBackOff  = 30 * time.Second
-	// maxKnown is how many servers are remembered: tasks name their own.
+	// maxKnown limits the number of tracked servers, because tasks can specify their own.
 	maxKnown = 1000
 )
 
-// health knows which servers did not answer of late.
+// health tracks the servers that recently failed to respond.
 type health struct {
 	mu sync.Mutex
 	of map[server]state
 }
 
-// state is of a server that did not answer. Until then others come first.
+// state is the backoff state of an unresponsive server. Other servers are tried first until the
+// backoff expires.
 type state struct {
 	failed int
 	until  time.Time
 }
 
-// attempt is a server to ask, and how long to wait for it.
+// attempt is a server to query, with its timeout.
 type attempt struct {
 	server
 	patience time.Duration
 }
 
-// order returns the servers in the order in which to ask them: as they are
-// listed, but those that did not answer of late come last.
+// order returns the servers in query order: as listed, but with recently unresponsive servers last.
 func (h *health) order(servers []server, now time.Time) []attempt {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -56,7 +56,7 @@ func (h *health) isSilent(s server) bool {
 	return h.of[s].failed > 0
 }
 
-// note takes in whether a server answered.
+// note records whether a server responded.
 func (h *health) note(s server, answered bool, now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -65,7 +65,7 @@ func (h *health) note(s server, answered bool, now time.Time) {
 		return
 	}
 	if len(h.of) >= maxKnown {
-		clear(h.of) // they are found out again
+		clear(h.of) // failures will be detected again
 	}
 	st := h.of[s]
 	st.failed++

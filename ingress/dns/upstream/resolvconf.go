@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// lookPeriod is how old what is known of the node's servers may be.
+// lookPeriod is the maximum age of the cached list of the node's servers.
 const lookPeriod = time.Second
 
-// resolvConf knows the node's servers.
+// resolvConf caches the node's servers.
 type resolvConf struct {
 	path, resolved string
 
@@ -22,14 +22,14 @@ type resolvConf struct {
 	known  []netip.AddrPort
 }
 
-// stamp tells versions of a file apart.
+// stamp identifies a version of a file.
 type stamp struct {
 	size    int64
 	changed time.Time
 }
 
-// servers returns the node's servers; it looks at the files at most once a
-// second, and reads them when they changed.
+// servers returns the node's servers. It checks the files at most once a second, and rereads them
+// if they changed.
 func (r *resolvConf) servers(now time.Time) []netip.AddrPort {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -58,10 +58,9 @@ func content(path string) string {
 	return string(raw)
 }
 
-// choose returns the servers that a resolv.conf names; those of resolved in
-// place of systemd-resolved's stub, if it has any; Docker's fallback where there
-// are none. One on a loopback address is the node's own, and can be asked from
-// the node's namespace.
+// choose returns the servers listed in a resolv.conf. It replaces systemd-resolved's stub with the
+// servers in resolved, if there are any. It uses Docker's fallback servers if the list is empty. A
+// server on a loopback address is the node's own, and is reachable from the node's namespace.
 func choose(conf, resolved string) []netip.AddrPort {
 	servers := parse(conf)
 	stub := func(a netip.AddrPort) bool {

@@ -29,8 +29,8 @@ func TestChoose(t *testing.T) {
 	}
 }
 
-// TestNodesServers: a client that names no server has the node's, from the
-// node's namespace, as they are now.
+// TestNodesServers checks that a client without its own servers uses the node's current servers,
+// from the node's namespace.
 func TestNodesServers(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "resolv.conf")
@@ -49,7 +49,7 @@ func TestNodesServers(t *testing.T) {
 		}
 		expect(first)
 		write("nameserver 192.0.2.2\n")
-		expect(first) // it is looked at once a second
+		expect(first) // the file is checked once a second
 		time.Sleep(lookPeriod)
 		expect(second)
 	})

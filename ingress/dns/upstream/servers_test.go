@@ -15,13 +15,13 @@ import (
 	"github.com/miekg/dns"
 )
 
-// servers are what answers in tests: by address, what a server says to a query.
-// One that says nothing is silent, one that is not there refuses.
+// servers holds fake upstream servers, as a response function per address. A function that returns
+// nothing is a silent server. A missing address refuses connections.
 type servers struct {
 	mu    sync.Mutex
 	says  map[string]func(network string, q *dns.Msg) []*dns.Msg
 	asked []string // "NETNS ADDRESS NETWORK", in order
-	query *dns.Msg // the last
+	query *dns.Msg // the last query
 }
 
 func (s *servers) dial(_ context.Context, netns, network, addr string) (net.Conn, error) {
@@ -62,7 +62,7 @@ func (s *servers) serve(conn net.Conn, network string, say func(string, *dns.Msg
 	_, _ = conn.Read(make([]byte, 1)) // until the other end is closed
 }
 
-// now has a server say something else.
+// now replaces a server's response function.
 func (s *servers) now(addr string, say func(string, *dns.Msg) []*dns.Msg) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -76,7 +76,7 @@ func (s *servers) seen() *dns.Msg {
 	return s.query
 }
 
-// took returns who was asked since the last call.
+// took returns the servers queried since the last call.
 func (s *servers) took() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -84,7 +84,7 @@ func (s *servers) took() []string {
 	return slices.Clone(s.asked)
 }
 
-// answer is a server's answer with records in the form of zone files.
+// answer returns a response with records given in zone file format.
 func answer(q *dns.Msg, rcode int, records ...string) *dns.Msg {
 	m := new(dns.Msg)
 	m.SetRcode(q, rcode)
@@ -117,7 +117,7 @@ const (
 // two is a client whose servers are the first and the second.
 var two = Source{Client: "c", Netns: "ns", Servers: []netip.AddrPort{netip.MustParseAddrPort(first), netip.MustParseAddrPort(second)}}
 
-// bubble runs f on a fake clock with a forwarder that asks s.
+// bubble runs f on a fake clock with a forwarder that queries s.
 func bubble(t *testing.T, s *servers, cfg Config, f func(fw *Forwarder)) {
 	t.Helper()
 	synctest.Test(t, func(*testing.T) {
@@ -134,7 +134,7 @@ func query(name string, qtype uint16) *dns.Msg {
 	return m
 }
 
-// ask waits for the answer and says how long it took.
+// ask sends a query and returns the response and its latency.
 func ask(t *testing.T, fw *Forwarder, from Source, q *dns.Msg) (*dns.Msg, time.Duration) {
 	t.Helper()
 	began := time.Now()

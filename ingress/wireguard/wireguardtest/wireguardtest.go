@@ -1,5 +1,5 @@
-// Package wireguardtest runs WireGuard in processes of a test, as the daemon does
-// where the kernel has none.
+// Package wireguardtest runs userspace WireGuard in child processes of a test, as the daemon does
+// when the kernel has no WireGuard.
 package wireguardtest
 
 import (
@@ -17,13 +17,14 @@ import (
 	"github.com/muster/muster/ingress/wireguard"
 )
 
-// Port is where the processes take encrypted packets.
+// Port is the port on which the processes receive encrypted packets.
 const Port = 7947
 
 // serveEnv names the device that a process of a test serves.
 const serveEnv = "MUSTER_TEST_WIREGUARD"
 
-// Main is for TestMain of each package that has such processes: they are its own.
+// Main must be called from TestMain of each package that starts such processes, because they
+// re-execute the test binary.
 func Main(m *testing.M) {
 	name := os.Getenv(serveEnv)
 	if name == "" {
@@ -38,16 +39,16 @@ func Main(m *testing.M) {
 	}
 }
 
-// Process is WireGuard of one network namespace. It ends with the test.
+// Process is the userspace WireGuard of one network namespace. It stops when the test ends.
 type Process struct {
 	t     testing.TB
 	netns string
 
 	mu  sync.Mutex
-	cmd *exec.Cmd // nil while it does not run
+	cmd *exec.Cmd // nil while not running
 }
 
-// New returns a process that does not run yet.
+// New returns a process that has not been started.
 func New(t testing.TB, netns string) *Process {
 	t.Helper()
 	p := &Process{t: t, netns: netns}
@@ -55,10 +56,10 @@ func New(t testing.TB, netns string) *Process {
 	return p
 }
 
-// Name is what its link knows it by.
+// Name returns the name that the link uses for the process.
 func (p *Process) Name() string { return filepath.Base(p.netns) }
 
-// Serve runs the process or ends it. It is for [wireguard.Config].
+// Serve starts or stops the process. It is the callback for [wireguard.Config].
 func (p *Process) Serve(needed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -84,7 +85,7 @@ func (p *Process) Serve(needed bool) {
 	p.cmd = cmd
 }
 
-// Kill ends the process without a warning. It runs again when it is asked to.
+// Kill kills the process with SIGKILL. The next Serve(true) restarts it.
 func (p *Process) Kill() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

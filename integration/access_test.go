@@ -29,7 +29,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// addUser creates a user and returns a token of it.
+// addUser creates a user and returns a token for that user.
 func addUser(ctx context.Context, c *cluster.Cluster, name string, roles ...string) userkey.Token {
 	c.T().Helper()
 	runOnM1(ctx, c, strings.Join(append([]string{"user create " + name}, roles...), " --role "))
@@ -119,7 +119,8 @@ func readToEnd(next func() (string, error)) string {
 	}
 }
 
-// expect makes a call whose outcome must match the patterns, but not those that begin with "!".
+// expect makes a call whose outcome must match the patterns. A pattern that starts with "!" must
+// not match.
 func (p person) expect(ctx context.Context, line string, patterns ...string) {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -134,8 +135,8 @@ func (p person) expect(ctx context.Context, line string, patterns ...string) {
 
 const succeeds, outOfScope = "(?m)^EOF$", "^permission denied: .* scope that covers it"
 
-// TestEveryMethodKeepsItsRole calls each method with each role. What is open to others than
-// admins is in the golden file, for a reviewer to see; the calls show that the servers hold to it.
+// TestEveryMethodKeepsItsRole calls each method with each role. The golden file lists the methods
+// open to non-admins, for review. The calls verify that the servers enforce it.
 func TestEveryMethodKeepsItsRole(t *testing.T) {
 	var lines []string
 	methods(func(name string, rule call.Rule) {
@@ -159,7 +160,7 @@ func TestEveryMethodKeepsItsRole(t *testing.T) {
 				p := access.Permission(rule.Permission)
 				allowed := access.Check(u, p) == nil
 				if allowed && rule.Write && !p.PerObject() {
-					return // it would be carried out: rotate the root, hand the lead over
+					return // it would take effect: rotate the root, transfer leadership
 				}
 				ctx, cancel := context.WithTimeout(ctx, time.Second)
 				defer cancel()
@@ -286,7 +287,7 @@ func TestCredentialsEndWithTheirStreams(t *testing.T) {
 			{"user rm USER", "was revoked"},
 			{"user disable USER", "is disabled"},
 			{"role revoke USER deployer", "the role deployer"},
-			{"role grant USER viewer", "expired on"}, // that ends nothing, so time does
+			{"role grant USER viewer", "expired on"}, // revokes nothing, so the token expires
 		} {
 			name := fmt.Sprint("user", i)
 			runOnM1(ctx, c, "user create --role deployer "+name)
@@ -354,8 +355,8 @@ func TestCredentialsEndWithTheirStreams(t *testing.T) {
 	})
 }
 
-// TestNoPrivilegeHidesInAStack: what a deployer declares and "--on-drift keep" leaves unapplied is
-// in the stack's history, and an admin who rolls the stack back would apply it.
+// TestNoPrivilegeHidesInAStack covers settings that a deployer declares and "--on-drift keep"
+// leaves unapplied. They stay in the stack's history, so a rollback by an admin would apply them.
 func TestNoPrivilegeHidesInAStack(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		alice := dialAs(c, c.Leader(), certificateOf(c.T(), addUser(ctx, c, "alice", "deployer")))

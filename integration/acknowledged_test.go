@@ -17,9 +17,9 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-// TestAcknowledgedWritesAreKept lets clients write through any manager while
-// leaders die and are cut off. Whatever was acknowledged is there in the end,
-// once, although clients repeat what they got no answer to.
+// TestAcknowledgedWritesAreKept has clients write through any manager while leaders crash and are
+// partitioned. Every acknowledged write must be applied exactly once, although clients retry
+// requests that got no response.
 func TestAcknowledgedWritesAreKept(t *testing.T) {
 	for _, seed := range seeds(t, 4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -29,7 +29,7 @@ func TestAcknowledgedWritesAreKept(t *testing.T) {
 				var all sync.WaitGroup
 				for i := range 5 {
 					r := random(seed, uint64(i))
-					scaling := r.Uint64() // r is the other writer's from here on
+					scaling := r.Uint64() // the other writer owns r from here on
 					all.Go(func() { w.create(ctx, fmt.Sprintf("c%d", i), r) })
 					all.Go(func() { w.scale(ctx, i, scaling) })
 				}
@@ -42,7 +42,7 @@ func TestAcknowledgedWritesAreKept(t *testing.T) {
 	}
 }
 
-// trouble kills, cuts off and replaces leaders until done is closed.
+// trouble kills, partitions and replaces leaders until done is closed.
 func trouble(c *cluster.Cluster, r *rand.Rand, done <-chan struct{}) {
 	for {
 		select {
@@ -66,7 +66,7 @@ func trouble(c *cluster.Cluster, r *rand.Rand, done <-chan struct{}) {
 	}
 }
 
-// writers keep what they were told.
+// writers records the responses that clients received.
 type writers struct {
 	t *testing.T
 	c *cluster.Cluster
@@ -92,7 +92,7 @@ func (w *writers) create(ctx context.Context, prefix string, r *rand.Rand) {
 	}
 }
 
-// scale writes and reads one number that all share.
+// scale writes and reads a number shared by all clients.
 func (w *writers) scale(ctx context.Context, client int, seed uint64) {
 	r := random(seed, 7)
 	for range 10 {
@@ -136,7 +136,7 @@ func (w *writers) read(ctx context.Context) (uint32, bool) {
 	return resp.GetService().GetSpec().GetReplicated().GetReplicas(), err == nil
 }
 
-// check compares what was told with what is.
+// check compares the recorded responses with the cluster state.
 func (w *writers) check(ctx context.Context) {
 	w.t.Helper()
 	list, err := services(w.c.Control()).ListServices(ctx, &controlpb.ListServicesRequest{})
@@ -177,8 +177,7 @@ var registers = porcupine.Model{
 	},
 }
 
-// TestRepeatedWriteIsAppliedOnce: restarting a service is not idempotent by
-// itself.
+// TestRepeatedWriteIsAppliedOnce uses a service restart, which is not inherently idempotent.
 func TestRepeatedWriteIsAppliedOnce(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1)
@@ -199,8 +198,8 @@ func TestRepeatedWriteIsAppliedOnce(t *testing.T) {
 	})
 }
 
-// TestEveryRestartCounts: writers of one service get in each other's way, and
-// leaders die; still each restart is made once.
+// TestEveryRestartCounts checks that each restart is applied exactly once, despite conflicting
+// writers and leader crashes.
 func TestEveryRestartCounts(t *testing.T) {
 	for _, seed := range seeds(t, 4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

@@ -25,7 +25,8 @@ func checkCommand(t *testing.T, n *cluster.Node, line string, succeeds bool, wan
 	return strings.TrimSpace(got.Out)
 }
 
-// TestLoopbackCluster works on its one node, rejects other nodes, and accepts them after a move.
+// TestLoopbackCluster checks that a loopback cluster works on its single node, rejects other nodes,
+// and accepts them after an address change.
 func TestLoopbackCluster(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Idle: 2}, func(_ context.Context, c *cluster.Cluster) {
 		t, first, second := c.T(), c.Nodes["i1"], c.Nodes["i2"]
@@ -59,7 +60,7 @@ func TestLoopbackCluster(t *testing.T) {
 	})
 }
 
-// TestLoopbackClusterThroughTheEngineAPI, with the request that Docker's client sends.
+// TestLoopbackClusterThroughTheEngineAPI uses the request that Docker's client sends.
 func TestLoopbackClusterThroughTheEngineAPI(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		t, i1 := c.T(), c.Nodes["i1"]
@@ -82,7 +83,8 @@ func TestLoopbackClusterThroughTheEngineAPI(t *testing.T) {
 	})
 }
 
-// TestInitAndJoinFailWithoutRegistration: init and join fail with the cause, and leave nothing.
+// TestInitAndJoinFailWithoutRegistration checks that init and join report the cause and leave no
+// state behind.
 func TestInitAndJoinFailWithoutRegistration(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Idle: 1}, func(_ context.Context, c *cluster.Cluster) {
 		t, i1, m1 := c.T(), c.Nodes["i1"], c.Nodes["m1"]

@@ -21,8 +21,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// shop declares two services with a network and a secret. Each release has another image,
-// network and content, and the services swap their ports.
+// shop declares two services with a network and a secret. Each release has a different image,
+// network and secret content, and the services swap ports.
 func shop(release uint32) *controlpb.ApplyRequest {
 	net := fmt.Sprint("shop_net", release)
 	set := &clusterpb.ObjectSet{
@@ -63,7 +63,7 @@ func TestStackSurvivesLosingTheLeader(t *testing.T) {
 			first := make(chan error)
 			go func() { first <- write(ctx, controlpb.NewStackServiceClient(c.On(leader))) }()
 			cluster.CrashWhen(leader, func(s *state.State) bool { return record(s).GetVersion() != before })
-			t.Logf("the first attempt returned %v", <-first) // whether the answer got out or not, the client may send the request again
+			t.Logf("the first attempt returned %v", <-first) // the client may retry whether or not the response was sent
 			if err := write(ctx, stacks); err != nil {
 				t.Fatal(err)
 			}
@@ -92,10 +92,10 @@ func TestStackSurvivesLosingTheLeader(t *testing.T) {
 	})
 }
 
-// stackModel is the part of the model about a stack, which lives beside the other services.
+// stackModel is the part of the model that covers a stack, which runs alongside the other services.
 type stackModel struct{ *model }
 
-// step deploys some release, or removes the stack.
+// step deploys a random release, or removes the stack.
 func (m stackModel) step() string {
 	stacks, release := controlpb.NewStackServiceClient(m.Control()), uint32(m.r.IntN(4))
 	if release == 0 {
@@ -116,7 +116,7 @@ func (m stackModel) step() string {
 	return what
 }
 
-// checkSwept expects a cluster at rest to hold nothing that was pruned or removed.
+// checkSwept checks that a converged cluster contains no pruned or removed objects.
 func (m stackModel) checkSwept() {
 	_, deployed := m.services["shop_0"]
 	if n := shopResources(m.State()); deployed && n != 3 || !deployed && n != 0 {

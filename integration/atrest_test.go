@@ -12,7 +12,8 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// enter is run with input, and a regular expression for the output. It returns stdout.
+// enter is like run, but takes input and matches the output against a regular expression. It
+// returns stdout.
 func (o operator) enter(node, input, line string, status int, want string) string {
 	o.T().Helper()
 	r := o.Nodes[node].MusterWith(o.T().Context(), input, strings.Fields(line)...)
@@ -36,7 +37,7 @@ func (o operator) retry(line string) {
 	}
 }
 
-// restartsAs crashes a daemon, and expects the state that it comes back in.
+// restartsAs crashes and restarts a daemon, and checks its state afterward.
 func (o operator) restartsAs(node, state string) {
 	o.T().Helper()
 	o.Crash(o.Nodes[node])
@@ -52,7 +53,7 @@ func TestAutolock(t *testing.T) {
 		o.enter("w1", "", "swarm unlock-key", 1, "is a worker")
 		o.restartsAs("w1", "active")
 
-		// A manager that joined is locked, and refuses everything in one line.
+		// A manager that joined is locked, and rejects every command with a one-line error.
 		o.restartsAs("m3", "locked")
 		for _, line := range []string{"node ls", "image ls", "swarm init", "swarm init --force-new-cluster", "swarm leave", "swarm unlock-key"} {
 			o.enter("m3", "", line, 1, `^muster: .*this manager is locked: run "muster swarm unlock".*\n$`)
@@ -72,7 +73,7 @@ func TestAutolock(t *testing.T) {
 		}
 		o.retry("swarm health")
 
-		// The lock comes and goes with the role.
+		// Locking follows the node's role.
 		o.enter("m1", "", "node promote w1", 0, "")
 		o.restartsAs("w1", "locked")
 		o.enter("w1", second, "swarm unlock", 0, "^$")
@@ -114,7 +115,7 @@ func TestDivergedLeaderHalts(t *testing.T) {
 		o.enter("m1", "", "events --since 1h --until 0s", 0, "node diverged "+odd.ID[:8])
 		o.enter("m2", "", "service inspect web", 0, "genuine")
 
-		// The way back that the message names.
+		// Follow the recovery steps in the error message.
 		if err := odd.Leave(ctx, true); err != nil {
 			t.Fatal(err)
 		}
@@ -142,9 +143,9 @@ func TestNobodyHaltsWithoutAMajority(t *testing.T) {
 	})
 }
 
-// TestEverythingAtOnce: with autolock on and so short a log that snapshots are installed, a
-// manager is off while the unlock key and the root are rotated and a worker is promoted. Then
-// all are off for a year.
+// TestEverythingAtOnce runs with autolock and a log short enough to force snapshot installs. One
+// manager is down while the unlock key and the root are rotated and a worker is promoted. Then all
+// nodes are down for a year.
 func TestEverythingAtOnce(t *testing.T) {
 	cfg := cluster.Config{Managers: 3, Workers: 1, LogBytes: 4 << 10, KeepLogs: true, Spec: &clusterpb.ClusterSpec{Autolock: true}}
 	cluster.Run(t, cfg, func(_ context.Context, c *cluster.Cluster) {

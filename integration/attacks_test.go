@@ -28,8 +28,8 @@ import (
 	"github.com/muster/muster/proto/jointoken"
 )
 
-// TestAttacks holds the list of docs/security.md, as far as it needs no real node. Each
-// attack is tried three times, refused each time, and logged once.
+// TestAttacks covers the attacks in docs/security.md that need no real node. Each is tried three
+// times, and must be rejected each time and logged once.
 func TestAttacks(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 1, KeepLogs: true}, func(ctx context.Context, c *cluster.Cluster) {
 		t := c.T()
@@ -55,7 +55,7 @@ func TestAttacks(t *testing.T) {
 					t.Errorf("%s: %s did not refuse it", name, on.Name)
 				}
 			}
-			time.Sleep(time.Millisecond) // the line may come after the refusal
+			time.Sleep(time.Millisecond) // the log line may follow the rejection
 			if lines := on.Log.Take(); len(lines) != 1 || !regexp.MustCompile(logged).MatchString(lines[0]) {
 				t.Errorf("%s: %s logged %q, want one line with %q", name, on.Name, lines, logged)
 			}
@@ -118,7 +118,7 @@ func TestAttacks(t *testing.T) {
 			return errdefs.IsResourceExhausted(join(&capb.IssueNodeCertificateRequest{CsrPem: make([]byte, 32<<10)}))
 		})
 
-		// The attacker has a manager's certificate of the old root, and is connected.
+		// The attacker has a manager certificate from the old root, and an open connection.
 		const getRoot = "/ca.v1.CAService/GetRootCA"
 		old := identityOf(c, m1)
 		open := map[*cluster.Node]*grpc.ClientConn{m1: connect(m1, old), w1: connect(w1, old)}
@@ -150,8 +150,8 @@ func TestAttacks(t *testing.T) {
 	})
 }
 
-// openToWorkers are the methods that a worker's certificate may call. Before adding one,
-// think of what a thief could do with it, and say so in docs/security.md.
+// openToWorkers lists the methods that a worker's certificate may call. Before adding one, consider
+// what a stolen certificate could do with it, and document that in docs/security.md.
 var openToWorkers = []string{
 	"Drain", "FetchBlob", "FetchFile", "FetchVolume", "FindImageUsers", "GetRootCA", "Introduce", "IssueNodeCertificate",
 	"Leave", "PublishLogs", "ReportEvents", "Session", "WakeServices", "WatchEvents",

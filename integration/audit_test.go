@@ -26,7 +26,7 @@ import (
 
 const auditFormat = "{{.Result}} {{.Method}} {{.User}}{{range .Objects}} {{.Name}}{{end}}"
 
-// expectAudit reads the audit log on a node. Its lines must be those given.
+// expectAudit reads the audit log on a node and compares it with lines.
 func expectAudit(ctx context.Context, c *cluster.Cluster, on *cluster.Node, options string, lines ...string) (warnings string) {
 	c.T().Helper()
 	r := on.Muster(ctx, append([]string{"audit", "--format", auditFormat}, strings.Fields(options)...)...)
@@ -36,7 +36,7 @@ func expectAudit(ctx context.Context, c *cluster.Cluster, on *cluster.Node, opti
 	return r.Err
 }
 
-// auditFiles returns all that a node has written.
+// auditFiles returns the contents of a node's audit files.
 func auditFiles(c *cluster.Cluster, n *cluster.Node) (all string) {
 	c.T().Helper()
 	names, _ := filepath.Glob(filepath.Join(cluster.AuditDir(n), "*"))
@@ -55,7 +55,7 @@ func TestAuditOutlivesManagers(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		t, m1, m2, m3 := c.T(), c.Nodes["m1"], c.Nodes["m2"], c.Nodes["m3"]
 		runOnM1(ctx, c, "service create -q --name web nginx", "exec web hostname")
-		for range 2 { // as after a lost answer
+		for range 2 { // as after a lost response
 			scale := &controlpb.ScaleServiceRequest{Service: "web", Replicas: 2}
 			if _, err := controlpb.NewServiceServiceClient(c.On(m2)).ScaleService(call.WithRequestID(ctx, "once"), scale); err != nil {
 				t.Fatal(err)
@@ -79,14 +79,14 @@ func TestAuditOutlivesManagers(t *testing.T) {
 		if warnings := expectAudit(ctx, c, m3, "-f object=web", lines...); !strings.Contains(warnings, "the audit log of m1 is left out") {
 			t.Errorf("warnings: %q", warnings)
 		}
-		// Without a quorum, and without a state either.
+		// No quorum, and no state loaded.
 		c.StopGracefully(m2)
 		c.StopGracefully(m3)
 		c.Restart(m3)
 		if warnings := expectAudit(ctx, c, m3, "-f object=web --tail 2", lines[2:]...); strings.Count(warnings, "is left out") != 2 {
 			t.Errorf("warnings: %q", warnings)
 		}
-		m3.Muster(ctx, "network", "create", "late") // repeats for 30 s
+		m3.Muster(ctx, "network", "create", "late") // retries for 30 s
 		if r := m3.Muster(ctx, "audit", "-f", "object=late"); strings.Count(r.Out, `error="no leader"`) > 4 || !strings.Contains(r.Out, "failed CreateNetwork") {
 			t.Errorf("%+v", r)
 		}
@@ -128,7 +128,7 @@ func TestAuditNamesEveryWayIn(t *testing.T) {
 		defer alice.Close()
 		alice.expect(ctx, `ScaleService service:"web" replicas:2`, "EOF")
 		alice.expect(ctx, `RemoveService service:"db"`, "!EOF")
-		alice.expect(ctx, `RestoreVolume name:"db"`, "!EOF") // refused by the leader, so it has not started
+		alice.expect(ctx, `RestoreVolume name:"db"`, "!EOF") // rejected by the leader, so never started
 		alice.expect(ctx, `ReadAudit`, "role admin")
 		alice.expect(ctx, `WatchEvents no_follow:true filters:"type=audit"`, "EOF", "!method")
 		expectAudit(ctx, c, m1, "-f user=alice -f credential="+token.ID(),
@@ -137,7 +137,7 @@ func TestAuditNamesEveryWayIn(t *testing.T) {
 		stranger := dialAs(c, follower, certificateOf(t, userkey.NewToken()))
 		defer stranger.Close()
 		refusals := 0
-		c.Eventually("30 refusals", func() bool { // its connection is closed again and again, and answers are lost
+		c.Eventually("30 refusals", func() bool { // its connection is closed repeatedly, losing responses
 			for refusals < 30 && strings.Contains(readToEnd(stranger.open(ctx, "ListServices")), "unknown to this cluster") {
 				refusals++
 			}
@@ -182,7 +182,8 @@ func TestAuditInStateFormatOne(t *testing.T) {
 	})
 }
 
-// TestAuditOfARecovery: a write that only the survivor's log holds takes effect with the recovery.
+// TestAuditOfARecovery covers a write that is only in the surviving manager's log and takes effect
+// on recovery.
 func TestAuditOfARecovery(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.Config{Managers: 3, Idle: 1, Faults: true}, func(ctx context.Context, c *cluster.Cluster) {
@@ -230,7 +231,7 @@ const canary = "c4n4ry-s3cret"
 
 var holdsSecrets = regexp.MustCompile(`env|args|command|options|test|url|server|token|secret|password|auth|key|content|data$`)
 
-// plant fills all fields of m, those that may hold secrets with the canary.
+// plant fills all fields of m. Fields that may contain secrets get the canary.
 func plant(m protoreflect.Message, depth int) {
 	for i := range m.Descriptor().Fields().Len() {
 		fd, value := m.Descriptor().Fields().Get(i), "web"

@@ -53,15 +53,15 @@ func (c autoscaling) staysFor(d time.Duration) {
 	}
 }
 
-// connect gives each task that serves now so many connections.
+// connect gives each serving task n connections.
 func (c autoscaling) connect(n int) {
 	for _, t := range c.Serving("web") {
 		c.Node(t.GetNodeId()).Kernel.SetConnections(netip.MustParseAddr(network.Answering(t.GetAttachments())[0]), n)
 	}
 }
 
-// TestAutoscaleSurvivesLosingLeaders: a new leader cuts no window short, and a
-// connection that comes during an election wakes the service.
+// TestAutoscaleSurvivesLosingLeaders checks that a new leader does not shorten a window, and that a
+// connection during an election wakes the service.
 func TestAutoscaleSurvivesLosingLeaders(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, all *cluster.Cluster) {
 		c, worker := autoscaling{all, ctx}, all.Nodes["w1"]

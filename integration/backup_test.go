@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// withBackupKey gives the commands a directory with the key pair "key", and returns what opens
-// a backup with it.
+// withBackupKey sets up a working directory with the key pair "key". It returns a function that
+// opens a backup with that key.
 func withBackupKey(c *cluster.Cluster) (open func(name string) (*state.State, archive.Manifest)) {
 	c.WorkDir = c.T().TempDir()
 	operator{c}.run(c.Nodes["m1"], "swarm backup keygen key", 0, "age1")
@@ -57,7 +57,7 @@ func TestBackupHoldsAcknowledgedWrites(t *testing.T) {
 			}
 		}
 
-		// A backup waits out an election, and a deposed leader takes none.
+		// A backup waits for an election to finish. A deposed leader does not take one.
 		o.run(old, "service create -d --name first nginx", 0, "")
 		c.Isolate(old)
 		o.run(last, "swarm backup -R key.pub during", 0, "Saved cluster")
@@ -65,7 +65,7 @@ func TestBackupHoldsAcknowledgedWrites(t *testing.T) {
 		o.run(last, "service create -d --name second nginx", 0, "")
 		o.run(old, "swarm backup -R key.pub deposed", 1, "--stale on a manager needs no quorum")
 
-		// A manager that restarts without a quorum has applied nothing, and its disk has it all.
+		// A manager that restarts without a quorum has applied nothing, but has all data on disk.
 		c.Crash(other)
 		c.Crash(last)
 		c.Restart(last)
@@ -116,7 +116,7 @@ func TestRootRotationTriggersABackup(t *testing.T) {
 			st, _ := open("kept/" + c.State().Cluster().GetBackups().GetLastSuccess().GetName())
 			return st.Cluster().GetRootRotation() == nil && string(st.Cluster().GetRootCa()) == string(c.State().Cluster().GetRootCa())
 		}
-		// The destination is a link, which dangles while the backups are to fail.
+		// The destination is a symlink, left dangling to make backups fail.
 		link := func(target string) {
 			if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(filepath.Join(c.WorkDir, "kept"), 0o700), os.Symlink(target, dir)); err != nil {
 				c.T().Fatal(err)

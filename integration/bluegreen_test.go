@@ -19,16 +19,16 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// colours watches which images the mesh of each node leads to.
+// colours records which images each node's mesh routes to.
 type colours struct {
 	mu sync.Mutex
-	// seen are the images a node led to, one entry for each change: "v1", "v2",
-	// "v1+v2", or "" when it led nowhere.
+	// seen lists the images that a node routed to, one entry per change: "v1", "v2", "v1+v2", or ""
+	// for none.
 	seen map[string][]string
 }
 
-// watchColours looks twice as often as any kernel changes, so that it misses
-// nothing, until stop is called.
+// watchColours polls until stop is called. It polls twice as often as any kernel changes, so it
+// misses nothing.
 func watchColours(r *rollout) (c *colours, stop func()) {
 	c = &colours{seen: make(map[string][]string)}
 	ctx, cancel := context.WithCancel(r.ctx)
@@ -69,7 +69,7 @@ func (c *colours) look(r *rollout) {
 	}
 }
 
-// expect compares what the meshes led to, one after the other.
+// expect checks the sequence of images that each mesh routed to.
 func (c *colours) expect(r *rollout, want ...string) {
 	r.t.Helper()
 	c.mu.Lock()
@@ -84,8 +84,8 @@ func (c *colours) expect(r *rollout, want ...string) {
 	}
 }
 
-// expectOneColour fails the test if any state since the start leads to two
-// images, or to none: kernels are too slow to show what lasts for an entry.
+// expectOneColour fails the test if any state since the start routes to two images or to none.
+// Kernels are too slow to show a state that lasts for one log entry.
 func (r *rollout) expectOneColour() {
 	r.t.Helper()
 	for s := range r.History() {
@@ -104,9 +104,8 @@ func (r *rollout) expectOneColour() {
 	}
 }
 
-// blueGreen runs f with four replicas that are updated by as many canaries, on
-// nodes whose kernels take up to a second to change. No state may lead to both
-// old and new tasks.
+// blueGreen runs f with four replicas that are updated with four canaries, on nodes whose kernels
+// take up to a second to change. No state may route to both old and new tasks.
 func blueGreen(t *testing.T, promote clusterpb.UpdateConfig_Promote, f func(r *rollout, c *colours)) {
 	t.Helper()
 	cfg := &clusterpb.UpdateConfig{Canary: 4, Promote: promote, Monitor: seconds(2), ProgressDeadline: seconds(30)}
@@ -178,7 +177,7 @@ func TestBlueGreen(t *testing.T) {
 	})
 }
 
-// TestBlueGreenThatFails never moves any traffic.
+// TestBlueGreenThatFails checks that a failed update never moves traffic.
 func TestBlueGreenThatFails(t *testing.T) {
 	late := slow()
 	late.ExitAfter, late.Exit = 5*time.Minute, exit(1)
@@ -205,7 +204,7 @@ func TestBlueGreenThatFails(t *testing.T) {
 	}
 }
 
-// TestBlueGreenSurvivesKillingTheLeader around the step itself.
+// TestBlueGreenSurvivesKillingTheLeader kills the leader around the traffic switch.
 func TestBlueGreenSurvivesKillingTheLeader(t *testing.T) {
 	for _, seed := range seeds(t, 3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -226,7 +225,7 @@ func TestBlueGreenSurvivesKillingTheLeader(t *testing.T) {
 	}
 }
 
-// TestCanariesShareTheTraffic when they are not all replicas.
+// TestCanariesShareTheTraffic uses fewer canaries than replicas.
 func TestCanariesShareTheTraffic(t *testing.T) {
 	cfg := &clusterpb.UpdateConfig{Canary: 1, Monitor: seconds(2), Parallelism: proto.Uint32(0)}
 	roll(t, 4, cfg, func(r *rollout) {

@@ -16,7 +16,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// TestCertificatesAreRenewed for a day with the shortest expiry.
+// TestCertificatesAreRenewed runs for a day with the shortest certificate expiry.
 func TestCertificatesAreRenewed(t *testing.T) {
 	spec := &clusterpb.ClusterSpec{CertExpiry: durationpb.New(time.Hour)}
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Spec: spec}, func(_ context.Context, c *cluster.Cluster) {
@@ -47,8 +47,8 @@ func TestCertificatesAreRenewed(t *testing.T) {
 	})
 }
 
-// TestCertificatesAreRenewedByAnyManager: each node asks another one when the
-// first that it knows is gone.
+// TestCertificatesAreRenewedByAnyManager checks that each node falls back to another manager when
+// its first one is down.
 func TestCertificatesAreRenewedByAnyManager(t *testing.T) {
 	spec := &clusterpb.ClusterSpec{CertExpiry: durationpb.New(time.Hour)}
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1, Spec: spec}, func(_ context.Context, c *cluster.Cluster) {
@@ -68,8 +68,8 @@ func TestCertificatesAreRenewedByAnyManager(t *testing.T) {
 	})
 }
 
-// TestStrangersAreGivenLittle: who has no certificate can have no large message
-// kept for it.
+// TestStrangersAreGivenLittle checks that large messages from a client without a certificate are
+// not buffered.
 func TestStrangersAreGivenLittle(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		conn, err := c.Nodes["i1"].Connect(c.Others(c.Leader())[0], nil)
@@ -86,9 +86,8 @@ func TestStrangersAreGivenLittle(t *testing.T) {
 	})
 }
 
-// TestClusterSwitchedOffForMonths: no certificate is valid any more. Managers
-// certify themselves by the root that each holds; workers are told to rejoin,
-// and can.
+// TestClusterSwitchedOffForMonths restarts a cluster whose certificates have all expired. Managers
+// issue their own from their copy of the root. Workers are instructed to rejoin, and can.
 func TestClusterSwitchedOffForMonths(t *testing.T) {
 	for _, managers := range []int{1, 3} {
 		cluster.Run(t, cluster.Config{Managers: managers, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {

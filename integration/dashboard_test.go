@@ -21,7 +21,8 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// visitor uses a dashboard as a browser without JavaScript would, and posts as its script.
+// visitor uses a dashboard like a browser without JavaScript, and sends POST requests like the
+// dashboard's script.
 type visitor struct {
 	t      *testing.T
 	server *dashboard.Server
@@ -52,7 +53,7 @@ func (v *visitor) signIn(form string) *visitor {
 	return v
 }
 
-// request makes one of "METHOD PATH?FORM".
+// request builds a request from "METHOD PATH?FORM".
 func (v *visitor) request(line string) *http.Request {
 	method, path, _ := strings.Cut(line, " ")
 	_, form, _ := strings.Cut(path, "?")
@@ -63,8 +64,8 @@ func (v *visitor) request(line string) *http.Request {
 
 var markup = regexp.MustCompile(`(<[^>]*>|\s|\\n)+`)
 
-// expect checks the status of a request, and that the text of the answer matches the
-// patterns, but not those that begin with "!".
+// expect checks the response status and that the response text matches the patterns. A pattern that
+// starts with "!" must not match.
 func (v *visitor) expect(line string, status int, patterns ...string) *httptest.ResponseRecorder {
 	v.t.Helper()
 	w := httptest.NewRecorder()
@@ -184,7 +185,7 @@ func TestDashboardPages(t *testing.T) {
 
 		lines := viewer.follow("/services/web/logs?tail=1")
 		lines.await(time.Second, "Dec 31 .* hello")
-		lines.await(time.Minute, `Jan 01 \S+ web\.\d hello`) // a later one: each is a minute old, and the clock began the year
+		lines.await(time.Minute, `Jan 01 \S+ web\.\d hello`) // a later line: each is a minute old, and the clock started on Jan 1
 		runOnM1(ctx, c, "service update -d --env-add KEY=s3cret stuck")
 		viewer.expect("GET /services/stuck/events", 200, "service stuck update", "!s3cret")
 
@@ -213,7 +214,7 @@ func TestDashboardActsAndFollows(t *testing.T) {
 		}
 		admin.expect("POST /services/web/scale?replicas=-1", 400, `replicas "-1"`)
 		admin.expect("POST /services/web/scale?replicas=2", 200)
-		all.await(time.Second, `web \w+ ./2`) // by an event: the timer takes longer
+		all.await(time.Second, `web \w+ ./2`) // triggered by an event; the timer takes longer
 		admin.expect("POST"+update+planned, 409, "has changed")
 		admin.expect("POST"+update+version(), 200)
 		web.await(time.Minute, `web updating .* nginx:2 .* previous draining \w+ nginx:1`)

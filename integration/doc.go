@@ -1,4 +1,3 @@
-// Package integration tests what no package can test alone: who may import
-// whom, that packages say what they are for, and, in the packages below, the
-// whole cluster.
+// Package integration tests properties that span packages: the import rules, that every package is
+// documented, and, in the subpackages, the whole cluster.
 package integration

@@ -39,7 +39,7 @@ import (
 	"github.com/muster/muster/proto/userkey"
 )
 
-// dockerBody returns the body with which a node's Engine API answers 200.
+// dockerBody sends a GET to a node's Engine API, expects 200, and returns the body.
 func dockerBody(ctx context.Context, t *testing.T, n *cluster.Node, path string) io.Reader {
 	t.Helper()
 	client := http.Client{Transport: &http.Transport{
@@ -57,7 +57,7 @@ func dockerBody(ctx context.Context, t *testing.T, n *cluster.Node, path string)
 	return r.Body
 }
 
-// dockerGet returns the JSON values of such a body.
+// dockerGet is like dockerBody, but returns a function that decodes the next JSON value.
 func dockerGet(ctx context.Context, t *testing.T, n *cluster.Node, path string) (next func(into any)) {
 	t.Helper()
 	decoder := json.NewDecoder(dockerBody(ctx, t, n, path))
@@ -75,7 +75,7 @@ func grantRead(ctx context.Context, c *cluster.Cluster, n *cluster.Node) {
 	}
 }
 
-// Each manager fails in turn, so also the leader and the one that the worker asks.
+// Each manager fails in turn, including the leader and the manager that the worker uses.
 func TestEngineAPIOutlivesManagers(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		t, w1 := c.T(), c.Nodes["w1"]
@@ -144,7 +144,7 @@ func TestLogsAndStatsAreFollowed(t *testing.T) {
 		}
 		expectLine("a later task")
 
-		time.Sleep(5 * time.Second) // the command's output can be read only once it has ended
+		time.Sleep(5 * time.Second) // the output can only be read after the command exits
 		interrupt()
 		if out := <-stackLogs; strings.Count(out.Out, "hello from m1") != 4 {
 			t.Errorf("stack logs -f: want a line of each of four tasks: %+v", out)
@@ -152,7 +152,7 @@ func TestLogsAndStatsAreFollowed(t *testing.T) {
 	})
 }
 
-// It is the managers that limit a worker with read access, whatever its daemon does.
+// The managers enforce the limits on a worker with read access, regardless of its daemon.
 func TestReadAccessGivesNothingElse(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 2, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		t, w1 := c.T(), c.Nodes["w1"]
@@ -178,7 +178,7 @@ func TestReadAccessGivesNothingElse(t *testing.T) {
 		if len(list) != 1 || len(tasks) != 3 || strings.Contains(list[0].String()+tasks[0].String(), login) {
 			t.Errorf("want the service and its tasks without the login: %v, %v", list, tasks)
 		}
-		// Values of one key are alternatives, so this asks for the manager's too.
+		// Values for one key are ORed, so this also requests the manager's events.
 		out := w1.Muster(ctx, "events", "--until", "0s", "--filter", "node="+w1.ID, "--filter", "node=m1", "--format", `{{.Type}} {{index .Actor.Attributes "node.name"}}`)
 		if out.Out == "" || strings.ReplaceAll(out.Out, "task w1\n", "") != "" {
 			t.Errorf("want the events of its own tasks only: %+v", out)
@@ -242,7 +242,7 @@ func TestEngineAPIOverTLSNamesItsCaller(t *testing.T) {
 		go func() { ended <- server.Run(serving) }()
 		defer func() {
 			stop()
-			time.Sleep(time.Second) // for what is under way on closed connections
+			time.Sleep(time.Second) // for requests in flight on closed connections
 			if err := <-ended; err != nil {
 				t.Error(err)
 			}
@@ -319,7 +319,7 @@ func TestEngineAPIOverTLSNamesItsCaller(t *testing.T) {
 		}
 		source := call.Host(m1.ControlAddr())
 		expectAudit(ctx, c, m1, "-f method=RemoveNode -f source="+source, "denied RemoveNode bob", "ok RemoveNode cert:alice w1")
-		if len(refused) != 3 || <-refused != source { // the stranger, the worker, and alice at last
+		if len(refused) != 3 || <-refused != source { // the unknown client, the worker, and finally alice
 			t.Errorf("%d further certificates were refused", len(refused))
 		}
 	})

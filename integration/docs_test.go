@@ -13,15 +13,15 @@ import (
 	"unicode/utf8"
 )
 
-// vague names say nothing about what is inside.
+// vague lists package names that do not describe their contents.
 const vague = "util utils common helper helpers misc base impl data info obj types shared lib"
 
-// TestPackageDocs: every package says in exactly one place what it is for, in
-// a comment that begins as Go's do.
+// TestPackageDocs checks that every package has exactly one package comment, which starts in the
+// conventional way.
 func TestPackageDocs(t *testing.T) {
 	for _, pkg := range load(t) {
 		if pkg.Name == "" || pkg.Generated() {
-			continue // the proto files say it
+			continue // documented in the proto files
 		}
 		var docs []string
 		for _, file := range pkg.Written(false) {
@@ -49,13 +49,12 @@ func TestPackageNames(t *testing.T) {
 	}
 }
 
-// maxWidth is how many characters a line of text may have in a page, tables
-// and examples left out.
+// maxWidth is the maximum line length in a page, except in tables and examples.
 const maxWidth = 120
 
 var link = regexp.MustCompile(`\]\(([^):#]+)(?:#[^)]*)?\)`)
 
-// TestPages: text wraps, and links within the repository lead somewhere.
+// TestPages checks that text is wrapped and that links within the repository resolve.
 func TestPages(t *testing.T) {
 	for name, text := range pages(t) {
 		example := false
@@ -79,11 +78,11 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// room is a link that names a function or type and leads to its file.
+// room matches a link from a function or type name to its file.
 var room = regexp.MustCompile("\\[`(\\w+)`\\]\\(([^)]+\\.go)\\)")
 
-// TestRooms: what a page says is in a file is in it. That the files are there
-// is TestPages' matter.
+// TestRooms checks that a linked function or type is declared in the linked file. TestPages checks
+// that the file exists.
 func TestRooms(t *testing.T) {
 	for name, text := range pages(t) {
 		for _, m := range room.FindAllStringSubmatch(text, -1) {
@@ -99,7 +98,7 @@ func TestRooms(t *testing.T) {
 	}
 }
 
-// maxShared is how many files that others share an object may have to touch.
+// maxShared is the maximum number of shared files that adding an object may touch.
 const maxShared = 6
 
 var (
@@ -108,7 +107,7 @@ var (
 	shared = regexp.MustCompile("`([^`]+/[^`]+)`")
 )
 
-// TestRecipe: what README says an object must touch is little, and is there.
+// TestRecipe checks that the README's steps for adding an object are few and name existing files.
 func TestRecipe(t *testing.T) {
 	list := recipe.FindStringSubmatch(pages(t)["README.md"])
 	if list == nil {
@@ -131,7 +130,7 @@ func TestRecipe(t *testing.T) {
 	}
 }
 
-// pages returns the text of each page of the repository by its name.
+// pages returns the text of each Markdown page in the repository, by name.
 func pages(t *testing.T) map[string]string {
 	t.Helper()
 	all := make(map[string]string)

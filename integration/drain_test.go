@@ -25,11 +25,11 @@ func published(port uint32) func(*clusterpb.ServiceSpec) {
 	}
 }
 
-// signals watches stop signals: whom the meshes of live nodes still led to.
+// signals records stop signals, and whether a live node's mesh still routed to the task.
 type signals struct {
 	c  *cluster.Cluster
 	mu sync.Mutex
-	// early are signals to tasks that a node still sent connections to.
+	// early lists signals to tasks that a node still routed connections to.
 	early []string
 	count int
 	last  time.Time
@@ -54,7 +54,7 @@ func (s *signals) signalled(_ *cluster.Node, t *clusterpb.Task) {
 	s.count++
 	s.last = time.Now()
 	if t.GetDesired() < lifecycle.Shutdown {
-		return // nobody asked it to stop: it turned unhealthy
+		return // it became unhealthy; no shutdown was requested
 	}
 	for _, a := range network.Addresses(t.GetAttachments()) {
 		for _, n := range s.c.Nodes {
@@ -65,8 +65,8 @@ func (s *signals) signalled(_ *cluster.Node, t *clusterpb.Task) {
 	}
 }
 
-// TestStopSignalComesAfterTheMesh: whatever ends a task, no node sends it
-// connections any more when it gets the signal, although kernels are slow.
+// TestStopSignalComesAfterTheMesh checks that no node routes to a task when it gets the stop
+// signal, for every stop reason and despite slow kernels.
 func TestStopSignalComesAfterTheMesh(t *testing.T) {
 	reasons := map[string]func(ctx context.Context, t *testing.T, c *cluster.Cluster){
 		"scaled down": func(ctx context.Context, t *testing.T, c *cluster.Cluster) {
@@ -131,7 +131,7 @@ func TestStopSignalComesAfterTheMesh(t *testing.T) {
 	}
 }
 
-// TestHungNodeIsNotWaitedForLong: five seconds, as worker/DESIGN.md says.
+// TestHungNodeIsNotWaitedForLong checks the five-second limit in worker/DESIGN.md.
 func TestHungNodeIsNotWaitedForLong(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 3, published(8111))
@@ -146,7 +146,7 @@ func TestHungNodeIsNotWaitedForLong(t *testing.T) {
 		if took := last.Sub(start); count != 1 || took < 4900*time.Millisecond || took > 5200*time.Millisecond {
 			t.Errorf("%d signals, the last after %v; want one after 5 s", count, took)
 		}
-		// It must not hold up whoever comes later either, once it is well.
+		// Once it recovers, it must not delay later stops.
 		c.Nodes["w3"].Kernel.Hang(false)
 		time.Sleep(time.Second)
 		start = time.Now()
@@ -159,7 +159,7 @@ func TestHungNodeIsNotWaitedForLong(t *testing.T) {
 	})
 }
 
-// TestDeadNodeHoldsNobodyUp for longer than its lease.
+// TestDeadNodeHoldsNobodyUp checks that a dead node delays a stop by no more than its lease.
 func TestDeadNodeHoldsNobodyUp(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 2, published(8111))
@@ -183,7 +183,7 @@ func TestDeadNodeHoldsNobodyUp(t *testing.T) {
 	})
 }
 
-// TestConnectionsDrain: those that are established may end, for a while.
+// TestConnectionsDrain checks that established connections get a limited time to finish.
 func TestConnectionsDrain(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 2, published(8111))
@@ -208,7 +208,7 @@ func TestConnectionsDrain(t *testing.T) {
 	})
 }
 
-// availability sets what a node may be used for.
+// availability sets a node's availability.
 func availability(ctx context.Context, t *testing.T, c *cluster.Cluster, node string, a clusterpb.NodeSpec_Availability) {
 	t.Helper()
 	_, err := controlpb.NewNodeServiceClient(c.Control()).UpdateNode(ctx, &controlpb.UpdateNodeRequest{Node: node, Spec: &clusterpb.NodeSpec{Availability: a}})
@@ -217,8 +217,8 @@ func availability(ctx context.Context, t *testing.T, c *cluster.Cluster, node st
 	}
 }
 
-// TestUnhealthyTaskLeavesTheMesh of all nodes before it is stopped, its own
-// node's first, and is replaced.
+// TestUnhealthyTaskLeavesTheMesh checks that an unhealthy task is removed from every mesh, its own
+// node's first, before it is stopped and replaced.
 func TestUnhealthyTaskLeavesTheMesh(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(_ context.Context, c *cluster.Cluster) {
 		b := slow()

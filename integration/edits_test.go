@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/integration/cluster"
 )
 
-// TestParallelEdits: who changes different fields of a service at once, through
-// whichever manager, is never told that another was faster.
+// TestParallelEdits checks that concurrent changes to different fields of a service never conflict,
+// through any manager.
 func TestParallelEdits(t *testing.T) {
 	const rounds = 20
 	cluster.Run(t, cluster.Config{Managers: 3}, func(ctx context.Context, c *cluster.Cluster) {

@@ -18,7 +18,7 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
-// pastEvents returns the events that a manager's socket tells, a line each.
+// pastEvents returns the events from a manager's socket, one per line.
 func pastEvents(ctx context.Context, t *testing.T, n *cluster.Node, format string, args ...string) string {
 	t.Helper()
 	out := n.Muster(ctx, append([]string{"events", "--no-follow", "--format", format}, args...)...)
@@ -28,8 +28,8 @@ func pastEvents(ctx context.Context, t *testing.T, n *cluster.Node, format strin
 	return out.Out
 }
 
-// TestEventsOutliveLeaders: followers on every manager see each event once and in order,
-// while leaders are cut off and crash, and the events are still there after all have.
+// TestEventsOutliveLeaders checks that watchers on every manager see each event once and in order
+// while leaders are partitioned and crash. The events must survive a crash of all managers.
 func TestEventsOutliveLeaders(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 0)
@@ -95,7 +95,8 @@ func TestEventsOutliveLeaders(t *testing.T) {
 	})
 }
 
-// TestNodeReportsOnlyItsOwnTasks, once, under its own or a user's name, at a bounded rate.
+// TestNodeReportsOnlyItsOwnTasks checks that a node can report events only for its own tasks: once,
+// under its own or a user's name, and rate-limited.
 func TestNodeReportsOnlyItsOwnTasks(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		svc := c.CreateService("web", 2)
@@ -133,7 +134,8 @@ func TestNodeReportsOnlyItsOwnTasks(t *testing.T) {
 	})
 }
 
-// TestWaitForATaskThatNeverStarts: 0 would tell a script that it has succeeded.
+// TestWaitForATaskThatNeverStarts checks that wait fails, because a script would take 0 for
+// success.
 func TestWaitForATaskThatNeverStarts(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		m := c.Leader()

@@ -9,7 +9,7 @@ import (
 
 var testName = regexp.MustCompile("`(Test\\w+)`")
 
-// TestFaults: every promise in docs/faults.md is held by a test that is there.
+// TestFaults checks that every guarantee in docs/faults.md names an existing test.
 func TestFaults(t *testing.T) {
 	page, err := os.ReadFile("../docs/faults.md")
 	if err != nil {

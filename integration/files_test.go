@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// TestSecretsAreForNodesWithTheirTasks: a node is told what is in a secret while a
-// task of it has the secret, in the very revision that it has, and no longer.
+// TestSecretsAreForNodesWithTheirTasks checks that a node can fetch a secret only while one of its
+// tasks uses it, and only that task's revision.
 func TestSecretsAreForNodesWithTheirTasks(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		files := controlpb.NewFileServiceClient(c.Control())
@@ -55,7 +55,7 @@ func TestSecretsAreForNodesWithTheirTasks(t *testing.T) {
 		told(w2, 1, "")
 		told(w1, 2, "")
 
-		// The task that is there keeps what it has, and the next one gets the new.
+		// The existing task keeps its revision, and the next task gets the new one.
 		put("two", true)
 		first := c.Serving("web")[0]
 		told(w1, 1, "one")
@@ -65,7 +65,7 @@ func TestSecretsAreForNodesWithTheirTasks(t *testing.T) {
 		told(w1, 1, "")
 		told(w1, 2, "two")
 
-		// A new content is an update of the service, which goes on under another leader.
+		// New content triggers a service update, which continues under a new leader.
 		put("three", false)
 		c.Crash(c.Leader())
 		running(3)
@@ -82,7 +82,8 @@ func TestSecretsAreForNodesWithTheirTasks(t *testing.T) {
 	})
 }
 
-// TestVolumeSecretIsForItsNodeAlone, and only while a task there has the volume.
+// TestVolumeSecretIsForItsNodeAlone checks that only the volume's node can fetch its secret, and
+// only while a task there uses the volume.
 func TestVolumeSecretIsForItsNodeAlone(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		d := &database{Cluster: c, ctx: ctx}

@@ -11,8 +11,9 @@ import (
 	"github.com/muster/muster/integration/cluster"
 )
 
-// TestFloodCostsNodesNothing: strangers at many addresses hold all the handshakes that
-// they may, and a node connects all the same. One that keeps failing is turned away alone.
+// TestFloodCostsNodesNothing checks that a node can connect while unauthenticated clients at many
+// addresses occupy all their handshake slots. An address that keeps failing is blocked without
+// affecting others.
 func TestFloodCostsNodesNothing(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 9}, func(ctx context.Context, c *cluster.Cluster) {
 		m1, w1, i1, i9 := c.Nodes["m1"], c.Nodes["w1"], c.Nodes["i1"], c.Nodes["i9"]
@@ -34,7 +35,7 @@ func TestFloodCostsNodesNothing(t *testing.T) {
 				c.T().Cleanup(func() { _ = conn.Close() })
 				if send != "" {
 					_, _ = io.WriteString(conn, send)
-					_, _ = io.Copy(io.Discard, conn) // until it is refused
+					_, _ = io.Copy(io.Discard, conn) // until it is rejected
 				}
 			}
 		}

@@ -16,8 +16,8 @@ func onEachNode(s *clusterpb.ServiceSpec) {
 	s.Mode = &clusterpb.ServiceSpec_Global{Global: new(clusterpb.GlobalMode)}
 }
 
-// TestGlobalServiceFollowsTheNodes, whoever leads: one that joins has its task at
-// once, one that was cut off keeps its own, and one that was emptied gets another.
+// TestGlobalServiceFollowsTheNodes runs across leader changes. A new node gets its task
+// immediately, a partitioned node keeps its task, and an emptied node gets a new one.
 func TestGlobalServiceFollowsTheNodes(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("agent", 0, onEachNode)
@@ -41,7 +41,7 @@ func TestGlobalServiceFollowsTheNodes(t *testing.T) {
 
 		first := on("w1")
 		c.Isolate(c.Nodes["w1"])
-		time.Sleep(30 * time.Second) // it is down for long
+		time.Sleep(30 * time.Second) // long past being marked down
 		c.Crash(c.Leader())
 		c.Heal(c.Nodes["w1"])
 		time.Sleep(30 * time.Second)

@@ -10,9 +10,8 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// TestHealedManagerDisturbsNobody: a manager that was cut off and comes back
-// does not unseat the leader by elections that it held alone, and no write waits
-// for it.
+// TestHealedManagerDisturbsNobody checks that a manager returning from a partition does not depose
+// the leader through the elections it ran while isolated, and delays no write.
 func TestHealedManagerDisturbsNobody(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		leader := c.Leader()

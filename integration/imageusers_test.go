@@ -14,9 +14,9 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// TestImageUsers: which services need an image is asked when it is removed, so
-// that it is known of images that no node has reported, and as soon as a daemon
-// is up. Where no manager answers it is not guessed.
+// TestImageUsers checks that an image's users are queried at removal time. This also works for
+// images that no node has reported, and right after a daemon starts. If no manager responds, the
+// result is not guessed.
 func TestImageUsers(t *testing.T) {
 	const old, now = "docker.io/library/old:1", "docker.io/library/now:1"
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
@@ -33,7 +33,7 @@ func TestImageUsers(t *testing.T) {
 		ask := func(n *cluster.Node, digest string, names ...string) (*dispatchpb.FindImageUsersResponse, error) {
 			return cluster.ImageUsers(ctx, n, &dispatchpb.FindImageUsersRequest{Names: names, Digest: digest})
 		}
-		// The history of web3 names the old one as well.
+		// The history of web3 also references the old image.
 		for _, n := range append(c.Managers(), w1) {
 			if r, err := ask(n, content(0), old); err != nil || !slices.Equal(r.GetServices(), []string{"web0", "web1", "web2", "web3", "web4"}) || r.GetMore() != 2 {
 				t.Errorf("%s is told %v, %v", n.Name, r, err)

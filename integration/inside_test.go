@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// commandsOn returns a function that runs a command line on a node and wants an exit status.
+// commandsOn returns a function that runs a command line on a node and checks its exit status.
 func commandsOn(ctx context.Context, c *cluster.Cluster, n *cluster.Node) func(status int, line string) {
 	return func(status int, line string) {
 		c.T().Helper()
@@ -22,8 +22,8 @@ func commandsOn(ctx context.Context, c *cluster.Cluster, n *cluster.Node) func(s
 	}
 }
 
-// TestPausedTask: it takes no traffic and outlasts its health check and its daemon. It is
-// checked again afterwards, and stops by its stop signal.
+// TestPausedTask checks that a paused task gets no traffic, and survives its health check and a
+// daemon restart. After unpausing, checks resume and it stops on its stop signal.
 func TestPausedTask(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		run, worker := commandsOn(ctx, c, c.Leader()), c.Nodes["w1"]
@@ -50,8 +50,8 @@ func TestPausedTask(t *testing.T) {
 	})
 }
 
-// TestRestartOfATask: the new task serves before the old one stops, whoever leads, unless
-// both would write one volume. Commands reach tasks without a quorum.
+// TestRestartOfATask checks that the new task serves before the old one stops, across leader
+// changes, unless both would write to one volume. Commands reach tasks without a quorum.
 func TestRestartOfATask(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		for service, options := range map[string]string{"web": "", "db": "--mount source=data,target=/data"} {

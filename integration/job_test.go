@@ -14,14 +14,14 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// aJob makes a service one.
+// aJob makes a service a replicated job.
 func aJob(completions, concurrent uint32) func(*clusterpb.ServiceSpec) {
 	return func(s *clusterpb.ServiceSpec) {
 		s.Mode = &clusterpb.ServiceSpec_ReplicatedJob{ReplicatedJob: &clusterpb.ReplicatedJobMode{Completions: completions, MaxConcurrent: concurrent}}
 	}
 }
 
-// completedSlots are those that have completed in the present run of a job.
+// completedSlots returns the slots that have completed in a job's current run.
 func completedSlots(s *state.State, svc *clusterpb.Service) map[uint32]bool {
 	slots := make(map[uint32]bool)
 	for t := range s.TasksOf(svc.GetId()) {
@@ -32,8 +32,8 @@ func completedSlots(s *state.State, svc *clusterpb.Service) map[uint32]bool {
 	return slots
 }
 
-// TestJobSurvivesLosingLeaders: each slot does its work, and only once, though
-// leaders die all the time.
+// TestJobSurvivesLosingLeaders checks that each slot runs exactly once despite repeated leader
+// crashes.
 func TestJobSurvivesLosingLeaders(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(_ context.Context, c *cluster.Cluster) {
 		c.Script("import", executortest.Behaviour{ExitAfter: 4 * time.Second})

@@ -12,20 +12,18 @@ import (
 	"github.com/muster/muster/tools/source"
 )
 
-// layers says who may import whom, in the notation of Go's own table
-// (go/build/deps_test.go). In
+// layers defines the allowed imports, in the notation of Go's own table (go/build/deps_test.go). In
 //
 //	a, b < c < d
 //
-// c may import a and b, and d may import c, a and b; "<" carries on from line
-// to line. What no "<" connects does not know each other: a and b do not.
+// c may import a and b, and d may import c, a and b; "<" is transitive across lines. Packages that
+// no "<" connects, such as a and b, may not import each other.
 //
-// A name is a package, a pattern or, in capitals, a group that only this table
-// knows. A pattern such as cli/* is each package directly in that directory
-// that has no line of its own: a new noun of the command line has its place
-// already. Packages of one pattern do not know each other.
+// A name is a package, a pattern or, in capitals, a group that exists only in this table. A pattern
+// such as cli/* matches each package directly in that directory that has no line of its own, so a
+// new CLI noun needs no entry. Packages that match the same pattern may not import each other.
 //
-// To change it is a design decision: docs/architecture.md draws it.
+// Changing the table is a design decision; docs/architecture.md has its diagram.
 const layers = `
 	# The contract: what is said on a wire, then the rules about it.
 	proto/call/v1 < proto/events/v1 < proto/*/v1;
@@ -189,8 +187,8 @@ const layers = `
 	NOTHING < tools/compat;
 `
 
-// apart is what nobody but the directory's own package may import, although it
-// stands below: the root composes parts, not the pieces of a part.
+// apart lists lower-layer packages that a package still may not import. The root composes
+// components, not their internal subpackages.
 var apart = map[string]string{
 	"cli/daemon":      "manager/allocator manager/allocator/* manager/orchestrator/*",
 	"cli/daemon/node": "manager/allocator manager/allocator/* manager/orchestrator/*",
@@ -214,8 +212,8 @@ func TestLayers(t *testing.T) {
 	}
 }
 
-// TestLayersExist fails for a line about nothing, which would be a typing
-// mistake. A pattern may stand for what comes.
+// TestLayersExist fails if the table names a package that does not exist, which would be a typo.
+// Patterns may match future packages.
 func TestLayersExist(t *testing.T) {
 	order := parseOrder(t, layers)
 	used := make(map[string]bool)
@@ -229,9 +227,8 @@ func TestLayersExist(t *testing.T) {
 	}
 }
 
-// TestLayersAreDrawn: the drawing in docs/architecture.md shows every
-// directory of the top and those directly in them, and the page leads to every
-// DESIGN.md.
+// TestLayersAreDrawn checks that the diagram in docs/architecture.md shows every directory of the
+// top two levels, and that the page links to every DESIGN.md.
 func TestLayersAreDrawn(t *testing.T) {
 	text, err := os.ReadFile("../docs/architecture.md")
 	if err != nil {
@@ -254,7 +251,7 @@ func TestLayersAreDrawn(t *testing.T) {
 	}
 }
 
-// ours returns what the code of pkg, tests left out, imports of this module.
+// ours returns the packages of this module that pkg imports, excluding tests.
 func ours(t *testing.T, pkg source.Package) (dirs []string) {
 	t.Helper()
 	all := make(map[string]bool)
@@ -301,8 +298,7 @@ func parseOrder(t *testing.T, table string) order {
 	return o
 }
 
-// place returns the name that dir has in the table: its own, else the longest
-// pattern that it matches, else "".
+// place returns dir's name in the table: dir itself, else the longest matching pattern, else "".
 func (o order) place(dir string) string {
 	if _, ok := o[dir]; ok {
 		return dir
@@ -316,7 +312,7 @@ func (o order) place(dir string) string {
 	return best
 }
 
-// below reports whether "<" leads from low to high.
+// below reports whether a chain of "<" connects low to high.
 func (o order) below(low, high string) bool {
 	return slices.ContainsFunc(o[high], func(name string) bool { return name == low || o.below(low, name) })
 }
@@ -331,7 +327,7 @@ func matches(patterns, dir string) bool {
 	return false
 }
 
-// why says in the table's terms why high may not import low.
+// why explains in the table's terms why high may not import low.
 func (o order) why(high, low string) string {
 	switch {
 	case high == low:

@@ -47,7 +47,7 @@ func TestServiceSurvivesLosingTheLeader(t *testing.T) {
 	})
 }
 
-// TestEveryManagerTakesCommands: those that do not lead hand them on.
+// TestEveryManagerTakesCommands checks that followers forward commands to the leader.
 func TestEveryManagerTakesCommands(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1)
@@ -63,7 +63,7 @@ func TestEveryManagerTakesCommands(t *testing.T) {
 	})
 }
 
-// TestMajorityLost: nothing can be changed, and everything runs on.
+// TestMajorityLost checks that writes fail and tasks keep running.
 func TestMajorityLost(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 4)
@@ -74,8 +74,7 @@ func TestMajorityLost(t *testing.T) {
 		for _, n := range others {
 			c.Crash(n)
 		}
-		// What was refused as unavailable may still be applied later, so it is the
-		// same as what is asked for below.
+		// A write rejected as unavailable may still be applied later, so it matches the request below.
 		_, err := services(c.On(leader)).ScaleService(ctx, &controlpb.ScaleServiceRequest{Service: "web", Replicas: 5})
 		if !errdefs.IsUnavailable(err) {
 			t.Errorf("write without a majority: %v, want unavailable", err)
@@ -93,18 +92,18 @@ func TestMajorityLost(t *testing.T) {
 	})
 }
 
-// TestCallHandedOnToALeaderThatFallsSilent: the manager that handed it on cuts
-// it off as soon as there is another leader; whoever asked asks again.
+// TestCallHandedOnToALeaderThatFallsSilent checks that the forwarding manager cancels the call as
+// soon as there is a new leader, so that the client can retry.
 func TestCallHandedOnToALeaderThatFallsSilent(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1)
 		leader := c.Leader()
 		other := c.Others(leader)[0]
-		// The connection is there, as after any call.
+		// Establish the connection, as any earlier call would.
 		if _, err := services(c.On(other)).ListServices(ctx, &controlpb.ListServicesRequest{}); err != nil {
 			t.Fatal(err)
 		}
-		c.Isolate(leader) // its power is gone: nobody says that it is
+		c.Isolate(leader) // like a power loss, with no notification
 		began := time.Now()
 		for {
 			_, err := services(c.On(other)).ScaleService(ctx, &controlpb.ScaleServiceRequest{Service: "web", Replicas: 2})

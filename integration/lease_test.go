@@ -65,7 +65,8 @@ func TestStarvedLeaderReplacesNothing(t *testing.T) {
 	}
 }
 
-// TestStarvedLeaderStillFindsADeadNode once it has recovered.
+// TestStarvedLeaderStillFindsADeadNode checks that a starved leader detects a dead node once it has
+// recovered.
 func TestStarvedLeaderStillFindsADeadNode(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Faults: true}, func(_ context.Context, c *cluster.Cluster) {
 		m1, w1 := c.Nodes["m1"], c.Nodes["w1"]
@@ -80,7 +81,8 @@ func TestStarvedLeaderStillFindsADeadNode(t *testing.T) {
 	})
 }
 
-// TestPlannedStopMovesNothing, also if the daemon has no session when it is stopped.
+// TestPlannedStopMovesNothing checks that a graceful stop moves no tasks, even if the daemon has no
+// session at the time.
 func TestPlannedStopMovesNothing(t *testing.T) {
 	const away = 20 * time.Second
 	restart := func(c *cluster.Cluster, nodes ...*cluster.Node) {

@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestLoginThroughAProvider follows an admin on m1, and Alice on a machine outside the cluster
-// whose context leads to a follower.
+// TestLoginThroughAProvider has an admin on m1, and Alice on a host outside the cluster whose
+// context points to a follower.
 func TestLoginThroughAProvider(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 2, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		t := c.T()
@@ -66,7 +66,7 @@ func TestLoginThroughAProvider(t *testing.T) {
 			provider.Answer(nil, refusal)
 			alice("auth login", 1, want)
 		}
-		provider.Break(func(w http.ResponseWriter, _ *http.Request) { // one answer for both requests
+		provider.Break(func(w http.ResponseWriter, _ *http.Request) { // one response for both requests
 			fmt.Fprintf(w, `{"issuer":%q, "device_authorization_endpoint":%[1]q, "interval":-1}`, provider.Issuer)
 		})
 		alice("auth login", 1, "asked every -1 seconds")
@@ -88,7 +88,7 @@ func TestLoginThroughAProvider(t *testing.T) {
 		admin("token create "+name, 1, "only by")
 		admin("user create oidc:bob@example.com", 2, "is reserved")
 
-		// A second login takes the place of the first, and a logout revokes it.
+		// A second login replaces the first, and a logout revokes it.
 		if alice("auth login", 0, ""); logins() != 1 {
 			t.Errorf("%d logins after the second", logins())
 		}
@@ -106,7 +106,7 @@ func TestLoginThroughAProvider(t *testing.T) {
 		admin("auth oidc revoke dev deployer,stack=shop", 1, "does not have the role")
 		alice("auth can-i deploy stack/shop", 1, "has viewer")
 
-		// Removing the provider also ends what is in progress.
+		// Removing the provider also ends calls in progress.
 		removed := make(chan cluster.Output, 1)
 		time.AfterFunc(time.Second, func() { removed <- c.Nodes["m1"].Muster(ctx, "auth", "oidc", "rm") })
 		alice("events", 1, "the login of user "+name+" expired")

@@ -28,7 +28,7 @@ const (
 	ready = clusterpb.NodeStatus_STATE_READY
 )
 
-// byWorker and byManager ask to join by the cluster's tokens.
+// byWorker and byManager return join requests with the cluster's tokens.
 func byWorker(c *cluster.Cluster) *nodepb.JoinClusterRequest {
 	return &nodepb.JoinClusterRequest{Token: c.Tokens.Worker}
 }
@@ -37,7 +37,7 @@ func byManager(c *cluster.Cluster) *nodepb.JoinClusterRequest {
 	return &nodepb.JoinClusterRequest{Token: c.Tokens.Manager, Availability: drain}
 }
 
-// voters are how many managers vote, as one of them knows.
+// voters returns the number of voting managers, as reported by one of them.
 func voters(ctx context.Context, t *testing.T, c *cluster.Cluster) (n int) {
 	t.Helper()
 	list, err := controlpb.NewNodeServiceClient(c.Control()).ListNodes(ctx, &controlpb.ListNodesRequest{})
@@ -70,7 +70,7 @@ func TestJoinAsWorker(t *testing.T) {
 		if err := n.Join(ctx, byWorker(c)); !errdefs.IsFailedPrecondition(err) {
 			t.Errorf("it joins again: %v", err)
 		}
-		// It is a member also after a restart.
+		// It is still a member after a restart.
 		before := ids(c.Serving("web"))
 		c.Crash(n)
 		c.Restart(n)
@@ -81,7 +81,7 @@ func TestJoinAsWorker(t *testing.T) {
 	})
 }
 
-// TestJoinAsManager: who joins as a manager votes, and may lead.
+// TestJoinAsManager checks that a node that joins as a manager votes and can become leader.
 func TestJoinAsManager(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1)
@@ -105,7 +105,7 @@ func TestJoinAsManager(t *testing.T) {
 	})
 }
 
-// TestJoinRefused leaves neither side with anything.
+// TestJoinRefused checks that a rejected join leaves no state on either side.
 func TestJoinRefused(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Idle: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		n, other := c.Nodes["i1"], c.Nodes["i2"]
@@ -147,7 +147,7 @@ func TestJoinRefused(t *testing.T) {
 	})
 }
 
-// nodesOf lists the nodes that m1 knows.
+// nodesOf lists the nodes in m1's state.
 func nodesOf(c *cluster.Cluster) (list []string) {
 	for n := range c.StateOn(c.Nodes["m1"]).Nodes() {
 		list = append(list, n.GetId())
@@ -176,8 +176,8 @@ func invoke(ctx context.Context, conn *grpc.ClientConn, method string) error {
 	return ask(ctx, conn, method, &emptypb.Empty{})
 }
 
-// TestEveryMethodKeepsItsCallers asks everything that the control port of a
-// manager that leads, of one that does not, and of a worker answers.
+// TestEveryMethodKeepsItsCallers calls every method on the control ports of a leader, a follower
+// and a worker.
 func TestEveryMethodKeepsItsCallers(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		w1 := c.Nodes["w1"]
@@ -215,8 +215,8 @@ func TestEveryMethodKeepsItsCallers(t *testing.T) {
 	})
 }
 
-// TestRemovedNodeIsRefused: its certificate is good for nothing any more, on a
-// connection that was made before too.
+// TestRemovedNodeIsRefused checks that a removed node's certificate is rejected, even on existing
+// connections.
 func TestRemovedNodeIsRefused(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 2)
@@ -258,7 +258,7 @@ func TestRemovedNodeIsRefused(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		// It can leave what it is no part of, and join again as another node.
+		// It can still leave, and join again as a new node.
 		old := w1.ID
 		if err := w1.Leave(ctx, true); err != nil {
 			t.Errorf("leave: %v", err)
@@ -272,7 +272,7 @@ func TestRemovedNodeIsRefused(t *testing.T) {
 	})
 }
 
-// TestWorkerLeaves moves its tasks first.
+// TestWorkerLeaves checks that a leaving worker's tasks are moved first.
 func TestWorkerLeaves(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(ctx context.Context, c *cluster.Cluster) {
 		six(c)
@@ -309,7 +309,7 @@ func TestWorkerLeaves(t *testing.T) {
 	})
 }
 
-// TestManagersLeave: one after the other, the leader first, down to the last.
+// TestManagersLeave has managers leave one by one, the leader first, down to the last.
 func TestManagersLeave(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1)
@@ -336,8 +336,8 @@ func TestManagersLeave(t *testing.T) {
 	})
 }
 
-// TestManagerThatHasToStay: with one of three managers gone no other may leave,
-// and one that is refused keeps its tasks and the lead.
+// TestManagerThatHasToStay checks that with one of three managers down, no other may leave. A
+// manager whose leave is rejected keeps its tasks and leadership.
 func TestManagerThatHasToStay(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		leader := c.Leader()
@@ -365,7 +365,7 @@ func TestManagerThatHasToStay(t *testing.T) {
 	})
 }
 
-// TestForcedNewCluster: of three managers two are lost for good.
+// TestForcedNewCluster recovers from the permanent loss of two of three managers.
 func TestForcedNewCluster(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 2)
@@ -389,8 +389,8 @@ func TestForcedNewCluster(t *testing.T) {
 	})
 }
 
-// TestWipedManager: a manager that lost its disk is not the one that voted at
-// its address, is told so at once, and what to do.
+// TestWipedManager checks that a manager that lost its disk is not treated as the former voter at
+// its address. Its join fails immediately, with the remedy.
 func TestWipedManager(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1)

@@ -18,14 +18,14 @@ import (
 // jobModel is the part of the model about runs, pauses and dependencies.
 type jobModel struct{ *model }
 
-// tickPeriod is that of the scheduled job, far longer than an election.
+// tickPeriod is the scheduled job's period, far longer than an election.
 const tickPeriod = 20 * time.Second
 
-// schedule creates a job that runs through all that happens. Services may depend on it.
+// schedule creates a scheduled job that runs throughout the test. Services may depend on it.
 func (m jobModel) schedule() {
 	m.Script("tick", executortest.Behaviour{ExitAfter: 2 * time.Second})
 	m.CreateService("tick", 0, scheduled(fmt.Sprint("@every ", tickPeriod)), func(s *clusterpb.ServiceSpec) {
-		s.Job.Overlap = clusterpb.JobPolicy_OVERLAP_REPLACE // so that each time has a run
+		s.Job.Overlap = clusterpb.JobPolicy_OVERLAP_REPLACE // so that every scheduled time gets a run
 	})
 }
 
@@ -73,8 +73,8 @@ func (m jobModel) depend() string {
 	return "let " + name + " depend on tick"
 }
 
-// end resumes what is paused and ends the schedule. Each of its times must have had
-// one run, unless it had passed before the previous run could begin.
+// end resumes paused services and ends the schedule. Each scheduled time must have had one run,
+// unless it passed before the previous run could start.
 func (m jobModel) end() {
 	m.t.Helper()
 	for name, w := range m.services {

@@ -17,9 +17,9 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// What the model of TestModel does to networks.
+// Network operations of TestModel's model.
 
-// someNetworks returns the names of any networks that there are.
+// someNetworks returns the names of a random subset of the existing networks.
 func (m *model) someNetworks() string {
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(m.networks)) {
@@ -45,8 +45,8 @@ func (m *model) addNetwork() string {
 	return "create network " + name
 }
 
-// removeNetwork is refused while a service names the network, and for as long as
-// tasks are in it afterwards.
+// removeNetwork expects a rejection while a service references the network or tasks are still
+// attached to it.
 func (m *model) removeNetwork() string {
 	name := m.anyNetwork()
 	used := false
@@ -66,7 +66,7 @@ func (m *model) removeNetwork() string {
 	return "remove network " + name
 }
 
-// connect puts a service into other networks.
+// connect changes a service's networks.
 func (m *model) connect() string {
 	name, to := m.name(), m.someNetworks()
 	what := "connect " + name + " to " + to
@@ -84,7 +84,7 @@ func inNetworks(names string) func(*clusterpb.ServiceSpec) {
 	return func(s *clusterpb.ServiceSpec) { s.Task.Networks = storetest.Networks(strings.Fields(names)...) }
 }
 
-// namedBy returns the networks that a service's spec names, in order.
+// namedBy returns the networks in a service's spec, sorted.
 func namedBy(svc *clusterpb.Service) string {
 	var names []string
 	for _, a := range svc.GetSpec().GetTask().GetNetworks() {
@@ -94,8 +94,7 @@ func namedBy(svc *clusterpb.Service) string {
 	return strings.Join(names, " ")
 }
 
-// connectedTo returns the networks that a task is in, beside that of published
-// ports, in order.
+// connectedTo returns a task's networks except the ingress network, sorted.
 func connectedTo(s *state.State, t *clusterpb.Task) string {
 	var names []string
 	for _, a := range t.GetAttachments() {
@@ -108,8 +107,7 @@ func connectedTo(s *state.State, t *clusterpb.Task) string {
 	return strings.Join(names, " ")
 }
 
-// compareNames holds what the tasks of a node find by name, and behind it, against
-// the tasks that serve.
+// compareNames compares a node's DNS results and VIP endpoints with the serving tasks.
 func (m *model) compareNames(s *state.State, n *cluster.Node) {
 	m.t.Helper()
 	for svc := range s.Services() {
@@ -134,7 +132,7 @@ func (m *model) compareNames(s *state.State, n *cluster.Node) {
 			var virtual []netip.Addr
 			for _, a := range t.GetAttachments() {
 				if in := addressesIn(svc.GetVirtual(), a.GetNetworkId()); len(in) > 0 {
-					virtual = append(virtual, in[0]) // of IPv4
+					virtual = append(virtual, in[0]) // the IPv4 address
 				}
 			}
 			found := n.Names.Ask(t.GetId(), svc.GetSpec().GetName())

@@ -10,13 +10,13 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// What the model of TestModel does to placement.
+// Placement operations of TestModel's model.
 
-// modelCores is what each task of the model reserves: all of them fit on one node.
+// modelCores is the CPU reservation of each model task. All tasks fit on one node.
 const modelCores = 1
 
-// crowd lets an urgent service take whole nodes for a while, during which something
-// happens to the leader. The tasks that it preempts must come back by themselves.
+// crowd has a high-priority service occupy entire nodes for a while, during which the leader is
+// disrupted. The preempted tasks must come back automatically.
 func crowd(m *model) string {
 	n := uint32(len(m.Nodes) - m.r.IntN(3))
 	m.CreateService("urgent", n, reserveCores(nodeCores), func(s *clusterpb.ServiceSpec) { s.Priority = 1 })
@@ -26,7 +26,7 @@ func crowd(m *model) string {
 	return fmt.Sprintf("take %d nodes by preemption, and %s", n, meanwhile)
 }
 
-// rebalance changes nothing of what a service should be.
+// rebalance does not change a service's desired state.
 func rebalance(m *model) string {
 	name := m.name()
 	_, err := services(m.Control()).RebalanceService(m.ctx, &controlpb.RebalanceServiceRequest{Service: name})

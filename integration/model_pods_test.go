@@ -45,7 +45,7 @@ func (m *model) unready() string {
 	return "fail the readiness checks on " + n.Name
 }
 
-// lasting returns the ids of the containers that run in a task that serves.
+// lasting returns the IDs of the containers that run in a serving task.
 func lasting(t *clusterpb.Task) (ids []string) {
 	for _, c := range t.GetSpec().GetContainers() {
 		if c.GetRole() != pod.Init {
@@ -55,8 +55,7 @@ func lasting(t *clusterpb.Task) (ids []string) {
 	return ids
 }
 
-// checkPodOrder holds every state that the cluster was in against the order in the pods of
-// aPod.
+// checkPodOrder checks the container order of aPod's pods in every state of the cluster's history.
 func checkPodOrder(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
 	for s := range c.History() {

@@ -25,10 +25,10 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// TestModel does whatever users and machines may do, at random, beside a model
-// of what services there should be. The harness checks every state on the way;
-// at the end, once all machines are well, the cluster must be what the model
-// says. MUSTER_TEST_STEPS makes it longer, MUSTER_TEST_SEED repeats a run.
+// TestModel applies random user operations and host faults, and keeps a model of the expected
+// services. The harness checks every intermediate state. At the end, once all hosts are healthy,
+// the cluster must match the model. MUSTER_TEST_STEPS lengthens the run, and MUSTER_TEST_SEED
+// repeats one.
 func TestModel(t *testing.T) {
 	steps := 60
 	if n, err := strconv.Atoi(os.Getenv("MUSTER_TEST_STEPS")); err == nil {
@@ -56,7 +56,7 @@ func TestModel(t *testing.T) {
 	}
 }
 
-// model is what the cluster should be.
+// model is the expected state of the cluster.
 type model struct {
 	*cluster.Cluster
 	t   *testing.T
@@ -64,24 +64,24 @@ type model struct {
 	r   *rand.Rand
 
 	services map[string]want
-	networks map[string]bool // that there are
-	// ill is a manager that is down or cut off: never more than one of three.
+	networks map[string]bool // existing networks
+	// ill is a manager that is down or partitioned, at most one of three.
 	ill *cluster.Node
 }
 
-// want is what a service should be.
+// want is the expected state of a service.
 type want struct {
 	replicas uint32
 	image    string
 	port     uint32 // 0 is none
 	networks string // names, in order
-	global   bool   // one on each node, of which all are well in the end
+	global   bool   // one task per node; all nodes are healthy in the end
 	job      bool   // replicas are completions
 	pod      bool   // with an init container and a sidecar
 	paused   bool   // to zero
 }
 
-// step does one thing.
+// step performs one random operation.
 func (m *model) step() {
 	m.t.Helper()
 	jobs := jobModel{m}
@@ -200,7 +200,7 @@ func (m *model) restart() string {
 	return what
 }
 
-// changed notes a change, which only a service that is missing may refuse.
+// changed records a change, which may fail only if the service does not exist.
 func (m *model) changed(what, name string, err error, edit func(*want)) {
 	m.t.Helper()
 	w, exists := m.services[name]
@@ -216,7 +216,7 @@ func (m *model) changed(what, name string, err error, edit func(*want)) {
 	}
 }
 
-// node returns any node, or any worker.
+// node returns a random node whose name starts with prefix.
 func (m *model) node(prefix string) *cluster.Node {
 	var all []*cluster.Node
 	for _, n := range m.Nodes {
@@ -258,7 +258,7 @@ func (m *model) isolate() string {
 	return "isolate " + n.Name
 }
 
-// repair makes a worker, or the manager that is ill, well again.
+// repair restores a worker or the failed manager.
 func (m *model) repair() string {
 	n := m.node("w")
 	if m.ill != nil && m.r.IntN(2) == 0 {
@@ -268,7 +268,7 @@ func (m *model) repair() string {
 	return "repair " + n.Name
 }
 
-// leaderAway does something to the leader, or to another manager.
+// leaderAway disrupts the leader or another manager.
 func (m *model) leaderAway() string {
 	if m.ill != nil {
 		m.Restart(m.ill)
@@ -297,7 +297,7 @@ func (m *model) leaderAway() string {
 	}
 }
 
-// endTask makes a process end as by a bug of its own.
+// endTask makes a process exit on its own, as if from a bug.
 func (m *model) endTask() string {
 	n := m.node("w")
 	running := n.Runtime.Running()
@@ -309,7 +309,7 @@ func (m *model) endTask() string {
 	return fmt.Sprintf("end task %s on %s", id, n.Name)
 }
 
-// converge makes every machine well and compares.
+// converge restores every host and compares the cluster with the model.
 func (m *model) converge() {
 	m.t.Helper()
 	for _, n := range m.Nodes {
@@ -336,7 +336,7 @@ func (m *model) converge() {
 	checkPodOrder(m.t, m.Cluster)
 }
 
-// seen returns the services of which all tasks serve.
+// seen returns the observed state of each service.
 func (m *model) seen() map[string]want {
 	s, seen := m.State(), make(map[string]want)
 	for svc := range s.Services() {
@@ -353,7 +353,7 @@ func (m *model) seen() map[string]want {
 			case lifecycle.Serving(t) && pod.Main(t.GetSpec()).GetImage() == w.image && connectedTo(s, t) == w.networks:
 				w.replicas++
 			case !lifecycle.Ended(t.GetStatus().GetState()):
-				w.replicas += 1000 // one that should not be there
+				w.replicas += 1000 // an unexpected task
 			}
 		}
 		if st := svc.GetUpdate().GetState(); st != 0 && st != completed {
@@ -364,7 +364,7 @@ func (m *model) seen() map[string]want {
 	return seen
 }
 
-// compareNodes holds containers and meshes against the tasks that serve.
+// compareNodes compares containers and meshes with the serving tasks.
 func (m *model) compareNodes() {
 	m.t.Helper()
 	s := m.State()

@@ -16,7 +16,7 @@ import (
 
 var elsewhere = netip.MustParseAddr("192.0.2.77")
 
-// moves has a node that got another address say so.
+// moves gives a node a new address and has it announce the move.
 func moves(ctx context.Context, t *testing.T, n *cluster.Node, r *nodepb.MoveNodeRequest) {
 	t.Helper()
 	n.Readdress(elsewhere)
@@ -26,8 +26,7 @@ func moves(ctx context.Context, t *testing.T, n *cluster.Node, r *nodepb.MoveNod
 	}
 }
 
-// known waits until the cluster has the node, ready, at its address, and no
-// manager counts on the old one.
+// known waits until the node is ready at its address and no manager uses the old one.
 func known(c *cluster.Cluster, n *cluster.Node) {
 	c.Eventually(n.Name+" to be ready at "+n.ControlAddr(), func() bool {
 		s, _ := c.State().Node(n.ID)
@@ -38,8 +37,8 @@ func known(c *cluster.Cluster, n *cluster.Node) {
 	})
 }
 
-// TestNodeMoves: a machine that got another address goes on as the node that it
-// was, with its tasks, its vote and its lead.
+// TestNodeMoves checks that a host with a new address keeps its node identity, tasks, vote and
+// leadership.
 func TestNodeMoves(t *testing.T) {
 	for name, which := range map[string]func(*cluster.Cluster) *cluster.Node{
 		"a worker":     func(c *cluster.Cluster) *cluster.Node { return c.Nodes["w1"] },
@@ -84,7 +83,8 @@ func follower(c *cluster.Cluster) *cluster.Node {
 	return nil
 }
 
-// TestOnlyManagerMoves: its workers know no manager any more and have to be told.
+// TestOnlyManagerMoves checks that workers can be given the new address, without which they can
+// reach no manager.
 func TestOnlyManagerMoves(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1)
@@ -104,7 +104,7 @@ func TestOnlyManagerMoves(t *testing.T) {
 	})
 }
 
-// TestMoveOfWhoIsInNoCluster tells that there is nothing to move.
+// TestMoveOfWhoIsInNoCluster checks that a move fails on a node that is not in a cluster.
 func TestMoveOfWhoIsInNoCluster(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		if _, err := c.Nodes["i1"].Local().MoveNode(ctx, &nodepb.MoveNodeRequest{}); !errdefs.IsFailedPrecondition(err) {
@@ -113,7 +113,7 @@ func TestMoveOfWhoIsInNoCluster(t *testing.T) {
 	})
 }
 
-// TestNodeAnnouncesItsNewAddress: a manager does so by itself.
+// TestNodeAnnouncesItsNewAddress checks that a manager announces its new address automatically.
 func TestNodeAnnouncesItsNewAddress(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3}, func(ctx context.Context, c *cluster.Cluster) {
 		m3 := c.Nodes["m3"]
@@ -123,8 +123,8 @@ func TestNodeAnnouncesItsNewAddress(t *testing.T) {
 	})
 }
 
-// TestCopyOfANodeHalts: it neither leads nor takes the node's place, and it leaves without
-// taking the original along.
+// TestCopyOfANodeHalts checks that a cloned node neither becomes leader nor replaces the original,
+// and that it can leave without removing the original.
 func TestCopyOfANodeHalts(t *testing.T) {
 	const refusal = "this machine has a copy of its state directory"
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
@@ -149,7 +149,8 @@ func TestCopyOfANodeHalts(t *testing.T) {
 			c.Restart(original)
 			leave(original)
 
-			// One that starts while the original is away finds out at its next look, or when it is asked.
+			// A clone that starts while the original is down detects it at its next check, or on a
+			// request.
 			begin(original, clone, original)
 			time.Sleep(16 * time.Second)
 			o.run(clone, "service create -d nginx", 1, refusal)

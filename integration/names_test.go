@@ -15,10 +15,9 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// TestCallsByNameDuringAnUpdate: app calls db by its name all the time, on every
-// node, while db is updated, scaled and moved. Whoever it finds lives, and no
-// table leads to a task that was told to stop, though kernels and resolvers are
-// slow.
+// TestCallsByNameDuringAnUpdate has app call db by name continuously, on every node, while db is
+// updated, scaled and moved. Every resolved task must be running, and no table may route to a task
+// that was signaled to stop, despite slow kernels and resolvers.
 func TestCallsByNameDuringAnUpdate(t *testing.T) {
 	for name, mode := range map[string]clusterpb.ServiceSpec_EndpointMode{
 		"by an address of its own": clusterpb.ServiceSpec_ENDPOINT_MODE_VIP,
@@ -67,7 +66,7 @@ func TestCallsByNameDuringAnUpdate(t *testing.T) {
 	}
 }
 
-// callAll has each task of app call a service, again and again until over.
+// callAll has each task of app call a service repeatedly until over returns true.
 func callAll(t *testing.T, c *cluster.Cluster, service string, over func() bool) {
 	t.Helper()
 	calls := 0

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// owned are names by which a rule was judged in many places once. Who has such
-// a question asks the owner; only the packages named beside it, each for its
-// reason, use the name itself.
+// owned lists identifiers that were once used to implement the same rule in many places. Other code
+// must call the owner package. Only the packages in also may use the identifier directly, each for
+// the stated reason.
 var owned = []struct {
 	name, owner string
 	also        map[string]string
@@ -20,7 +20,7 @@ var owned = []struct {
 	}},
 	{`"github.com/distribution/reference"`, "proto/image", nil},
 	{`"google.golang.org/grpc/metadata"`, "proto/call", map[string]string{"manager/forward": "hands trailers on unread"}},
-	{".ListNodes(", "cli/command", nil}, // all pages of it; so of the next four
+	{".ListNodes(", "cli/command", nil}, // reads all pages, as for the next four
 	{".ListServices(", "cli/command", nil},
 	{".ListTasks(", "cli/command", nil},
 	{".ListImages(", "cli/command", nil},
@@ -55,7 +55,7 @@ var owned = []struct {
 	}},
 }
 
-// TestRulesHaveOneOwner: what only tests use may use any name.
+// TestRulesHaveOneOwner exempts test-only packages, which may use any identifier.
 func TestRulesHaveOneOwner(t *testing.T) {
 	used := make(map[string]bool)
 	for _, pkg := range load(t) {

@@ -12,8 +12,8 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// TestPagesAcrossManagers: a list that one manager began goes on at another, and
-// a token that is none is refused on the wire.
+// TestPagesAcrossManagers checks that a listing started on one manager continues on another, and
+// that the API rejects an invalid page token.
 func TestPagesAcrossManagers(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3}, func(ctx context.Context, c *cluster.Cluster) {
 		for i := range 5 {

@@ -13,14 +13,14 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// nodeCores is how many cores each machine of the cluster has.
+// nodeCores is the number of cores on each node.
 const nodeCores = 64
 
 func reserveCores(n int64) func(*clusterpb.ServiceSpec) {
 	return func(s *clusterpb.ServiceSpec) { s.Task.Reservations = &clusterpb.Resources{NanoCpus: n * 1e9} }
 }
 
-// killLeaders ends one leader after the other, each after a few more log entries.
+// killLeaders crashes n leaders in turn, each after a few more log entries.
 func killLeaders(c *cluster.Cluster, n uint64) {
 	for entries := range n {
 		leader := c.Leader()
@@ -30,8 +30,8 @@ func killLeaders(c *cluster.Cluster, n uint64) {
 	}
 }
 
-// checkPreemptions holds every preemption there ever was against the priorities, and
-// every node against its cores. It returns how many victims there were.
+// checkPreemptions checks that every preemption in the history respects priorities and that no
+// node's cores were overcommitted. It returns the number of victims.
 func checkPreemptions(c *cluster.Cluster) int {
 	c.T().Helper()
 	victims, priority := make(map[string]bool), make(map[string]int32) // by task
@@ -60,8 +60,8 @@ func checkPreemptions(c *cluster.Cluster) int {
 	return len(victims)
 }
 
-// TestPreemptionWhileLeadersDie stops as many tasks as the budget allows, once and
-// only once; they come back when there is room.
+// TestPreemptionWhileLeadersDie checks that as many tasks are preempted as the budget allows,
+// exactly once. They come back when capacity is available.
 func TestPreemptionWhileLeadersDie(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		c.Script("v1", executortest.Behaviour{StopDelay: 8 * time.Second})

@@ -27,7 +27,7 @@ func aPod(c *cluster.Cluster) func(*clusterpb.ServiceSpec) {
 	}
 }
 
-// replaceLeader crashes the leader and brings it back once another one leads.
+// replaceLeader crashes the leader and restarts it once a new leader is elected.
 func replaceLeader(c *cluster.Cluster) {
 	leader := c.Leader()
 	c.Crash(leader)
@@ -35,8 +35,8 @@ func replaceLeader(c *cluster.Cluster) {
 	c.Restart(leader)
 }
 
-// TestPodJobSurvivesLosingLeaders: each container of each pod runs once, and sidecars end
-// with the job, though leaders and the worker's daemon die all the time.
+// TestPodJobSurvivesLosingLeaders checks that each container of each pod runs once and that
+// sidecars stop with the job, while leaders and the worker's daemon crash repeatedly.
 func TestPodJobSurvivesLosingLeaders(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
 		worker := c.Nodes["w1"]
@@ -60,9 +60,9 @@ func TestPodJobSurvivesLosingLeaders(t *testing.T) {
 	})
 }
 
-// TestReadinessAndLiveness: a task that is not ready leaves the published port, the virtual
-// address and the names on every node and comes back, whoever leads. One that is not alive
-// is replaced.
+// TestReadinessAndLiveness checks that an unready task is removed from the published port, the VIP
+// and DNS on every node, and is added back later, regardless of the leader. A task that fails its
+// liveness check is replaced.
 func TestReadinessAndLiveness(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		if out := c.Leader().Muster(ctx, "network", "create", "back"); out.Status != 0 {
@@ -129,8 +129,8 @@ func TestRolloutWaitsForReadiness(t *testing.T) {
 	})
 }
 
-// TestReadinessIsRestated: managers learn of a change of readiness that a daemon saved but
-// could not report before it died.
+// TestReadinessIsRestated checks that managers receive a readiness change that a daemon saved but
+// could not report before it crashed.
 func TestReadinessIsRestated(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1, aPod(c), func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Readiness.Interval = seconds(0.2) })

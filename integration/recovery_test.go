@@ -23,7 +23,7 @@ import (
 	"github.com/muster/muster/raftstore/backup"
 )
 
-// archive is a backup of the cluster as it is now, without encryption.
+// archive returns an unencrypted backup of the current cluster state.
 func (o operator) archive() string {
 	o.T().Helper()
 	var b bytes.Buffer
@@ -33,7 +33,7 @@ func (o operator) archive() string {
 	return b.String()
 }
 
-// restore restores an archive on a machine, and returns the output.
+// restore restores an archive on a host and returns the output.
 func (o operator) restore(name, archive, options, want string) string {
 	o.T().Helper()
 	out := o.enter(name, archive, "swarm restore - "+options, 0, want)
@@ -45,8 +45,8 @@ func (o operator) restore(name, archive, options, want string) string {
 	return out
 }
 
-// serve creates the service web, and returns a check that just its containers run on the
-// workers, since they were first started.
+// serve creates the service web. The returned function checks that only its containers run on the
+// workers and that none was restarted.
 func (o operator) serve(replicas uint32, workers ...string) (undisturbed func()) {
 	o.T().Helper()
 	o.CreateService("web", replicas)
@@ -54,7 +54,7 @@ func (o operator) serve(replicas uint32, workers ...string) (undisturbed func())
 	want := slices.Sorted(slices.Values(ids(o.Serving("web"))))
 	return func() {
 		o.T().Helper()
-		time.Sleep(20 * time.Second) // for what must not happen
+		time.Sleep(20 * time.Second) // allow time for unwanted changes
 		var running []string
 		for _, name := range workers {
 			for _, task := range o.Nodes[name].Runtime.Running() {
@@ -69,7 +69,8 @@ func (o operator) serve(replicas uint32, workers ...string) (undisturbed func())
 	}
 }
 
-// awaitSessions waits until the cluster has told these nodes of the recovery, and they hold its state.
+// awaitSessions waits until these nodes have been notified of the recovery and have applied the
+// recovered state.
 func (o operator) awaitSessions(within time.Duration, names ...string) {
 	o.T().Helper()
 	o.Within(within, "nodes to follow the recovered cluster", func() bool {
@@ -81,8 +82,8 @@ func (o operator) awaitSessions(within time.Duration, names ...string) {
 	})
 }
 
-// TestRecover: two of three managers are lost, and come back as a quorum of their own while
-// the recovered one is away.
+// TestRecover loses two of three managers. They return and form their own quorum while the
+// recovered manager is down.
 func TestRecover(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		o, m1, m2, m3 := operator{c}, c.Nodes["m1"], c.Nodes["m2"], c.Nodes["m3"]
@@ -93,7 +94,7 @@ func TestRecover(t *testing.T) {
 
 		c.PowerOff(m2)
 		c.PowerOff(m3)
-		m1.Readdress(netip.MustParseAddr("198.51.100.77")) // too far to move by itself
+		m1.Readdress(netip.MustParseAddr("198.51.100.77")) // too far to move automatically
 		o.enter("m1", "", "swarm recover --dry-run", 0, `(?s)m2 .*manager +unreachable.*w1 .*worker +answers.*Any later write is lost.*Nothing was changed`)
 		o.run(m1, "swarm recover --advertise-addr 203.0.113.1", 2, "on no interface of this host")
 		o.run(m1, "swarm health", 1, "quorum")
@@ -104,7 +105,7 @@ func TestRecover(t *testing.T) {
 		c.Crash(m1)
 		c.Restart(m2)
 		c.Restart(m3)
-		c.Crash(c.Nodes["w1"]) // what it was told is on its disk
+		c.Crash(c.Nodes["w1"]) // the notification is persisted
 		c.Restart(c.Nodes["w1"])
 		o.run(m2, "service rm web", 0, "web")
 		undisturbed()
@@ -122,8 +123,8 @@ func TestRecover(t *testing.T) {
 	})
 }
 
-// TestFormerManagersAreNotHeard: while the recovered manager has no leader, it would hear
-// any other that has a certificate.
+// TestFormerManagersAreNotHeard checks that a recovered manager rejects former managers. Without a
+// leader it would otherwise accept any manager with a certificate.
 func TestFormerManagersAreNotHeard(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		o, m1, m2, w1 := operator{c}, c.Nodes["m1"], c.Nodes["m2"], c.Nodes["w1"]
@@ -143,7 +144,7 @@ func TestFormerManagersAreNotHeard(t *testing.T) {
 		}
 		c.Restart(w1)
 
-		// Nor can it take nodes back.
+		// A former manager cannot take nodes back either.
 		conn, err := w1.Connect(m1, former)
 		if err != nil {
 			c.T().Fatal(err)
@@ -154,7 +155,7 @@ func TestFormerManagersAreNotHeard(t *testing.T) {
 			c.T().Errorf("a demoted manager announces a recovery: %v", err)
 		}
 
-		// One that was removed meanwhile halts, also after a restart.
+		// A manager that was removed in the meantime halts, even after a restart.
 		o.run(m1, "node rm --force m2", 0, "")
 		c.Restart(m2)
 		c.Eventually("m2 to halt", func() bool { return c.StateOn(m2) == nil })
@@ -167,8 +168,8 @@ func TestFormerManagersAreNotHeard(t *testing.T) {
 	})
 }
 
-// TestRemovedManagerIsNotRecovered: to one that was removed while it was off, the others
-// seem lost. Its recovery would make a second cluster.
+// TestRemovedManagerIsNotRecovered covers a manager that was removed while powered off. To it the
+// other managers appear lost, but recovering it would create a second cluster.
 func TestRemovedManagerIsNotRecovered(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3}, func(_ context.Context, c *cluster.Cluster) {
 		o, m3 := operator{c}, c.Nodes["m3"]
@@ -211,7 +212,7 @@ func TestRecoverWithAShorterLog(t *testing.T) {
 			c.Destroy(c.Nodes[name])
 		}
 		c.Restart(m1)
-		c.Isolate(m2) // or it would send its log while it leads
+		c.Isolate(m2) // or it would replicate its log while still leader
 		time.Sleep(time.Second)
 		c.Heal(m2)
 		o.run(m1, "swarm recover", 1, "swarm unlock")
@@ -234,8 +235,8 @@ func TestRecoverWithAShorterLog(t *testing.T) {
 	})
 }
 
-// TestRestore: nodes and services have come and gone since the backup, and the only manager
-// comes back after its cluster was restored on another machine.
+// TestRestore restores a backup after nodes and services were added and removed. The only manager
+// returns after its cluster was restored on another host.
 func TestRestore(t *testing.T) {
 	cfg := cluster.Config{Managers: 1, Workers: 3, Idle: 2, Spec: &clusterpb.ClusterSpec{Autolock: true}}
 	cluster.Run(t, cfg, func(ctx context.Context, c *cluster.Cluster) {
@@ -258,7 +259,7 @@ func TestRestore(t *testing.T) {
 			`(?s)m1 .*unreachable.*i2 .*joined later.*w1 .*has seen later writes.*w3 .*is removed.*3 of late.*Nothing was changed`)
 		o.enter("i1", "", "info", 0, "Swarm: inactive")
 
-		// The second time is as after a crash: nodes have followed a manager that is gone.
+		// The second pass simulates a crash: nodes have followed a manager that is gone.
 		for range 2 {
 			c.Crash(i1)
 			i1.Wipe()
@@ -278,13 +279,14 @@ func TestRestore(t *testing.T) {
 		o.awaitVoters("i1", "m1")
 		undisturbed()
 
-		// The low-water mark moves again: a task waits for it, but not until its time is over.
+		// The low-water mark advances again, so a task that waits for it does not have to time out.
 		o.run(m1, "service scale -d web=1", 0, "")
 		c.Within(3*time.Second, "a task to stop", func() bool { return len(c.Nodes["w1"].Runtime.Running())+len(c.Nodes["w2"].Runtime.Running()) == 1 })
 	})
 }
 
-// TestRestoreAfterAYear: on a new disk in the manager's machine. Every certificate has expired.
+// TestRestoreAfterAYear restores onto a new disk in the manager's host. Every certificate has
+// expired.
 func TestRestoreAfterAYear(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		o, m1, w1 := operator{c}, c.Nodes["m1"], c.Nodes["w1"]
@@ -332,7 +334,8 @@ func TestRestoreOfACopyOrOfGarbage(t *testing.T) {
 	})
 }
 
-// TestCopyHasTheLastState: a machine has halted as a copy of the only manager, which is then lost.
+// TestCopyHasTheLastState covers a host that halted as a copy of the only manager, which is then
+// lost.
 func TestCopyHasTheLastState(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 1}, func(_ context.Context, c *cluster.Cluster) {
 		o, m1, i1 := operator{c}, c.Nodes["m1"], c.Nodes["i1"]
@@ -352,7 +355,8 @@ func TestCopyHasTheLastState(t *testing.T) {
 	})
 }
 
-// TestRestoreRemovesNoVolume: the backup says to remove a volume that was made anew since.
+// TestRestoreRemovesNoVolume restores a backup with a pending removal of a volume that has since
+// been recreated.
 func TestRestoreRemovesNoVolume(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 1}, func(_ context.Context, c *cluster.Cluster) {
 		o, m1, w1 := operator{c}, c.Nodes["m1"], c.Nodes["w1"]

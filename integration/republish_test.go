@@ -14,9 +14,9 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// TestPublishedPortsLeadElsewhere: the network of published ports is made anew while
-// services run. Each node answers by the new one, through a change of leader and new
-// daemons, and what had an address of the old one keeps it until it is replaced.
+// TestPublishedPortsLeadElsewhere recreates the ingress network while services run. Every node
+// routes through the new network, across a leader change and daemon restarts. A task with an
+// address in the old network keeps it until the task is replaced.
 func TestPublishedPortsLeadElsewhere(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		old, next := netip.MustParsePrefix("10.128.0.0/16"), netip.MustParsePrefix("10.11.0.0/16")
@@ -27,7 +27,7 @@ func TestPublishedPortsLeadElsewhere(t *testing.T) {
 		c.CreateService("web", 3, publish(http))
 		c.CreateService("plain", 2)
 		c.Eventually("both to serve", func() bool { return len(c.Serving("web")) == 3 && len(c.Serving("plain")) == 2 })
-		// answered reports whether each node leads the port to all tasks of web, in that subnet.
+		// answered reports whether every node routes the port to all tasks of web, in the given subnet.
 		answered := func(in netip.Prefix) bool {
 			for _, n := range c.Nodes {
 				for _, task := range c.Serving("web") {

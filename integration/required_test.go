@@ -21,8 +21,8 @@ import (
 	callpb "github.com/muster/muster/proto/call/v1"
 )
 
-// optional are the texts, words and messages that any request, or the one named,
-// may lack, each with what that means.
+// optional lists the string, enum and message fields that any request, or the named request, may
+// omit. Each value is the meaning of omitting the field.
 var optional = map[string]string{
 	"advertise_addr":                        "the one address that the machine has",
 	"availability":                          "active",
@@ -98,8 +98,7 @@ var optional = map[string]string{
 	"SetAutoscaleRequest.policy":            "autoscaling is switched off",
 }
 
-// requests calls f with the name of each method that is asked one request, and
-// an empty one.
+// requests calls f with the name and an empty request of each method that takes a single request.
 func requests(t *testing.T, f func(method string, rule call.Rule, empty protoreflect.Message)) {
 	t.Helper()
 	methods(func(name string, rule call.Rule) {
@@ -125,8 +124,8 @@ func isRequired(fd protoreflect.FieldDescriptor) bool {
 	return required
 }
 
-// TestEveryFieldOfARequestIsRequiredOrNot: what a request may lack was thought
-// about. Numbers and flags have a 0 that means something.
+// TestEveryFieldOfARequestIsRequiredOrNot checks that each request field is explicitly required or
+// optional. Numbers and booleans are exempt because their zero value is meaningful.
 func TestEveryFieldOfARequestIsRequiredOrNot(t *testing.T) {
 	unused := maps.Clone(optional)
 	requests(t, func(_ string, _ call.Rule, empty protoreflect.Message) {
@@ -155,7 +154,7 @@ func TestEveryFieldOfARequestIsRequiredOrNot(t *testing.T) {
 	}
 }
 
-// filled returns a request with what is required.
+// filled returns a request with all required fields set.
 func filled(empty protoreflect.Message) protoreflect.Message {
 	m := empty.New()
 	for i := range m.Descriptor().Fields().Len() {
@@ -166,7 +165,7 @@ func filled(empty protoreflect.Message) protoreflect.Message {
 	return m
 }
 
-// set gives a field, or the one element of a list, a value: text where it is one.
+// set sets a field, or appends one element to a list. String and bytes fields get text.
 func set(m protoreflect.Message, fd protoreflect.FieldDescriptor, text string) {
 	var v protoreflect.Value
 	switch fd.Kind() {
@@ -175,7 +174,7 @@ func set(m protoreflect.Message, fd protoreflect.FieldDescriptor, text string) {
 	case protoreflect.BytesKind:
 		v = protoreflect.ValueOfBytes([]byte(text))
 	case protoreflect.MessageKind:
-		m.Mutable(fd) // there, if empty
+		m.Mutable(fd) // present but empty
 		return
 	default:
 		v = protoreflect.ValueOfEnum(1)
@@ -187,7 +186,7 @@ func set(m protoreflect.Message, fd protoreflect.FieldDescriptor, text string) {
 	m.Set(fd, v)
 }
 
-// faulty returns requests that are to be refused, each with a word of why.
+// faulty returns invalid requests, keyed by part of the expected error message.
 func faulty(empty protoreflect.Message) map[string]protoreflect.Message {
 	bad := make(map[string]protoreflect.Message)
 	for i := range empty.Descriptor().Fields().Len() {
@@ -221,8 +220,8 @@ func faulty(empty protoreflect.Message) map[string]protoreflect.Message {
 	return bad
 }
 
-// within calls f with the way to each message in a message, and to each word in
-// those. Of ways that lead on for ever it goes the first steps.
+// within calls f with the path to each nested message and to each enum field in them. It follows
+// recursive paths only to a fixed depth.
 func within(d protoreflect.MessageDescriptor, path []protoreflect.FieldDescriptor, f func(path []protoreflect.FieldDescriptor, word protoreflect.FieldDescriptor)) {
 	f(path, nil)
 	for i := range d.Fields().Len() {
@@ -237,7 +236,7 @@ func within(d protoreflect.MessageDescriptor, path []protoreflect.FieldDescripto
 	}
 }
 
-// reach makes the messages on the way, and returns the last.
+// reach creates the messages along path and returns the last one.
 func reach(m protoreflect.Message, path []protoreflect.FieldDescriptor) protoreflect.Message {
 	for _, fd := range path {
 		if fd.IsList() {
@@ -249,7 +248,7 @@ func reach(m protoreflect.Message, path []protoreflect.FieldDescriptor) protoref
 	return m
 }
 
-// ask calls any method that is asked one request.
+// ask calls any method that takes a single request.
 func ask(ctx context.Context, conn grpc.ClientConnInterface, method string, request proto.Message) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -257,13 +256,13 @@ func ask(ctx context.Context, conn grpc.ClientConnInterface, method string, requ
 	if err != nil {
 		return err
 	}
-	// Sending fails when the answer came first; receiving says why.
+	// Sending fails if the response arrived first; RecvMsg returns the reason.
 	_ = errors.Join(stream.SendMsg(request), stream.CloseSend())
 	return stream.RecvMsg(&emptypb.Empty{})
 }
 
-// TestRequestsThatAreNotWhole are refused by every method, whoever asks, with
-// what they lack or have too much; nothing becomes of them.
+// TestRequestsThatAreNotWhole checks that every method rejects malformed requests from any caller.
+// The error names the missing or unknown field, and the request has no effect.
 func TestRequestsThatAreNotWhole(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1)

@@ -20,10 +20,10 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// operator runs commands that change the managers, and looks at what comes of them.
+// operator runs commands that change the set of managers and checks the results.
 type operator struct{ *cluster.Cluster }
 
-// run wants a command to end with that status and to print that text.
+// run runs a command and checks that it exits with status and prints text.
 func (o operator) run(on *cluster.Node, line string, status int, text string) {
 	o.T().Helper()
 	if got := on.Muster(o.T().Context(), strings.Fields(line)...); got.Status != status || !strings.Contains(got.Out+got.Err, text) {
@@ -31,7 +31,7 @@ func (o operator) run(on *cluster.Node, line string, status int, text string) {
 	}
 }
 
-// awaitVoters waits until just these nodes vote, and no other that is up runs a manager.
+// awaitVoters waits until exactly these nodes are voters and no other live node runs a manager.
 func (o operator) awaitVoters(names ...string) {
 	o.T().Helper()
 	o.Eventually(fmt.Sprint("the voters to be ", names), func() bool {
@@ -74,7 +74,7 @@ func TestPromoteAndDemote(t *testing.T) {
 		c.Restart(m1)
 		o.awaitVoters("m1", "w2")
 
-		// A change of mind, earlier or later in the change before it.
+		// Reverse a role change at different points in its progress.
 		for _, pause := range []time.Duration{0, 20 * time.Millisecond, 60 * time.Millisecond} {
 			for _, verb := range []string{"demote", "promote", "demote"} {
 				o.run(w2, "node "+verb+" -d m1", 0, "")
@@ -148,7 +148,7 @@ func TestRoleChangeSurvivesCrashes(t *testing.T) {
 func TestDeadManagers(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
 		o, m1, m3, w1 := operator{c}, c.Nodes["m1"], c.Nodes["m3"], c.Nodes["w1"]
-		// A manager that missed a promotion follows the node which it knows as a worker.
+		// A manager that missed a promotion follows a leader that its state still lists as a worker.
 		c.Isolate(m3)
 		o.run(m1, "node promote w1", 0, "promoted")
 		o.run(m1, "swarm leader transfer w1", 0, "w1 is the leader")
@@ -187,7 +187,8 @@ func TestHealth(t *testing.T) {
 	})
 }
 
-// TestPromotionOfAnUnreachableNode: it says why it has no vote, and costs no quorum.
+// TestPromotionOfAnUnreachableNode checks that the promotion reports why the node is not a voter,
+// and that quorum is kept.
 func TestPromotionOfAnUnreachableNode(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 2, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		o, m1, m2, i1 := operator{c}, c.Nodes["m1"], c.Nodes["m2"], c.Nodes["i1"]

@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// What image v2 does when it is bad.
+// The failure modes of image v2.
 func crashes() executortest.Behaviour {
 	b := slow()
 	b.ExitAfter, b.Exit = 300*time.Millisecond, exit(1)
@@ -28,7 +28,7 @@ func neverHealthy() executortest.Behaviour {
 
 func neverReady() executortest.Behaviour { return executortest.Behaviour{PrepareDelay: time.Hour} }
 
-// TestFailedUpdatePauses after the first slot.
+// TestFailedUpdatePauses checks that a failed update pauses after the first slot.
 func TestFailedUpdatePauses(t *testing.T) {
 	for name, b := range map[string]executortest.Behaviour{"crashes": crashes(), "unhealthy": neverHealthy(), "stuck": neverReady()} {
 		t.Run(name, func(t *testing.T) {
@@ -44,7 +44,7 @@ func TestFailedUpdatePauses(t *testing.T) {
 				if msg := r.Service("web").GetUpdate().GetMessage(); msg == "" {
 					t.Error("nothing says why it paused")
 				}
-				// A better image goes on from there.
+				// An update to a working image continues from there.
 				r.Script("v3", slow())
 				r.UpdateService("web", func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = "v3" })
 				r.reach(completed)
@@ -57,7 +57,8 @@ func TestFailedUpdatePauses(t *testing.T) {
 	}
 }
 
-// TestFailedUpdateRollsBack by itself to what ran before.
+// TestFailedUpdateRollsBack checks that a failed update automatically rolls back to the previous
+// spec.
 func TestFailedUpdateRollsBack(t *testing.T) {
 	for name, b := range map[string]executortest.Behaviour{"crashes": crashes(), "unhealthy": neverHealthy(), "stuck": neverReady()} {
 		for _, order := range []clusterpb.UpdateConfig_Order{clusterpb.UpdateConfig_ORDER_STOP_FIRST, clusterpb.UpdateConfig_ORDER_START_FIRST} {
@@ -91,7 +92,8 @@ func TestFailedUpdateRollsBack(t *testing.T) {
 	}
 }
 
-// TestFailedUpdateGoesOn through all slots if asked to.
+// TestFailedUpdateGoesOn checks that a failed update covers all slots if the failure action is
+// continue.
 func TestFailedUpdateGoesOn(t *testing.T) {
 	cfg := &clusterpb.UpdateConfig{FailureAction: clusterpb.UpdateConfig_FAILURE_ACTION_CONTINUE, Monitor: seconds(1)}
 	roll(t, 4, cfg, func(r *rollout) {
@@ -137,7 +139,7 @@ func TestMaxFailureRatio(t *testing.T) {
 	}
 }
 
-// TestMonitor: a failure counts as long as the slot is watched.
+// TestMonitor checks that a failure counts only within the slot's monitor period.
 func TestMonitor(t *testing.T) {
 	for monitor, want := range map[float64]clusterpb.UpdateStatus_State{5: paused, 1: completed} {
 		t.Run(want.String(), func(t *testing.T) {
@@ -152,7 +154,7 @@ func TestMonitor(t *testing.T) {
 	}
 }
 
-// TestLostNodeIsNoFailure: the update goes on with what remains.
+// TestLostNodeIsNoFailure checks that the update continues on the remaining nodes.
 func TestLostNodeIsNoFailure(t *testing.T) {
 	roll(t, 6, &clusterpb.UpdateConfig{Monitor: seconds(5)}, func(r *rollout) {
 		r.update()
@@ -168,7 +170,7 @@ func TestLostNodeIsNoFailure(t *testing.T) {
 	})
 }
 
-// TestCanary runs two beside the old ones, and waits for approval.
+// TestCanary runs two canaries next to the old tasks and waits for approval.
 func TestCanary(t *testing.T) {
 	manual := &clusterpb.UpdateConfig{Canary: 2, Monitor: seconds(2), Parallelism: proto.Uint32(0)}
 	roll(t, 4, manual, func(r *rollout) {
@@ -191,7 +193,7 @@ func TestCanary(t *testing.T) {
 	})
 }
 
-// TestCanaryPromotesItself when the policy says so.
+// TestCanaryPromotesItself covers the automatic promotion policy.
 func TestCanaryPromotesItself(t *testing.T) {
 	auto := &clusterpb.UpdateConfig{Canary: 2, Promote: clusterpb.UpdateConfig_PROMOTE_AUTO, Monitor: seconds(2)}
 	roll(t, 4, auto, func(r *rollout) {
@@ -201,7 +203,8 @@ func TestCanaryPromotesItself(t *testing.T) {
 	})
 }
 
-// TestBadCanaryIsTakenBack without touching an old task.
+// TestBadCanaryIsTakenBack checks that a failed canary is rolled back without replacing any old
+// task.
 func TestBadCanaryIsTakenBack(t *testing.T) {
 	for name, b := range map[string]executortest.Behaviour{"crashes": crashes(), "unhealthy": neverHealthy()} {
 		t.Run(name, func(t *testing.T) {

@@ -12,12 +12,11 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// kills is how often the leader dies in the middle of a rollout.
+// kills is the number of leader crashes during a rollout.
 const kills = 10
 
-// killLeaders kills the leader at ten random points until the rollout is in
-// one of its last states: half of them when an entry was just written, which
-// is when others do not know of it yet.
+// killLeaders kills the leader at ten random points on the rollout's way to the state end. Half of
+// the kills come right after a log entry is written, before the followers have received it.
 func (r *rollout) killLeaders(random *rand.Rand, end clusterpb.UpdateStatus_State) {
 	r.t.Helper()
 	for i := range kills {
@@ -37,12 +36,12 @@ func (r *rollout) killLeaders(random *rand.Rand, end clusterpb.UpdateStatus_Stat
 	}
 }
 
-// TestUpdateSurvivesKillingTheLeader at ten points each, which the seed in the
-// name of a subtest tells.
+// TestUpdateSurvivesKillingTheLeader kills the leader at ten points per subtest. The seed in the
+// subtest's name determines the points.
 func TestUpdateSurvivesKillingTheLeader(t *testing.T) {
 	tests := map[string]struct {
 		cfg *clusterpb.UpdateConfig
-		// least is how many of twelve slots serve all the time.
+		// least is the minimum number of the twelve slots that serve at all times.
 		least int
 	}{
 		"stop-first": {&clusterpb.UpdateConfig{
@@ -100,7 +99,7 @@ func TestRollbackSurvivesKillingTheLeader(t *testing.T) {
 	}
 }
 
-// TestCanarySurvivesKillingTheLeader from the canary to the end.
+// TestCanarySurvivesKillingTheLeader kills leaders from the canary phase through to completion.
 func TestCanarySurvivesKillingTheLeader(t *testing.T) {
 	for _, seed := range seeds(t, 3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

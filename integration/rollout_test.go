@@ -19,7 +19,7 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// The states of a rollout under short names.
+// Short names for the rollout states.
 const (
 	updating          = clusterpb.UpdateStatus_STATE_UPDATING
 	paused            = clusterpb.UpdateStatus_STATE_PAUSED
@@ -28,18 +28,18 @@ const (
 	atCanary          = clusterpb.UpdateStatus_STATE_CANARY
 )
 
-// slow is an image that takes its time for everything.
+// slow returns the behavior of an image that is slow to prepare, start and stop.
 func slow() executortest.Behaviour {
 	return executortest.Behaviour{PrepareDelay: 300 * time.Millisecond, StartDelay: 200 * time.Millisecond, StopDelay: 400 * time.Millisecond}
 }
 
-// rollout is a service web whose tasks of image v1 serve.
+// rollout is a test fixture: the service web with serving tasks of image v1.
 type rollout struct {
 	*cluster.Cluster
 	t        *testing.T
 	ctx      context.Context
 	replicas int
-	started  uint64 // the state in which the service was at rest
+	started  uint64 // state index at which the service had converged
 }
 
 // roll runs the service and then f.
@@ -101,7 +101,8 @@ func (r *rollout) images() map[string]int {
 	return n
 }
 
-// serve fails the test unless so many tasks of each image serve for a while.
+// serve fails the test unless the given number of tasks per image serve, and still do a minute
+// later.
 func (r *rollout) serve(want map[string]int) {
 	r.t.Helper()
 	r.Eventually(fmt.Sprintf("%v to serve", want), func() bool { return cmp.Equal(want, r.images()) })
@@ -125,7 +126,7 @@ func (r *rollout) v2() map[uint32]int {
 	return n
 }
 
-// least returns how few slots ever served since the service was at rest.
+// least returns the lowest number of serving slots since the service converged.
 func (r *rollout) least() int {
 	least := r.replicas
 	for s := range r.History() {
@@ -143,7 +144,7 @@ func (r *rollout) least() int {
 	return least
 }
 
-// once is a task of image v2 in each slot.
+// once returns the expected counts for one v2 task in each slot.
 func once(slots int) map[uint32]int {
 	n := make(map[uint32]int)
 	for i := range slots {
@@ -156,8 +157,8 @@ func seconds(s float64) *durationpb.Duration {
 	return durationpb.New(time.Duration(s * float64(time.Second)))
 }
 
-// TestUpdate rolls every slot once, and never has fewer serving than the
-// configuration allows.
+// TestUpdate checks that an update replaces every slot once, and that the number of serving slots
+// never drops below the configured minimum.
 func TestUpdate(t *testing.T) {
 	tests := map[string]struct {
 		cfg   *clusterpb.UpdateConfig
@@ -188,7 +189,7 @@ func TestUpdate(t *testing.T) {
 	}
 }
 
-// TestUnchangedSlotsStay: what does not concern the tasks touches none.
+// TestUnchangedSlotsStay checks that changes that do not affect tasks replace none of them.
 func TestUnchangedSlotsStay(t *testing.T) {
 	roll(t, 4, &clusterpb.UpdateConfig{}, func(r *rollout) {
 		before := ids(r.Serving("web"))
@@ -208,8 +209,8 @@ func TestUnchangedSlotsStay(t *testing.T) {
 	})
 }
 
-// TestNewUpdateReplacesAnother: the slots that have the second spec's tasks
-// are those that matter.
+// TestNewUpdateReplacesAnother checks that a second update supersedes the first. Only slots with
+// tasks of the second spec count as updated.
 func TestNewUpdateReplacesAnother(t *testing.T) {
 	roll(t, 6, &clusterpb.UpdateConfig{Delay: seconds(5)}, func(r *rollout) {
 		r.Script("v3", slow())
@@ -224,7 +225,7 @@ func TestNewUpdateReplacesAnother(t *testing.T) {
 	})
 }
 
-// TestPauseAndResume stops in the middle for as long as asked.
+// TestPauseAndResume checks that a paused rollout stays paused until it is resumed.
 func TestPauseAndResume(t *testing.T) {
 	roll(t, 6, &clusterpb.UpdateConfig{Delay: seconds(5)}, func(r *rollout) {
 		r.update()
@@ -248,7 +249,8 @@ func TestPauseAndResume(t *testing.T) {
 	})
 }
 
-// TestResumeAfterALongPause: what was begun before it is not overdue.
+// TestResumeAfterALongPause checks that a task created before the pause does not miss its progress
+// deadline.
 func TestResumeAfterALongPause(t *testing.T) {
 	roll(t, 2, &clusterpb.UpdateConfig{ProgressDeadline: seconds(60), Monitor: seconds(1)}, func(r *rollout) {
 		late := slow()
@@ -259,7 +261,7 @@ func TestResumeAfterALongPause(t *testing.T) {
 			return slices.ContainsFunc(r.Tasks("web"), func(t *clusterpb.Task) bool { return t.GetStatus().GetState() == lifecycle.Preparing })
 		})
 		r.control(controlpb.ControlRolloutRequest_ACTION_PAUSE)
-		r.Script("v2", slow()) // the tasks after it
+		r.Script("v2", slow()) // for later tasks
 		time.Sleep(10 * time.Minute)
 		r.control(controlpb.ControlRolloutRequest_ACTION_RESUME)
 		r.reach(completed)
@@ -267,7 +269,7 @@ func TestResumeAfterALongPause(t *testing.T) {
 	})
 }
 
-// TestRollbackByTheUser, to the spec before and to an older one.
+// TestRollbackByTheUser rolls back to the previous spec and to an older one.
 func TestRollbackByTheUser(t *testing.T) {
 	roll(t, 4, &clusterpb.UpdateConfig{}, func(r *rollout) {
 		r.Script("v3", slow())

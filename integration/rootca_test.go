@@ -37,7 +37,8 @@ func identityOf(c *cluster.Cluster, n *cluster.Node) *mtls.Credentials {
 	return own
 }
 
-// verifyByName shakes hands as a TLS client does that knows nothing of muster.
+// verifyByName performs a handshake as an ordinary TLS client, with no muster-specific
+// verification.
 func verifyByName(ctx context.Context, n *cluster.Node, name string, rootPEM []byte) error {
 	conn, err := n.Dial(ctx, n)
 	if err != nil {
@@ -49,8 +50,8 @@ func verifyByName(ctx context.Context, n *cluster.Node, name string, rootPEM []b
 	return tls.Client(conn, &tls.Config{RootCAs: roots, ServerName: name, NextProtos: []string{"h2"}}).HandshakeContext(ctx)
 }
 
-// TestRootRotationOfTwentyNodes: no session ends, no heartbeat of a node or of raft
-// fails, and neither does a call of a user.
+// TestRootRotationOfTwentyNodes checks that a rotation drops no session and fails no node
+// heartbeat, raft heartbeat or user request.
 func TestRootRotationOfTwentyNodes(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 17, KeepLogs: true}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1)
@@ -68,7 +69,7 @@ func TestRootRotationOfTwentyNodes(t *testing.T) {
 		}
 
 		root := swarmOn(ctx, c, follower, "ca", "--rotate").Out
-		time.Sleep(4 * time.Second) // longer than a lease, and than old raft connections are left open
+		time.Sleep(4 * time.Second) // outlasts a lease and the old raft connections
 
 		if root == string(before.Cluster().GetRootCa()) || c.Leader() != leader {
 			t.Error("the root is the same, or the leader another")
@@ -103,8 +104,8 @@ func TestRootRotationOfTwentyNodes(t *testing.T) {
 	})
 }
 
-// TestRootRotationUnderFaults: it waits for nodes that are down, and goes on after a
-// join, a second rotation and the loss of the leader.
+// TestRootRotationUnderFaults checks that a rotation waits for nodes that are down. It continues
+// after a join, a second rotation and the loss of the leader.
 func TestRootRotationUnderFaults(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2, Idle: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		leader, w1, w2, i1, i2 := c.Leader(), c.Nodes["w1"], c.Nodes["w2"], c.Nodes["i1"], c.Nodes["i2"]
@@ -122,7 +123,7 @@ func TestRootRotationUnderFaults(t *testing.T) {
 		}
 
 		abandoned := identityOf(c, leader)
-		c.Crash(i1) // with a certificate of the root that is given up
+		c.Crash(i1) // with a certificate from the abandoned root
 		swarmOn(ctx, c, m, "ca", "--rotate", "--detach")
 		c.Crash(leader)
 		c.Leader()
@@ -148,8 +149,8 @@ func TestRootRotationUnderFaults(t *testing.T) {
 	})
 }
 
-// TestTLSSANs: ordinary clients verify managers by these names, also with a root that
-// has been replaced twice.
+// TestTLSSANs checks that ordinary clients can verify managers by the configured SANs, even with a
+// root that has been rotated twice.
 func TestTLSSANs(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		m1, first := c.Nodes["m1"], c.State().Cluster().GetRootCa()
@@ -168,8 +169,8 @@ func TestTLSSANs(t *testing.T) {
 	})
 }
 
-// TestRejoinAfterAYear: a cluster is switched off in the middle of a rotation. A year
-// later a token makes each worker the node that it was, unless it is removed.
+// TestRejoinAfterAYear powers a cluster off during a rotation. A year later each worker rejoins
+// with a token and keeps its identity, unless it was removed.
 func TestRejoinAfterAYear(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		m1, w1, w2 := c.Nodes["m1"], c.Nodes["w1"], c.Nodes["w2"]

@@ -15,8 +15,8 @@ const (
 	maxTypeMethods = 25
 )
 
-// larger is what may be larger than the rules say, how large at most, and why.
-// A number here may go down; it goes up for no feature.
+// larger lists the exceptions to the size limits, each with its maximum and reason. A maximum may
+// be lowered, but never raised for a feature.
 var larger = map[string]exception{
 	"ingress.kernel":                      {27, "has a method for each kind of thing that the kernel holds"},
 	"integration/cluster.Cluster":         {38, "is the vocabulary that stories are written in"},

@@ -20,7 +20,7 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// scheduled makes a service a job of one task that runs at these times.
+// scheduled turns a service into a single-task job with the given schedule.
 func scheduled(times string) func(*clusterpb.ServiceSpec) {
 	return func(s *clusterpb.ServiceSpec) {
 		aJob(1, 0)(s)
@@ -29,9 +29,9 @@ func scheduled(times string) func(*clusterpb.ServiceSpec) {
 	}
 }
 
-// TestScheduleSurvivesLosingLeaders: each time gets one run and one container,
-// wherever around it the leader dies. The run begins within a second of its time or,
-// if nobody leads then, of the election.
+// TestScheduleSurvivesLosingLeaders checks that each scheduled time gets one run and one container,
+// no matter when the leader crashes. The run starts within a second of its time, or of the election
+// if there is no leader then.
 func TestScheduleSurvivesLosingLeaders(t *testing.T) {
 	const period = 30 * time.Second
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
@@ -63,8 +63,8 @@ func TestScheduleSurvivesLosingLeaders(t *testing.T) {
 	})
 }
 
-// TestManualRun: a request that is repeated to another leader is the same run, and
-// its arguments are that run's alone.
+// TestManualRun checks that a request retried on another leader returns the same run, and that its
+// arguments apply only to that run.
 func TestManualRun(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		c.Script("tick", executortest.Behaviour{ExitAfter: time.Second})

@@ -9,8 +9,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// TestMachineShutsDown: its tasks serve elsewhere before they stop, and the next
-// start needs nobody's help.
+// TestMachineShutsDown checks that a host's tasks serve elsewhere before they stop, and that the
+// next boot needs no operator action.
 func TestMachineShutsDown(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(_ context.Context, c *cluster.Cluster) {
 		six(c)
@@ -54,8 +54,8 @@ func TestMachineShutsDown(t *testing.T) {
 	})
 }
 
-// TestOnlyMachineShutsDown: there is no other place for its tasks. They are
-// stopped, nobody waits, and they come back with the machine.
+// TestOnlyMachineShutsDown covers a host whose tasks cannot move anywhere. They are stopped without
+// waiting and come back with the host.
 func TestOnlyMachineShutsDown(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 0, Mixed: true}, func(_ context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 2)

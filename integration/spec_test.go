@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// declare writes a spec as one who keeps it in a file does: without looking at
-// what the cluster made of it.
+// declare writes a spec the way a declarative client does, without first reading the stored
+// version.
 func declare(ctx context.Context, t *testing.T, c *cluster.Cluster, s *clusterpb.ServiceSpec, which controlpb.ResolveImages) {
 	t.Helper()
 	_, err := services(c.Control()).UpdateService(ctx, &controlpb.UpdateServiceRequest{Service: s.GetName(), Spec: s, Resolve: which})
@@ -25,8 +25,8 @@ func declare(ctx context.Context, t *testing.T, c *cluster.Cluster, s *clusterpb
 	}
 }
 
-// TestSpecIsReadAsItWasWritten: whatever the cluster finds out or chooses for a
-// spec stands beside it, so that a declared file compares equal.
+// TestSpecIsReadAsItWasWritten checks that values the cluster resolves or allocates are stored
+// outside the spec, so that a declared file compares equal.
 func TestSpecIsReadAsItWasWritten(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		c.Registry.MoveTag("v1", "v1@1")
@@ -38,7 +38,7 @@ func TestSpecIsReadAsItWasWritten(t *testing.T) {
 		same := func(after string) {
 			t.Helper()
 			want := proto.CloneOf(written)
-			pod.Main(want.Task).RegistryAuth = "" // shown to nobody
+			pod.Main(want.Task).RegistryAuth = "" // never returned
 			r, err := services(c.Control()).GetService(ctx, &controlpb.GetServiceRequest{Service: "web"})
 			if err != nil {
 				t.Fatal(err)
@@ -102,7 +102,7 @@ func TestSpecIsReadAsItWasWritten(t *testing.T) {
 	})
 }
 
-// TestMovedTag has a tag that stands for other content while a service runs.
+// TestMovedTag moves a tag to different content while a service runs.
 func TestMovedTag(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		c.Registry.MoveTag("v1", "v1@old")
@@ -130,7 +130,7 @@ func TestMovedTag(t *testing.T) {
 		if _, err := services(c.Control()).ScaleService(ctx, &controlpb.ScaleServiceRequest{Service: "web", Replicas: 3}); err != nil {
 			t.Fatal(err)
 		}
-		run("v1@old", 3) // the third starts as the others did
+		run("v1@old", 3) // the third task uses the same image
 		if got := c.Service("web").GetSpecVersion(); got != made {
 			t.Errorf("spec version %d, want %d: nobody asked for the tag", got, made)
 		}

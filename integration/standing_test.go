@@ -19,7 +19,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// issue makes a certificate by the cluster's own root.
+// issue creates a certificate signed by the cluster's root.
 func issue(t *testing.T, c *cluster.Cluster, nodeID string, role clusterpb.NodeRole) *mtls.Credentials {
 	t.Helper()
 	st := c.State()
@@ -30,9 +30,8 @@ func issue(t *testing.T, c *cluster.Cluster, nodeID string, role clusterpb.NodeR
 	return made
 }
 
-// TestCertificateOfNoNode: a certificate alone makes nobody a node. It takes the
-// cluster's state, which says in which role, on every manager's port and for
-// every method.
+// TestCertificateOfNoNode checks that a certificate alone does not authorize a node. The cluster
+// state determines membership and role, on every manager's port and for every method.
 func TestCertificateOfNoNode(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		w1 := c.Nodes["w1"]
@@ -70,7 +69,8 @@ func TestCertificateOfNoNode(t *testing.T) {
 	})
 }
 
-// TestCallsUnderWayOfARemovedNode end, whichever manager they came in on.
+// TestCallsUnderWayOfARemovedNode checks that a removed node's in-flight calls are terminated on
+// every manager.
 func TestCallsUnderWayOfARemovedNode(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 4, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1)
@@ -117,8 +117,8 @@ func TestCallsUnderWayOfARemovedNode(t *testing.T) {
 	})
 }
 
-// TestJoinFromTheNetworkOfTasks is refused: the machine would lose its
-// neighbours. Nothing is left of it.
+// TestJoinFromTheNetworkOfTasks checks that a host inside the task subnet cannot join, because it
+// would lose its route to its neighbors. The rejected join leaves no node behind.
 func TestJoinFromTheNetworkOfTasks(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Idle: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		in, beside := c.Nodes["i1"], c.Nodes["i2"]
@@ -138,8 +138,8 @@ func TestJoinFromTheNetworkOfTasks(t *testing.T) {
 	})
 }
 
-// TestRequestIDOfAnotherCall: an id stands for what was asked for with it, and by
-// whom. Another call is not answered with what that one was.
+// TestRequestIDOfAnotherCall checks that a request ID is bound to its request and caller. A
+// different call with the same ID does not get the first call's response.
 func TestRequestIDOfAnotherCall(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3}, func(ctx context.Context, c *cluster.Cluster) {
 		own, err := c.Nodes["m2"].Credentials()
@@ -177,8 +177,8 @@ func TestRequestIDOfAnotherCall(t *testing.T) {
 	})
 }
 
-// TestContentIsForNodes: a worker answers a removed node no more, whatever its
-// certificate says, and knows it after a restart while no manager answers.
+// TestContentIsForNodes checks that a worker rejects a removed node regardless of its certificate,
+// even after a restart with no manager reachable.
 func TestContentIsForNodes(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 3}, func(ctx context.Context, c *cluster.Cluster) {
 		m1, w1, w2, w3 := c.Nodes["m1"], c.Nodes["w1"], c.Nodes["w2"], c.Nodes["w3"]

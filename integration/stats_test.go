@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/integration/cluster"
 )
 
-// TestStatsStreamOutlivesTheQuorum: a stream shows new tasks, goes on without a leader,
+// TestStatsStreamOutlivesTheQuorum checks that a stream shows new tasks, continues without a leader
 // and does not repeat its warning with every table.
 func TestStatsStreamOutlivesTheQuorum(t *testing.T) {
 	t.Parallel()

@@ -16,8 +16,8 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// runUpgrade runs "swarm upgrade" on m1 and restarts the daemons that ask for it, calling
-// stopped in between. It returns their names in order.
+// runUpgrade runs "swarm upgrade" on m1 and restarts the daemons that request it, calling stopped
+// in between. It returns their names in order.
 func runUpgrade(ctx context.Context, c *cluster.Cluster, stopped func(*cluster.Node) (start bool), args ...string) (out cluster.Output, order []string) {
 	done := make(chan cluster.Output)
 	go func() {
@@ -115,8 +115,8 @@ func TestUpgradeStopsAndContinues(t *testing.T) {
 	})
 }
 
-// TestNodesSealOnlyOnceTheFormatAllows: one that joins before the upgrade is finalized could
-// not go back to the previous version otherwise.
+// TestNodesSealOnlyOnceTheFormatAllows checks that a node does not seal its disk before the upgrade
+// is finalized. Otherwise it could not be downgraded.
 func TestNodesSealOnlyOnceTheFormatAllows(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Idle: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		o, m1, i1, i2 := operator{c}, c.Nodes["m1"], c.Nodes["i1"], c.Nodes["i2"]

@@ -95,7 +95,7 @@ func (o dataOwner) why(service, want string) {
 	o.enter("m1", "", "service why "+service, 6, "(?s)"+want)
 }
 
-// moveDisk gives the volumes of one machine to another, as moving the disk would.
+// moveDisk moves one host's volumes to another, as if the disk had been moved.
 func (o dataOwner) moveDisk(from, to string) {
 	o.T().Helper()
 	dir := func(node string) string { return filepath.Dir(filepath.Dir(cluster.VolumeDir(o.Nodes[node], "any"))) }
@@ -187,7 +187,7 @@ func TestStartEmptyAndGoBack(t *testing.T) {
 	})
 }
 
-// A task that starts empty must not be placed on the copy that was given up.
+// A task that starts empty must not be placed on the superseded copy.
 func TestStartEmptyAvoidsSupersededCopy(t *testing.T) {
 	withData(t, 1, func(o dataOwner) {
 		o.createDB()
@@ -227,7 +227,7 @@ func TestRestoreOnNodeWithData(t *testing.T) {
 	})
 }
 
-// The backup places the volume on a node that it has left since.
+// The backup places the volume on a node that it has since moved from.
 func TestRestoreAfterVolumeMove(t *testing.T) {
 	withData(t, 1, func(o dataOwner) {
 		o.createDB()
@@ -300,7 +300,8 @@ volumes: {data: {}}`
 	})
 }
 
-// No copy of a volume that is written on each node is the right one, and a reader changes none.
+// A volume that is written on every node has no authoritative copy, and a reader modifies none of
+// them.
 func TestReaderOfPerNodeVolumeDoesNotWait(t *testing.T) {
 	withData(t, 1, func(o dataOwner) {
 		o.do("service create -q --name agent --mode global --mount source=logs,target=/d redis")

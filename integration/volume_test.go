@@ -22,8 +22,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// database is the service db, whose volume data is on w1 at first. Each of its tasks adds
-// a line to a file there when it is told to stop: the last write, which a move must not miss.
+// database is the service db, whose volume data starts on w1. Each task appends a line to a file in
+// the volume when it is signaled to stop. A move must not miss this last write.
 type database struct {
 	*cluster.Cluster
 	ctx context.Context
@@ -45,7 +45,7 @@ func withDatabase(t *testing.T, managers int, f func(t *testing.T, d *database))
 	})
 }
 
-// muster runs a command on a manager that does not lead, if there is one.
+// muster runs a command on a follower, if there is one.
 func (d *database) muster(status int, input, line string) cluster.Output {
 	d.T().Helper()
 	leader := d.Leader()
@@ -75,8 +75,8 @@ func (d *database) move() *clusterpb.VolumeMove {
 	return v.GetMove()
 }
 
-// settled waits for the end of the move, checks that one node has the volume, all that was
-// written and the task, and returns that node and the other worker.
+// settled waits for the move to finish. It checks that a single node has the volume, all written
+// data and the task. It returns that node and the other worker.
 func (d *database) settled() (home, other *cluster.Node) {
 	d.T().Helper()
 	d.Within(5*time.Minute, "the end of the move", func() bool { return !volume.Moving(d.move()) })
@@ -103,7 +103,7 @@ func nodeIn(s *state.State, n *cluster.Node) *clusterpb.Node {
 	return found
 }
 
-// TestVolumeMoveSurvives the death of each party in each phase.
+// TestVolumeMoveSurvives crashes each participant in each phase of a move.
 func TestVolumeMoveSurvives(t *testing.T) {
 	for _, victim := range []string{"leader", "source", "target"} {
 		t.Run(victim, func(t *testing.T) {
@@ -123,7 +123,7 @@ func TestVolumeMoveSurvives(t *testing.T) {
 						v, _ := s.Volume("data")
 						return v.GetMove().GetPhase() >= phase
 					})
-					time.Sleep(6 * time.Second) // for it to be found down
+					time.Sleep(6 * time.Second) // until it is marked down
 					if victim == "target" && d.move().GetPhase() == volume.Failed {
 						d.Eventually("the service without the target", func() bool { return len(d.Serving("db")) == 1 })
 					}
@@ -146,8 +146,8 @@ func TestVolumeMoveSurvives(t *testing.T) {
 	}
 }
 
-// TestVolumeMoveIsGivenUp when it takes too long or a user says so; and meanwhile the
-// volume is nobody else's.
+// TestVolumeMoveIsGivenUp checks that a move is aborted on timeout or by the user, and that it has
+// exclusive use of the volume while it runs.
 func TestVolumeMoveIsGivenUp(t *testing.T) {
 	withDatabase(t, 1, func(t *testing.T, d *database) {
 		t.Helper()
@@ -188,8 +188,8 @@ func (d *database) fetchAs(n *cluster.Node) error {
 		&nodepb.FetchVolumeRequest{Name: "data", MoveId: d.move().GetId(), Pass: nodepb.FetchVolumeRequest_PASS_BASE})
 }
 
-// TestVolumeBackupAndRestore through a manager that does not lead. A restore that is torn,
-// by its archive or by its client, changes nothing.
+// TestVolumeBackupAndRestore backs up and restores through a follower. A restore that is cut short
+// by a truncated archive or by its client changes nothing.
 func TestVolumeBackupAndRestore(t *testing.T) {
 	withDatabase(t, 3, func(t *testing.T, d *database) {
 		t.Helper()
@@ -229,7 +229,8 @@ func TestVolumeBackupAndRestore(t *testing.T) {
 	})
 }
 
-// TestRestoreDropsNoData: without its first entries, an archive would still pass for one.
+// TestRestoreDropsNoData checks that data in the first message is rejected, not dropped. An archive
+// without its first entries would still look valid.
 func TestRestoreDropsNoData(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		stream, err := controlpb.NewVolumeServiceClient(c.On(c.Leader())).RestoreVolume(ctx)

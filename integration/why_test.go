@@ -9,7 +9,8 @@ import (
 	"github.com/muster/muster/integration/cluster"
 )
 
-// TestWhyWhileTheClusterFallsApart: there is an answer, in time, however little is left.
+// TestWhyWhileTheClusterFallsApart checks that "why" responds in time, however little of the
+// cluster is left.
 func TestWhyWhileTheClusterFallsApart(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		m1, m2, m3, w1 := c.Nodes["m1"], c.Nodes["m2"], c.Nodes["m3"], c.Nodes["w1"]
@@ -22,7 +23,7 @@ func TestWhyWhileTheClusterFallsApart(t *testing.T) {
 			}
 		}
 		c.CreateService("web", 0)
-		says(m3, "service why web", "stopped: web asks for no tasks") // a follower knows it at once
+		says(m3, "service why web", "stopped: web asks for no tasks") // a follower sees it immediately
 
 		c.Isolate(w1)
 		says(m2, "node why w1", "node unreachable: w1: ")
@@ -30,7 +31,7 @@ func TestWhyWhileTheClusterFallsApart(t *testing.T) {
 		c.Heal(w1)
 
 		c.PowerOff(m1)
-		says(m3, "service why web", "stopped: ") // an election is waited for
+		says(m3, "service why web", "stopped: ") // waits for the election
 		c.PowerOff(m2)
 		const noQuorum = "no quorum: m3 reaches 1 of 3 managers and needs 2; missing: m1, m2\n"
 		time.Sleep(time.Second) // a leader's lease

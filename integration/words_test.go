@@ -35,7 +35,7 @@ func contains(have []string, want ...string) bool {
 	return true
 }
 
-// started is how many containers were ever started.
+// started returns the total number of container starts.
 func started(c *cluster.Cluster) (n int) {
 	for _, node := range c.Nodes {
 		n += node.Runtime.Count("Start", "")
@@ -43,7 +43,7 @@ func started(c *cluster.Cluster) (n int) {
 	return n
 }
 
-// services asks about services over conn.
+// services returns a ServiceService client on conn.
 func services(conn grpc.ClientConnInterface) controlpb.ServiceServiceClient {
 	return controlpb.NewServiceServiceClient(conn)
 }
@@ -56,8 +56,8 @@ func scale(ctx context.Context, t *testing.T, c *cluster.Cluster, service string
 	}
 }
 
-// seeds returns n seeds to try, one under -short, other ones each time; or the
-// one that MUSTER_TEST_SEED names.
+// seeds returns n random seeds, or one under -short. If MUSTER_TEST_SEED is set, it returns only
+// that seed.
 func seeds(t *testing.T, n int) (list []uint64) {
 	t.Helper()
 	if s, err := strconv.ParseUint(os.Getenv("MUSTER_TEST_SEED"), 10, 64); err == nil {
@@ -72,12 +72,12 @@ func seeds(t *testing.T, n int) (list []uint64) {
 	return list
 }
 
-// random returns a source of its own for each part of a seeded test.
+// random returns a separate source for each part of a seeded test.
 func random(seed, part uint64) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, part))
 }
 
-// exit is how a process ends.
+// exit returns a process exit with the given code.
 func exit(code int32) executor.Exit { return executor.Exit{Code: code} }
 
 func remove(ctx context.Context, t *testing.T, c *cluster.Cluster, service string) {

@@ -17,11 +17,11 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// lossTime is how long it may take to replace what ran on a node that is
-// lost: its lease, and half a second to decide and start.
+// lossTime is the time allowed to replace the tasks of a lost node: its lease, plus half a second
+// to schedule and start them.
 const lossTime = 3500 * time.Millisecond
 
-// running returns the tasks of a service that are served by a node.
+// running returns the IDs of a service's serving tasks on a node.
 func running(c *cluster.Cluster, service string, n *cluster.Node) (list []string) {
 	for _, t := range c.Serving(service) {
 		if t.GetNodeId() == n.ID {
@@ -46,7 +46,7 @@ func six(c *cluster.Cluster) (here, elsewhere []string) {
 	return here, elsewhere
 }
 
-// TestLostNodeIsReplaced switches a machine off.
+// TestLostNodeIsReplaced powers a host off.
 func TestLostNodeIsReplaced(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(_ context.Context, c *cluster.Cluster) {
 		_, elsewhere := six(c)
@@ -72,8 +72,8 @@ func TestLostNodeIsReplaced(t *testing.T) {
 	})
 }
 
-// TestPartitionedNode: it keeps what it runs while nobody reaches it, and
-// stops what was replaced when it is back.
+// TestPartitionedNode checks that a node keeps its tasks while it is unreachable, and stops the
+// replaced ones when it reconnects.
 func TestPartitionedNode(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(_ context.Context, c *cluster.Cluster) {
 		here, elsewhere := six(c)
@@ -100,7 +100,7 @@ func TestPartitionedNode(t *testing.T) {
 	})
 }
 
-// TestShortPartition: who is back within the lease has lost nothing.
+// TestShortPartition checks that a node that reconnects within its lease keeps its tasks.
 func TestShortPartition(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(_ context.Context, c *cluster.Cluster) {
 		six(c)
@@ -148,7 +148,7 @@ func TestDaemonRestartKeepsTasks(t *testing.T) {
 	}
 }
 
-// TestAnnouncedStopIsWaitedFor: a daemon that said good-bye may be away for
+// TestAnnouncedStopIsWaitedFor checks that a daemon that disconnected gracefully may be down for
 // longer than a lease.
 func TestAnnouncedStopIsWaitedFor(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(ctx context.Context, c *cluster.Cluster) {
@@ -157,7 +157,7 @@ func TestAnnouncedStopIsWaitedFor(t *testing.T) {
 		w1 := c.Nodes["w1"]
 		c.StopGracefully(w1)
 		time.Sleep(20 * time.Second)
-		c.TransferLeadership(ctx) // the next leader keeps the promise
+		c.TransferLeadership(ctx) // the next leader honors the grace period
 		time.Sleep(5 * time.Second)
 		c.Restart(w1)
 		time.Sleep(time.Minute)
@@ -171,8 +171,8 @@ func TestAnnouncedStopIsWaitedFor(t *testing.T) {
 	})
 }
 
-// TestAnnouncedStopOfTheLeader: nothing moves for 30 s, whoever led, also where
-// several say good-bye at once.
+// TestAnnouncedStopOfTheLeader checks that no task moves for 30 s after a graceful stop, even if
+// the leader and another node stop concurrently.
 func TestAnnouncedStopOfTheLeader(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1, Mixed: true}, func(_ context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 8)
@@ -200,8 +200,8 @@ func TestAnnouncedStopOfTheLeader(t *testing.T) {
 	})
 }
 
-// TestPlannedRestartKeepsTasksBoundToAnAddress: a node that is away for a moment
-// still has the address that it had.
+// TestPlannedRestartKeepsTasksBoundToAnAddress checks that a node keeps its address during a short
+// restart.
 func TestPlannedRestartKeepsTasksBoundToAnAddress(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(_ context.Context, c *cluster.Cluster) {
 		w1 := c.Nodes["w1"]
@@ -221,8 +221,8 @@ func TestPlannedRestartKeepsTasksBoundToAnAddress(t *testing.T) {
 	})
 }
 
-// TestTaskEndsWhileItsDaemonIsDown: how it ended is known afterwards, and it
-// is replaced by the restart policy.
+// TestTaskEndsWhileItsDaemonIsDown checks that the exit status is reported afterwards and that the
+// restart policy replaces the task.
 func TestTaskEndsWhileItsDaemonIsDown(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1)
@@ -243,7 +243,7 @@ func TestTaskEndsWhileItsDaemonIsDown(t *testing.T) {
 	})
 }
 
-// TestCrashLoopBacksOff: each restart waits longer, whoever leads.
+// TestCrashLoopBacksOff checks that the restart delay keeps growing across leader changes.
 func TestCrashLoopBacksOff(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2}, func(_ context.Context, c *cluster.Cluster) {
 		c.Script("v1", executortest.Behaviour{ExitAfter: 100 * time.Millisecond, Exit: exit(1)})
@@ -277,7 +277,7 @@ func TestCrashLoopBacksOff(t *testing.T) {
 	})
 }
 
-// TestRemovedServiceLeavesNothing, whatever its tasks were at.
+// TestRemovedServiceLeavesNothing removes a service while its tasks are in various states.
 func TestRemovedServiceLeavesNothing(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		c.Script("v1", executortest.Behaviour{PrepareDelay: time.Second, StartDelay: time.Second, StopDelay: 2 * time.Second})
@@ -302,7 +302,7 @@ func TestRemovedServiceLeavesNothing(t *testing.T) {
 	})
 }
 
-// TestGossipPortTaken: the node works all the same, and says so until it gossips.
+// TestGossipPortTaken checks that the node still works, and reports the error until gossip starts.
 func TestGossipPortTaken(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
 		w1 := c.Nodes["w1"]

@@ -17,7 +17,7 @@ import (
 // slowStop is how long the tasks of a writerCluster take to exit.
 const slowStop = 8 * time.Second
 
-// writerCluster has two workers, of which only w1 is active at first.
+// writerCluster has two workers. Only w1 is active at first.
 type writerCluster struct {
 	*cluster.Cluster
 	ctx context.Context
@@ -63,7 +63,8 @@ func (c *writerCluster) processes() []string {
 	return slices.Concat(c.w1.Runtime.Running(), c.Nodes["w2"].Runtime.Running())
 }
 
-// watch fails if two processes run at any time within d, and returns the one that runs then.
+// watch fails if two processes run at any time within d. It returns the process that is running at
+// the end.
 func (c *writerCluster) watch(d time.Duration) string {
 	c.T().Helper()
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {

@@ -25,7 +25,7 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// rounds is how often each thing is measured; the median counts.
+// rounds is the number of runs per measurement. The median is reported.
 const rounds = 3
 
 func median(d []time.Duration) time.Duration {
@@ -46,8 +46,8 @@ func report(b *testing.B, name string, took []time.Duration) {
 	b.ReportMetric(median(took).Seconds(), name)
 }
 
-// gone waits until no node runs an nginx any more, nor the shim of one: what is
-// measured next should not pay for the end of what was before.
+// gone waits until no node runs nginx or its shim, so that teardown does not affect the next
+// measurement.
 func gone(b *testing.B, c *fleet.Fleet) {
 	b.Helper()
 	c.Eventually("the containers to be gone", fleet.Converge, func() error {
@@ -108,9 +108,9 @@ func BenchmarkThirtyReplicas(b *testing.B) {
 	report(b, "node-loss-s", replaced)
 }
 
-// BenchmarkHundredOnOne starts 100 containers on one node, in turns through
-// muster, with its containerd alone, and with that and moby's seccomp profile,
-// as Docker does. It tells where the cores' time goes.
+// BenchmarkHundredOnOne starts 100 containers on one node, alternating between muster, plain
+// containerd, and containerd with moby's seccomp profile, which Docker uses. It logs a breakdown of
+// CPU time.
 func BenchmarkHundredOnOne(b *testing.B) {
 	const n = 100
 	c := fleet.Start(b, 1, 1)
@@ -161,11 +161,11 @@ func filtered(_ context.Context, _ oci.Client, _ *containers.Container, s *oci.S
 	return err
 }
 
-// alone is the containerd namespace of what muster does not run: the daemon ends
-// what it finds in its own and was never asked for.
+// alone is the containerd namespace for containers that muster does not run. The daemon stops
+// unknown containers in its own namespace.
 const alone = "alone"
 
-// loadAlone gives containerd an image for containers that muster does not run.
+// loadAlone imports an image into containerd for containers that muster does not run.
 func loadAlone(b *testing.B, node *nodes.Node, image pack.Image) {
 	b.Helper()
 	path, err := pack.Debian(b.Context(), pack.DefaultCache(), image)
@@ -200,9 +200,8 @@ func containerdOf(b *testing.B, node *nodes.Node) (*client.Client, context.Conte
 	return cl, namespaces.WithNamespace(context.Background(), alone)
 }
 
-// containerdAlone starts n containers with nothing but containerd, as many at
-// a time as it does best with here. remove removes them again, and what there
-// is of one that did not start.
+// containerdAlone starts n containers with plain containerd, at the concurrency that performs best
+// here. remove deletes them, including any that failed to start.
 func containerdAlone(b *testing.B, node *nodes.Node, n int, opts ...oci.SpecOpts) (took time.Duration, remove func()) {
 	b.Helper()
 	cl, ctx := containerdOf(b, node)
@@ -262,8 +261,8 @@ func removeAlone(ctx context.Context, b *testing.B, container client.Container) 
 	}
 }
 
-// BenchmarkMesh requests a replica through the published port and by its own
-// address, in turns, from the node in front of it.
+// BenchmarkMesh sends requests to a replica from the ingress node, alternating between the
+// published port and the task's address.
 func BenchmarkMesh(b *testing.B) {
 	c := fleet.Start(b, 2, 1)
 	c.Load(pack.Nginx("nginx:latest"))
@@ -322,8 +321,8 @@ func wrk(b *testing.B, from *nodes.Node, header, url string) float64 {
 	return n
 }
 
-// BenchmarkIdleMemory looks at a node that is manager and worker after it ran
-// some containers.
+// BenchmarkIdleMemory measures a node that is both manager and worker, after it has run some
+// containers.
 func BenchmarkIdleMemory(b *testing.B) {
 	c := fleet.Start(b, 3, 3)
 	c.Load(pack.Nginx("nginx:latest"))
@@ -331,7 +330,7 @@ func BenchmarkIdleMemory(b *testing.B) {
 	first.MustMuster("service", "create", "-q", "--replicas", "9", "--name", "web", "-p", "8111:80", "--update-monitor", "0s", "nginx:latest")
 	first.MustMuster("service", "rm", "web")
 	gone(b, c)
-	// Idle is what it is after a while, as an operator sees it.
+	// Let memory use stabilize, as an operator would see it.
 	time.Sleep(20 * time.Second)
 	for name, args := range map[string][]string{"muster": {"daemon"}, "containerd": nil} {
 		p, err := first.Process(name, args...)

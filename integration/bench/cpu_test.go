@@ -8,11 +8,11 @@ import (
 	"github.com/muster/muster/integration/nodes"
 )
 
-// busy is what has used the machine's cores, in seconds of one core. What is
-// left of all are shims, runc, the tasks and the kernel.
+// busy is the host's CPU usage in core-seconds. The remainder of all is shims, runc, tasks and the
+// kernel.
 type busy struct{ all, daemon, logger, containerd float64 }
 
-// busyNow returns what the cores have been used for since the machine's start.
+// busyNow returns the CPU usage since boot.
 func busyNow(b *testing.B, node *nodes.Node) (s busy) {
 	b.Helper()
 	fs, err := procfs.NewDefaultFS()
@@ -45,7 +45,7 @@ func busyNow(b *testing.B, node *nodes.Node) (s busy) {
 	return s
 }
 
-// use adds what f uses to s and returns how long it took.
+// use adds the CPU usage during f to s.
 func (s *busy) use(b *testing.B, node *nodes.Node, f func()) {
 	b.Helper()
 	before := busyNow(b, node)
@@ -57,7 +57,7 @@ func (s *busy) use(b *testing.B, node *nodes.Node, f func()) {
 	s.containerd += after.containerd - before.containerd
 }
 
-// log tells where the cores' time went, a round.
+// log logs the breakdown of CPU time per round.
 func (s *busy) log(b *testing.B, name string) {
 	b.Helper()
 	b.Logf("%s: of %.2f s of a core a round: daemon %.2f, logger %.2f, containerd %.2f, others %.2f", name,

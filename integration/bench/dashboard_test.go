@@ -63,14 +63,14 @@ func BenchmarkDashboard(b *testing.B) {
 		}
 		report(b, name+"-paint-s", painted)
 		report(b, name+"-answer-s", answered)
-		// The stream has no entry while it is open. It begins with the page once more.
+		// The stream has no entry while it is open. It starts by sending the page again.
 		const fetched = `performance.getEntries().reduce((sum, e) => sum + (e.transferSize ?? 0) * (e.entryType == "navigation" ? 2 : 1), 0)`
 		b.ReportMetric(tab.Eval(fetched).(float64)/1000, name+"-KB")
 		tab.Screenshots("500-" + name)
 	}
 }
 
-// copyService goes by the API, as a process for each copy would take a minute.
+// copyService uses the API, because one process per copy would take a minute.
 func copyService(b *testing.B, manager *nodes.Node, name string, copies int) {
 	b.Helper()
 	env, closeConn := command.NewEnv(nil, os.Stdout, os.Stderr, "")

@@ -1,4 +1,3 @@
-// Package bench measures the figures that muster promises, on real nodes and
-// against the peer in the same run. `make bench` runs it; nothing here fails
-// for being slow.
+// Package bench measures muster's published performance figures on real nodes, and compares them
+// with the peer in the same run. `make bench` runs it. Slow results do not fail it.
 package bench

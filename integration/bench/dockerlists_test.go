@@ -18,10 +18,9 @@ import (
 	"github.com/muster/muster/integration/nodes/fleet"
 )
 
-// BenchmarkDockerLists measures the Engine API with 1,000 services, each with a task that
-// waits for a node: requests a second, the daemon's memory before and after 10,000 more,
-// and "docker service ls" beside "muster service ls". Uncached is what a list costs
-// after a change in the cluster.
+// BenchmarkDockerLists measures the Engine API with 1,000 services, each with a pending task:
+// requests per second, the daemon's memory before and after 10,000 more requests, and "docker
+// service ls" against "muster service ls". Uncached is the cost of a list after a cluster change.
 func BenchmarkDockerLists(b *testing.B) {
 	manager := fleet.Start(b, 1, 1).Nodes[0]
 	socket := filepath.Join(manager.RunDir(), "docker.sock")
@@ -67,7 +66,7 @@ func BenchmarkDockerLists(b *testing.B) {
 	report(b, "docker-ls-s", cached)
 }
 
-// rate makes n requests, two at a time, and returns how many that were a second.
+// rate makes n requests, two at a time, and returns the requests per second.
 func rate(b *testing.B, n int, request func(i int) (*http.Response, error)) float64 {
 	b.Helper()
 	var group errgroup.Group

@@ -32,16 +32,16 @@ import (
 
 const (
 	manyServices = 10_000 // of three tasks each
-	realNodes    = 3      // which have a kernel, a resolver and one of the tasks each
-	otherNodes   = 100    // which have the other tasks, and are in the state alone
+	realNodes    = 3      // each has a kernel, a resolver and one task
+	otherNodes   = 100    // these have the other tasks and exist only in the state
 )
 
-// BenchmarkEndpointToKernels measures how long one endpoint's change takes, among
-// 10,000 services of three, from the log entry that the leader applies until three
-// nodes have acknowledged that their disk, kernel and resolver hold it. The state
-// machine, the plan, gRPC, the workers, nftables and the resolvers are real and share
-// this machine; raft and TLS are not part of it. An endpoint that leaves takes longer
-// than one that joins: each kernel is also searched for UDP flows to it.
+// BenchmarkEndpointToKernels measures the latency of one endpoint change among 10,000 services of
+// three tasks. It runs from the leader applying the log entry until three nodes acknowledge the
+// change on disk, in the kernel and in the resolver. The state machine, the plan, gRPC, the
+// workers, nftables and the resolvers are real and share this host; raft and TLS are excluded.
+// Removing an endpoint takes longer than adding one, because each kernel is also searched for UDP
+// flows to it.
 func BenchmarkEndpointToKernels(b *testing.B) {
 	const endpoints, pause = 400, 25 * time.Millisecond
 	needs.Root(b, "network namespaces")
@@ -49,7 +49,7 @@ func BenchmarkEndpointToKernels(b *testing.B) {
 	l := newLeader(b, largeState(b))
 	sick := &clusterpb.HealthStatus{State: clusterpb.HealthStatus_STATE_UNHEALTHY}
 	turn := func(task int, health *clusterpb.HealthStatus) time.Duration {
-		time.Sleep(pause) // each change is measured by itself
+		time.Sleep(pause) // measure each change separately
 		status := &clusterpb.TaskStatus{State: lifecycle.Running, Health: health}
 		return timed(func() { l.change(state.ObserveTask(fmt.Sprint("t", task), status)) })
 	}
@@ -70,7 +70,7 @@ func BenchmarkEndpointToKernels(b *testing.B) {
 func nodeID(i int) string   { return fmt.Sprint("n", i) }
 func dataAddr(i int) string { return fmt.Sprint("192.0.2.", i+1) }
 
-// largeState returns the cluster. The first tasks are those of the real nodes.
+// largeState returns the cluster state. The first tasks run on the real nodes.
 func largeState(b *testing.B) *state.State {
 	b.Helper()
 	s := storetest.Apply(b, state.NewState(), state.CreateCluster(&raftpb.CreateCluster{Id: "c", Spec: &clusterpb.ClusterSpec{}}),
@@ -99,7 +99,7 @@ func largeState(b *testing.B) *state.State {
 	return s
 }
 
-// leader tells the real nodes of each change, as the dispatcher does.
+// leader sends each change to the real nodes, as the dispatcher does.
 type leader struct {
 	*dispatchertest.Manager
 
@@ -110,7 +110,7 @@ type leader struct {
 	acks  chan uint64
 }
 
-// newLeader starts the real nodes, and returns once their tasks find services by name.
+// newLeader starts the real nodes, and returns once their tasks can resolve service names.
 func newLeader(b *testing.B, s *state.State) *leader {
 	b.Helper()
 	l := &leader{Manager: dispatchertest.NewManager(), b: b, state: s, plan: plan.First(s, s.Index), acks: make(chan uint64, 64)}
@@ -135,7 +135,7 @@ func newLeader(b *testing.B, s *state.State) *leader {
 	return l
 }
 
-// change applies a change of one service and waits until the nodes hold it.
+// change applies a change to one service and waits until the nodes have applied it.
 func (l *leader) change(c *raftpb.Change) {
 	next, outcome := l.state.Apply(l.state.Index+1, &raftpb.Command{ProposedAt: timestamppb.Now(), Changes: []*raftpb.Change{c}})
 	if outcome.Err != nil {
@@ -157,7 +157,7 @@ func (l *leader) change(c *raftpb.Change) {
 	l.await(realNodes)
 }
 
-// await waits until so many nodes have acknowledged the state.
+// await waits until the given number of nodes have acknowledged the state.
 func (l *leader) await(nodes int) {
 	for nodes > 0 {
 		select {
@@ -210,7 +210,7 @@ func startNode(b *testing.B, i int, wire *dispatchertest.Network) *dns.Feed {
 	return feed
 }
 
-// newNetns makes a network namespace for as long as the benchmark, and runs commands in it.
+// newNetns creates a network namespace for the duration of the benchmark, and runs commands in it.
 func newNetns(b *testing.B, path string, commands ...string) {
 	b.Helper()
 	if err := namespace.Create(path); err != nil {
@@ -224,7 +224,7 @@ func newNetns(b *testing.B, path string, commands ...string) {
 	}
 }
 
-// background runs functions until the benchmark ends, and stops the last first.
+// background runs functions until the benchmark ends, then stops them in reverse order.
 func background(b *testing.B, runs ...func(context.Context) error) {
 	b.Helper()
 	for _, run := range runs {

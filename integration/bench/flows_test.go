@@ -18,9 +18,8 @@ import (
 	"github.com/muster/muster/integration/needs"
 )
 
-// BenchmarkDrain has one task, and then fifty, ask how many connections they still have, as
-// tasks that drain do, on a node with 100,000 connections. It tells what part of one core that
-// takes, and how long a task waits for an answer.
+// BenchmarkDrain has one task, then fifty, poll their connection counts as draining tasks do, on a
+// node with 100,000 connections. It reports the share of one core used and the response latency.
 func BenchmarkDrain(b *testing.B) {
 	const flows, tasks, run = 100_000, 50, 20 * time.Second
 	needs.Root(b, "a network namespace")
@@ -39,7 +38,8 @@ func BenchmarkDrain(b *testing.B) {
 	}
 }
 
-// ask has so many tasks count their connections for a while, each as often as one that drains.
+// ask has the given number of tasks poll their connection counts for the duration run, at the rate
+// of a draining task.
 func ask(b *testing.B, plane *ingress.Plane, tasks int, run time.Duration, addr func(int) netip.Addr) (answers int, longest time.Duration) {
 	b.Helper()
 	ctx, cancel := context.WithTimeout(b.Context(), run)
@@ -63,7 +63,7 @@ func ask(b *testing.B, plane *ingress.Plane, tasks int, run time.Duration, addr 
 				mu.Unlock()
 				select {
 				case <-ctx.Done():
-				case <-time.After(100 * time.Millisecond): // as a task that drains does
+				case <-time.After(100 * time.Millisecond): // as a draining task does
 				}
 			}
 		})
@@ -72,7 +72,7 @@ func ask(b *testing.B, plane *ingress.Plane, tasks int, run time.Duration, addr 
 	return answers, longest
 }
 
-// fill has the kernel track so many established connections to the servers.
+// fill adds the given number of established connections to the servers to conntrack.
 func fill(b *testing.B, netns string, flows int, server func(int) netip.Addr) {
 	b.Helper()
 	ns, err := os.Open(netns)
@@ -97,7 +97,7 @@ func fill(b *testing.B, netns string, flows int, server func(int) netip.Addr) {
 	}
 }
 
-// used is how long this process has used cores.
+// used returns this process's CPU time.
 func used(b *testing.B) time.Duration {
 	b.Helper()
 	var u unix.Rusage

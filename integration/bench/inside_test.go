@@ -25,8 +25,8 @@ func remoteTask(b *testing.B) (manager, worker *nodes.Node) {
 	return manager, worker
 }
 
-// BenchmarkExec measures "muster exec box true" on another node, from the start of the
-// client to its end, and beside it how long a client takes that does nothing.
+// BenchmarkExec measures "muster exec box true" on another node, from client start to exit. As a
+// baseline it also times a client that does nothing.
 func BenchmarkExec(b *testing.B) {
 	manager, _ := remoteTask(b)
 	var whole, client []time.Duration
@@ -54,7 +54,7 @@ func BenchmarkCopy(b *testing.B) {
 		{"out", "box:/file0", file + ".by-cp", remote + "0", file + ".by-scp"},
 	} {
 		var ours, theirs []time.Duration
-		for _, n := range []string{"0", "1", "2"} { // new files: the two replace old ones differently
+		for _, n := range []string{"0", "1", "2"} { // new files: cp and scp overwrite differently
 			ours = append(ours, timed(func() { manager.MustMuster("cp", way.from, way.to+n) }))
 			theirs = append(theirs, timed(func() { scp(way.scpFrom, way.scpTo+n) }))
 		}
@@ -65,7 +65,7 @@ func BenchmarkCopy(b *testing.B) {
 	}
 }
 
-// startSSH runs an sshd with a key of its own on a node, and returns scp from another.
+// startSSH runs sshd with a new key on server, and returns a function that runs scp on client.
 func startSSH(b *testing.B, client, server *nodes.Node) (scp func(from, to string)) {
 	b.Helper()
 	sshd, err := exec.LookPath("/usr/sbin/sshd")
@@ -76,7 +76,7 @@ func startSSH(b *testing.B, client, server *nodes.Node) (scp func(from, to strin
 	if _, err := nodes.Output(b.Context(), "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key); err != nil {
 		b.Fatal(err)
 	}
-	if err := os.MkdirAll("/run/sshd", 0o755); err != nil { // its unit would make it
+	if err := os.MkdirAll("/run/sshd", 0o755); err != nil { // normally created by its systemd unit
 		b.Fatal(err)
 	}
 	addr := fmt.Sprintf("%s:22", server.Addr)

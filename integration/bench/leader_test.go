@@ -12,11 +12,12 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// How often the leader is killed, its disk frozen, and a worker lost: timers are drawn by lot.
+// The number of leader kills, leader disk freezes and worker losses. Several are needed because
+// timers are randomized.
 const leaderKills, leaderRounds, nodeDeaths = 50, 20, 5
 
-// BenchmarkLeaderLoss kills the daemon of the leader and measures how long the
-// next write takes, asked of another manager at once.
+// BenchmarkLeaderLoss kills the leader's daemon and measures the latency of a write sent
+// immediately to another manager.
 func BenchmarkLeaderLoss(b *testing.B) {
 	c := fleet.Start(b, 3, 3)
 	var took []time.Duration
@@ -33,8 +34,8 @@ func BenchmarkLeaderLoss(b *testing.B) {
 	b.ReportMetric(slices.Max(took).Seconds(), "next-write-max-s")
 }
 
-// BenchmarkLeaderDisk has the disk of the leader stand still and measures how
-// long the next write takes: asked of another manager, and of the leader itself.
+// BenchmarkLeaderDisk freezes the leader's disk and measures the latency of the next write, sent to
+// another manager or to the leader itself.
 func BenchmarkLeaderDisk(b *testing.B) {
 	c := fleet.Make(nodes.Build(b, nodes.Config{Nodes: 3, Disk: 1 << 30}), b, 3)
 	took := make(map[string][]time.Duration)
@@ -53,7 +54,7 @@ func BenchmarkLeaderDisk(b *testing.B) {
 		if err := leader.Disk.Thaw(); err != nil {
 			b.Fatal(err)
 		}
-		// Every member writes again, or the next round would have no quorum.
+		// Wait until every member can write, or the next round would have no quorum.
 		c.Eventually("the three to follow a leader", fleet.Converge, func() error {
 			r := others[0].Muster("node", "ls", "--format", "{{.Status}} {{.ManagerStatus}}")
 			if ready, reachable := strings.Count(r.Stdout, "Ready "), strings.Count(r.Stdout, " Reachable"); ready != 3 || reachable != 2 {
@@ -91,7 +92,7 @@ func BenchmarkNodeDeath(b *testing.B) {
 	b.ReportMetric(slices.Max(took).Seconds(), "replaced-max-s")
 }
 
-// leaderOf returns the node whose manager leads, and the others.
+// leaderOf returns the leader and the other nodes.
 func leaderOf(b *testing.B, c *fleet.Fleet) (leader *nodes.Node, others []*nodes.Node) {
 	b.Helper()
 	name := strings.TrimSpace(c.Nodes[0].MustMuster("node", "ls", "--format", `{{if eq .ManagerStatus "Leader"}}{{.Hostname}}{{end}}`))

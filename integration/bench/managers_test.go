@@ -20,8 +20,8 @@ import (
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 )
 
-// BenchmarkLeaderTransfer hands the lead round while a client writes without a pause and
-// without retries. It measures from the request to the first write of the next leader.
+// BenchmarkLeaderTransfer rotates leadership while a client writes continuously without retries. It
+// measures from the request to the next leader's first write.
 func BenchmarkLeaderTransfer(b *testing.B) {
 	c := fleet.Start(b, 3, 3)
 	conn, err := grpc.NewClient("unix://"+c.Nodes[0].Socket(), grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -47,7 +47,7 @@ func BenchmarkLeaderTransfer(b *testing.B) {
 		}
 	})
 	for i := range 20 {
-		time.Sleep(500 * time.Millisecond) // writes go on, and the nodes find the leader
+		time.Sleep(500 * time.Millisecond) // writes continue, and the nodes find the leader
 		took = append(took, timed(func() {
 			r := &quorumpb.TransferLeadershipRequest{To: c.Nodes[(i+1)%3].Name}
 			if _, err := quorumpb.NewLeaderServiceClient(conn).TransferLeadership(request(), r); err != nil {
@@ -64,8 +64,8 @@ func BenchmarkLeaderTransfer(b *testing.B) {
 	b.ReportMetric(float64(len(writes)), "writes")
 }
 
-// BenchmarkJoin measures the commands by which a node joins and changes its role. Each
-// returns when the node works in that role.
+// BenchmarkJoin measures the commands that join a node and change its role. Each returns once the
+// node is working in that role.
 func BenchmarkJoin(b *testing.B) {
 	c := fleet.Start(b, 3, 2)
 	first, last := c.Nodes[0], c.Nodes[2]

@@ -21,8 +21,8 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// BenchmarkRestore restores 100,000 tasks on a real node, and measures until the first write
-// is acknowledged. No node of the backup answers, so it includes all of the wait for them.
+// BenchmarkRestore restores 100,000 tasks on a real node, and measures the time to the first
+// acknowledged write. None of the backup's nodes responds, so this includes the full wait for them.
 func BenchmarkRestore(b *testing.B) {
 	rack := nodes.Build(b, nodes.Config{Nodes: 1})
 	rack.Start()
@@ -41,7 +41,8 @@ func BenchmarkRestore(b *testing.B) {
 	}).Seconds(), "first-write-s")
 }
 
-// largeCluster has 1,000 services of 100 running tasks, on 100 nodes at unused addresses near that one.
+// largeCluster returns a state with 1,000 services of 100 running tasks, on 100 nodes at unused
+// addresses close to near.
 func largeCluster(b *testing.B, near netip.Addr) *state.State {
 	b.Helper()
 	addr := func(i int) string { a := near.As4(); a[3] = byte(150 + i); return netip.AddrFrom4(a).String() }

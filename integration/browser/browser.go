@@ -1,4 +1,4 @@
-// Package browser drives a headless Chromium for tests, by the DevTools protocol.
+// Package browser drives a headless Chromium for tests over the DevTools protocol.
 package browser
 
 import (
@@ -18,14 +18,14 @@ import (
 	"github.com/muster/muster/integration/nodes"
 )
 
-// patience bounds each call and each wait. It is generous: the browser shares two cores
-// with several clusters.
+// patience is the timeout of each call and each wait. It is generous because the browser shares two
+// cores with several clusters.
 const patience = 90 * time.Second
 
 type params = map[string]any
 
-// Browser is a Chromium with one tab. It accepts every certificate and every dialog.
-// Errors in its console, violations of a content policy among them, fail the test.
+// Browser is a Chromium with one tab. It accepts every certificate and every dialog. Console
+// errors, including content policy violations, fail the test.
 type Browser struct {
 	t      testing.TB
 	client *cdp.Client
@@ -35,7 +35,7 @@ type Browser struct {
 // Start runs a browser in a network namespace until the test ends.
 func Start(t testing.TB, in *nodes.Namespace) *Browser {
 	t.Helper()
-	// Chromium aborts its requests when the machine gains an address.
+	// Chromium aborts its requests when the host gains an address.
 	nodes.Eventually(t, "the link-local address", patience, func() error {
 		addrs, err := in.Output(t.Context(), "ip", "address", "show", "tentative")
 		if addrs != "" {
@@ -45,7 +45,7 @@ func Start(t testing.TB, in *nodes.Namespace) *Browser {
 	})
 	home := t.TempDir()
 	ctx, kill := context.WithCancel(context.Background())
-	// In a PID namespace its children end with it.
+	// In a PID namespace, its children exit with it.
 	cmd := in.Command(ctx, "chromium", "--headless", "--no-sandbox", "--remote-debugging-pipe", "--user-data-dir="+home,
 		"--ignore-certificate-errors", "--no-proxy-server", "--no-first-run", "--disable-gpu", "--disable-extensions",
 		"--disable-background-networking", "--disable-component-update", "--disable-dev-shm-usage", "--no-startup-window")
@@ -86,7 +86,8 @@ func (b *Browser) listen() {
 		_ = json.Unmarshal(e.Params, &message) // other events have other shapes
 		switch {
 		case e.Method == "Page.javascriptDialogOpening":
-			// The answer comes by way of this loop. A dialog that stays open fails the next call.
+			// The response arrives through this loop, so do not block it. A dialog that stays open fails
+			// the next call.
 			go func() {
 				_, _ = b.client.Call(b.t.Context(), e.SessionID, "Page.handleJavaScriptDialog", params{"accept": true})
 			}()
@@ -186,14 +187,14 @@ func (b *Browser) Type(keys string) {
 	}
 }
 
-// Screen sets the size of the window in pixels, and the system's colours: "light" or "dark".
+// Screen sets the window size in pixels and the system color scheme: "light" or "dark".
 func (b *Browser) Screen(width, height int, colours string) {
 	b.t.Helper()
 	b.do("Emulation.setDeviceMetricsOverride", params{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false})
 	b.do("Emulation.setEmulatedMedia", params{"features": []params{{"name": "prefers-color-scheme", "value": colours}}})
 }
 
-// DisableCache makes each later page load as at a first visit.
+// DisableCache makes every later page load behave like a first visit.
 func (b *Browser) DisableCache() {
 	b.t.Helper()
 	b.do("Network.setCacheDisabled", params{"cacheDisabled": true})

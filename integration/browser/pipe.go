@@ -8,8 +8,8 @@ import (
 	"os/exec"
 )
 
-// pipe carries messages that end in a zero byte, on Chromium's descriptors 3 and 4. Unlike
-// a debugging port it crosses namespaces, and the browser ends if the test is killed.
+// pipe carries NUL-terminated messages on Chromium's descriptors 3 and 4. Unlike a debugging port,
+// it works across namespaces, and the browser exits if the test is killed.
 type pipe struct {
 	to, from *os.File
 	reader   *bufio.Reader

@@ -1,5 +1,5 @@
-// Package checkout finds the repository that tests and the demo are run in:
-// there is what they pack, and what `make build` has built.
+// Package checkout finds the repository in which tests and the demo run. It contains the files that
+// they pack and the output of `make build`.
 package checkout
 
 import (
@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 )
 
-// Dir is the directory of the repository around the working directory, or that
-// itself where there is none.
+// Dir returns the root of the repository that contains the working directory, or the working
+// directory if there is no repository.
 func Dir() string {
 	here, err := os.Getwd()
 	if err != nil {

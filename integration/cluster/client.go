@@ -21,24 +21,23 @@ import (
 )
 
 const (
-	// clientPatience bounds how long a client asks again.
+	// clientPatience limits how long a client keeps retrying.
 	clientPatience = 60 * time.Second
-	// clientPause is how long it waits in between.
+	// clientPause is the delay between retries.
 	clientPause = 100 * time.Millisecond
-	// attemptTimeout bounds one attempt.
+	// attemptTimeout limits one attempt.
 	attemptTimeout = 15 * time.Second
-	// changeTimeout bounds founding, joining and leaving, which wait for others.
+	// changeTimeout limits bootstrap, join and leave, which wait for other nodes.
 	changeTimeout = 5 * time.Minute
 )
 
-// On returns a connection that asks one node's own socket, and only once.
+// On returns a connection to one node's local socket, without retries.
 func (c *Cluster) On(n *Node) grpc.ClientConnInterface {
 	return user{c, n, attemptTimeout}
 }
 
-// Control returns a connection as the command line has one: it asks any manager
-// that can be reached, again while none can answer, and gives each write an
-// id so that it is applied once.
+// Control returns a connection that behaves like the CLI's. It uses any reachable manager, retries
+// while none can respond, and gives each write a request ID so that it is applied only once.
 func (c *Cluster) Control() grpc.ClientConnInterface {
 	return patient{c}
 }
@@ -47,7 +46,7 @@ func (c *Cluster) Control() grpc.ClientConnInterface {
 type user struct {
 	cluster *Cluster
 	node    *Node
-	limit   time.Duration // of one call
+	limit   time.Duration // timeout of one call
 }
 
 func (u user) dial() (*grpc.ClientConn, error) {
@@ -81,7 +80,7 @@ func (u user) NewStream(ctx context.Context, desc *grpc.StreamDesc, method strin
 	return conn.NewStream(ctx, desc, method, opts...)
 }
 
-// patient asks again.
+// patient is a connection that retries.
 type patient struct{ cluster *Cluster }
 
 // Invoke implements grpc.ClientConnInterface.

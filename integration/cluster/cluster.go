@@ -22,34 +22,33 @@ import (
 
 const controlPort = spec.DefaultControlPort
 
-// Config says what a cluster is made of.
+// Config describes a cluster.
 type Config struct {
 	// Managers m1, m2, … run a worker too, as every manager does, but are
 	// drained unless Mixed is set.
 	Managers int
-	// Workers w1, w2, … only work.
+	// Workers w1, w2, … have only the worker role.
 	Workers int
 	Mixed   bool
 	// Idle i1, i2, … are in no cluster; see [Node.Join].
 	Idle int
 	// Spec of the cluster; may be nil.
 	Spec *clusterpb.ClusterSpec
-	// Generic are the generic resources that machines offer, by their names.
+	// Generic lists the generic resources that each node offers, by node name.
 	Generic map[string][]string
-	// Devices are those that machines have, likewise; each list is sorted.
+	// Devices lists the devices of each node, by node name. Each list is sorted.
 	Devices map[string][]string
-	// KeepStats has nodes keep a history of what tasks use, as real ones do. Without
-	// it they measure only when asked, so that fake days pass faster.
+	// KeepStats makes nodes keep a history of task resource usage, as real nodes do. Without it they
+	// measure only on request, so that fake days pass faster.
 	KeepStats bool
-	// Faults makes [Node.Faults] and [Cluster.Invariants] work.
+	// Faults enables [Node.Faults] and [Cluster.Invariants].
 	Faults bool
-	// LogBytes has managers compact their logs to that size. [Cluster.History] then
-	// begins at the last snapshot.
+	// LogBytes makes managers compact their logs to that size. [Cluster.History] then starts at the
+	// last snapshot.
 	LogBytes int
 	// KeepLogs fills Node.Log.
 	KeepLogs bool
-	// Seed of what the harness itself leaves to chance: which manager a client
-	// asks.
+	// Seed seeds the harness's own random choices, such as the manager that a client uses.
 	Seed uint64
 }
 
@@ -62,13 +61,13 @@ type Cluster struct {
 
 	// Nodes by name: m1…, w1… and i1….
 	Nodes map[string]*Node
-	// Tokens are what others join by.
+	// Tokens are the join tokens.
 	Tokens  Tokens
 	t       *testing.T
 	cfg     Config
 	log     *slog.Logger
 	network *network
-	// Registry is the one that every image comes from.
+	// Registry serves all images.
 	Registry *Registry
 	// Invariants are checked on request.
 	Invariants *Invariants
@@ -78,9 +77,9 @@ type Cluster struct {
 	onSignal func(on *Node, t *clusterpb.Task)
 }
 
-// Run calls f with a cluster whose managers have a leader and whose nodes are
-// ready. Everything started is stopped before Run returns, and what must
-// always hold is checked in every state the cluster ever was in.
+// Run calls f with a cluster whose managers have a leader and whose nodes are ready. Before it
+// returns, Run stops everything and checks the invariants in every state that the cluster passed
+// through.
 func Run(t *testing.T, cfg Config, f func(ctx context.Context, c *Cluster)) {
 	t.Helper()
 	dir := stateDir(t)
@@ -92,8 +91,8 @@ func Run(t *testing.T, cfg Config, f func(ctx context.Context, c *Cluster)) {
 	})
 }
 
-// stateDir is where the workers' databases are: in memory where that is
-// possible, since thousands of them are synced to disk.
+// stateDir returns the directory for the workers' databases. It is in memory if possible, because
+// thousands of them are synced to disk.
 func stateDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/dev/shm", "muster-cluster-") //nolint:usetesting // t.TempDir is on disk
@@ -123,7 +122,7 @@ func newCluster(t *testing.T, cfg Config, dir string) *Cluster {
 	return c
 }
 
-// Machines are named by what they begin as.
+// Node name prefixes, by initial role.
 const manager, worker, idle = "m", "w", "i"
 
 func nameOf(prefix string, i int) string { return fmt.Sprint(prefix, i+1) }
@@ -138,7 +137,7 @@ func logger(t *testing.T) *slog.Logger {
 	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: level}))
 }
 
-// machine adds a machine whose daemon does not run.
+// machine adds a node without starting its daemon.
 func (c *Cluster) machine(name, dir string) {
 	n := &Node{
 		Name: name, Runtime: executortest.New(), Kernel: newKernel(), Names: newNames(), cluster: c,
@@ -149,7 +148,7 @@ func (c *Cluster) machine(name, dir string) {
 	c.Nodes[name] = n
 }
 
-// begin starts all daemons, founds the cluster on m1 and lets the others join.
+// begin starts all daemons, bootstraps the cluster on m1 and joins the other nodes.
 func (c *Cluster) begin() {
 	c.t.Helper()
 	for _, n := range c.Nodes {
@@ -177,7 +176,7 @@ func (c *Cluster) begin() {
 	})
 }
 
-// end stops every node and looks at what was.
+// end stops every node and checks the cluster's history.
 func (c *Cluster) end() {
 	c.t.Helper()
 	for _, n := range c.Nodes {
@@ -198,12 +197,12 @@ func (c *Cluster) end() {
 			<-n.ended
 		}
 	}
-	// What has no owner any more, such as the timers of containers, ends too.
+	// Let orphaned work, such as container timers, finish too.
 	time.Sleep(time.Hour)
 	c.check(history)
 }
 
-// OnSignal has f called before each stop signal to a task.
+// OnSignal registers f to be called before each stop signal to a task.
 func (c *Cluster) OnSignal(f func(on *Node, t *clusterpb.Task)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -12,14 +12,14 @@ import (
 	"github.com/muster/muster/cli/command"
 )
 
-// Output is what a command printed, and its exit status.
+// Output is a command's output and exit status.
 type Output struct {
 	Out, Err string
 	Status   int
 }
 
-// Muster runs a command line as a user of the machine does, by its own socket
-// or a context of its own, and with no variable but those of [Cluster.Environment].
+// Muster runs a command line as a user on the host would, through the node's local socket or one of
+// its own contexts. The only environment variables are those in [Cluster.Environment].
 func (n *Node) Muster(ctx context.Context, args ...string) Output {
 	n.cluster.t.Helper()
 	return n.MusterWith(ctx, "", args...)

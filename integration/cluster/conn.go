@@ -8,52 +8,51 @@ import (
 	"time"
 )
 
-// window is how many writes are under way before a writer waits.
+// window is the number of writes that can be in flight before a writer blocks.
 const window = 1024
 
-// end is one end of a connection. It is made of channels only, which is what a
-// fake clock waits for.
+// end is one end of a connection. It uses only channels, because the fake clock advances while
+// goroutines block on them.
 type end struct {
 	network       *network
-	owner         *host // the life whose end it is
+	owner         *host // the daemon run that owns this end
 	local, remote peer
 
 	in, out chan *packet
-	rest    packet // of what was received; used by the reader only
+	rest    packet // unread part of the last packet; used only by the reader
 	reading deadline
 	writing deadline
 
-	// closed is closed with this end. gone is closed once the other end is told;
-	// over is its gone.
+	// closed is closed when this end is closed. gone is closed once the other end is notified. over
+	// is the other end's gone.
 	closed     chan struct{}
 	close      func()
 	gone, over chan struct{}
-	left       bool // closed while cut off; guarded by network.mu
+	left       bool // closed while partitioned; guarded by network.mu
 
-	// broken is closed when a writer is told of a reset. As with TCP, no reader waits after
-	// that: gRPC retries without a pause until its reader fails too, which would stop the fake clock.
+	// broken is closed when a writer gets a reset. As with TCP, no reader blocks after that. gRPC
+	// retries without a delay until its reader fails too, which would stop the fake clock.
 	broken chan struct{}
 	reset  func() error
 }
 
 var _ net.Conn = (*end)(nil)
 
-// peer is a machine, and the address it has in a connection.
+// peer is a node and its address in a connection.
 type peer struct {
 	name string
 	addr netAddr
 }
 
-// packet is what one call of Write sent. Writers do not wait for it to arrive:
-// they may hold a lock, and the fake clock stands still while somebody waits
-// for a lock.
+// packet is the data of one Write call. Writers do not wait for delivery: they may hold a lock, and
+// the fake clock stops while any goroutine waits for a lock.
 type packet struct {
 	data []byte
-	at   time.Time // of its arrival
-	last bool      // no data, and none follows
+	at   time.Time // arrival time
+	last bool      // EOF marker, without data
 }
 
-// pair returns a new connection of a host to a port.
+// pair returns a new connection from a host to a listener.
 func (n *network) pair(from *host, to *listener) (client, server *end, err error) {
 	up, down := make(chan *packet, window), make(chan *packet, window)
 	a, b := peer{from.name, netAddr(from.addr.String() + ":50000")}, peer{to.host.name, to.addr}
@@ -84,8 +83,7 @@ func newEnd(owner *host, local, remote peer, in, out chan *packet) *end {
 	}
 }
 
-// Read implements net.Conn. What was sent before the other end was closed
-// still arrives.
+// Read implements net.Conn. Data sent before the other end was closed is still delivered.
 func (e *end) Read(b []byte) (int, error) {
 	if len(e.rest.data) == 0 && !e.rest.last {
 		p, err := e.next()
@@ -105,7 +103,7 @@ func (e *end) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// awaitArrival waits until the rest is due and no cut holds it up.
+// awaitArrival waits until e.rest is due and no partition blocks it.
 func (e *end) awaitArrival() error {
 	for {
 		var due <-chan time.Time
@@ -119,7 +117,7 @@ func (e *end) awaitArrival() error {
 		case <-due:
 		case <-moved:
 		case <-e.broken:
-			return nil // a reset comes after all that was sent before it
+			return nil // a reset arrives after all earlier data
 		case <-e.closed:
 			return net.ErrClosed
 		case <-e.reading.expired():
@@ -151,8 +149,8 @@ func (e *end) next() (p *packet, err error) {
 	}
 }
 
-// Write implements net.Conn. Like a kernel's, it takes bytes that get nowhere
-// until its window is full.
+// Write implements net.Conn. Like a kernel socket, it accepts undeliverable bytes until its window
+// is full.
 func (e *end) Write(b []byte) (int, error) {
 	select {
 	case <-e.closed:
@@ -173,13 +171,13 @@ func (e *end) Write(b []byte) (int, error) {
 	}
 }
 
-// Close implements net.Conn. Who is cut off does not learn of it yet.
+// Close implements net.Conn. A partitioned peer is not notified until the partition heals.
 func (e *end) Close() error {
 	e.close()
 	e.network.mu.Lock()
 	defer e.network.mu.Unlock()
 	switch {
-	case !e.network.conns[e]: // closed before
+	case !e.network.conns[e]: // already closed
 	case e.network.apartLocked(e.local.name, e.remote.name):
 		e.left = true
 	default:
@@ -214,7 +212,7 @@ func (e *end) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// deadline is a time until which something may wait, as in net.Pipe.
+// deadline is an I/O deadline, as in net.Pipe.
 type deadline struct {
 	mu    sync.Mutex
 	timer *time.Timer
@@ -228,7 +226,7 @@ func (d *deadline) expired() <-chan struct{} {
 	return d.over
 }
 
-// renewLocked makes the channel if there is none.
+// renewLocked creates the channel if there is none.
 func (d *deadline) renewLocked() {
 	if d.over == nil {
 		d.over = make(chan struct{})

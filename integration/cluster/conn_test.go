@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestNoReaderWaitsOnceAWriteHasFailed holds for TCP, and gRPC relies on it.
+// TestNoReaderWaitsOnceAWriteHasFailed checks a property of TCP that gRPC relies on.
 func TestNoReaderWaitsOnceAWriteHasFailed(t *testing.T) {
 	for name, c := range map[string]struct {
 		harm func(n *network, client, server *end)

@@ -7,13 +7,13 @@ import (
 	"sync"
 )
 
-// DaemonLog has what a node's daemon logged, in a cluster with Config.KeepLogs.
+// DaemonLog holds the log of a node's daemon, in a cluster with Config.KeepLogs.
 type DaemonLog struct {
 	mu    sync.Mutex
 	lines []string
 }
 
-// Write takes one line.
+// Write records one line.
 func (l *DaemonLog) Write(line []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -29,7 +29,7 @@ func (l *DaemonLog) Take() (lines []string) {
 	return lines
 }
 
-// logger is that of the daemon.
+// logger returns the daemon's logger.
 func (l *life) logger() *slog.Logger {
 	n := l.of
 	log := n.cluster.log.With("on", n.Name)
@@ -48,7 +48,7 @@ func (l *life) logger() *slog.Logger {
 // A panic that is not recovered ends the test binary, and one in a controller ends the daemon.
 type panicWatch struct{ node *Node }
 
-// Write takes one line.
+// Write checks one line.
 func (w panicWatch) Write(line []byte) (int, error) {
 	// The signs of a recover in muster, net/http, fmt and log/slog, and of any runtime error.
 	for _, sign := range []string{"panicked", "panic serving", "(PANIC=", "!PANIC", "runtime error:", "runtime/panic.go"} {

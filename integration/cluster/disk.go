@@ -11,21 +11,19 @@ import (
 	"github.com/muster/muster/raftstore"
 )
 
-// What raft keeps beside its log.
+// Keys that raft stores in addition to its log.
 const (
 	currentTerm       = "CurrentTerm"
 	lastVoteTerm      = "LastVoteTerm"
 	lastVoteCandidate = "LastVoteCand"
 )
 
-// survives returns a copy of what a disk holds now: what a manager that is
-// killed has after its restart, while the one that was killed, whose
-// goroutines take a moment to end, goes on with the original. Nobody may hear
-// of that one any more when the copy is made: then everything that it told is
-// in the copy.
+// survives returns a copy of a disk's current contents, for a killed manager to restart from. The
+// killed instance keeps using the original while its goroutines exit. It must be disconnected
+// before the copy is made, so that everything it has sent to other nodes is reflected in the copy.
 func survives(m *raftstore.Memory) (*raftstore.Memory, error) {
 	next := raftstore.NewMemory()
-	next.Snapshots = m.Snapshots // one that is finished later holds only what was committed
+	next.Snapshots = m.Snapshots // a snapshot that finishes later contains only committed entries
 	for _, key := range []string{currentTerm, lastVoteTerm} {
 		v, err := m.Log.GetUint64([]byte(key))
 		if err != nil {
@@ -65,8 +63,8 @@ func eachEntry(m *raftstore.Memory, f func(*raft.Log) error) error {
 	return nil
 }
 
-// FoundedWithFormat rewrites the log of the only manager, whose daemon is down, as if the
-// cluster had been founded with that state format.
+// FoundedWithFormat rewrites the log of the only manager, whose daemon must be down, as if the
+// cluster had been bootstrapped with that state format.
 func FoundedWithFormat(n *Node, format uint32) {
 	n.cluster.must(eachEntry(n.disk, func(l *raft.Log) (err error) {
 		cmd := new(raftpb.Command)

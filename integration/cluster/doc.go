@@ -1,21 +1,18 @@
-// Package cluster runs a whole cluster in one test, on a clock that only moves
-// while everybody waits.
+// Package cluster runs a whole cluster in one test, on a fake clock that advances only while all
+// goroutines are blocked.
 //
-// Every node is the daemon's own composition, cli/daemon/node: it founds the
-// cluster, joins it by a token, answers on a control port with mutual TLS and
-// ALPN, authorizes who calls, replicates by raft streams, renews its
-// certificate and leaves. What is fake is what a node stands on: a network of
-// channels that can be cut ([Cluster.Isolate]), a container runtime of timers,
-// a kernel that takes its time to hold a mesh, gossip in which nobody says
-// anything, and logs of raft in memory that keep what was written when a node
-// is killed ([Cluster.Crash]). Bytes take a little fake time, so that a node can
-// be killed in the middle of anything.
+// Every node runs the daemon's real composition, cli/daemon/node. It bootstraps the cluster or
+// joins it with a token, serves a control port with mutual TLS and ALPN, authorizes callers,
+// replicates over raft streams, renews its certificate and leaves. Only the node's environment is
+// fake: a network of channels that can be partitioned ([Cluster.Isolate]), a container runtime
+// built from timers, a kernel that applies the mesh after a delay, gossip that reports nothing, and
+// in-memory raft logs that survive when a node is killed ([Cluster.Crash]). Network transfers take
+// a little fake time, so a node can be killed in the middle of any operation.
 //
-// Nobody may wait for fake time while it holds a lock that others wait for: the
-// clock stands still while somebody waits for a lock. So writers on the network
-// do not wait for what they send to arrive.
+// A goroutine must not wait for fake time while it holds a contended lock, because the clock stops
+// while any goroutine waits for a lock. For this reason, network writes do not wait for delivery.
 //
-// When a story has ended, the harness stops every node, and replays the log
-// of the cluster through the state machine: what must hold in every state that
-// ever was is checked in each one (history.go), whatever the story was about.
+// At the end of every scenario test, the harness stops all nodes and replays the cluster's log
+// through the state machine. It checks the invariants in every state that the cluster passed
+// through (history.go).
 package cluster

@@ -26,7 +26,7 @@ func (l *life) dockerAPI() (dockerapi.Server, error) {
 	}, err
 }
 
-// DialDocker connects to the socket of a machine's Engine API. The connection has CloseWrite.
+// DialDocker connects to a node's Engine API socket. The connection supports CloseWrite.
 func DialDocker(ctx context.Context, n *Node) (net.Conn, error) {
 	conn, err := n.cluster.network.host(n.Name, n.addr).dial(ctx, n.Name, dockerSocketOf(n.Name))
 	if err != nil {
@@ -35,17 +35,17 @@ func DialDocker(ctx context.Context, n *Node) (net.Conn, error) {
 	return halfCloser{conn.(*end)}, nil
 }
 
-// DialSocket connects to the daemon's own socket on a machine.
+// DialSocket connects to the daemon's local socket on a node.
 func DialSocket(ctx context.Context, n *Node) (net.Conn, error) {
 	return n.cluster.network.host(n.Name, n.addr).dial(ctx, n.Name, socketOf(n.Name))
 }
 
-// NetworkOf returns the network as another process on the machine sees it.
+// NetworkOf returns the network as another process on the host sees it.
 func NetworkOf(n *Node) node.Network { return n.cluster.network.host(n.Name, n.addr) }
 
 type halfCloser struct{ *end }
 
-// CloseWrite has the other end read io.EOF after what was written.
+// CloseWrite makes the other end read io.EOF after the data already written.
 func (h halfCloser) CloseWrite() error {
 	h.out <- &packet{at: time.Now(), last: true}
 	return nil
@@ -57,7 +57,7 @@ func (a *answers) DescribeMachine(ctx context.Context, _ *nodepb.DescribeMachine
 	return &nodepb.DescribeMachineResponse{Description: d, OperatingSystem: "Test Linux", StateDir: "/var/lib/muster", CgroupVersion: 2}, err
 }
 
-// CheckLogin implements LocalService. Every registry takes the password "secret".
+// CheckLogin implements LocalService. Every registry accepts the password "secret".
 func (*answers) CheckLogin(_ context.Context, r *nodepb.CheckLoginRequest) (*nodepb.CheckLoginResponse, error) {
 	login, err := credential.Parse(r.GetRegistryAuth())
 	if err == nil && login.Password != "secret" {

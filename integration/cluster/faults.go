@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Condition is what is wrong with a machine. The zero value is a sound one.
+// Condition describes the faults of a node. The zero value is a healthy node.
 type Condition struct {
 	// DiskStalls: writes of raft's log, term and vote do not return.
 	DiskStalls bool
@@ -15,12 +15,12 @@ type Condition struct {
 	// DiskDelay is how long each write takes.
 	DiskDelay time.Duration
 
-	// Unreached are the machines at which nothing from this one arrives.
+	// Unreached lists the nodes that receive nothing from this node.
 	Unreached []*Node
-	// Delay is how much longer everything that it sends is under way.
+	// Delay is the extra latency of everything that the node sends.
 	Delay time.Duration
-	// Loss and Duplication are the shares, from 0 to 1, of its raft requests that are lost,
-	// or whose answers are, and of those that arrive again up to a second later.
+	// Loss is the fraction, from 0 to 1, of the node's raft requests or their responses that are
+	// lost. Duplication is the fraction of requests that are delivered again, up to a second later.
 	Loss, Duplication float64
 
 	// Timeslice starves the daemon of CPU: it only runs at multiples of this duration. Its
@@ -30,24 +30,24 @@ type Condition struct {
 	// StartDelay is the longest time that each loop of a leader takes to start in a new term.
 	StartDelay time.Duration
 
-	// ClockOffset moves the time that it stamps commands with. Its timers, controllers and
-	// certificates go by the fake clock, of which a test has only one.
+	// ClockOffset shifts the timestamps that the node puts on commands. Its timers, controllers and
+	// certificates still use the fake clock, since a test has only one.
 	ClockOffset time.Duration
 }
 
-// Faults injects faults into a machine of a cluster with [Config.Faults]. They outlast
-// restarts of its daemon.
+// Faults injects faults into a node of a cluster with [Config.Faults]. The faults persist across
+// daemon restarts.
 type Faults struct {
 	node *Node
-	// writing is held while the log changes, so that a crash finds it between two writes.
+	// writing is held while the log changes, so that a crash always falls between two writes.
 	writing sync.Mutex
 
 	mu        sync.Mutex
 	condition Condition
-	changed   chan struct{} // closed when condition does
+	changed   chan struct{} // closed when condition changes
 }
 
-// Set changes the machine's condition.
+// Set changes the node's condition.
 func (f *Faults) Set(edit func(*Condition)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -62,26 +62,26 @@ func (f *Faults) Set(edit func(*Condition)) {
 	w.rewire(func() { w.uplinks[f.node.Name] = out })
 }
 
-// Leads reports whether the machine takes itself for the leader, without asking any other.
+// Leads reports whether the node considers itself the leader, without contacting other nodes.
 func (f *Faults) Leads() bool {
 	s := f.node.store()
 	return s != nil && s.IsLeader()
 }
 
-// HandOver transfers leadership away from the machine, and reports whether that succeeded.
+// HandOver transfers leadership away from the node and reports whether that succeeded.
 func (f *Faults) HandOver(ctx context.Context) bool {
 	s := f.node.store()
 	return s != nil && s.TransferLeadership(ctx) == nil
 }
 
-// Clear makes the machine sound.
+// Clear removes all faults.
 func (f *Faults) Clear() { f.Set(func(c *Condition) { *c = Condition{} }) }
 
-// ResetConnections closes all connections of the machine to others.
+// ResetConnections closes all of the node's connections to other nodes.
 func (f *Faults) ResetConnections() { f.node.cluster.network.reset(f.node.Name) }
 
-// LoseEntriesAfter cuts off the log of a manager that is down, as a disk does that only
-// pretends to sync. No cluster is expected to survive this.
+// LoseEntriesAfter truncates the log of a manager that is down, like a disk that ignores sync. No
+// cluster is expected to survive this.
 func (f *Faults) LoseEntriesAfter(index uint64) {
 	log := f.node.disk.Log
 	last, _ := log.LastIndex() // never fails

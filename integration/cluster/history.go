@@ -22,14 +22,13 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// History replays what the cluster has committed, and yields every state that
-// it ever was in, oldest first.
+// History replays the cluster's committed log and yields every state, oldest first.
 func (c *Cluster) History() iter.Seq[*state.State] { return c.witness().history() }
 
-// witness is the log of the manager that has applied most.
+// witness is the log of the manager with the highest applied index.
 type witness struct {
 	disk *raftstore.Memory
-	upTo uint64 // what is known to be committed
+	upTo uint64 // last index known to be committed
 }
 
 func (n witness) history() iter.Seq[*state.State] {
@@ -55,8 +54,8 @@ func (n witness) history() iter.Seq[*state.State] {
 	}
 }
 
-// beginning is the state before the first entry of a log: an empty one, unless
-// a new cluster was forced, which keeps a snapshot in the place of the log.
+// beginning returns the state before the first entry of a log. It is empty unless a new cluster was
+// forced, which replaces the log with a snapshot.
 func beginning(m *raftstore.Memory) (*state.State, error) {
 	metas, err := m.Snapshots.List()
 	if err != nil || len(metas) == 0 {
@@ -72,7 +71,7 @@ func beginning(m *raftstore.Memory) (*state.State, error) {
 
 var errStop = errors.New("stop")
 
-// witness needs a manager that is up.
+// witness requires a running manager.
 func (c *Cluster) witness() (w witness) {
 	c.t.Helper()
 	for _, n := range c.Nodes {
@@ -86,8 +85,8 @@ func (c *Cluster) witness() (w witness) {
 	return w
 }
 
-// CorruptLog replaces a text by another of its length in the log of a manager that is
-// down, which then comes back with another state than the others.
+// CorruptLog replaces text with a string of the same length in the log of a manager that is down.
+// The manager then restarts with a state that differs from the other managers'.
 func CorruptLog(n *Node, text, with string) {
 	n.cluster.must(eachEntry(n.disk, func(l *raft.Log) error {
 		changed := *l
@@ -96,7 +95,7 @@ func CorruptLog(n *Node, text, with string) {
 	}))
 }
 
-// check looks for what must hold in every state.
+// check verifies the invariants in every state.
 func (c *Cluster) check(w witness) {
 	c.t.Helper()
 	checked := newChecker()
@@ -106,16 +105,16 @@ func (c *Cluster) check(w witness) {
 			c.t.Errorf("state %d: %s", s.Index, problem)
 		}
 		if len(problems) > 0 {
-			return // what follows is most likely the same
+			return // later states most likely repeat the problem
 		}
 	}
 }
 
-// checker looks at one state after the other.
+// checker checks a sequence of states.
 type checker struct {
 	before *state.State
-	// drained are the nodes that were ever drained, shut down, relabelled, or had a taint for
-	// what runs there: what moved off them ran beside its replacement.
+	// drained holds the nodes that were ever drained, shut down, relabeled, or given a taint that
+	// evicts running tasks. Tasks that moved off them overlapped with their replacements.
 	drained map[string]bool
 	// wasDown are the nodes that were ever down.
 	wasDown map[string]bool
@@ -125,7 +124,7 @@ func newChecker() checker {
 	return checker{before: state.NewState(), drained: make(map[string]bool), wasDown: make(map[string]bool)}
 }
 
-// next returns what is wrong with the next state.
+// next returns the invariant violations in the next state.
 func (c *checker) next(now *state.State) (problems []string) {
 	before := c.before
 	c.before = now
@@ -159,8 +158,8 @@ func (c *checker) next(now *state.State) (problems []string) {
 	return problems
 }
 
-// addresses returns those that two have, tasks and services, and tasks that are
-// not in the networks that they are to be in.
+// addresses reports addresses that are assigned to more than one task or service, and tasks that
+// are missing from their networks.
 func addresses(s *state.State) (problems []string) {
 	owners := make(map[string]string)
 	claim := func(who string, attachments []*clusterpb.Attachment) {
@@ -187,7 +186,7 @@ func addresses(s *state.State) (problems []string) {
 			n, _ := s.Network(a.GetNetworkId())
 			isNamed := func(asked *clusterpb.AttachmentSpec) bool { return asked.GetNetwork() == n.GetSpec().GetName() }
 			if a.GetNetworkId() == networks.Ingress || slices.ContainsFunc(t.GetSpec().GetNetworks(), isNamed) {
-				in++ // others it entered by itself
+				in++ // other networks were joined automatically
 			}
 		}
 		if networks.Instead(t.GetSpec()) != "" {
@@ -200,7 +199,7 @@ func addresses(s *state.State) (problems []string) {
 	return problems
 }
 
-// ports returns published ports that two services have.
+// ports reports ports that two services both publish.
 func ports(s *state.State) (problems []string) {
 	published := make(map[port.Key]string)
 	for svc := range s.Services() {
@@ -218,7 +217,7 @@ func ports(s *state.State) (problems []string) {
 	return problems
 }
 
-// onward returns how a task went back.
+// onward reports backward transitions of a task.
 func onward(old, t *clusterpb.Task) (problems []string) {
 	from, to := old.GetStatus().GetState(), t.GetStatus().GetState()
 	if to < from || lifecycle.Ended(from) && to != from {
@@ -233,15 +232,15 @@ func onward(old, t *clusterpb.Task) (problems []string) {
 	return problems
 }
 
-// alone reports whether t must be the only task that is to run in its slot:
-// its service exists and starts none before it stops another.
+// alone reports whether t must be the only task desired to run in its slot. That is the case if its
+// service exists and stops a task before starting its replacement.
 func (c *checker) alone(t *clusterpb.Task) bool {
 	svc, ok := c.before.Service(t.GetServiceId())
 	if !ok || !lifecycle.Wanted(t) || t.GetCanary() {
 		return false
 	}
 	if old, _ := c.before.Task(t.GetPredecessor()); t.GetHold() && t.GetDesired() == lifecycle.Ready && c.wasDown[old.GetNodeId()] {
-		return false // a standby, which must not be told to run while the old task is wanted
+		return false // a standby, which must not be started while the old task is desired
 	}
 	update, rollback := svc.GetSpec().GetUpdate(), svc.GetSpec().GetRollback()
 	if startFirst(update) || startFirst(rollback) {

@@ -29,9 +29,9 @@ const imageConfig = `{"os": "linux", "architecture": "amd64", "config": {"Cmd": 
 // imageBytes is the size of every image in an imageStore.
 const imageBytes = 1000
 
-// imageStore is a node's ImageService. It holds names only, which tasks take no notice
-// of. Any image can be pulled, one of private.example.com only with a login. An archive is
-// a list of names, of which those with the tag arm64 are skipped.
+// imageStore is a node's fake ImageService. It stores only names, and tasks do not use it. Any
+// image can be pulled, but images from private.example.com require a login. An archive is a list of
+// names; those with the tag arm64 are skipped.
 type imageStore struct {
 	controlpb.UnimplementedImageServiceServer
 
@@ -39,7 +39,7 @@ type imageStore struct {
 	images []*controlpb.LocalImage // ordered by name
 }
 
-// put makes name stand for content, or without that for content of its own.
+// put points name at the digest content, or at a digest derived from the name if content is empty.
 func (s *imageStore) put(name, content string) *clusterpb.NodeImage {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -148,9 +148,9 @@ func (s *imageStore) LoadImage(stream controlpb.ImageService_LoadImageServer) er
 	return stream.Send(&controlpb.LoadImageResponse{Progress: done})
 }
 
-// Registry knows which content images stand for: what they are called, until
-// their tag moves. Those called mongo declare the volume /data/db. The registry
-// private.example.com requires a login, and public.example.com rejects any.
+// Registry is a fake registry that resolves each image to its own name until its tag is moved.
+// Images named mongo declare the volume /data/db. The registry private.example.com requires a
+// login, and public.example.com rejects any login.
 type Registry struct {
 	mu    sync.Mutex
 	moved map[string]string
@@ -160,7 +160,7 @@ var _ service.FallbackImages = (*Registry)(nil)
 
 func newRegistry() *Registry { return &Registry{moved: make(map[string]string)} }
 
-// MoveTag makes an image stand for other content from now on.
+// MoveTag makes an image name resolve to different content from now on.
 func (r *Registry) MoveTag(name, pinned string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -17,9 +17,10 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Invariants checks what must hold at any moment of a cluster with [Config.Faults].
+// Invariants checks the properties that must always hold in a cluster with [Config.Faults].
 type Invariants struct {
-	// Terms counts the terms that had a leader, Snapshots those that followers installed.
+	// Terms counts the terms that had a leader. Snapshots counts the snapshots that followers
+	// installed.
 	Terms, Snapshots atomic.Int64
 
 	cluster *Cluster
@@ -29,7 +30,7 @@ type Invariants struct {
 	entries  map[position][]byte
 	states   map[uint64]*state.State // by index
 	rules    checker
-	violated error // the first
+	violated error // the first violation
 }
 
 type position struct{ term, index uint64 }
@@ -41,7 +42,7 @@ func newInvariants(c *Cluster) *Invariants {
 	}
 }
 
-// sent checks raft's Election Safety and Log Matching on a message of a leader.
+// sent checks raft's Election Safety and Log Matching properties on a message from a leader.
 func (v *Invariants) sent(m *raft.AppendEntriesRequest) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -83,8 +84,9 @@ func (v *Invariants) failf(format string, args ...any) {
 	}
 }
 
-// Check returns the first violation so far. It looks at the state of each manager: its
-// services must be those of any other at that index, and it must keep the rules of history.go.
+// Check returns the first violation so far. It checks the state of each manager: its services must
+// match those of every other manager at that index, and it must satisfy the invariants in
+// history.go.
 func (v *Invariants) Check() error {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -15,8 +15,7 @@ import (
 	"github.com/muster/muster/ingress/traffic"
 )
 
-// Kernel is a node's data plane: it holds a mesh some time after it was told
-// to. It outlives the daemon.
+// Kernel is a node's fake data plane. It applies a mesh after a delay. It outlives the daemon.
 type Kernel struct {
 	mu      sync.Mutex
 	delay   time.Duration
@@ -32,7 +31,7 @@ func newKernel() *Kernel {
 	return &Kernel{delay: time.Millisecond, conns: make(map[netip.Addr]int)}
 }
 
-// set tells the kernel what to hold.
+// set sets the desired state.
 func (k *Kernel) set(w *ingress.Want) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -48,7 +47,7 @@ func (k *Kernel) workLocked() {
 	time.AfterFunc(k.delay, k.apply)
 }
 
-// apply makes the kernel hold what it was last told.
+// apply applies the latest desired state.
 func (k *Kernel) apply() {
 	k.mu.Lock()
 	k.working = false
@@ -70,14 +69,14 @@ func (k *Kernel) apply() {
 	}
 }
 
-// serve makes the kernel answer to a new life of the daemon.
+// serve connects the kernel to a new run of the daemon.
 func (k *Kernel) serve(applied func(index uint64)) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.applied = applied
 }
 
-// Silent implements node.Plane: all tasks listen as soon as they run.
+// Silent implements node.Plane: all tasks listen as soon as they are running.
 func (*Kernel) Silent(context.Context, string, []uint16) ([]uint16, error) { return nil, nil }
 
 // Connections implements node.Plane.
@@ -90,10 +89,10 @@ func (k *Kernel) Connections(_ context.Context, addrs []netip.Addr) (n int, err 
 	return n, nil
 }
 
-// Probe implements node.Plane: all ways lead where they should.
+// Probe implements node.Plane: all routes work.
 func (*Kernel) Probe(context.Context) []ingress.Finding { return nil }
 
-// Ways implements node.Trace, as Probe does node.Plane.
+// Ways implements node.Trace: all routes work.
 func (*Kernel) Ways(context.Context, []string) []string { return nil }
 
 // Listening implements node.Trace: all tasks listen on all ports.
@@ -101,7 +100,7 @@ func (*Kernel) Listening(context.Context, string, uint8, uint16) ([]netip.Addr, 
 	return []netip.Addr{netip.IPv4Unspecified()}, nil
 }
 
-// Connect implements node.Trace: who is there answers.
+// Connect implements node.Trace: it succeeds if the address has an endpoint.
 func (k *Kernel) Connect(_ context.Context, _ string, _ uint8, to netip.AddrPort) error {
 	if len(k.Behind(to.Addr())) == 0 {
 		return unix.ECONNREFUSED
@@ -109,8 +108,8 @@ func (k *Kernel) Connect(_ context.Context, _ string, _ uint8, to netip.AddrPort
 	return nil
 }
 
-// Diff implements node.Plane: it tells whether the kernel holds what it was
-// told.
+// Diff implements node.Plane: it reports a difference if the desired state has not been applied
+// yet.
 func (k *Kernel) Diff(context.Context) ([]string, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -130,7 +129,7 @@ func (k *Kernel) Index() uint64 {
 	return k.holds.Index
 }
 
-// Repairs implements node.Plane: nothing drifts by itself.
+// Repairs implements node.Plane: there is no drift.
 func (*Kernel) Repairs() uint64 { return 0 }
 
 // Remove implements node.Plane.
@@ -141,21 +140,21 @@ func (k *Kernel) Remove(context.Context) error {
 	return nil
 }
 
-// SetConnections says how many connections lead to an address.
+// SetConnections sets the number of connections to an address.
 func (k *Kernel) SetConnections(a netip.Addr, n int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.conns[a] = n
 }
 
-// SetDelay says how long a change takes from now on.
+// SetDelay sets how long later changes take.
 func (k *Kernel) SetDelay(d time.Duration) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.delay = d
 }
 
-// Hang makes the kernel take no change any more, or go on.
+// Hang stops or resumes applying changes.
 func (k *Kernel) Hang(hung bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -163,8 +162,7 @@ func (k *Kernel) Hang(hung bool) {
 	k.workLocked()
 }
 
-// LeadsTo reports whether a published port or a virtual address of the node leads
-// to the address.
+// LeadsTo reports whether a published port or VIP on the node routes to the address.
 func (k *Kernel) LeadsTo(a netip.Addr) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -181,8 +179,8 @@ func (k *Kernel) LeadsTo(a netip.Addr) bool {
 	return slices.ContainsFunc(k.holds.Services.Values(), func(s ingress.Service) bool { return slices.Contains(s.Endpoints, a) })
 }
 
-// Behind returns where the node sends who calls an address: to the endpoints of
-// the service that has it, else to the address itself.
+// Behind returns where the node routes connections to an address: the service's endpoints if it is
+// a VIP, otherwise the address itself.
 func (k *Kernel) Behind(a netip.Addr) []netip.Addr {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -196,7 +194,7 @@ func (k *Kernel) Behind(a netip.Addr) []netip.Addr {
 	return []netip.Addr{a}
 }
 
-// IsOfTasks reports whether the node takes the address for one of a task.
+// IsOfTasks reports whether the node treats the address as a task address.
 func (k *Kernel) IsOfTasks(a netip.Addr) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -205,7 +203,7 @@ func (k *Kernel) IsOfTasks(a netip.Addr) bool {
 	})
 }
 
-// traffic implements node.Machine's Traffic by what SetConnections was told.
+// traffic implements node.Machine's Traffic using the counts from SetConnections.
 func (k *Kernel) traffic(_ context.Context, addrs []netip.Addr) (map[netip.Addr]traffic.Traffic, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -218,8 +216,8 @@ func (k *Kernel) traffic(_ context.Context, addrs []netip.Addr) (map[netip.Addr]
 	return found, nil
 }
 
-// Knock is a client's first packet to a published port of the node. It reports whether
-// the node holds it, and then has told the managers.
+// Knock simulates a client's first packet to a published port of the node. It reports whether the
+// node holds the packet, in which case it has sent a wake request to the managers.
 func Knock(ctx context.Context, n *Node, published uint16) (held bool, err error) {
 	n.Kernel.mu.Lock()
 	ports := n.Kernel.holds.Ports
@@ -232,7 +230,8 @@ func Knock(ctx context.Context, n *Node, published uint16) (held bool, err error
 	return false, nil
 }
 
-// Listen opens a port of the node's machine for a server of the test, until its daemon ends.
+// Listen opens a port on the node's host for a test server. The port stays open until the daemon
+// exits.
 func Listen(n *Node, port uint16) (l net.Listener, addr string, err error) {
 	addr = netip.AddrPortFrom(n.addr, port).String()
 	l, err = n.current().host.Listen(addr)

@@ -10,7 +10,7 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// journal has the logs of a node's tasks: each has said one line, a minute ago.
+// journal provides the logs of a node's tasks: each task logged one line, a minute ago.
 type journal struct{ node *Node }
 
 // Read implements worker.Logs.

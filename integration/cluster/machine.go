@@ -26,7 +26,7 @@ import (
 	"github.com/muster/muster/worker/volumes"
 )
 
-// machine is what a life of the daemon makes of its machine.
+// machine builds the node.Machine for one run of the daemon.
 func (l *life) machine(applied, named func(index uint64)) (*node.Machine, error) {
 	n := l.of
 	n.Kernel.serve(applied)
@@ -64,7 +64,7 @@ func (l *life) checkLogDrivers(context.Context) error {
 	return nil
 }
 
-// describeMachine says that there is enough of everything.
+// describeMachine reports ample resources.
 func (l *life) describeMachine(_ context.Context, g describe.Given) (*clusterpb.NodeDescription, error) {
 	return &clusterpb.NodeDescription{
 		Hostname: g.Hostname, Version: g.Version, Labels: g.Labels, Devices: l.of.cluster.cfg.Devices[g.Hostname],
@@ -79,7 +79,7 @@ func untilDone(ctx context.Context) error {
 	return nil
 }
 
-// plane is the connection of one life of a daemon to the node's kernel.
+// plane connects one run of a daemon to the node's kernel.
 type plane struct {
 	*Kernel
 	dead <-chan struct{}
@@ -96,11 +96,11 @@ func (p *plane) Set(w *ingress.Want) {
 	}
 }
 
-// Run implements node.Plane: the kernel works by itself.
+// Run implements node.Plane: the fake kernel needs no loop.
 func (*plane) Run(ctx context.Context) error { return untilDone(ctx) }
 
-// silence is a membership gossip in which nobody says anything: all that is
-// known of a node is its session. It keeps the keys it was given.
+// silence is a fake membership gossip that reports nothing, so a node's session is the only
+// liveness signal. It stores the keys that it is given.
 type silence struct{ node *Node }
 
 var _ node.Gossip = silence{}
@@ -132,7 +132,7 @@ func (silence) View() map[string]gossip.Member { return nil }
 // Changed implements node.Gossip.
 func (silence) Changed() <-chan struct{} { return nil }
 
-// content is what other nodes may fetch: nothing.
+// content is a peer service that has no blobs.
 type content struct {
 	nodepb.UnimplementedPeerServiceServer
 }
@@ -142,15 +142,15 @@ func (content) FetchBlob(r *nodepb.FetchBlobRequest, _ nodepb.PeerService_FetchB
 	return fmt.Errorf("blob %s: %w", r.GetDigest(), errdefs.ErrNotFound)
 }
 
-// Program is the muster on a machine's disk: version "test", until another is installed.
+// Program is the muster binary on a host's disk. Its version is "test" until another is installed.
 type Program struct {
-	// RestartAsked is set when the daemon wants to restart. The test carries that out.
+	// RestartAsked is set when the daemon requests a restart. The test performs the restart.
 	RestartAsked atomic.Bool
 
 	installed atomic.Pointer[upgradepb.Program]
 }
 
-// Install replaces the program. The daemon runs it from its next start on.
+// Install replaces the binary. The daemon runs it from its next start.
 func (p *Program) Install(version string, maxFormat uint32) {
 	p.installed.Store(&upgradepb.Program{Version: version, MaxFormat: maxFormat})
 }

@@ -22,10 +22,10 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// Tokens are what nodes of each role join by.
+// Tokens are the join tokens for each role.
 type Tokens struct{ Worker, Manager string }
 
-// Node returns the machine that the cluster knows by an id, or nil.
+// Node returns the node with the given cluster ID, or nil.
 func (c *Cluster) Node(id string) *Node {
 	for _, n := range c.Nodes {
 		if n.ID == id {
@@ -35,14 +35,14 @@ func (c *Cluster) Node(id string) *Node {
 	return nil
 }
 
-// Local returns a client of the node's daemon, as its commands init, join and
-// leave are one.
+// Local returns a client of the node's daemon, like the one that the init, join and leave commands
+// use.
 func (n *Node) Local() nodepb.LocalServiceClient {
 	return nodepb.NewLocalServiceClient(user{n.cluster, n, changeTimeout})
 }
 
-// Found makes the node the first manager of a cluster, whose tokens the others
-// join by from now on.
+// Found bootstraps a cluster with the node as its first manager. Other nodes use that cluster's
+// join tokens from now on.
 func (n *Node) Found(ctx context.Context, r *nodepb.InitClusterRequest) error {
 	resp, err := n.Local().InitCluster(ctx, r)
 	if err != nil {
@@ -53,8 +53,8 @@ func (n *Node) Found(ctx context.Context, r *nodepb.InitClusterRequest) error {
 	return nil
 }
 
-// Join makes the node a member by a token. It asks m1 unless another manager
-// is named.
+// Join joins the node to the cluster with a token. It contacts m1 unless another manager is
+// specified.
 func (n *Node) Join(ctx context.Context, r *nodepb.JoinClusterRequest) error {
 	if r.GetRemoteAddr() == "" {
 		r.RemoteAddr = n.cluster.Nodes["m1"].ControlAddr()
@@ -75,26 +75,24 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 	return err
 }
 
-// ImageUsers asks, as the node's daemon does, why an image has to stay. The
-// daemon must be up.
+// ImageUsers queries, as the node's daemon does, why an image must be kept. The daemon must be up.
 func ImageUsers(ctx context.Context, n *Node, r *dispatchpb.FindImageUsersRequest) (*dispatchpb.FindImageUsersResponse, error) {
 	return node.ImageUsers(ctx, n.current().node, r)
 }
 
-// FetchFile asks, as the node's daemon does, for what is in a secret or config.
-// The daemon must be up.
+// FetchFile requests the contents of a secret or config, as the node's daemon does. The daemon must
+// be up.
 func FetchFile(ctx context.Context, n *Node, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
 	return node.FetchFile(ctx, n.current().node, r)
 }
 
-// Credentials are what the node proves itself by, as its disk holds them.
+// Credentials loads the node's credentials from its disk.
 func (n *Node) Credentials() (*mtls.Credentials, error) {
 	return mtls.Load(filepath.Join(n.dir, "identity"))
 }
 
-// DialRaft opens a raft connection to another manager, as whoever has the
-// credentials, and waits until the other side has closed it or a second is over:
-// it returns whether it was kept open.
+// DialRaft opens a raft connection to another manager with the given credentials. It waits up to
+// one second for the other side to close it, and reports whether it stayed open.
 func (n *Node) DialRaft(ctx context.Context, to *Node, as *mtls.Credentials) (kept bool) {
 	outside := n.cluster.network.host(n.Name, n.addr)
 	conn, err := listen.DialRaft(ctx, to.ID, to.ControlAddr(), outside.Dial, func() *mtls.Credentials { return as })
@@ -114,7 +112,7 @@ func (n *Node) Dial(ctx context.Context, to *Node) (net.Conn, error) {
 	return n.cluster.network.host(n.Name, n.addr).Dial(ctx, to.ControlAddr())
 }
 
-// Near makes the machine reach another network by itself.
+// Near adds a host network that the node reaches directly.
 func (n *Node) Near(other ingress.Nearby) {
 	w := n.cluster.network
 	w.mu.Lock()
@@ -122,12 +120,12 @@ func (n *Node) Near(other ingress.Nearby) {
 	w.nears[n.Name] = append(w.nears[n.Name], other)
 }
 
-// Connect opens a connection to another node's control port, as whoever has
-// the credentials; as nobody when they are nil.
+// Connect opens a connection to another node's control port with the given credentials, or
+// unauthenticated if they are nil.
 func (n *Node) Connect(to *Node, as *mtls.Credentials) (*grpc.ClientConn, error) {
 	secure := credentials.NewTLS(&tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{listen.ProtocolGRPC},
-		InsecureSkipVerify: true, // who is in no cluster yet knows no root
+		InsecureSkipVerify: true, // a node outside a cluster has no root CA yet
 	})
 	if as != nil {
 		secure = mtls.ClientCredentials(func() *mtls.Credentials { return as }, mtls.Peer{})

@@ -8,27 +8,27 @@ import (
 	statspb "github.com/muster/muster/proto/stats/v1"
 )
 
-// nodeMemory is what every machine has, in bytes.
+// nodeMemory is the memory of every node, in bytes.
 const nodeMemory = 64 << 30
 
-// Usage is what a task uses, all of it in its main container.
+// Usage is a task's resource usage, all attributed to its main container.
 type Usage struct {
-	// Cores is how many it keeps busy: 0.5 is half of one.
+	// Cores is the CPU usage in cores: 0.5 is half a core.
 	Cores       float64
 	MemoryBytes uint64
 	// Received and Sent are in bytes per second.
 	Received, Sent float64
 }
 
-// SetUsage is [Meter.Set] on every machine.
+// SetUsage calls [Meter.Set] on every node.
 func SetUsage(c *Cluster, serviceOrTask string, u Usage) {
 	for _, n := range c.Nodes {
 		n.Meter.Set(serviceOrTask, u)
 	}
 }
 
-// Meter is the counters of a machine's tasks. A task uses nothing unless a test says
-// so. The zero value is usable.
+// Meter provides the usage counters of a node's tasks. Usage is zero unless a test sets it. The
+// zero value is usable.
 type Meter struct {
 	mu      sync.Mutex
 	changes []usageChange // oldest first
@@ -40,7 +40,8 @@ type usageChange struct {
 	at time.Time
 }
 
-// Set says what the task of an id, or each task of the service of a name, uses from now on.
+// Set sets the usage, from now on, of the task with that ID or of each task of the service with
+// that name.
 func (m *Meter) Set(serviceOrTask string, u Usage) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/ingress/dns/names"
 )
 
-// Names is the resolver of a node's tasks: it answers by what it was told some
-// time after it was. It outlives the daemon.
+// Names is the fake resolver for a node's tasks. Updates take effect after a delay. It outlives the
+// daemon.
 type Names struct {
 	mu          sync.Mutex
 	delay       time.Duration
@@ -27,7 +27,7 @@ func newNames() *Names {
 	return &Names{delay: time.Millisecond, told: names.Empty(), holds: names.Empty()}
 }
 
-// change takes in what changed.
+// change accepts an update.
 func (n *Names) change(u *names.Update) (err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -44,7 +44,7 @@ func (n *Names) workLocked() {
 	time.AfterFunc(n.delay, n.apply)
 }
 
-// apply makes the resolver answer by what it was last told.
+// apply makes the resolver serve the latest table.
 func (n *Names) apply() {
 	n.mu.Lock()
 	n.working, n.holds = false, n.told
@@ -58,21 +58,21 @@ func (n *Names) apply() {
 	n.workLocked()
 }
 
-// serve makes the resolver answer to a new life of the daemon.
+// serve connects the resolver to a new run of the daemon.
 func (n *Names) serve(named func(index uint64)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.named = named
 }
 
-// SetDelay says how long a change takes from now on.
+// SetDelay sets how long later changes take.
 func (n *Names) SetDelay(d time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.delay = d
 }
 
-// Ask returns the IPv4 addresses that a task of the node finds by a name.
+// Ask returns the IPv4 addresses that a name resolves to for a task on the node.
 func (n *Names) Ask(taskID, name string) (found []netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -86,7 +86,7 @@ func (n *Names) Ask(taskID, name string) (found []netip.Addr) {
 	return found
 }
 
-// LeadsTo reports whether a name stands for the address of a task.
+// LeadsTo reports whether any name resolves to the task address.
 func (n *Names) LeadsTo(a netip.Addr) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -95,7 +95,7 @@ func (n *Names) LeadsTo(a netip.Addr) bool {
 	})
 }
 
-// resolver is the connection of one life of a daemon to the node's resolver.
+// resolver connects one run of a daemon to the node's resolver.
 type resolver struct {
 	*Names
 	dead <-chan struct{}
@@ -113,10 +113,10 @@ func (r *resolver) Change(u *names.Update) error {
 	}
 }
 
-// Netns implements node.Names: there are none.
+// Netns implements node.Names: there are no real namespaces.
 func (*resolver) Netns(taskID string) string { return taskID }
 
-// Probe implements node.Names: every task is answered.
+// Probe implements node.Names: DNS works for every task.
 func (*resolver) Probe(context.Context) []string { return nil }
 
 // LookUp implements node.Names.

@@ -19,25 +19,24 @@ import (
 	"github.com/muster/muster/ingress"
 )
 
-// latency is how long bytes are under way.
+// latency is the base transit time of bytes.
 const latency = 200 * time.Microsecond
 
 var errReset = errors.New("connection reset by peer")
 
-// network connects machines, which are known by their names. A machine always
-// reaches itself.
+// network connects nodes, which are identified by name. A node can always reach itself.
 type network struct {
 	mu      sync.Mutex
 	names   map[netip.Addr]string
-	cut     map[string]bool // machines that reach nobody else
+	cut     map[string]bool // nodes isolated from all others
 	uplinks map[string]uplink
 	moved   chan struct{} // closed when cut or uplinks change
 	ports   map[string]*listener
 	conns   map[*end]bool
-	nears   map[string][]ingress.Nearby // what machines reach by themselves, beside the network
+	nears   map[string][]ingress.Nearby // additional host networks of each node
 }
 
-// uplink is what happens to the bytes that a machine sends to others.
+// uplink describes the faults applied to the bytes that a node sends to others.
 type uplink struct {
 	unreached []string
 	delay     time.Duration
@@ -51,10 +50,10 @@ func newNetwork() *network {
 	}
 }
 
-// isolate cuts a machine off or connects it again.
+// isolate disconnects or reconnects a node.
 func (n *network) isolate(name string, cut bool) { n.rewire(func() { n.cut[name] = cut }) }
 
-// rewire makes a change to who reaches whom.
+// rewire applies a connectivity change.
 func (n *network) rewire(change func()) {
 	n.mu.Lock()
 	change()
@@ -69,11 +68,11 @@ func (n *network) rewire(change func()) {
 	}
 	n.mu.Unlock()
 	for _, e := range late {
-		close(e.gone) // the other side now learns that it was closed
+		close(e.gone) // the other side now sees the close
 	}
 }
 
-// apart reports whether nothing gets from one machine to another, and returns what is
+// apart reports whether traffic from one node to another is blocked, and returns a channel that is
 // closed when that may have changed.
 func (n *network) apart(from, to string) (bool, <-chan struct{}) {
 	n.mu.Lock()
@@ -85,7 +84,7 @@ func (n *network) apartLocked(from, to string) bool {
 	return from != to && (n.cut[from] || n.cut[to] || slices.Contains(n.uplinks[from].unreached, to))
 }
 
-// transit is how long bytes take from one machine to another.
+// transit returns how long bytes take from one node to another.
 func (n *network) transit(from, to string) time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -96,7 +95,7 @@ func (n *network) transit(from, to string) time.Duration {
 	return d + n.uplinks[from].delay
 }
 
-// reset closes the connections of a machine to others.
+// reset closes a node's connections to other nodes.
 func (n *network) reset(name string) {
 	n.mu.Lock()
 	conns := slices.Collect(maps.Keys(n.conns))
@@ -108,7 +107,7 @@ func (n *network) reset(name string) {
 	}
 }
 
-// pass waits until bytes flow from a to b, or one of the others happens.
+// pass waits until traffic can flow from a to b, or until quit or dead is closed.
 func (n *network) pass(a, b string, quit, dead <-chan struct{}) error {
 	for {
 		apart, moved := n.apart(a, b)
@@ -125,8 +124,8 @@ func (n *network) pass(a, b string, quit, dead <-chan struct{}) error {
 	}
 }
 
-// host is a machine's place in the network for one life of its daemon: once
-// the daemon was killed, nothing that it still tries happens.
+// host is a node's network attachment for one run of its daemon. After the daemon is killed, its
+// remaining operations have no effect.
 type host struct {
 	network *network
 	name    string
@@ -136,7 +135,7 @@ type host struct {
 
 var _ node.Network = (*host)(nil)
 
-// host connects a machine's new life.
+// host attaches a new run of a node's daemon.
 func (n *network) host(name string, addr netip.Addr) *host {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -144,8 +143,8 @@ func (n *network) host(name string, addr netip.Addr) *host {
 	return &host{network: n, name: name, addr: addr, dead: make(chan struct{})}
 }
 
-// kill ends the life: its connections are closed and nobody finds its ports any
-// more. Those who are cut off from it do not learn that.
+// kill closes the run's connections and removes its listeners. Peers that are partitioned from it
+// are not notified.
 func (h *host) kill() {
 	n := h.network
 	n.mu.Lock()
@@ -197,10 +196,10 @@ func (h *host) Listen(addr string) (net.Listener, error) {
 // loopbackPort is the key of a port that is open on a loopback address only.
 func (h *host) loopbackPort(addr string) string { return h.name + "/" + addr }
 
-// ListenLocal opens the socket that users on the machine ask.
+// ListenLocal opens the socket for users on the host.
 func (h *host) ListenLocal() (net.Listener, error) { return h.network.listen(h, socketOf(h.name)) }
 
-// socketOf is the address of a machine's own socket.
+// socketOf returns the address of a node's local socket.
 func socketOf(name string) string { return name + "/muster.sock" }
 
 // listener is where a daemon listens.
@@ -283,7 +282,7 @@ func (h *host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return h.dial(ctx, name, addr)
 }
 
-// dial connects to a port of the machine with the name.
+// dial connects to a port of the named node.
 func (h *host) dial(ctx context.Context, name, addr string) (net.Conn, error) {
 	n := h.network
 	if n.pass(h.name, name, ctx.Done(), h.dead) != nil || n.pass(name, h.name, ctx.Done(), h.dead) != nil {

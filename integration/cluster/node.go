@@ -18,30 +18,30 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// gossipPort is what nodes call their membership port. Nobody listens there.
+// gossipPort is the membership port that nodes advertise. Nothing listens on it.
 const gossipPort = 7946
 
-// Node is a machine: what outlives its daemon.
+// Node is a simulated host, with the state that outlives its daemon.
 type Node struct {
-	// Name of the machine, such as m1; nodes are called by it.
+	// Name is the hostname, such as m1. It is also the node name.
 	Name string
-	// ID is what the cluster knows it by; empty while it is in none.
+	// ID is the node ID; empty while the node is not in a cluster.
 	ID string
-	// Runtime runs its containers, Kernel holds its mesh, Names answers its tasks.
+	// Runtime runs its containers, Kernel applies its mesh, and Names resolves names for its tasks.
 	Runtime *executortest.Fake
 	Kernel  *Kernel
 	Names   *Names
-	// Faults are those of its disk, network and clock.
+	// Faults injects disk, network and clock faults.
 	Faults *Faults
-	// Meter has what its tasks use.
+	// Meter holds the resource usage of its tasks.
 	Meter Meter
-	// Log has what its daemon logged.
+	// Log holds its daemon's log.
 	Log DaemonLog
-	// Program is the muster that is installed on it.
+	// Program is the installed muster binary.
 	Program Program
 	// DataAddr, if set, replaces the data-path address that the node reports to the managers.
 	DataAddr string
-	// GossipPortTaken: another process has the gossip port.
+	// GossipPortTaken simulates another process using the gossip port.
 	GossipPortTaken atomic.Bool
 	// Warning is the problem that its log drivers report; nil for none.
 	Warning atomic.Pointer[string]
@@ -53,7 +53,7 @@ type Node struct {
 	dir        string
 	disk       *raftstore.Memory
 	life       *life         // nil while the daemon is down
-	ended      chan struct{} // closed when the last life is over
+	ended      chan struct{} // closed when the last run has exited
 	gossipKeys [][]byte      // guarded by Cluster.mu
 }
 
@@ -63,7 +63,7 @@ type life struct {
 	host *host
 	node *node.Node
 	stop context.CancelFunc
-	// asked: somebody wants it to end; guarded by Cluster.mu.
+	// asked is true if a stop was requested; guarded by Cluster.mu.
 	asked bool
 }
 
@@ -73,7 +73,7 @@ func (n *Node) manages() bool {
 	return n.roleLocked() == role.Manager
 }
 
-// roleLocked is what the node runs as, or did last.
+// roleLocked returns the node's current role, or its last role if it is down.
 func (n *Node) roleLocked() clusterpb.NodeRole {
 	if n.life == nil {
 		return n.role
@@ -91,14 +91,14 @@ func (n *Node) GossipKeys() [][]byte {
 	return n.gossipKeys
 }
 
-// current is the life of the node's daemon; nil while it is down.
+// current returns the current run of the node's daemon, or nil while it is down.
 func (n *Node) current() *life {
 	n.cluster.mu.Lock()
 	defer n.cluster.mu.Unlock()
 	return n.life
 }
 
-// take makes the node's daemon count as down.
+// take marks the node's daemon as down and returns its run.
 func (n *Node) take() *life {
 	n.cluster.mu.Lock()
 	defer n.cluster.mu.Unlock()
@@ -118,8 +118,7 @@ func (n *Node) store() *raftstore.Store {
 	return nil
 }
 
-// start runs the daemon of the node, and waits until it has resumed what it
-// was.
+// start runs the node's daemon and waits until it has resumed its previous role.
 func (n *Node) start() error {
 	if n.ended != nil {
 		<-n.ended // a process must be gone before the next one locks its files
@@ -161,21 +160,21 @@ func (n *Node) start() error {
 	}
 }
 
-// answers are what a daemon answers to users of its machine by itself.
+// answers implements the requests from local users that a daemon handles itself.
 type answers struct {
 	imageStore
 	node.Local
 	life *life
 }
 
-// offer is what the daemon was told to offer.
+// offer returns the generic resources that the daemon is configured to offer.
 func (n *Node) offer() []*clusterpb.GenericResource {
 	offer, err := resource.ParseOffer(n.cluster.cfg.Generic[n.Name])
 	n.cluster.must(err)
 	return offer
 }
 
-// config stands the daemon on the machine.
+// config returns the daemon's configuration for this simulated host.
 func (l *life) config() node.Config {
 	n := l.of
 	return node.Config{

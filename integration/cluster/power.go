@@ -13,10 +13,10 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Isolate cuts a node off from all others. Nobody is told.
+// Isolate partitions a node from all others, without notifying any of them.
 func (c *Cluster) Isolate(n *Node) { c.network.isolate(n.Name, true) }
 
-// Heal connects the nodes again, all of them when none is given.
+// Heal reconnects the given nodes, or all nodes if none is given.
 func (c *Cluster) Heal(nodes ...*Node) {
 	if len(nodes) == 0 {
 		for _, n := range c.Nodes {
@@ -28,8 +28,8 @@ func (c *Cluster) Heal(nodes ...*Node) {
 	}
 }
 
-// Crash kills the daemon of a node: nothing is written or said any more.
-// Containers and kernel go on. Nothing happens when it is down.
+// Crash kills a node's daemon, so that it writes and sends nothing more. Containers and the kernel
+// keep running. It does nothing if the daemon is already down.
 func (c *Cluster) Crash(n *Node) {
 	c.t.Helper()
 	l := n.take()
@@ -45,9 +45,8 @@ func (c *Cluster) Crash(n *Node) {
 	l.stop()
 }
 
-// CrashAtEntry kills the daemon of a manager in the moment in which it has
-// written an entry to its log, committed or not, that is further on than the
-// present ones by so many; or after a while, when there is no such entry.
+// CrashAtEntry kills a manager's daemon as soon as its log has grown by further entries, committed
+// or not, or after limit.
 func (c *Cluster) CrashAtEntry(n *Node, further uint64, limit time.Duration) {
 	c.t.Helper()
 	first, _ := n.disk.Log.LastIndex() // never fails
@@ -59,8 +58,8 @@ func (c *Cluster) CrashAtEntry(n *Node, further uint64, limit time.Duration) {
 	c.Crash(n)
 }
 
-// CrashWhen kills the daemon of a node as soon as a manager holds a state of which is
-// holds, before another node can have acted on it; or after a minute.
+// CrashWhen kills a node's daemon as soon as a manager has a state that satisfies is, before
+// another node can act on that state. After a minute it kills the daemon anyway.
 func CrashWhen(n *Node, is func(*state.State) bool) {
 	c := n.cluster
 	c.t.Helper()
@@ -70,8 +69,8 @@ func CrashWhen(n *Node, is func(*state.State) bool) {
 	c.Crash(n)
 }
 
-// PowerOff ends a whole machine: containers too, and its connections without
-// a word. [Cluster.Restart] turns it on again.
+// PowerOff stops a whole host, including its containers, and drops its connections silently.
+// [Cluster.Restart] turns it on again.
 func (c *Cluster) PowerOff(n *Node) {
 	c.t.Helper()
 	c.Isolate(n)
@@ -79,8 +78,8 @@ func (c *Cluster) PowerOff(n *Node) {
 	n.Runtime.Reboot()
 }
 
-// Wipe takes everything that a machine remembers away, as a new disk does. Its
-// daemon is down. It has the address that it had.
+// Wipe erases all of a host's persistent state, like a new disk. Its daemon must be down. It keeps
+// its address.
 func (n *Node) Wipe() {
 	n.cluster.t.Helper()
 	<-n.ended
@@ -89,7 +88,7 @@ func (n *Node) Wipe() {
 	n.disk, n.ID, n.role = raftstore.NewMemory(), "", clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED
 }
 
-// Destroy loses a machine for good.
+// Destroy removes a host permanently.
 func (c *Cluster) Destroy(n *Node) {
 	c.t.Helper()
 	c.PowerOff(n)
@@ -97,7 +96,7 @@ func (c *Cluster) Destroy(n *Node) {
 	delete(c.Nodes, n.Name)
 }
 
-// Readdress restarts the daemon on a machine that has got another address.
+// Readdress restarts the daemon with a new host address.
 func (n *Node) Readdress(addr netip.Addr) {
 	n.cluster.t.Helper()
 	n.cluster.StopGracefully(n)
@@ -105,8 +104,8 @@ func (n *Node) Readdress(addr netip.Addr) {
 	n.cluster.Restart(n)
 }
 
-// CopyFrom gives a machine that is in no cluster a copy of the state directory of another.
-// Both daemons are stopped.
+// CopyFrom copies another node's state directory to a node that is not in a cluster. It stops both
+// daemons.
 func (n *Node) CopyFrom(original *Node) {
 	c := n.cluster
 	c.t.Helper()
@@ -119,8 +118,8 @@ func (n *Node) CopyFrom(original *Node) {
 	n.disk = disk
 }
 
-// ShutDown switches a machine off as "systemctl poweroff" does. The error says
-// which tasks were still there after limit.
+// ShutDown turns a host off as "systemctl poweroff" does. The error lists the tasks that remained
+// after limit.
 func (n *Node) ShutDown(limit time.Duration) error {
 	c := n.cluster
 	c.t.Helper()
@@ -136,9 +135,9 @@ func (n *Node) ShutDown(limit time.Duration) error {
 // stopLimit is the TimeoutStopSec of the daemon's unit.
 const stopLimit = 90 * time.Second
 
-// StopGracefully stops the daemon of a node, as systemd does. One that systemd would have to
-// kill ends the tests with the stacks of all goroutines: its timers would keep the fake clock
-// going for ever.
+// StopGracefully stops a node's daemon, as systemd does. If systemd would have to kill the daemon,
+// it panics with the stacks of all goroutines, because the daemon's timers would keep the fake
+// clock running forever.
 func (c *Cluster) StopGracefully(n *Node) {
 	c.t.Helper()
 	if l := n.take(); l != nil {
@@ -161,10 +160,10 @@ func (c *Cluster) Restart(n *Node) {
 	}
 }
 
-// Up reports whether the node's daemon runs.
+// Up reports whether the node's daemon is running.
 func (c *Cluster) Up(n *Node) bool { return n.current() != nil }
 
-// TransferLeadership makes another manager lead, as for a planned stop.
+// TransferLeadership moves leadership to another manager, as for a planned stop.
 func (c *Cluster) TransferLeadership(ctx context.Context) {
 	c.t.Helper()
 	if s := c.Leader().store(); s != nil {

@@ -12,10 +12,10 @@ import (
 	"github.com/muster/muster/raftstore"
 )
 
-// raftConfig stands raft on the machine's disk, network and clock.
+// raftConfig configures raft with the node's simulated disk, network and clock.
 func (l *life) raftConfig() raftstore.Config {
 	cfg := l.of.cluster.cfg
-	// History is read from the log, so all of it is kept unless a test says otherwise.
+	// History is read from the log, so the whole log is kept unless a test configures otherwise.
 	c := raftstore.Config{SnapshotThreshold: 1 << 30, TrailingLogs: 1 << 30, LogBytes: cfg.LogBytes}
 	if cfg.Faults {
 		c.Now, c.BeforeSubscribe = l.of.Faults.now, l.of.Faults.delayStart
@@ -26,7 +26,7 @@ func (l *life) raftConfig() raftstore.Config {
 	return c
 }
 
-// awaitDisk takes as long as a write does, and returns the condition in which it is made.
+// awaitDisk blocks for the duration of a write and returns the condition that applies to it.
 func (l *life) awaitDisk() Condition {
 	for {
 		c, changed := l.of.Faults.get()
@@ -69,7 +69,7 @@ func (s faultyLog) DeleteRange(first, last uint64) error {
 	return s.write(func() error { return s.LogStore.DeleteRange(first, last) })
 }
 
-// faultyStable is slow or stalls, but never fails: raft would end the process.
+// faultyStable is slow or stalls, but never fails, because raft would exit the process.
 type faultyStable struct {
 	raft.StableStore
 	life *life
@@ -81,7 +81,8 @@ func (s faultyStable) SetUint64(key []byte, value uint64) error {
 	return s.StableStore.SetUint64(key, value)
 }
 
-// faultyTransport loses and repeats whole requests: TCP would hide that of packets.
+// faultyTransport drops and duplicates whole requests, because TCP would hide such faults at the
+// packet level.
 type faultyTransport struct {
 	raftstore.Transport
 	life *life

@@ -13,9 +13,8 @@ import (
 	"github.com/muster/muster/worker/volumes"
 )
 
-// runtime is the connection of one life of a daemon to the node's container
-// runtime, which outlives it: once the daemon was killed, nothing that it
-// still tries happens.
+// runtime connects one run of a daemon to the node's container runtime, which outlives it. After
+// the daemon is killed, its remaining operations have no effect.
 type runtime struct {
 	fake     *executortest.Fake
 	volumes  *volumes.Store
@@ -23,7 +22,7 @@ type runtime struct {
 	dead     <-chan struct{}
 	// signal is called before each stop signal.
 	signal func(*clusterpb.Task)
-	// fetch asks the managers for a secret or config.
+	// fetch requests a secret or config from the managers.
 	fetch files.Fetch
 }
 
@@ -32,7 +31,7 @@ var (
 	_ executor.Prober   = (*runtime)(nil)
 )
 
-// alive blocks the dead.
+// alive blocks until ctx is done and then fails if the daemon was killed.
 func (r *runtime) alive(ctx context.Context) error {
 	select {
 	case <-r.dead:

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// patience is how long Eventually waits, and glance how often it looks.
+	// patience is the timeout of Eventually, and glance is its polling interval.
 	patience = 5 * time.Minute
 	glance   = 5 * time.Millisecond
 )
@@ -25,7 +25,7 @@ func (c *Cluster) Eventually(what string, ok func() bool) {
 	c.Within(patience, what, ok)
 }
 
-// Within is Eventually with a time of its own. It returns how long it took.
+// Within is like Eventually with a custom timeout. It returns how long it waited.
 func (c *Cluster) Within(limit time.Duration, what string, ok func() bool) time.Duration {
 	c.t.Helper()
 	start := time.Now()
@@ -38,7 +38,7 @@ func (c *Cluster) Within(limit time.Duration, what string, ok func() bool) time.
 	return time.Since(start)
 }
 
-// describe tells what the managers know, for failures.
+// describe summarizes the managers' state for failure messages.
 func (c *Cluster) describe() string {
 	var b strings.Builder
 	s := c.State()
@@ -54,7 +54,7 @@ func (c *Cluster) describe() string {
 	return b.String()
 }
 
-// Leader waits for a manager that a majority obeys.
+// Leader waits for a leader that is confirmed by a majority.
 func (c *Cluster) Leader() (leader *Node) {
 	c.t.Helper()
 	c.Eventually("a leader", func() bool {
@@ -73,7 +73,7 @@ func (c *Cluster) leads() *Node {
 	return nil
 }
 
-// Others returns the managers but one.
+// Others returns all managers except n.
 func (c *Cluster) Others(n *Node) (others []*Node) {
 	for _, o := range c.Nodes {
 		if o != n && o.manages() {
@@ -87,7 +87,7 @@ func (c *Cluster) Others(n *Node) (others []*Node) {
 // Managers returns all managers.
 func (c *Cluster) Managers() []*Node { return c.Others(nil) }
 
-// State returns the newest state that a manager which is up holds.
+// State returns the newest state of any running manager.
 func (c *Cluster) State() (newest *state.State) {
 	for _, n := range c.Nodes {
 		if s := c.StateOn(n); s != nil && (newest == nil || s.Index >= newest.Index) {
@@ -100,7 +100,7 @@ func (c *Cluster) State() (newest *state.State) {
 	return newest
 }
 
-// StateOn returns the state that one manager holds, or nil when it is down.
+// StateOn returns the state of one manager, or nil if it is down.
 func (c *Cluster) StateOn(n *Node) *state.State {
 	if s := n.store(); s != nil {
 		return s.State()
@@ -129,7 +129,7 @@ func (c *Cluster) Tasks(service string) []*clusterpb.Task {
 	})
 }
 
-// Serving returns those of a service's tasks that take connections.
+// Serving returns the tasks of a service that accept connections.
 func (c *Cluster) Serving(service string) (tasks []*clusterpb.Task) {
 	for _, t := range c.Tasks(service) {
 		if lifecycle.Serving(t) {
@@ -149,8 +149,8 @@ func Line(t *clusterpb.Task) string {
 	return strings.Join(parts, " ")
 }
 
-// CreateService creates a service and returns it. It may use any port and
-// image; edit changes the spec before.
+// CreateService creates a service and returns it. It may use any port and image; edit modifies the
+// spec first.
 func (c *Cluster) CreateService(name string, replicas uint32, edit ...func(*clusterpb.ServiceSpec)) *clusterpb.Service {
 	c.t.Helper()
 	resp, err := controlpb.NewServiceServiceClient(c.Control()).CreateService(c.t.Context(), &controlpb.CreateServiceRequest{Spec: Spec(name, replicas, edit...)})
@@ -158,7 +158,7 @@ func (c *Cluster) CreateService(name string, replicas uint32, edit ...func(*clus
 	return resp.GetService()
 }
 
-// Spec returns the spec of a service of image v1.
+// Spec returns the spec of a service with the image v1.
 func Spec(name string, replicas uint32, edit ...func(*clusterpb.ServiceSpec)) *clusterpb.ServiceSpec {
 	s := &clusterpb.ServiceSpec{
 		Name: name,
@@ -185,7 +185,7 @@ func (c *Cluster) UpdateService(name string, edit func(*clusterpb.ServiceSpec)) 
 	c.must(err)
 }
 
-// Script says on every node what tasks of an image do.
+// Script sets the behavior of an image's tasks on every node.
 func (c *Cluster) Script(image string, b executortest.Behaviour) {
 	for _, n := range c.Nodes {
 		n.Runtime.Script(image, b)

@@ -14,13 +14,13 @@ import (
 	"github.com/muster/muster/worker/volumes"
 )
 
-// VolumeDir is where the content of a volume is on the node: volumes are real directories.
+// VolumeDir returns the path of a volume's contents on the node. Volumes are real directories.
 func VolumeDir(n *Node, name string) string { return filepath.Join(n.dir, "volumes", name, "_data") }
 
 // SetDiskDelay makes the node take that long to write a copy of a volume to disk.
 func SetDiskDelay(n *Node, d time.Duration) { n.diskDelay.Store(int64(d)) }
 
-// mountVolumes gives a task its volumes with a name.
+// mountVolumes acquires a task's named volumes.
 func mountVolumes(ctx context.Context, s *volumes.Store, t *clusterpb.Task, hostname string) error {
 	t, err := spec.Expand(t, template.Node{Hostname: hostname})
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/integration/needs"
 )
 
-// TestMakeDemo runs the demo as a newcomer does, then looks for what it left.
+// TestMakeDemo runs the demo as a new user would, then checks for leftovers.
 func TestMakeDemo(t *testing.T) {
 	needs.Root(t, "network namespaces")
 	before := world(t)
@@ -36,8 +36,8 @@ func TestMakeDemo(t *testing.T) {
 	}
 }
 
-// tryAll runs what the demo says can be run, as somebody who pastes it does, and
-// looks for the token that joins another node.
+// tryAll runs the commands that the demo suggests, as if pasted, and checks that they print the
+// join token.
 func tryAll(t *testing.T, out string) {
 	t.Helper()
 	_, told, _ := strings.Cut(out, "Look around, as root:\n")
@@ -67,7 +67,7 @@ func makeTarget(t *testing.T, target string) string {
 	return string(out)
 }
 
-// world is what a demo could leave behind on the machine.
+// world captures the host state that a demo could leave behind.
 func world(t *testing.T) map[string]string {
 	t.Helper()
 	w := make(map[string]string)
@@ -101,7 +101,7 @@ func world(t *testing.T) map[string]string {
 	return w
 }
 
-// processes lists those whose command line names the demo's directory.
+// processes lists the processes whose command line contains the demo's directory.
 func processes(t *testing.T) (found string) {
 	t.Helper()
 	dirs, err := filepath.Glob("/proc/[0-9]*/cmdline")

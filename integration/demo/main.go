@@ -1,7 +1,6 @@
-// Command demo shows a cluster of three nodes on one machine, each a network
-// namespace with a daemon, a containerd and an address of its own: a service
-// on it, its replicas answering through every node, a node lost and its
-// replica back.
+// Command demo runs a cluster of three nodes on one host. Each node is a network namespace with its
+// own daemon, containerd and address. The demo creates a service, reaches its replicas through
+// every node, kills a node and waits for its replica to be replaced.
 package main
 
 import (
@@ -20,7 +19,7 @@ import (
 
 const (
 	directory = "/var/lib/muster-demo"
-	// replicasBack bounds the wait for the replica of the lost node.
+	// replicasBack limits the wait for the lost node's replica to be replaced.
 	replicasBack = 30 * time.Second
 )
 
@@ -34,7 +33,7 @@ func main() {
 
 func config() nodes.Config { return nodes.Config{Nodes: 3, Number: 0, Dir: directory, Keep: true} }
 
-// play runs what the arguments say.
+// play runs the subcommand given in args.
 func (t *stage) play(args []string) (err error) {
 	defer t.curtain(&err)
 	switch {
@@ -48,7 +47,7 @@ func (t *stage) play(args []string) (err error) {
 	return errors.New("use: demo up|down, or demo start|stop|kill NODE")
 }
 
-// switches are what can be done to a node of a demo that is up.
+// switches are the operations on a node of a running demo.
 var switches = map[string]func(*nodes.Node){"start": (*nodes.Node).Start, "stop": (*nodes.Node).Stop, "kill": (*nodes.Node).Kill}
 
 func (t *stage) operate(name string, do func(*nodes.Node)) error {
@@ -107,7 +106,7 @@ func (t *stage) up() error {
 	return nil
 }
 
-// found makes the three nodes one cluster of three managers.
+// found bootstraps a cluster in which all three nodes are managers.
 func (t *stage) found(rack *nodes.Rack) {
 	first := rack.Nodes[0]
 	t.run(first, "swarm", "init", "--advertise-addr", first.Addr.String())
@@ -124,7 +123,7 @@ func (t *stage) found(rack *nodes.Rack) {
 	t.run(first, "node", "ls")
 }
 
-// serve creates the service and asks for it through every node.
+// serve creates the service and sends requests to it through every node.
 func (t *stage) serve(rack *nodes.Rack, image string) {
 	first := rack.Nodes[0]
 	t.say("The image is given to one node; the others fetch it from there.")
@@ -134,7 +133,8 @@ func (t *stage) serve(rack *nodes.Rack, image string) {
 	t.ask(rack, rack.Nodes)
 }
 
-// ask requests the service through nodes and shows who answered and whom it saw.
+// ask sends requests through the nodes and prints which replica responded and which client address
+// it saw.
 func (t *stage) ask(rack *nodes.Rack, through []*nodes.Node) {
 	client := rack.Clients[0]
 	t.say(fmt.Sprintf("Requests from a client at %s. Each answer names the replica and the address it saw:", client.Addr))
@@ -160,7 +160,7 @@ func (t *stage) ask(rack *nodes.Rack, through []*nodes.Node) {
 	fmt.Println("  All three replicas answered.")
 }
 
-// lose powers the last node off and waits for its replica elsewhere.
+// lose powers off the last node and waits for its replica to run on another node.
 func (t *stage) lose(rack *nodes.Rack) {
 	last := rack.Nodes[len(rack.Nodes)-1]
 	rest := rack.Nodes[:len(rack.Nodes)-1]

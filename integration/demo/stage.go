@@ -8,7 +8,7 @@ import (
 	"github.com/muster/muster/integration/nodes"
 )
 
-// stage is what the harness asks of a test, for a program.
+// stage implements the harness's test interface for a standalone program.
 type stage struct {
 	failed   bool
 	cleanups []func()
@@ -16,7 +16,7 @@ type stage struct {
 
 var _ nodes.T = (*stage)(nil)
 
-// failure is how Fatalf leaves.
+// failure is the panic value of Fatalf.
 type failure struct{ text string }
 
 // Helper implements nodes.T.
@@ -46,7 +46,7 @@ func (t *stage) Failed() bool { return t.failed }
 // Cleanup implements nodes.T.
 func (t *stage) Cleanup(f func()) { t.cleanups = append(t.cleanups, f) }
 
-// curtain ends the play: a Fatalf becomes the error.
+// curtain runs the cleanups and converts a Fatalf panic into the error.
 func (t *stage) curtain(err *error) {
 	if p := recover(); p != nil {
 		f, ours := p.(failure)
@@ -60,10 +60,10 @@ func (t *stage) curtain(err *error) {
 	}
 }
 
-// say tells what comes next.
+// say prints a heading for the next step.
 func (t *stage) say(what string) { fmt.Printf("\n# %s\n", what) }
 
-// run runs a command of the client on a node and shows both.
+// run runs a client command on a node and prints the command and its output.
 func (t *stage) run(n *nodes.Node, args ...string) {
 	fmt.Printf("\n%s$ muster %s\n", n.Name, strings.Join(args, " "))
 	fmt.Print(n.MustMuster(args...))

@@ -1,5 +1,5 @@
-// Package dockercli runs the machine's docker command, and other clients that
-// follow DOCKER_HOST, against a socket that serves the Engine API.
+// Package dockercli runs the host's docker command, and other clients that honor DOCKER_HOST,
+// against a socket that serves the Engine API.
 package dockercli
 
 import (
@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// timeout bounds one run: docker waits for ever for a service that does not converge.
+// timeout limits one run, because docker waits forever for a service that does not converge.
 const timeout = 5 * time.Minute
 
 // Client is the environment that a client runs in. It has none of the user's
@@ -44,7 +44,7 @@ func (c Client) With(env ...string) Client {
 	return c
 }
 
-// Command prepares a program. When ctx ends, it is killed with its children.
+// Command prepares a command. When ctx is done, the process is killed along with its children.
 func (c Client) Command(ctx context.Context, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Dir, cmd.Env = c.Dir, slices.Clone(c.Env)

@@ -25,15 +25,16 @@ import (
 )
 
 const (
-	// attemptLimit is when a client gives up on a manager, and retryPause how long it waits then.
+	// attemptLimit is a client's timeout for one manager, and retryPause is the delay before it
+	// retries.
 	attemptLimit = 1500 * time.Millisecond
 	retryPause   = 200 * time.Millisecond
-	// patience bounds how long a call may go unanswered, faults and recovery included.
+	// patience limits the total duration of a call, including faults and recovery.
 	patience = time.Minute
 )
 
-// clients call the daemons' sockets and record what they are told. Each call has a
-// goroutine of its own, so that new ones arrive while others hang.
+// clients calls the daemons' sockets and records the responses. Each call has its own goroutine, so
+// new calls arrive while others hang.
 type clients struct {
 	cluster   *cluster.Cluster
 	nodes     []*cluster.Node
@@ -41,9 +42,9 @@ type clients struct {
 	histories map[string]*history // by object
 
 	calls         sync.WaitGroup
-	values        atomic.Uint64                     // the last that was given out for the register
+	values        atomic.Uint64                     // the last value allocated for the register
 	seen          atomic.Pointer[clusterpb.Service] // the register as it was last read
-	reads, writes atomic.Int64                      // that were answered
+	reads, writes atomic.Int64                      // completed calls
 }
 
 func newClients(c *cluster.Cluster, nodes []*cluster.Node) *clients {
@@ -73,8 +74,8 @@ func (cs *clients) close() {
 	}
 }
 
-// start begins a random write. Once that is acknowledged, it is read at suspect, the node
-// that is most likely to have missed it.
+// start starts a random write. Once acknowledged, it is read back from suspect, the node most
+// likely to have missed it.
 func (cs *clients) start(ctx context.Context, r *rand.Rand, suspect *cluster.Node) {
 	op := pick(r, []operation{{object: register, verb: write}, {object: register, verb: swap}, {object: counter, verb: increment}})
 	own := fork(r)
@@ -88,7 +89,7 @@ func (cs *clients) start(ctx context.Context, r *rand.Rand, suspect *cluster.Nod
 	})
 }
 
-// read asks one node, once.
+// read queries one node, without retries.
 func (cs *clients) read(ctx context.Context, n *cluster.Node, object string) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, attemptLimit)
 	defer cancel()
@@ -114,7 +115,7 @@ func valueOf(svc *clusterpb.Service) uint64 {
 	return value
 }
 
-// write repeats op until its outcome is known.
+// write retries op until its outcome is known.
 func (cs *clients) write(ctx context.Context, r *rand.Rand, op operation) error {
 	op.value = cs.values.Add(1)
 	update := &controlpb.UpdateServiceRequest{Service: register, Spec: cluster.Spec(register, 0)}
@@ -133,7 +134,7 @@ func (cs *clients) write(ctx context.Context, r *rand.Rand, op operation) error 
 	})
 	switch op.refused = errdefs.IsConflict(err); {
 	case op.refused && op.verb != swap:
-		return nil // overtaken too often: it must have no effect, so it is left out
+		return nil // lost too many races: it must have no effect, so omit it
 	case err != nil && !op.refused:
 		return err
 	}
@@ -142,7 +143,7 @@ func (cs *clients) write(ctx context.Context, r *rand.Rand, op operation) error 
 	return nil
 }
 
-// retry asks random managers, always with the same request id, until one answers.
+// retry calls random managers with the same request ID until one responds.
 func (cs *clients) retry(ctx context.Context, r *rand.Rand, ask func(context.Context, *cluster.Node) error) error {
 	ctx = call.WithRequestID(ctx, id.New())
 	for began := time.Now(); ; time.Sleep(retryPause) {
@@ -155,14 +156,14 @@ func (cs *clients) retry(ctx context.Context, r *rand.Rand, ask func(context.Con
 	}
 }
 
-// transient reports whether another node, or a later attempt, may give an answer.
+// transient reports whether another node or a later attempt may succeed.
 func transient(err error) bool {
 	demoted := call.IsOnWorker(err) || errdefs.IsPermissionDenied(err)
 	return demoted || errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err)
 }
 
-// check waits for all calls, reads both numbers once more, so that a lost write shows, and
-// checks their histories.
+// check waits for all calls, reads both numbers again to expose lost writes, and checks their
+// histories.
 func (cs *clients) check(ctx context.Context, r *rand.Rand) (all error) {
 	cs.calls.Wait()
 	for object, h := range cs.histories {

@@ -1,4 +1,4 @@
-// Package faults is the fault suite: random schedules of faults hit an in-process cluster
-// while clients read and write, and what they were told must be linearizable.
-// docs/faults.md says how to run it, what it checks and what a seed fixes.
+// Package faults is the fault injection suite. It applies random fault schedules to an in-process
+// cluster while clients read and write, and checks that the responses are linearizable.
+// docs/faults.md describes how to run it, what it checks and what a seed determines.
 package faults

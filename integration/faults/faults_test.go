@@ -14,7 +14,7 @@ import (
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 )
 
-// fault is a kind of step. What it does lasts until the node is repaired or the schedule ends.
+// fault is a kind of step. Its effect lasts until the node is repaired or the schedule ends.
 type fault struct {
 	name string
 	do   func(step)
@@ -66,7 +66,7 @@ var faults = []fault{
 	{"disk stall", stall},
 	{"slow disk", condition(func(c *cluster.Condition, r *rand.Rand) { c.DiskDelay = upTo(r, 400*time.Millisecond) })},
 	{"failed writes", condition(func(c *cluster.Condition, _ *rand.Rand) { c.DiskFails = true })},
-	// A leader that is stuck in a write does not notice that it is deposed, like a suspended machine.
+	// Like a suspended host, a leader that is stuck in a write does not detect that it was deposed.
 	{"isolation within a stalled write", func(s step) {
 		stall(s)
 		s.clients.start(s.ctx, s.rand, s.node)
@@ -118,7 +118,7 @@ func changeMembership(s step) {
 	})
 }
 
-// request makes an operator's call in the background. The cluster may refuse it as unsafe.
+// request makes an operator's call in the background. The cluster may reject it as unsafe.
 func (s step) request(ask func(context.Context, *grpc.ClientConn) error) {
 	s.clients.calls.Go(func() {
 		err := s.clients.retry(s.ctx, s.rand, func(ctx context.Context, n *cluster.Node) error { return ask(ctx, s.clients.conns[n]) })

@@ -12,7 +12,7 @@ import (
 // Clients share two numbers, each kept in the service of that name.
 const (
 	register = "register" // a label; no value is written twice
-	counter  = "counter"  // how often it was restarted, which shows a write that is applied twice
+	counter  = "counter"  // the restart count, which exposes a write applied twice
 )
 
 type verb string
@@ -28,12 +28,13 @@ const (
 type operation struct {
 	object  string
 	verb    verb
-	value   uint64 // that was read or written
-	old     uint64 // that a swap expects
-	refused bool   // a swap found another
+	value   uint64 // the value read or written
+	old     uint64 // the value that a swap expects
+	refused bool   // a swap found a different value
 }
 
-// step is the sequential specification: whether op can happen to a number, and what it is then.
+// step is the sequential specification. It reports whether op is possible on a number, and returns
+// the next value.
 func (op operation) step(now uint64) (possible bool, next uint64) {
 	switch {
 	case op.verb == read:
@@ -50,7 +51,7 @@ func (op operation) step(now uint64) (possible bool, next uint64) {
 
 var errNotLinearizable = errors.New("not linearizable")
 
-// history is what clients were told about one number.
+// history records the clients' operations on one number.
 type history struct {
 	mu sync.Mutex
 	// clock orders calls and returns: many of them fall on one instant of the fake clock.
@@ -59,7 +60,7 @@ type history struct {
 	operations []porcupine.Operation
 }
 
-// begin notes a call, and returns what notes its result.
+// begin records a call, and returns a function that records its result.
 func (h *history) begin() (end func(operation)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -73,8 +74,8 @@ func (h *history) begin() (end func(operation)) {
 	}
 }
 
-// check looks for an order of the operations that explains them all, and starts a new
-// history from final. No call may be under way.
+// check verifies that the operations are linearizable, and starts a new history from final. No call
+// may be in flight.
 func (h *history) check(final uint64) error {
 	initial, operations := h.initial, h.operations
 	h.initial, h.operations = final, nil

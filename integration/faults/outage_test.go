@@ -32,14 +32,14 @@ func TestCallsDuringAnOutage(t *testing.T) {
 	})
 }
 
-// restartCounter asks one node, once.
+// restartCounter calls one node, without retries.
 func (tr *trial) restartCounter(n *cluster.Node) error {
 	_, err := controlpb.NewServiceServiceClient(tr.On(n)).ControlRollout(call.WithRequestID(tr.ctx, id.New()),
 		&controlpb.ControlRolloutRequest{Service: counter, Action: controlpb.ControlRolloutRequest_ACTION_RESTART})
 	return err
 }
 
-// A leader that is stuck in a write is cut off. It takes itself for the leader for a while.
+// A leader that is stuck in a write is partitioned. It still acts as the leader for a while.
 func deposedLeaderShowsNothing(tr *trial) {
 	old := tr.Leader()
 	stall(step{node: old})
@@ -70,7 +70,7 @@ func callMovesToTheNewLeader(tr *trial) {
 	}
 }
 
-// muster runs a command, and gives up on it after a while.
+// muster runs a command with a timeout.
 func (tr *trial) muster(n *cluster.Node, line string) cluster.Output {
 	ctx, cancel := context.WithTimeout(tr.ctx, 4*time.Second)
 	defer cancel()

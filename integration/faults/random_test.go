@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// fork returns a source of its own for something that draws more or less often from one
-// run to the next, which would otherwise change all later choices of r.
+// fork returns a separate source for code whose number of draws varies between runs. Such code
+// would otherwise change all later choices of r.
 func fork(r *rand.Rand) *rand.Rand { return rand.New(rand.NewPCG(r.Uint64(), 0)) }
 
 func pick[T any](r *rand.Rand, from []T) T { return from[r.IntN(len(from))] }
 
-// pickWhere picks one that fits, or any if none does.
+// pickWhere picks a matching element, or any element if none matches.
 func pickWhere[T any](r *rand.Rand, from []T, fits func(T) bool) T {
 	order := r.Perm(len(from))
 	for _, i := range order {

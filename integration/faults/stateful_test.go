@@ -155,8 +155,8 @@ func (s *stateful) faults() []fault {
 	}
 }
 
-// rejoin removes the database's node from a repaired cluster, with its container running or
-// after it has left, and joins it again. No command gives up the data, so the database must wait.
+// rejoin removes the database's node from a repaired cluster, with its container running or after
+// it has left, and joins it again. No command abandons the data, so the database must wait.
 func (s *stateful) rejoin(leaveFirst bool) error {
 	s.notef("%s: removal and rejoin (leaves first: %t)", s.home.Name, leaveFirst)
 	id := s.home.ID
@@ -208,7 +208,7 @@ func TestSchedulesWithDatabase(t *testing.T) {
 
 // run deals two steps against the database and one general fault to each schedule.
 func (s *stateful) run(r *rand.Rand) error {
-	// The database needs its workers, and the model takes every container for a server.
+	// The database needs its workers, and the model treats every container as a server.
 	general := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return f.name == "membership change" || f.name == "scaling" })
 	aimed := slices.Concat(s.faults(), s.faults())
 	r.Shuffle(len(aimed), func(i, j int) { aimed[i], aimed[j] = aimed[j], aimed[i] })

@@ -45,7 +45,7 @@ func runCluster(t *testing.T, seed uint64, sum *totals) {
 	})
 	r := rand.New(rand.NewPCG(seed, 0))
 	cfg := pick(r, []cluster.Config{{Managers: 3}, {Managers: 3, Workers: 1}, {Managers: 3, Workers: 1}, {Managers: 5}})
-	// With a log of a few entries, a manager that was away needs a snapshot.
+	// With a log of a few entries, a manager that was down needs a snapshot.
 	cfg.Seed, cfg.LogBytes = seed, pick(r, []int{0, 1 << 9})
 	withTrial(t, cfg, func(tr *trial) {
 		defer sum.add(tr)
@@ -65,7 +65,7 @@ func runCluster(t *testing.T, seed uint64, sum *totals) {
 	})
 }
 
-// totals show what a run has exercised.
+// totals counts the operations that a run exercised.
 type totals struct{ schedules, reads, writes, terms, snapshots atomic.Int64 }
 
 func (s *totals) add(tr *trial) {
@@ -92,7 +92,7 @@ func setting(t *testing.T, name string, otherwise uint64) uint64 {
 	return n
 }
 
-// TestSuiteCanFail breaks the promises on purpose.
+// TestSuiteCanFail violates the guarantees on purpose.
 func TestSuiteCanFail(t *testing.T) {
 	withTrial(t, cluster.Config{Managers: 3}, func(tr *trial) {
 		t, r := tr.T(), rand.New(rand.NewPCG(1, 0))

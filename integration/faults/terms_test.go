@@ -13,9 +13,9 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// shortTerms makes each new leader hand over within a few milliseconds, while its loops are
-// still starting and every node opens one session after the other with every manager. It
-// returns the number of terms that it ended.
+// shortTerms makes each new leader transfer leadership within a few milliseconds, while its loops
+// are still starting and every node repeatedly opens sessions with every manager. It returns the
+// number of terms that it ended.
 func shortTerms(s step) (ended int) {
 	const terms, limit = 8, 200 * time.Millisecond
 	leads := func(n *cluster.Node) bool { return n.Faults.Leads() }
@@ -71,7 +71,7 @@ func (tr *trial) openSessions(ctx context.Context, from, to *cluster.Node) {
 	}
 }
 
-// TestShortTerms: no manager crashes, and no task is replaced.
+// TestShortTerms checks that no manager crashes and no task is replaced.
 func TestShortTerms(t *testing.T) {
 	withTrial(t, cluster.Config{Managers: 3, Workers: 1}, func(tr *trial) {
 		t, r := tr.T(), rand.New(rand.NewPCG(1, 0))

@@ -20,17 +20,17 @@ const (
 	writesPerStep    = 3
 	// workload is the service whose tasks have to run in the end.
 	workload = "web"
-	// recovery bounds how long a repaired cluster may take to be whole.
+	// recovery limits how long a repaired cluster may take to recover fully.
 	recovery = time.Minute
 )
 
-// trial is a cluster that goes through one schedule after the other.
+// trial is a cluster that runs a series of fault schedules.
 type trial struct {
 	*cluster.Cluster
 	ctx     context.Context
 	nodes   []*cluster.Node // by name
 	clients *clients
-	deck    []fault  // each fault comes once before any comes again
+	deck    []fault  // each fault occurs once before any repeats
 	trace   []string // the steps so far
 }
 
@@ -55,7 +55,7 @@ func withTrial(t *testing.T, cfg cluster.Config, f func(*trial)) {
 	})
 }
 
-// schedule piles up faults under load, repairs everything, and returns what went wrong.
+// schedule accumulates faults under load, repairs everything, and returns any violations.
 func (tr *trial) schedule(r *rand.Rand) error {
 	for range stepsPerSchedule {
 		n := tr.inject(r)
@@ -65,7 +65,7 @@ func (tr *trial) schedule(r *rand.Rand) error {
 			time.Sleep(upTo(r, length/writesPerStep))
 			tr.clients.start(tr.ctx, r, n)
 		}
-		time.Sleep(upTo(r, 3*time.Millisecond)) // the next step meets a write halfway
+		time.Sleep(upTo(r, 3*time.Millisecond)) // the next step hits a write in flight
 		if err := tr.Invariants.Check(); err != nil {
 			return err
 		}
@@ -80,7 +80,8 @@ func (tr *trial) schedule(r *rand.Rand) error {
 	return errors.Join(err, tr.await(tr.replicated), tr.Invariants.Check())
 }
 
-// inject has the next fault hit the leader or, as often, any node, which it returns.
+// inject applies the next fault to the leader or, with equal probability, to a random node. It
+// returns the node.
 func (tr *trial) inject(r *rand.Rand) *cluster.Node {
 	if len(tr.deck) == 0 {
 		tr.deck = slices.Clone(faults)
@@ -98,7 +99,7 @@ func (tr *trial) notef(format string, args ...any) {
 	tr.trace = append(tr.trace, time.Now().Format("15:04:05.000 ")+fmt.Sprintf(format, args...))
 }
 
-// repair takes the faults of nodes away and starts their daemons.
+// repair clears the nodes' faults and starts their daemons.
 func (tr *trial) repair(nodes ...*cluster.Node) {
 	for _, n := range nodes {
 		n.Faults.Clear()
@@ -109,7 +110,7 @@ func (tr *trial) repair(nodes ...*cluster.Node) {
 	}
 }
 
-// await returns what lacks still says when the time for a recovery is over.
+// await polls lacks until it returns nil or the recovery time expires, and returns its last result.
 func (tr *trial) await(lacks func() error) error {
 	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
 		if err := lacks(); err == nil || time.Since(began) > recovery {
@@ -129,7 +130,8 @@ func (tr *trial) replicated() error {
 	return nil
 }
 
-// converged returns nil once all nodes are ready in the roles that were asked for, and the workload runs.
+// converged returns nil once all nodes are ready in their desired roles and the workload is
+// running.
 func (tr *trial) converged() error {
 	for n := range tr.State().Nodes() {
 		machine, asked := tr.Node(n.GetId()), n.GetSpec().GetRole()

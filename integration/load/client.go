@@ -15,21 +15,20 @@ import (
 	"time"
 )
 
-// client requests over sockets of its own, one at a time.
+// client sends requests over its own sockets, one at a time.
 type client struct {
 	cfg    Config
 	closed *atomic.Uint64
 	kept   map[string]*conn // by host
 }
 
-// conn is a connection and what was read from it ahead.
+// conn is a connection with its read buffer.
 type conn struct {
 	net.Conn
 	answers *bufio.Reader
 }
 
-// get requests address, and once more if the server had closed the
-// connection that was kept.
+// get requests address. It retries once if the server had closed the kept-alive connection.
 func (c *client) get(address string) error {
 	u, err := url.Parse(address)
 	if err != nil {
@@ -53,17 +52,17 @@ func (c *client) get(address string) error {
 	return c.ask(&conn{made, bufio.NewReader(made)}, u, deadline)
 }
 
-// errUnanswered wraps what ended a connection before the first byte of an answer.
+// errUnanswered wraps an error that ended a connection before the first byte of a response.
 var errUnanswered = errors.New("no answer")
 
-// goodbye reports whether the server closed the connection before it
-// answered: it says so at once, or resets what comes when it already had.
+// goodbye reports whether the server closed the connection before responding. This appears as an
+// immediate EOF, or as a reset if the server had already closed it.
 func goodbye(err error) bool {
 	return errors.Is(err, errUnanswered) &&
 		(errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE))
 }
 
-// ask makes one request over the connection, and keeps or closes it.
+// ask sends one request over the connection, then keeps or closes it.
 func (c *client) ask(over *conn, u *url.URL, deadline time.Time) error {
 	keep := false
 	defer func() {

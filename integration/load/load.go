@@ -1,7 +1,7 @@
-// Package load requests services without a pause and counts every failure: a
-// refused, reset or timed-out connection, a status of 500 or more, an answer
-// that breaks off. It is how "drops nothing" is proved: over plain sockets, as
-// no library that tries again would show what it hid.
+// Package load sends continuous requests to services and counts every failure: a refused, reset or
+// timed-out connection, a status of 500 or more, or a truncated response. Tests use it to prove
+// that no request is dropped. It uses plain sockets, because a library that retries would hide
+// failures.
 package load
 
 import (
@@ -14,48 +14,48 @@ import (
 	"time"
 )
 
-// Config says what to request and how.
+// Config specifies the requests to send.
 type Config struct {
 	// URLs are requested in turn by every client. Their hosts are IP addresses.
 	URLs []string
-	// Clients is how many request at a time; 1 when 0.
+	// Clients is the number of concurrent clients; 1 if 0.
 	Clients int
-	// KeepAlive reuses a client's connections, one to each host. A connection
-	// that the server closed before it answered anything is no failure but
-	// counted in Closed, and the request is made again over another (RFC 9112, 9.3.1).
+	// KeepAlive reuses a client's connections, one per host. A connection that the server closes
+	// before responding is not a failure. It is counted in Closed, and the request is retried on a
+	// new connection (RFC 9112, 9.3.1).
 	KeepAlive bool
 	// Timeout of one request; 5 s when 0.
 	Timeout time.Duration
-	// Pause of each client after a request.
+	// Pause is each client's delay after a request.
 	Pause time.Duration
-	// Dial makes connections; net.Dialer's when nil.
+	// Dial opens connections; net.Dialer is used if nil.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
-// Result counts what happened.
+// Result holds the statistics of a run.
 type Result struct {
 	Requests uint64
-	// Failures counts requests that were not answered as they should.
+	// Failures counts the requests that failed.
 	Failures uint64
-	// Closed counts kept-alive connections that the server closed without an answer.
+	// Closed counts kept-alive connections that the server closed without a response.
 	Closed uint64
 	// Examples are the first few failures.
 	Examples []string
-	// Slowest is the longest time until a request was answered whole.
+	// Slowest is the longest time to a complete response.
 	Slowest time.Duration
 	Elapsed time.Duration
 }
 
-// String sums up.
+// String returns a summary.
 func (r Result) String() string {
 	return fmt.Sprintf("%d requests in %s (%.0f/s), slowest %s, %d connections closed, %d failures %v",
 		r.Requests, r.Elapsed.Round(time.Millisecond), float64(r.Requests)/r.Elapsed.Seconds(), r.Slowest.Round(time.Millisecond), r.Closed, r.Failures, r.Examples)
 }
 
-// examples is how many failures are told in words.
+// examples is the number of failure messages to keep.
 const examples = 5
 
-// Generator is a load that runs.
+// Generator is a running load generator.
 type Generator struct {
 	cfg    Config
 	start  time.Time
@@ -71,7 +71,7 @@ type Generator struct {
 	said []string
 }
 
-// Start begins to request, until Stop.
+// Start sends requests until Stop is called.
 func Start(cfg Config) *Generator {
 	if cfg.Clients == 0 {
 		cfg.Clients = 1
@@ -90,17 +90,17 @@ func Start(cfg Config) *Generator {
 	return g
 }
 
-// Requests is how many were answered or failed so far.
+// Requests returns the number of requests that have completed or failed so far.
 func (g *Generator) Requests() uint64 { return g.requests.Load() }
 
-// Stop lets the requests under way end and returns the counts.
+// Stop waits for in-flight requests to finish and returns the counts.
 func (g *Generator) Stop() Result {
 	g.cancel()
 	g.wg.Wait()
 	return g.SoFar()
 }
 
-// SoFar counts what has happened until now.
+// SoFar returns the current counts.
 func (g *Generator) SoFar() Result {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -110,7 +110,7 @@ func (g *Generator) SoFar() Result {
 	}
 }
 
-// client requests until ctx is done. It lets its last request end.
+// client sends requests until ctx is done. It lets its last request finish.
 func (g *Generator) client(ctx context.Context, offset int) {
 	c := client{cfg: g.cfg, closed: &g.closed, kept: make(map[string]*conn)}
 	defer c.close()

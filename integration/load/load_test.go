@@ -29,7 +29,8 @@ func TestCountsEveryFailure(t *testing.T) {
 				time.Sleep(time.Millisecond)
 			}
 			r := g.Stop()
-			// A kept-alive connection that is closed without an answer is asked again, and counted.
+			// A request on a keep-alive connection that closes without a response is retried, and
+			// counted.
 			failures, closed := uint64(3), uint64(0)
 			if keepAlive {
 				failures, closed = 2, 1

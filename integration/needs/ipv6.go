@@ -9,12 +9,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// withoutIPv6 names, to a process of its own, the test that it runs without IPv6.
+// withoutIPv6 is the environment variable that names the test that a child process runs without
+// IPv6.
 const withoutIPv6 = "MUSTER_TEST_WITHOUT_IPV6"
 
-// WithoutIPv6 runs the test in a process that the kernel gives no socket of
-// IPv6, as on a host that was booted with ipv6.disable=1. In that process it
-// returns true; in the first one, whose test is over then, false.
+// WithoutIPv6 reruns the test in a child process that cannot create IPv6 sockets, as on a host
+// booted with ipv6.disable=1. It returns true in the child. In the parent it returns false after
+// the child has finished the test.
 func WithoutIPv6(t *testing.T) bool {
 	t.Helper()
 	if os.Getenv(withoutIPv6) == t.Name() {
@@ -29,7 +30,7 @@ func WithoutIPv6(t *testing.T) bool {
 	return false
 }
 
-// refuseIPv6 has socket(AF_INET6, …) fail in all threads from now on.
+// refuseIPv6 makes socket(AF_INET6, …) fail in all threads from now on.
 func refuseIPv6(t *testing.T) {
 	t.Helper()
 	const number, firstArgument = 0, 16 // offsets in struct seccomp_data

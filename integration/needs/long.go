@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Long skips a test that takes too long for every change, unless MUSTER_LONG is 1.
+// Long skips a test that is too slow to run on every change, unless MUSTER_LONG is 1.
 func Long(t testing.TB) {
 	t.Helper()
 	if os.Getenv("MUSTER_LONG") != "1" {

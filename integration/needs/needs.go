@@ -1,6 +1,5 @@
-// Package needs skips tests of what the machine they run on cannot carry out,
-// and says what it lacks. Under -short, which is "make unit", nothing is asked
-// of the machine at all.
+// Package needs skips tests that the host cannot run, and reports the missing prerequisite. Under
+// -short, which "make unit" uses, tests require nothing from the host.
 package needs
 
 import (
@@ -12,7 +11,7 @@ import (
 	"github.com/muster/muster/integration/checkout"
 )
 
-// Root skips the test unless it runs as root. The purpose says what for, as in
+// Root skips the test unless it runs as root. purpose describes why root is needed, such as
 // "network namespaces".
 func Root(t testing.TB, purpose string) {
 	t.Helper()
@@ -34,9 +33,9 @@ func Programs(t testing.TB, names ...string) {
 	}
 }
 
-// Runtime returns the directory of the containerd, shim and runc that "make
-// build" builds. It skips the test where they, or more that is built there, are
-// not built, or cannot run for want of root.
+// Runtime returns the directory of the containerd, shim and runc that "make build" builds. It skips
+// the test if these or the binaries in more have not been built, or if the test is not running as
+// root.
 func Runtime(t testing.TB, more ...string) string {
 	t.Helper()
 	Root(t, "containerd")

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cgroupRoots lists the mounted hierarchies: one with cgroup v2 alone, one a
+// cgroupRoots lists the mounted hierarchies: a single one with cgroup v2 only, or one per
 // controller with v1.
 func cgroupRoots() ([]string, error) {
 	const root = "/sys/fs/cgroup"
@@ -26,7 +26,7 @@ func cgroupRoots() ([]string, error) {
 	return filepath.Glob(root + "/*")
 }
 
-// cgroupsBelow lists the directories of a cgroup and all below it, deepest first.
+// cgroupsBelow lists the directories of a cgroup and its descendants, deepest first.
 func cgroupsBelow(cgroup string) ([]string, error) {
 	roots, err := cgroupRoots()
 	if err != nil {
@@ -51,7 +51,7 @@ func cgroupsBelow(cgroup string) ([]string, error) {
 	return dirs, nil
 }
 
-// removeCgroups removes a cgroup and all below it, which hold no process any more.
+// removeCgroups removes a cgroup and its descendants, which must contain no processes.
 func removeCgroups(cgroup string) error {
 	// A process that was just killed holds its cgroup for a moment.
 	return poll("cgroup "+cgroup+" to be empty", 5*time.Second, func() error {

@@ -10,20 +10,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// claims is where racks are claimed, a directory for each number.
+// claims is the directory of rack claims, with a subdirectory for each number.
 const claims = "/run/muster-racks"
 
-// maxNumber bounds the numbers claimed by tests: a number is an octet of an address.
+// maxNumber limits the numbers that tests claim, because a number is one octet of an address.
 const maxNumber = 250
 
-// claim is the exclusive use of a rack's number, held by the lock on a file
-// that the kernel releases when the process ends.
+// claim is the exclusive use of a rack number. It is held through a file lock, which the kernel
+// releases when the process exits.
 type claim struct {
 	number int
 	lock   *os.File
 }
 
-// claimAny claims the first number that nobody uses and nobody keeps.
+// claimAny claims the first number that is neither in use nor kept.
 func claimAny() (*claim, error) {
 	for n := 1; n <= maxNumber; n++ {
 		c, err := claimNumber(n)
@@ -50,7 +50,7 @@ func claimNumber(n int) (*claim, error) {
 	}
 	f, err := os.OpenFile(c.path("lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if errors.Is(err, os.ErrNotExist) {
-		err = unix.EWOULDBLOCK // the last holder is just leaving
+		err = unix.EWOULDBLOCK // the previous holder is removing the claim
 	}
 	if err != nil {
 		return nil, fmt.Errorf("claim rack %d: %w", n, err)
@@ -59,8 +59,8 @@ func claimNumber(n int) (*claim, error) {
 		f.Close()
 		return nil, fmt.Errorf("claim rack %d: %w", n, err)
 	}
-	// Whoever had the number before may have ended the claim, and the file with
-	// it, after it was opened here: then the lock is on nothing.
+	// The previous holder may have ended the claim and deleted the file after we opened it. The lock
+	// would then be on a deleted file.
 	if !c.holds(f) {
 		f.Close()
 		return nil, fmt.Errorf("claim rack %d: %w", n, unix.EWOULDBLOCK)
@@ -69,7 +69,7 @@ func claimNumber(n int) (*claim, error) {
 	return c, nil
 }
 
-// holds reports whether f is the claim's lock file still.
+// holds reports whether f is still the claim's lock file.
 func (c *claim) holds(f *os.File) bool {
 	opened, err := f.Stat()
 	if err != nil {
@@ -82,19 +82,19 @@ func (c *claim) holds(f *os.File) bool {
 func (c *claim) directory() string       { return filepath.Join(claims, strconv.Itoa(c.number)) }
 func (c *claim) path(name string) string { return filepath.Join(c.directory(), name) }
 
-// keep makes the number stay taken after this process.
+// keep reserves the number beyond the lifetime of this process.
 func (c *claim) keep() error { return os.WriteFile(c.path("keep"), nil, 0o600) }
 
-// kept reports whether a rack of an earlier process stands on purpose.
+// kept reports whether an earlier process deliberately left its rack running.
 func (c *claim) kept() bool {
 	_, err := os.Stat(c.path("keep"))
 	return err == nil
 }
 
-// setDir notes where the rack's nodes have their directories, for whoever sweeps or attaches.
+// setDir records the parent directory of the rack's nodes, for later cleanup or attachment.
 func (c *claim) setDir(dir string) error { return os.WriteFile(c.path("dir"), []byte(dir), 0o600) }
 
-// dir is the noted directory, empty when there is none.
+// dir returns the recorded directory, or "" if there is none.
 func (c *claim) dir() string {
 	b, err := os.ReadFile(c.path("dir"))
 	if err != nil {
@@ -103,13 +103,13 @@ func (c *claim) dir() string {
 	return string(b)
 }
 
-// release lets go of the number; a rack that stands keeps its directory.
+// release unlocks the number. A rack that is still running keeps its directory.
 func (c *claim) release() { c.lock.Close() }
 
-// end gives the number back and forgets what was noted.
+// end frees the number and deletes its records.
 func (c *claim) end() error {
 	err := os.RemoveAll(c.directory())
-	os.Remove(claims) // goes with the last claim
+	os.Remove(claims) // succeeds only for the last claim
 	c.lock.Close()
 	return err
 }

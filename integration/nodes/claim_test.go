@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// program is a T that is not a test: it keeps what it was told.
+// program is a T for use outside a test. It records errors and cleanups.
 type program struct {
 	name    string
 	errors  []string
@@ -26,7 +26,7 @@ func (p *program) Cleanup(f func())          { p.cleanup = append(p.cleanup, f) 
 func (p *program) Errorf(f string, a ...any) { p.errors = append(p.errors, fmt.Sprintf(f, a...)) }
 func (p *program) Fatalf(f string, a ...any) { panic(fmt.Sprintf(f, a...)) }
 
-// remains lists what there is of rack number on this machine.
+// remains lists the leftovers of the numbered rack on this host.
 func remains(t *testing.T, number int) []string {
 	t.Helper()
 	var found []string
@@ -70,8 +70,8 @@ func TestRackLeavesNothing(t *testing.T) {
 	}
 }
 
-// TestKeptRack builds a rack that outlives its program, as the demo's does,
-// and takes it over, as the demo's end does.
+// TestKeptRack builds a rack that outlives its process, as the demo does, and then attaches to it,
+// as the demo's teardown does.
 func TestKeptRack(t *testing.T) {
 	if why := unable(); why != "" {
 		t.Skip(why)
@@ -79,7 +79,7 @@ func TestKeptRack(t *testing.T) {
 	const number = 251 // never taken by default
 	r := Build(&program{name: t.Name()}, quiet(number, true))
 	r.Start()
-	r.claim.release() // what the end of the program does
+	r.claim.release() // as when the process exits
 
 	again, err := Attach(&program{name: t.Name()}, quiet(number, true))
 	if err != nil {
@@ -102,8 +102,8 @@ func TestKeptRack(t *testing.T) {
 	}
 }
 
-// contained starts a process in a cgroup below that of a rack, as its containers
-// are, and nowhere else of the rack.
+// contained starts a process that belongs to a rack only through a child cgroup, like the rack's
+// containers.
 func contained(t *testing.T, r *Rack) {
 	t.Helper()
 	container := exec.Command("busybox", "sleep", "1000")
@@ -115,7 +115,7 @@ func contained(t *testing.T, r *Rack) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, root := range roots { // some of version 1 take no process before they are set up
+	for _, root := range roots { // some v1 cgroups accept no process until configured
 		dir := filepath.Join(root, r.cgroup(), "n9", "task")
 		err = errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, "cgroup.procs"), []byte(strconv.Itoa(container.Process.Pid)), 0))
 		if err == nil {
@@ -133,7 +133,7 @@ func TestSweep(t *testing.T) {
 	dead := Build(&program{name: t.Name()}, quiet(number, false))
 	dead.Start()
 	contained(t, dead)
-	dead.claim.release() // what the death of the program does
+	dead.claim.release() // as when the process dies
 
 	p := &program{name: t.Name()}
 	r := Build(p, quiet(number, false))

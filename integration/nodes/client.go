@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Client is a machine outside of the cluster.
+// Client is a host outside the cluster.
 type Client struct {
 	Namespace
 	// Addr and Addr6 are its addresses on the rack's network.
@@ -19,8 +19,8 @@ type Client struct {
 	port port
 }
 
-// Get requests url over a connection of its own and returns the body without
-// its trailing newline. A status other than 200 is an error. It takes 5 s at most.
+// Get requests url over a new connection and returns the body without its trailing newline. A
+// status other than 200 is an error. The timeout is 5 s.
 func (n *Namespace) Get(url string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()

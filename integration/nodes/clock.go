@@ -13,13 +13,12 @@ import (
 	"time"
 )
 
-// SkewClock restarts the node's daemon with a wall clock that is so many whole seconds
-// ahead. The error is errors.ErrUnsupported on other processors than amd64.
+// SkewClock restarts the node's daemon with its wall clock ahead by the given duration, in whole
+// seconds. It returns errors.ErrUnsupported on architectures other than amd64.
 //
-// A kernel has one wall clock, which time namespaces leave alone, and libfaketime does
-// not reach a program without libc. So this does what libfaketime would: the node runs a
-// copy of the binary in which the Go runtime adds the offset to what the kernel tells it.
-// All of muster's own code is as it was built.
+// A kernel has one wall clock, which time namespaces do not affect, and libfaketime does not work
+// on a binary without libc. Instead, the node runs a patched copy of the binary in which the Go
+// runtime adds the offset to the kernel's time. muster's own code is unchanged.
 func SkewClock(n *Node, by time.Duration) error {
 	skewed := filepath.Join(n.Dir, "muster")
 	if err := WriteSkewed(skewed+".new", filepath.Join(n.rack.config.Bin, "muster"), by); err != nil {
@@ -43,8 +42,8 @@ func WriteSkewed(path, original string, by time.Duration) error {
 	if err != nil {
 		return err
 	}
-	// time.now returns the seconds in AX (runtime/time_linux_amd64.s). Behind its return
-	// is only the fallback for kernels without a vDSO, which leaves room.
+	// time.now returns the seconds in AX (runtime/time_linux_amd64.s). Only the fallback for kernels
+	// without a vDSO follows its return, so that space can be overwritten.
 	ret := []byte{0x5d, 0xc3} // POPQ BP; RET
 	if bytes.Count(now, ret) != 1 {
 		return errors.New("time.now of this version of Go does not have exactly one return")
@@ -54,15 +53,15 @@ func WriteSkewed(path, original string, by time.Duration) error {
 	return writeProgram(path, program)
 }
 
-// writeProgram keeps parallel tests from forking meanwhile: a child that has the file
-// open would make it fail with "text file busy".
+// writeProgram blocks forks by parallel tests while it writes. A child that inherited the open file
+// would make its execution fail with "text file busy".
 func writeProgram(path string, program []byte) error {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
 	return os.WriteFile(path, program, 0o755)
 }
 
-// machineCode returns the part of a Go program, stripped or not, that is a function.
+// machineCode returns the bytes of a function in a Go binary, stripped or not.
 func machineCode(program []byte, function string) ([]byte, error) {
 	file, err := elf.NewFile(bytes.NewReader(program))
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 )
 
-// containers lists the containers that the node's containerd knows. One that
-// is not there, or not running, knows none.
+// containers lists the containers in the node's containerd. It returns none if containerd is
+// missing or not running.
 func (n *Node) containers(ctx context.Context) (Inventory, error) {
 	if _, err := os.Stat(n.containerdSocket()); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil

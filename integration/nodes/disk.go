@@ -16,17 +16,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// diskTimeout bounds a command about a disk, which may first write what waits.
+// diskTimeout limits a disk command, which may first flush pending writes.
 const diskTimeout = 30 * time.Second
 
-// Disk is the file system of its own that a node keeps its state on, see
-// Config.Disk. It outlives a power-off.
+// Disk is a dedicated file system for a node's state; see Config.Disk. It survives a power-off.
 type Disk struct {
 	image, point string
 	size         int64 // in bytes; 0 when the node has none
 }
 
-// mount makes the disk unless there is one, and mounts it.
+// mount creates the disk if necessary and mounts it.
 func (d *Disk) mount() error {
 	if d.size == 0 {
 		return nil
@@ -39,21 +38,21 @@ func (d *Disk) mount() error {
 	return diskCommand("mount", "-o", "loop", d.image, d.point)
 }
 
-// mounted reports whether the node has a disk, and power.
+// mounted reports whether the node has a disk and is powered on.
 func (d *Disk) mounted() (bool, error) {
 	points, err := mountsBelow(filepath.Dir(d.point))
 	return slices.Contains(points, d.point), err
 }
 
-// Freeze has the disk stand still until it is thawed: who writes waits, and
-// cannot even be killed. What was written before is on the disk.
+// Freeze freezes the disk until Thaw. Writers block and cannot even be killed. Earlier writes are
+// flushed to the disk.
 func (d *Disk) Freeze() error { return diskCommand("fsfreeze", "--freeze", d.point) }
 
-// Thaw has a disk that stands still go on.
+// Thaw unfreezes the disk.
 func (d *Disk) Thaw() error { return diskCommand("fsfreeze", "--unfreeze", d.point) }
 
-// Fill takes all the room that is left on the disk. It can be called again, for
-// what was given back meanwhile.
+// Fill uses up all free space on the disk. It can be called again to fill space that was freed
+// since.
 func (d *Disk) Fill() error {
 	f, err := os.OpenFile(d.ballast(), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
@@ -71,27 +70,27 @@ func (d *Disk) Fill() error {
 	return errors.Join(err, f.Close())
 }
 
-// Free gives the room back that Fill took.
+// Free releases the space that Fill used.
 func (d *Disk) Free() error { return os.Remove(d.ballast()) }
 
 func (d *Disk) ballast() string { return filepath.Join(d.point, "ballast") }
 
-// Wipe takes everything off the disk of a node that is powered off.
+// Wipe erases the disk of a node that is powered off.
 func (d *Disk) Wipe() error { return os.Remove(d.image) }
 
-// wake thaws the disk if it stands still: what waits for it can be killed then.
+// wake thaws the disk if it is frozen, so that processes blocked on it can be killed.
 func (d *Disk) wake() error {
 	if is, err := d.mounted(); !is {
 		return err
 	}
-	if err := d.Thaw(); err != nil && !strings.Contains(err.Error(), "Invalid argument") { // it does not stand still
+	if err := d.Thaw(); err != nil && !strings.Contains(err.Error(), "Invalid argument") { // it is not frozen
 		return err
 	}
 	return nil
 }
 
-// released waits until the kernel has let go of a disk that is unmounted. Until
-// then it is not as it would be after a reboot.
+// released waits until the kernel has released an unmounted disk. Until then, its state differs
+// from the state after a reboot.
 func (d *Disk) released() error {
 	return poll("the disk "+d.image+" to be released", diskTimeout, func() error {
 		files, err := filepath.Glob("/sys/block/loop*/loop/backing_file")
@@ -99,7 +98,7 @@ func (d *Disk) released() error {
 			return err
 		}
 		for _, file := range files {
-			// One that is gone, or was never used, has no content.
+			// The file of a removed or unused loop device has no content.
 			if b, err := os.ReadFile(file); err == nil && strings.TrimSpace(string(b)) == d.image {
 				return fmt.Errorf("it is %s", file)
 			}

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sleeper makes a rack of one node with a disk, whose daemon does nothing.
+// sleeper builds a rack of one node with a disk and an idle daemon.
 func sleeper(t *testing.T) (r *Rack, n *Node) {
 	t.Helper()
 	r = Build(t, Config{
@@ -25,8 +25,8 @@ func sleeper(t *testing.T) (r *Rack, n *Node) {
 	return r, r.Nodes[0]
 }
 
-// TestDiskStandsStill: what writes waits, also for its end, until the disk is
-// thawed or the power is off. What is on the disk outlives both.
+// TestDiskStandsStill checks that a writer blocks, and cannot exit, until the disk is thawed or the
+// node is powered off. Data on the disk survives both.
 func TestDiskStandsStill(t *testing.T) {
 	r, n := sleeper(t)
 	write := func(ctx context.Context, name string) error {
@@ -74,7 +74,7 @@ func TestDiskStandsStill(t *testing.T) {
 	}
 }
 
-// waits returns nil when a process of the node is in a sleep that nothing breaks off.
+// waits returns nil if a process on the node is in uninterruptible sleep.
 func waits(n *Node) error {
 	all, err := n.Processes()
 	if err != nil {
@@ -88,8 +88,7 @@ func waits(n *Node) error {
 	return fmt.Errorf("none of %v does", all)
 }
 
-// TestDiskIsFull: nothing can be written until there is room again, and no
-// other node notices.
+// TestDiskIsFull checks that writes fail until space is freed, and that other nodes are unaffected.
 func TestDiskIsFull(t *testing.T) {
 	r, n := sleeper(t)
 	file := filepath.Join(n.StateDir(), "file")

@@ -1,20 +1,19 @@
-// Package nodes runs real nodes on one machine: a [Rack] is a switch, nodes
-// and clients, each a network namespace of its own, joined by a bridge in a
-// namespace that is the switch. A [Node] is started, stopped, crashed, powered
-// off and partitioned, and tells what it left behind in the kernel.
+// Package nodes runs real nodes on one host. A [Rack] consists of a switch, nodes and clients, each
+// in its own network namespace. A bridge in the switch's namespace connects them. A [Node] can be
+// started, stopped, crashed, powered off and partitioned, and reports the kernel state that it left
+// behind.
 //
 //	mn7-sw: br0 ─┬─ n1  ═ eth0: mn7-n1  10.77.7.1   fd77:0:0:7::1
 //	             ├─ n2  ═ eth0: mn7-n2  10.77.7.2   fd77:0:0:7::2
 //	             └─ c1  ═ eth0: mn7-c1  10.77.7.101 fd77:0:0:7::65
 //
-// Nothing of a rack is in the machine's own network namespace. The number in
-// its names and addresses is claimed for as long as the rack stands, so racks
-// of different processes do not meet, and the remains of one whose process
-// died are swept by whoever claims the number next.
+// No part of a rack is in the host's network namespace. The number in its names and addresses is
+// reserved while the rack exists, so the racks of different processes do not collide. If a process
+// dies, the next process to claim its number cleans up its rack.
 //
-// Processes enter a namespace with nsenter --net, never with `ip netns exec`,
-// which remounts /sys and so hides the cgroups from containerd.
+// Processes enter a namespace with nsenter --net, never with `ip netns exec`, which remounts /sys
+// and so hides the cgroups from containerd.
 //
-// It needs root, iproute2, nftables and util-linux; [New] skips a test where
-// they are missing.
+// The package needs root, iproute2, nftables and util-linux; [New] skips the test if they are
+// missing.
 package nodes

@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 )
 
-// Install makes a build of muster the one that the node's daemon runs from its next start
-// on. Call it before the first start too: only then does the daemon see later calls.
+// Install sets the muster binary that the node's daemon runs from its next start. Also call it
+// before the first start; otherwise the daemon does not see later installs.
 func (r *Rack) Install(program string, on ...*Node) {
 	r.t.Helper()
 	for _, n := range on {

@@ -10,13 +10,12 @@ import (
 	"time"
 )
 
-// Inventory is what a node holds in the kernel and in containerd, a line each:
-// "process containerd", "mount /…", "netns …", "link veth12", "route …",
-// "rule …", "nft …", "cgroup …", "container …". Lines that are the same are as
-// many as there are things.
+// Inventory lists a node's resources in the kernel and in containerd, one per line: "process
+// containerd", "mount /…", "netns …", "link veth12", "route …", "rule …", "nft …", "cgroup …",
+// "container …". A line is repeated for each resource that it describes.
 type Inventory []string
 
-// Minus is what is in inv and not in other.
+// Minus returns the entries of inv that are not in other.
 func (inv Inventory) Minus(other Inventory) Inventory {
 	have := map[string]int{}
 	for _, line := range other {
@@ -31,8 +30,8 @@ func (inv Inventory) Minus(other Inventory) Inventory {
 	return more
 }
 
-// OfTasks are the things that only a node with tasks on it has. Rules and
-// routes are about other nodes and their tasks too.
+// OfTasks returns the resources that exist only on a node that runs tasks. Rules and routes are
+// excluded, because they also refer to other nodes and their tasks.
 func (inv Inventory) OfTasks() (found Inventory) {
 	for _, thing := range inv {
 		kind, _, _ := strings.Cut(thing, " ")
@@ -43,9 +42,8 @@ func (inv Inventory) OfTasks() (found Inventory) {
 	return found
 }
 
-// Beyond lists of which kinds of things inv has more than other. Rules, routes and
-// elements name the nodes of a cluster: where those are new, only how many there
-// are is the same.
+// Beyond lists the kinds of resources of which inv has more than other. It compares only counts,
+// because rules, routes and elements refer to the cluster's nodes and differ when those are new.
 func (inv Inventory) Beyond(other Inventory) (more Inventory) {
 	count := func(inv Inventory) map[string]int {
 		n := make(map[string]int)
@@ -69,10 +67,10 @@ func (inv Inventory) Beyond(other Inventory) (more Inventory) {
 	return more
 }
 
-// String is a line each.
+// String returns one line per entry.
 func (inv Inventory) String() string { return strings.Join(inv, "\n") }
 
-// Inventory lists what the node holds now.
+// Inventory lists the node's current resources.
 func (n *Node) Inventory() Inventory {
 	n.rack.t.Helper()
 	inv, err := n.inventory()
@@ -82,15 +80,15 @@ func (n *Node) Inventory() Inventory {
 	return inv
 }
 
-// Leftovers lists what the node holds beyond what it held when it was booted.
-// For what is left of some services while the daemon runs, subtract an
-// Inventory taken before them: n.Inventory().Minus(before).
+// Leftovers lists the resources that the node has gained since it was booted. To find the leftovers
+// of some services while the daemon runs, subtract an Inventory taken before they were created:
+// n.Inventory().Minus(before).
 func (n *Node) Leftovers() Inventory {
 	n.rack.t.Helper()
 	return n.Inventory().Minus(n.base)
 }
 
-// inventory asks every source in turn. A namespace that is gone holds nothing.
+// inventory queries every source in turn. A deleted namespace contributes nothing.
 func (n *Node) inventory() (Inventory, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
@@ -117,7 +115,8 @@ func (n *Node) inventory() (Inventory, error) {
 		return nil, err
 	}
 	for _, c := range cgroups {
-		// The parent of the containers' cgroups comes with the first and stays, as configured.
+		// The parent of the containers' cgroups is created with the first container and stays, as
+		// configured.
 		if !strings.HasSuffix(c, n.Cgroup()) {
 			inv = append(inv, "cgroup "+c)
 		}
@@ -138,7 +137,7 @@ func (n *Node) inventory() (Inventory, error) {
 	return inv, nil
 }
 
-// network lists links, addresses, routes, rules, neighbours and nftables objects.
+// network lists links, addresses, routes, rules and nftables objects.
 func (n *Node) network(ctx context.Context) (Inventory, error) {
 	var inv Inventory
 	for _, q := range []struct{ what, args string }{
@@ -167,9 +166,10 @@ func (n *Node) network(ctx context.Context) (Inventory, error) {
 	return append(inv, rules...), err
 }
 
-// identity is a line of ip(8) without what changes on its own: indexes,
-// lifetimes, carriers. It is empty for what the kernel adds by itself a moment
-// after a link is up, or while it forwards: multicast and anycast routes, and the link-local address of the uplink.
+// identity returns a line of ip(8) output without the volatile parts: indexes, lifetimes and
+// carrier state. It returns "" for entries that the kernel adds automatically shortly after a link
+// comes up or while forwarding is enabled: multicast and anycast routes, and the uplink's
+// link-local address.
 func identity(what, line string) string {
 	fields := strings.Fields(strings.ReplaceAll(line, `\`, " "))
 	switch {
@@ -224,7 +224,8 @@ func ruleset(text string) (Inventory, error) {
 	return inv, nil
 }
 
-// objectName says where an object is and what it is called; rules have no name but what they do.
+// objectName returns an object's location and name. Rules have no name, so their expressions are
+// used.
 func objectName(kind string, fields map[string]any) (string, error) {
 	var parts []string
 	for _, key := range []string{"family", "table", "chain", "name"} {

@@ -18,13 +18,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Namespace is a network namespace: a named one of a rack, or that of a process.
+// Namespace is a network namespace: a named namespace of a rack, or a process's namespace.
 type Namespace struct {
-	// Name is as `ip netns` lists it.
+	// Name is the name that `ip netns` lists.
 	Name string
 
-	process int    // whose it is; 0 for a named one
-	path    string // of a task's
+	process int    // owning process; 0 for a named namespace
+	path    string // set for a task's namespace
 }
 
 // NamespaceOfTask is the network namespace of a task on a node.
@@ -32,12 +32,12 @@ func NamespaceOfTask(n *Node, id string) *Namespace {
 	return &Namespace{Name: "of task " + id, path: filepath.Join(n.RunDir(), "netns", id)}
 }
 
-// NamespaceOf is the network namespace that a process is in, say a task's.
+// NamespaceOf returns the network namespace of a process, such as a task.
 func NamespaceOf(pid int) *Namespace {
 	return &Namespace{Name: fmt.Sprintf("of process %d", pid), process: pid}
 }
 
-// Path is the file that keeps the namespace.
+// Path returns the path of the namespace file.
 func (n *Namespace) Path() string {
 	if n.path != "" {
 		return n.path
@@ -48,7 +48,7 @@ func (n *Namespace) Path() string {
 	return filepath.Join("/run/netns", n.Name)
 }
 
-// exists reports whether the namespace is there.
+// exists reports whether the namespace exists.
 func (n *Namespace) exists() bool {
 	_, err := os.Stat(n.Path())
 	return err == nil
@@ -63,8 +63,8 @@ func (n *Namespace) inode() (string, error) {
 	return fmt.Sprintf("net:[%d]", st.Ino), nil
 }
 
-// Do calls f on a thread that is in the namespace: a socket made there stays
-// there. f must not leave its goroutine to make one.
+// Do calls f on a thread that is in the namespace. Sockets created there stay in the namespace. f
+// must create them on the calling goroutine.
 func (n *Namespace) Do(f func() error) error {
 	leave, err := n.enter()
 	if err != nil {
@@ -77,8 +77,8 @@ func (n *Namespace) Do(f func() error) error {
 	return err
 }
 
-// enter locks the goroutine to its thread and moves that into the namespace, until leave is
-// first called.
+// enter locks the goroutine to its thread and moves the thread into the namespace, until the first
+// call of leave.
 func (n *Namespace) enter() (leave func() error, err error) {
 	there, err := os.Open(n.Path())
 	if err != nil {
@@ -94,7 +94,7 @@ func (n *Namespace) enter() (leave func() error, err error) {
 	leave = sync.OnceValue(func() error {
 		defer home.Close()
 		if err := unix.Setns(int(home.Fd()), unix.CLONE_NEWNET); err != nil {
-			// The thread is lost: it stays locked, and ends with its goroutine.
+			// The thread is unusable: it stays locked and exits with its goroutine.
 			return fmt.Errorf("leave namespace %s: %w", n.Name, err)
 		}
 		runtime.UnlockOSThread()
@@ -117,9 +117,9 @@ func (n *Namespace) DialFrom(ctx context.Context, local net.Addr, network, addr 
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = leave() }() // if no socket was made, which is the error to tell
-	// The thread is given back once the socket is made. A goroutine that waits on a thread of
-	// its own is slow to wake on a busy machine.
+	defer func() { _ = leave() }() // if no socket was created; report the dial error instead
+	// The thread is released as soon as the socket is created. A goroutine that waits on a locked
+	// thread is slow to wake on a busy host.
 	d := net.Dialer{LocalAddr: local, Control: func(string, string, syscall.RawConn) error { return leave() }}
 	return d.DialContext(ctx, network, addr)
 }
@@ -134,8 +134,8 @@ func (n *Namespace) Listen(ctx context.Context, addr string) (l net.Listener, er
 	return l, err
 }
 
-// HTTP makes a client whose connections start in the namespace. It keeps
-// connections alive unless reuse is false.
+// HTTP returns a client whose connections originate in the namespace. It keeps connections alive
+// unless reuse is false.
 func (n *Namespace) HTTP(reuse bool) *http.Client {
 	return &http.Client{
 		Timeout: 10 * time.Second,
@@ -152,19 +152,17 @@ func (n *Namespace) Command(ctx context.Context, name string, args ...string) *e
 	return exec.CommandContext(ctx, "nsenter", append([]string{"--net=" + n.Path(), "--", name}, args...)...)
 }
 
-// Output runs a command in the namespace and returns what it printed. The
-// error holds what it printed to stderr.
+// Output runs a command in the namespace and returns its stdout. The error includes its stderr.
 func (n *Namespace) Output(ctx context.Context, name string, args ...string) (string, error) {
 	return output(n.Command(ctx, name, args...))
 }
 
-// Output runs a command of this machine and returns what it printed. The error
-// holds what it printed to stderr.
+// Output runs a command on this host and returns its stdout. The error includes its stderr.
 func Output(ctx context.Context, name string, args ...string) (string, error) {
 	return output(exec.CommandContext(ctx, name, args...))
 }
 
-// output runs cmd; its error tells the command line and what it complained about.
+// output runs cmd. The error includes the command line and its stderr.
 func output(cmd *exec.Cmd) (string, error) {
 	out, err := cmd.Output()
 	if err != nil {

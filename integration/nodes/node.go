@@ -25,25 +25,25 @@ const (
 	commandTimeout = 3 * time.Minute
 )
 
-// errExit0 says how a daemon ended that had no reason to.
+// errExit0 describes an unexpected daemon exit with status 0.
 var errExit0 = errors.New("exit status 0")
 
-// Node is a machine of the cluster.
+// Node is a host in the cluster.
 type Node struct {
 	Namespace
-	// Name is what the node is called in the cluster: node1, node2, …
+	// Name is the node's name in the cluster: node1, node2, …
 	Name string
 	// Addr and Addr6 are its addresses on the rack's network.
 	Addr, Addr6 netip.Addr
-	// Dir holds everything the node keeps.
+	// Dir contains all of the node's files.
 	Dir string
-	// Disk is what its state directory is on, see Config.Disk.
+	// Disk holds the node's state directory; see Config.Disk.
 	Disk *Disk
 
 	rack *Rack
 	port port
 	base Inventory
-	// program is what the daemon runs in place of the rack's muster, see SkewClock.
+	// program is the binary that the daemon runs instead of the rack's muster; see SkewClock.
 	program string
 }
 
@@ -60,19 +60,19 @@ func (r *Rack) newNode(i int) *Node {
 	return n
 }
 
-// StateDir is where the daemon keeps what outlives a reboot.
+// StateDir returns the directory for daemon state that survives a reboot.
 func (n *Node) StateDir() string { return filepath.Join(n.Dir, "state") }
 
-// RunDir is where the daemon keeps what a reboot empties.
+// RunDir returns the daemon's runtime directory, which a reboot empties.
 func (n *Node) RunDir() string { return filepath.Join(n.Dir, "run") }
 
-// Socket is where the daemon takes commands.
+// Socket returns the path of the daemon's command socket.
 func (n *Node) Socket() string { return filepath.Join(n.RunDir(), "muster.sock") }
 
-// LogFile is what the daemon prints, of all its runs.
+// LogFile returns the path of the daemon's log, which covers all its runs.
 func (n *Node) LogFile() string { return filepath.Join(n.Dir, "daemon.log") }
 
-// Cgroup is below which the node's containers have their cgroups.
+// Cgroup returns the parent cgroup of the node's containers.
 func (n *Node) Cgroup() string { return n.rack.cgroup() + "/" + filepath.Base(n.Dir) }
 
 // daemonCommand is the command line of the node's daemon.
@@ -103,7 +103,7 @@ func (n *Node) answers() error {
 	return conn.Close()
 }
 
-// boot makes the node's kernel state as it is before anything was started.
+// boot sets up the node's kernel state as it is before anything is started.
 func (n *Node) boot() error {
 	if err := n.port.connect(n.Namespace, prefix(n.Addr), prefix(n.Addr6)); err != nil {
 		return err
@@ -148,7 +148,8 @@ func (n *Node) start() error {
 	cmd := n.Command(context.Background(), argv[0], argv[1:]...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = append(os.Environ(), "GOTRACEBACK=all", "PATH="+string(systemdOf(n))+":"+os.Getenv("PATH"))
-	// A session of its own: an interrupt of the test's or demo's terminal is not for it.
+	// Use a separate session, so that an interrupt on the test's or demo's terminal does not reach
+	// the daemon.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start %s: %w", n.Name, err)
@@ -167,7 +168,7 @@ func (n *Node) start() error {
 	})
 }
 
-// FailedStart runs a daemon that is expected to refuse to start, and returns what it printed.
+// FailedStart runs a daemon that is expected to fail at startup, and returns its stderr.
 func FailedStart(n *Node) string {
 	n.rack.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
@@ -180,8 +181,8 @@ func FailedStart(n *Node) string {
 	return res.Stderr
 }
 
-// Stop ends the daemon with SIGTERM and waits until it is gone. What it
-// manages runs on.
+// Stop sends SIGTERM to the daemon and waits for it to exit. The processes that it manages keep
+// running.
 func (n *Node) Stop() {
 	n.rack.t.Helper()
 	if err := n.signalDaemon(unix.SIGTERM, stopTimeout); err != nil {
@@ -189,7 +190,7 @@ func (n *Node) Stop() {
 	}
 }
 
-// KillDaemon ends the daemon, and nothing else, with SIGKILL.
+// KillDaemon kills only the daemon, with SIGKILL.
 func (n *Node) KillDaemon() {
 	n.rack.t.Helper()
 	if err := n.signalDaemon(unix.SIGKILL, stopTimeout); err != nil {
@@ -197,7 +198,7 @@ func (n *Node) KillDaemon() {
 	}
 }
 
-// KillContainerd ends the node's containerd, and nothing else, with SIGKILL.
+// KillContainerd kills only the node's containerd, with SIGKILL.
 func (n *Node) KillContainerd() {
 	n.rack.t.Helper()
 	p, err := n.Process("containerd")
@@ -227,7 +228,7 @@ func signal(p Process, sig unix.Signal, timeout time.Duration) error {
 		if now, err := readProcess(p.PID); err == nil && now.Parent == p.Parent {
 			return errors.New("it runs")
 		}
-		// Until its last thread is gone, what it listens on accepts connections.
+		// The process's listening sockets accept connections until its last thread exits.
 		if threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", p.PID)); err == nil && len(threads) > 1 {
 			return fmt.Errorf("%d of its threads run", len(threads))
 		}
@@ -235,11 +236,11 @@ func signal(p Process, sig unix.Signal, timeout time.Duration) error {
 	})
 }
 
-// Processes lists every process of the node, its containers' too.
+// Processes lists every process of the node, including those in containers.
 func (n *Node) Processes() ([]Process, error) { return processesOf(n.Namespace, n.Cgroup()) }
 
-// Process finds the node's process that runs the program name with the first
-// arguments args, say Process("muster", "daemon").
+// Process finds the node's process that runs the binary name with the leading arguments args, such
+// as Process("muster", "daemon").
 func (n *Node) Process(name string, args ...string) (Process, error) {
 	all, err := n.Processes()
 	if err != nil {
@@ -253,7 +254,7 @@ func (n *Node) Process(name string, args ...string) (Process, error) {
 	return Process{}, fmt.Errorf("no process on %s runs %s: %w", n.Name, strings.Join(append([]string{name}, args...), " "), os.ErrNotExist)
 }
 
-// Result is how a command ended.
+// Result is the output and exit status of a command.
 type Result struct {
 	Stdout, Stderr string
 	// Exit is the exit status, -1 when a signal ended the command.
@@ -283,15 +284,15 @@ func (n *Node) MustMuster(args ...string) string {
 	return res.Stdout
 }
 
-// MusterCommand prepares a run of the client on the node, for a caller with
-// something to say about its input, its output or its end.
+// MusterCommand prepares a run of the client on the node, for callers that need to control its
+// input, output or termination.
 func (n *Node) MusterCommand(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := n.Command(ctx, filepath.Join(n.rack.config.Bin, "muster"), args...)
 	cmd.Env = append(os.Environ(), "MUSTER_HOST=unix://"+n.Socket())
 	return cmd
 }
 
-// Run runs a prepared command. The error is that it could not run.
+// Run runs a prepared command. It returns an error only if the command could not be run.
 func (n *Node) Run(cmd *exec.Cmd) (Result, error) {
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr

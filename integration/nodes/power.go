@@ -15,9 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Kill powers the node off: its cable goes silent, every process of it ends at
-// once without a goodbye, and its kernel forgets everything. What is left is
-// the state directory. Start boots it.
+// Kill powers the node off. Its link goes silent, all its processes are killed immediately, and its
+// kernel state is lost. Only the state directory remains. Start boots it again.
 func (n *Node) Kill() {
 	n.rack.t.Helper()
 	if err := n.kill(); err != nil {
@@ -35,11 +34,11 @@ func (n *Node) kill() error {
 	return n.destroy()
 }
 
-// destroy ends the node's processes and forgets what a reboot forgets. It leaves
-// nothing of the node but what is in its directory.
+// destroy kills the node's processes and discards the state that a reboot would lose. Only the
+// node's directory remains.
 func (n *Node) destroy() error {
 	sockets := n.shimSockets()
-	// What waits for a disk ends when that goes on, and not a moment later.
+	// Kill before thawing, so that a process blocked on the disk dies as soon as the disk resumes.
 	if _, err := killOnce(n.Processes); err != nil {
 		return err
 	}
@@ -58,8 +57,8 @@ func (n *Node) destroy() error {
 		}
 	}
 	if n.exists() {
-		// The kernel takes a namespace apart in its own time: without this the
-		// cable could still be there when the node boots again.
+		// The kernel destroys a namespace asynchronously. Without this, the veth could still exist when
+		// the node boots again.
 		errs = append(errs, n.port.remove())
 		_, del := output(exec.Command("ip", "netns", "del", n.Namespace.Name))
 		errs = append(errs, del)
@@ -83,8 +82,8 @@ func (n *Node) Heal() {
 	}
 }
 
-// Split moves nodes to a network of their own: they reach each other, but
-// neither the other nodes nor any client, until they are healed.
+// Split moves nodes to a separate network. Until they are healed, they reach each other but not the
+// other nodes or any client.
 func (r *Rack) Split(nodes ...*Node) {
 	r.t.Helper()
 	for _, n := range nodes {

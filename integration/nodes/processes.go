@@ -21,18 +21,18 @@ type Process struct {
 	Args []string
 }
 
-// String is the command line, for people.
+// String returns the command line.
 func (p Process) String() string { return strings.Join(p.Args, " ") }
 
-// runs reports whether the process is the program name, run with the first arguments args.
+// runs reports whether the process runs the binary name with the leading arguments args.
 func (p Process) runs(name string, args ...string) bool {
 	return len(p.Args) > len(args) && filepath.Base(p.Args[0]) == name && slices.Equal(p.Args[1:1+len(args)], args)
 }
 
-// processesOf lists the processes that are in the namespace, or below one that
-// is, or in a cgroup below the directory cgroup: a container has a namespace of
-// its own, and once its shim is dead only its cgroup tells whose it was.
-// This process is never among them, whatever namespace its threads visit.
+// processesOf lists the processes in the namespace, their descendants, and the processes in cgroup
+// or below it. The cgroup is needed because a container has its own namespace, and once its shim is
+// dead only the cgroup identifies its node. The current process is never included, regardless of
+// the namespaces that its threads enter.
 func processesOf(ns Namespace, cgroup string) ([]Process, error) {
 	inode, err := ns.inode()
 	if err != nil {
@@ -51,7 +51,7 @@ func processesOf(ns Namespace, cgroup string) ([]Process, error) {
 		}
 		p, err := readProcess(pid)
 		if err != nil {
-			continue // it ended meanwhile
+			continue // it has exited
 		}
 		all[pid] = p
 		net, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", pid))
@@ -83,7 +83,7 @@ func readProcess(pid int) (Process, error) {
 	// "PID (name that may hold anything) STATE PARENT …"
 	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
 	if len(fields) < 2 || fields[0] == "Z" || fields[0] == "X" {
-		return Process{}, unix.ESRCH // dead, and waits only for its parent to ask
+		return Process{}, unix.ESRCH // a zombie, waiting to be reaped
 	}
 	parent, err := strconv.Atoi(fields[1])
 	if err != nil {
@@ -112,7 +112,7 @@ func inCgroup(pid int, cgroup string) bool {
 	return false
 }
 
-// killAll kills until list is empty.
+// killAll kills processes until list returns none.
 func killAll(what string, list func() ([]Process, error)) error {
 	return poll(what+" to end", 10*time.Second, func() error {
 		left, err := killOnce(list)
@@ -123,7 +123,7 @@ func killAll(what string, list func() ([]Process, error)) error {
 	})
 }
 
-// killOnce kills what is listed, and returns it.
+// killOnce kills the listed processes and returns them.
 func killOnce(list func() ([]Process, error)) ([]Process, error) {
 	all, err := list()
 	if err != nil {

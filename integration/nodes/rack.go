@@ -15,34 +15,34 @@ import (
 	"github.com/muster/muster/integration/checkout"
 )
 
-// Config says what a rack is made of. The zero value of a field means its default.
+// Config describes a rack. A zero field selects its default.
 type Config struct {
-	// Nodes is how many there are, 1 to 99; default 3.
+	// Nodes is the number of nodes, 1 to 99; default 3.
 	Nodes int
-	// Spare is how many machines there are beside the nodes; with them 99 at most.
+	// Spare is the number of additional hosts. Nodes plus Spare must not exceed 99.
 	Spare int
-	// Clients is how many machines outside of the cluster there are, 1 to 99; default 1.
+	// Clients is the number of hosts outside the cluster, 1 to 99; default 1.
 	Clients int
-	// Number names the rack and is the third octet of its addresses; by default
-	// the first free one from 1 on. 0 and 251 to 255 are never taken by default,
-	// so a rack that is kept may use them: set Keep too to mean 0.
+	// Number names the rack and is the third octet of its addresses. The default is the first free
+	// number, starting at 1. 0 and 251 to 255 are never chosen by default, so a kept rack may use
+	// them. To select 0, also set Keep.
 	Number int
-	// Dir is where the nodes' directories are; by default a new temporary one. Keep
-	// it below 25 characters: containerd takes no socket directory beyond 42.
+	// Dir is the parent of the nodes' directories; by default a new temporary directory. Keep it
+	// below 25 characters, because containerd rejects a socket directory longer than 42.
 	Dir string
 	// Bin is where muster, containerd, its shim and runc are; default the repository's bin.
 	Bin string
-	// Keep leaves the rack standing when the test or program ends; see Attach.
+	// Keep leaves the rack running when the test or program ends; see Attach.
 	Keep bool
-	// Command is what a node runs; default `muster daemon` with the node's flags.
+	// Command returns a node's command line; default `muster daemon` with the node's flags.
 	Command func(n *Node) []string
 	// Ready returns nil once a started node is up; by default when its daemon
 	// accepts connections on its socket.
 	Ready func(n *Node) error
-	// Flags are added to every daemon's.
+	// Flags are added to every daemon's command line.
 	Flags []string
-	// Disk is how large the disk is, in bytes, that each node, but no spare one,
-	// keeps its state on; 0 when it shares the machine's.
+	// Disk is the size in bytes of each node's dedicated state disk; spare nodes have none. If 0,
+	// nodes share the host's disk.
 	Disk int64
 }
 
@@ -51,7 +51,7 @@ type Rack struct {
 	// Nodes and Clients are numbered from 1 in names and addresses, from 0 here.
 	Nodes   []*Node
 	Clients []*Client
-	// Spare are wired like nodes, numbered after them, and not started with them.
+	// Spare hosts are connected like nodes and numbered after them, but are not started with them.
 	Spare []*Node
 	// Dir holds a directory for each node.
 	Dir string
@@ -62,14 +62,14 @@ type Rack struct {
 	wire   *wire
 }
 
-// New builds a rack of n nodes that are wired but not started, and takes it
-// down when the test ends. It skips the test where there is no root.
+// New builds a rack of n nodes that are connected but not started, and tears it down when the test
+// ends. It skips the test if it is not running as root.
 func New(t T, n int) *Rack {
 	t.Helper()
 	return Build(t, Config{Nodes: n})
 }
 
-// Build is New with more to say.
+// Build is like New with a full configuration.
 func Build(t T, config Config) *Rack {
 	t.Helper()
 	if why := unable(); why != "" {
@@ -106,7 +106,7 @@ func build(t T, config Config) (*Rack, error) {
 	if err != nil {
 		return nil, err
 	}
-	// What a process that died left under this number goes first.
+	// First clean up the rack that a dead process left under this number.
 	if old := claim.dir(); old != "" {
 		remains := newRack(t, Config{Dir: old}, claim)
 		remains.find()
@@ -162,7 +162,7 @@ func newRack(t T, config Config, c *claim) *Rack {
 	return &Rack{Dir: config.Dir, t: t, config: config, claim: c, wire: wire}
 }
 
-// fill makes the nodes and clients, on paper.
+// fill creates the Node and Client values, without any kernel state.
 func (r *Rack) fill(nodes, clients int) {
 	for i := 1; i <= nodes; i++ {
 		n := r.newNode(i)
@@ -179,7 +179,7 @@ func (r *Rack) fill(nodes, clients int) {
 	}
 }
 
-// find fills the rack with what stands.
+// find populates the rack from the hosts that already exist.
 func (r *Rack) find() {
 	count := func(kind string) int {
 		n := 0
@@ -191,14 +191,14 @@ func (r *Rack) find() {
 	r.fill(count("n"), count("c"))
 }
 
-// standing reports whether there is, or was before a power-off, a machine of that name.
+// standing reports whether a host of that name exists, even if it is powered off.
 func (r *Rack) standing(name string) bool {
 	ns := r.namespace(name)
 	_, err := os.Stat(filepath.Join(r.Dir, name))
 	return err == nil || ns.exists()
 }
 
-// assemble makes the switch and what is connected to it.
+// assemble creates the switch and the hosts connected to it.
 func (r *Rack) assemble() error {
 	if err := r.wire.build(); err != nil {
 		return err
@@ -216,10 +216,10 @@ func (r *Rack) assemble() error {
 	return nil
 }
 
-// machines are the nodes and the spare ones.
+// machines returns the nodes and the spare hosts.
 func (r *Rack) machines() []*Node { return slices.Concat(r.Nodes, r.Spare) }
 
-// Start starts every node, all at once, and waits until all are up.
+// Start starts all nodes concurrently and waits until they are up.
 func (r *Rack) Start() {
 	r.t.Helper()
 	errs := make([]error, len(r.Nodes))
@@ -239,10 +239,10 @@ func (r *Rack) Eventually(what string, timeout time.Duration, f func() error) {
 	Eventually(r.t, what, timeout, f)
 }
 
-// Close takes the rack down and leaves nothing of it.
+// Close tears the rack down completely.
 func (r *Rack) Close() error { return errors.Join(r.clear(), r.claim.end()) }
 
-// end is what happens to the rack when its test ends.
+// end cleans up the rack when its test ends.
 func (r *Rack) end() {
 	if r.t.Failed() {
 		for _, n := range r.Nodes {
@@ -254,7 +254,7 @@ func (r *Rack) end() {
 	}
 }
 
-// clear takes everything down but the claim on the number.
+// clear tears down everything except the claim on the number.
 func (r *Rack) clear() error {
 	var errs []error
 	for _, n := range r.machines() {
@@ -263,13 +263,13 @@ func (r *Rack) clear() error {
 	for _, c := range r.Clients {
 		errs = append(errs, c.destroy())
 	}
-	// Of a node whose directory and namespace are gone, its containers may be left.
+	// A node's containers may remain after its directory and namespace are gone.
 	contained := func() ([]Process, error) { return processesOf(Namespace{Name: "none"}, r.cgroup()) }
 	errs = append(errs, r.wire.destroy(), killAll("what is in cgroup "+r.cgroup(), contained), removeCgroups(r.cgroup()), os.RemoveAll(r.Dir))
 	return errors.Join(errs...)
 }
 
-// destroy ends what runs in the namespace, and the namespace.
+// destroy kills the processes in the namespace and deletes it.
 func (n *Namespace) destroy() error {
 	if !n.exists() {
 		return nil
@@ -305,7 +305,7 @@ func (r *Rack) namespace(name string) Namespace {
 // cgroup is the parent of the nodes' cgroups.
 func (r *Rack) cgroup() string { return fmt.Sprintf("/mn%d", r.claim.number) }
 
-// unable says why there can be no rack here, empty if there can.
+// unable returns the reason why this host cannot run a rack, or "" if it can.
 func unable() string {
 	if os.Getuid() != 0 {
 		return "it needs root"

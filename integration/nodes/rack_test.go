@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// httpd makes the nodes of a rack run a web server that tells the node's name.
+// httpd starts a rack whose nodes run a web server that serves the node's name.
 func httpd(t *testing.T, n int) *Rack {
 	t.Helper()
 	r := Build(t, Config{
@@ -71,7 +71,7 @@ func TestNodesReachEachOther(t *testing.T) {
 			}
 		}
 	}
-	// Outside, the address may be somebody's, but not the node's.
+	// Outside the rack the address may be in use, but must not reach the node.
 	here := Namespace{Name: "../../proc/self/ns/net"}
 	if err := reaches(&here, r.Nodes[0]); err == nil {
 		t.Error("a node is reached from outside of the rack")
@@ -120,7 +120,7 @@ func TestStopAndStart(t *testing.T) {
 	}
 }
 
-// TestKill powers a node off that holds one of everything a node can hold.
+// TestKill powers off a node that has one resource of every kind.
 func TestKill(t *testing.T) {
 	r := httpd(t, 2)
 	n, client := r.Nodes[0], &r.Clients[0].Namespace
@@ -138,8 +138,8 @@ func TestKill(t *testing.T) {
 	onlyDaemon(n)
 }
 
-// onlyDaemon waits until the node holds what it had at boot and its daemon;
-// the web server has a process for each request too, which ends with it.
+// onlyDaemon waits until the node has only its boot-time resources and its daemon. The web server
+// also has a short-lived process for each request.
 func onlyDaemon(n *Node) {
 	n.rack.t.Helper()
 	n.rack.Eventually("nothing but the daemon to be there", 5*time.Second, func() error {
@@ -150,8 +150,8 @@ func onlyDaemon(n *Node) {
 	})
 }
 
-// clutter makes n hold a mount, a cgroup with a process in a namespace of its
-// own, a link, a route, a rule and nftables objects; it checks that each is listed.
+// clutter gives n a mount, a cgroup with a process in its own namespace, a link, a route, a rule
+// and nftables objects. It checks that each is listed.
 func clutter(t *testing.T, n *Node) {
 	t.Helper()
 	script := fmt.Sprintf(`set -e

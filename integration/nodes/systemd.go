@@ -12,12 +12,12 @@ import (
 // muster.service.
 const shutdownTimeout = 90 * time.Second
 
-// systemd is the directory of a node's systemctl, which its daemon alone finds.
+// systemd is the directory of a node's fake systemctl, which is only in that daemon's PATH.
 type systemd string
 
 func systemdOf(n *Node) systemd { return systemd(filepath.Join(n.Dir, "systemd")) }
 
-// is sets the state that systemctl tells.
+// is sets the state that systemctl reports.
 func (s systemd) is(state string) error {
 	if err := os.MkdirAll(string(s), 0o700); err != nil {
 		return err

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// T is what the harness needs of a test. A *testing.T is one; a program that
-// starts a rack outside of a test brings its own.
+// T is the test interface that the harness needs. *testing.T implements it. A program that starts a
+// rack outside a test provides its own implementation.
 type T interface {
 	Helper()
 	Name() string
@@ -15,20 +15,21 @@ type T interface {
 	Fatalf(format string, args ...any)
 	Errorf(format string, args ...any)
 	Failed() bool
-	// Cleanup calls f when the test ended, last registered first.
+	// Cleanup registers f to be called when the test ends, last registered first.
 	Cleanup(f func())
 }
 
-// skipper is the optional ability of a T to end without a verdict.
+// skipper is implemented by a T that can skip the test.
 type skipper interface {
 	Skipf(format string, args ...any)
 }
 
-// The pauses between two looks, at first and at most.
+// The initial and maximum polling intervals.
 const pollEvery, pollAtLeastEvery = 20 * time.Millisecond, 300 * time.Millisecond
 
-// pause grows with the wait: most looks start a client, which takes the cores from
-// what is waited for. A benchmark measures the wait, and keeps looking often.
+// pause returns the polling interval, which grows with the time waited. Most polls start a client,
+// which takes CPU from the operation being awaited. A benchmark measures the wait, so it keeps
+// polling at the initial rate.
 func pause(t T, waited time.Duration) time.Duration {
 	if _, measures := t.(interface{ ReportMetric(float64, string) }); measures {
 		return pollEvery
@@ -36,8 +37,8 @@ func pause(t T, waited time.Duration) time.Duration {
 	return min(max(waited/4, pollEvery), pollAtLeastEvery)
 }
 
-// Eventually calls f until it returns nil and fails the test when that took
-// longer than timeout, with what was waited for and f's last error.
+// Eventually calls f until it returns nil. After timeout it fails the test with the description
+// what and f's last error.
 func Eventually(t T, what string, timeout time.Duration, f func() error) {
 	t.Helper()
 	start := time.Now()
@@ -53,7 +54,7 @@ func Eventually(t T, what string, timeout time.Duration, f func() error) {
 	}
 }
 
-// poll is Eventually for code that is not a test's.
+// poll is like Eventually, but returns an error instead of failing a test.
 func poll(what string, timeout time.Duration, f func() error) error {
 	deadline := time.Now().Add(timeout)
 	for {

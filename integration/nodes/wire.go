@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	// main is the bridge that joins everything; island is the one that Split moves nodes to.
+	// mainBridge connects all hosts. Split moves nodes to islandBridge.
 	mainBridge, islandBridge = "br0", "br1"
-	// uplink is what a node's or client's interface is called.
+	// uplink is the name of a node's or client's interface.
 	uplink = "eth0"
-	// wireTimeout bounds one change of the wiring.
+	// wireTimeout limits one change to the wiring.
 	wireTimeout = 10 * time.Second
 )
 
@@ -23,13 +23,13 @@ type wire struct {
 	Namespace
 }
 
-// port is one socket of the switch: the near end of a veth pair.
+// port is one switch port: the near end of a veth pair.
 type port struct {
 	wire *wire
 	name string
 }
 
-// build makes the switch with its two bridges.
+// build creates the switch with its two bridges.
 func (w *wire) build() error {
 	return w.ip("netns add "+w.Name,
 		"-n "+w.Name+" link set lo up",
@@ -39,7 +39,7 @@ func (w *wire) build() error {
 		"-n "+w.Name+" link set "+islandBridge+" up")
 }
 
-// connect makes the namespace and its cable to the switch.
+// connect creates the namespace and its veth pair to the switch.
 func (p port) connect(ns Namespace, addrs ...netip.Prefix) error {
 	on, in := "-n "+p.wire.Name, "-n "+ns.Name
 	commands := []string{
@@ -51,30 +51,29 @@ func (p port) connect(ns Namespace, addrs ...netip.Prefix) error {
 	for _, addr := range addrs {
 		nodad := ""
 		if addr.Addr().Is6() {
-			nodad = " nodad" // duplicate address detection would make the address wait
+			nodad = " nodad" // duplicate address detection would delay the address
 		}
 		commands = append(commands, in+" addr add "+addr.String()+" dev "+uplink+nodad)
 	}
 	return p.wire.ip(append(commands, in+" link set "+uplink+" up")...)
 }
 
-// unplug cuts the cable without either end noticing: frames are dropped, the carrier stays.
+// unplug disconnects the port silently: frames are dropped, but the carrier stays up.
 func (p port) unplug() error {
 	return p.wire.ip("-n " + p.wire.Name + " link set " + p.name + " nomaster")
 }
 
-// plug connects the cable to a bridge of the switch.
+// plug attaches the port to a bridge of the switch.
 func (p port) plug(bridge string) error {
 	return p.wire.ip("-n " + p.wire.Name + " link set " + p.name + " master " + bridge)
 }
 
-// SetSwitchMTU has the switch drop the node's packets of more bytes than mtu, without
-// the node being told.
+// SetSwitchMTU makes the switch silently drop the node's packets that are larger than mtu bytes.
 func SetSwitchMTU(n *Node, mtu int) error {
 	return n.port.wire.ip(fmt.Sprintf("-n %s link set %s mtu %d", n.port.wire.Name, n.port.name, mtu))
 }
 
-// remove takes the cable away, if the switch is still there.
+// remove deletes the veth pair, if the switch still exists.
 func (p port) remove() error {
 	if !p.wire.exists() {
 		return nil

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// unpack fills the directory root with the files of packages and all they depend
-// on. What is downloaded is kept in debs.
+// unpack extracts the image's packages and their dependencies into the directory root. Downloads
+// are cached in debs.
 func unpack(ctx context.Context, debs, root string, image Image) error {
 	if err := merged(root); err != nil {
 		return err
@@ -35,8 +35,8 @@ func unpack(ctx context.Context, debs, root string, image Image) error {
 	return nil
 }
 
-// merged makes root's /bin, /lib and so on links into /usr, as they are on an
-// installed system; the packages themselves may say either.
+// merged creates /bin, /lib and so on in root as links into /usr, as on an installed system.
+// Packages may use either path.
 func merged(root string) error {
 	dirs := []string{"bin", "sbin", "lib"}
 	if archHas64() {
@@ -59,9 +59,8 @@ func archHas64() bool {
 	return err == nil
 }
 
-// download fetches the packages and all they depend on into dir, as onto a
-// machine that has nothing installed, and returns the files in the order of
-// installation.
+// download fetches the packages and all their dependencies into dir, as for a host with nothing
+// installed, and returns the files in installation order.
 func download(ctx context.Context, dir string, packages []string) ([]string, error) {
 	none := filepath.Join(dir, "none")
 	for _, partial := range []string{dir, none} {
@@ -87,10 +86,10 @@ func download(ctx context.Context, dir string, packages []string) ([]string, err
 			"--yes", "--quiet", "--no-install-recommends", action, "install",
 		}, packages...)...)
 	}
-	// It lists only what is not there yet, so it is shown a directory where nothing is.
+	// apt lists only files that are not downloaded yet, so give it an empty directory.
 	list, err := apt(none, "--print-uris")
 	if err != nil {
-		// The lists of packages may never have been fetched here.
+		// The package lists may never have been fetched on this host.
 		if _, updated := run(ctx, "apt-get", "--quiet", "update"); updated != nil {
 			return nil, errors.Join(err, updated)
 		}
@@ -149,7 +148,7 @@ func unwanted() []string {
 	}
 }
 
-// extract unpacks one package into root, through the links that are there.
+// extract unpacks one package into root, following the existing directory links.
 func extract(ctx context.Context, deb, root string) error {
 	args := []string{"--extract", "--directory", root, "--numeric-owner", "--same-permissions", "--keep-directory-symlink"}
 	for _, path := range unwanted() {
@@ -173,19 +172,19 @@ func extract(ctx context.Context, deb, root string) error {
 	return nil
 }
 
-// run runs a command and returns what it printed.
+// run runs a command and returns its stdout.
 func run(ctx context.Context, name string, args ...string) (string, error) {
 	return output(command(ctx, name, args...))
 }
 
-// command prepares a command that asks no questions, in no language but English.
+// command prepares a noninteractive command in the C locale.
 func command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Env = append(os.Environ(), "DEBIAN_FRONTEND=noninteractive", "LC_ALL=C")
 	return cmd
 }
 
-// output runs a command; its error tells what it complained about.
+// output runs a command. The error includes its stderr.
 func output(cmd *exec.Cmd) (string, error) {
 	var stdout, stderr strings.Builder
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr

@@ -15,8 +15,8 @@ import (
 
 const binPath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-// accounts are what the packages' installation scripts, or the machine's
-// start, would have made: accounts, and directories to work in.
+// accounts returns the accounts and working directories that the packages' installation scripts, or
+// a boot, would have created.
 func accounts(extra ...string) []File {
 	passwd := []string{"root:x:0:0:root:/root:/bin/sh", "www-data:x:33:33:www-data:/var/www:/usr/sbin/nologin"}
 	group := []string{"root:x:0:", "adm:x:4:", "www-data:x:33:"}
@@ -33,9 +33,9 @@ func accounts(extra ...string) []File {
 	}
 }
 
-// Nginx defines an nginx image of any tag, say "nginx:latest". It serves on
-// port 80, logs to its standard streams and stops with SIGQUIT, gracefully,
-// as the official image does. Beside a page it answers
+// Nginx defines an nginx image with any tag, such as "nginx:latest". Like the official image, it
+// serves on port 80, logs to its standard streams and stops gracefully on SIGQUIT. In addition to a
+// page, it serves:
 //
 //	/whoami   HOSTNAME CLIENT-ADDRESS
 //	/quiet    the same, without a line in the log
@@ -79,8 +79,8 @@ http {
 	}
 }
 
-// Redis defines a redis image of any tag. It serves on port 6379, as a user of
-// its own, from the directory /data.
+// Redis defines a redis image with any tag. It serves on port 6379, as a dedicated user, from the
+// directory /data.
 func Redis(ref string) Image {
 	return Image{
 		Name:     ref,
@@ -99,8 +99,8 @@ func Redis(ref string) Image {
 	}
 }
 
-// postgresStart is what the official image's entrypoint does of the work: a
-// database where there is none yet, then the server. Everybody may connect.
+// postgresStart does the essential work of the official image's entrypoint: it creates a database
+// if there is none, then starts the server. All connections are trusted.
 const postgresStart = `#!/bin/sh
 set -e
 PATH=$(echo /usr/lib/postgresql/*/bin):$PATH
@@ -111,14 +111,14 @@ fi
 exec postgres -c jit=off -c listen_addresses='*' -c unix_socket_directories=/tmp
 `
 
-// Postgres defines a PostgreSQL image of any tag. It serves on port 5432, as a
-// user of its own, who may connect as anybody without a password.
+// Postgres defines a PostgreSQL image with any tag. It serves on port 5432 as a dedicated user.
+// Clients may connect as any role without a password.
 func Postgres(ref string) Image {
 	const data = "/var/lib/postgresql/data"
 	return Image{
 		Name:     ref,
 		Packages: []string{"postgresql", "dash", "coreutils"},
-		Without:  []string{"libllvm", "libz3", "libperl", "perl", "locales"}, // for its JIT and Debian's wrappers: over half of it
+		Without:  []string{"libllvm", "libz3", "libperl", "perl", "locales"}, // only for its JIT and Debian's wrappers; over half the size
 		Files: append(accounts("postgres"),
 			File{Path: data, Mode: fs.ModeDir | 0o700, UID: 900, GID: 900},
 			File{Path: "/usr/local/bin/start", Mode: 0o755, Content: postgresStart},
@@ -134,8 +134,8 @@ func Postgres(ref string) Image {
 	}
 }
 
-// Busybox defines a busybox image of any tag: one static program under the
-// name of each of its commands.
+// Busybox defines a busybox image with any tag: one static binary, linked under the name of each of
+// its commands.
 func Busybox(ref string) Image {
 	return Image{
 		Name:     ref,
@@ -145,8 +145,8 @@ func Busybox(ref string) Image {
 	}
 }
 
-// applets are links for the commands of the busybox that is in root, for those
-// that root has no program for.
+// applets returns links for the commands of the busybox in root, except those for which root
+// already has a binary.
 func applets(ctx context.Context, root string) ([]File, error) {
 	program := filepath.Join(root, "bin", "busybox")
 	if _, err := os.Stat(program); errors.Is(err, fs.ErrNotExist) {

@@ -1,8 +1,7 @@
-// Package pack makes container images on the spot, with no registry: from the
-// packages of the Debian or Ubuntu that it runs on, or from a Go program of
-// this repository. An image is a docker-archive, what `muster image load`
-// takes. The same definition and the same packages give the same bytes, and an
-// image that was packed once is taken from the cache.
+// Package pack builds container images locally, without a registry, from the host's Debian or
+// Ubuntu packages or from a Go program in this repository. An image is a docker-archive, the format
+// that `muster image load` accepts. The same definition and the same packages produce the same
+// bytes, and packed images are cached.
 //
-// It needs root (apt-get and the owners of files) and dpkg.
+// It needs root (for apt-get and file ownership) and dpkg.
 package pack

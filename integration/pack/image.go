@@ -24,34 +24,33 @@ import (
 	"github.com/muster/muster/integration/checkout"
 )
 
-// format is part of the key of what is cached: raise it when the same
-// definition is to give other bytes.
+// format is part of the cache key. Increment it when the same definition should produce different
+// bytes.
 const format = 1
 
 // Image defines an image.
 type Image struct {
-	// Name is its reference, say "nginx:latest".
+	// Name is the image reference, such as "nginx:latest".
 	Name string
-	// Packages are installed with what they depend on, without their
-	// documentation and without running their installation scripts. With
-	// busybox-static among them, its commands fill in for what else is missing.
+	// Packages are installed with their dependencies, without their documentation and without running
+	// their installation scripts. If busybox-static is included, it provides the commands that are
+	// otherwise missing.
 	Packages []string
-	// Without are the beginnings of names of packages that are left out, though others
-	// depend on them.
+	// Without lists name prefixes of packages to omit, even though other packages depend on them.
 	Without []string
-	// Files are added to what the packages hold, or replace it.
+	// Files are added to the packages' files, or replace them.
 	Files []File
-	// Config is what a container of the image starts with.
+	// Config is the image's default container configuration.
 	Config v1.Config
 }
 
 // File is one file, directory or link of an image.
 type File struct {
-	// Path is absolute. Directories above it are made when missing.
+	// Path is absolute. Missing parent directories are created.
 	Path string
 	// Mode holds the type and permissions; a mode of 0 means a file of 0644.
 	Mode fs.FileMode
-	// Content is what a file holds, or where a symbolic link leads.
+	// Content is the content of a file or the target of a symbolic link.
 	Content string
 	// UID and GID own it.
 	UID, GID int
@@ -90,8 +89,8 @@ func Debian(ctx context.Context, cacheDir string, image Image) (string, error) {
 	})
 }
 
-// cached returns the archive that the cache holds for key, or has its layers
-// made in a temporary directory and writes it.
+// cached returns the cached archive for key. On a miss, it builds the layers in a temporary
+// directory and writes the archive.
 func cached(cacheDir string, image Image, key any, layers func(work string) ([]v1.Layer, error)) (string, error) {
 	path, err := archivePath(cacheDir, image.Name, key)
 	if err != nil {
@@ -116,12 +115,12 @@ func cached(cacheDir string, image Image, key any, layers func(work string) ([]v
 	if err := write(whole, image, made); err != nil {
 		return "", fmt.Errorf("pack %s: %w", image.Name, err)
 	}
-	// Only a whole archive gets its name, so that whoever packs the same at the
-	// same time finds either none or this.
+	// Rename only a complete archive, so that a concurrent build of the same image never sees a
+	// partial one.
 	return path, os.Rename(whole, path)
 }
 
-// archivePath names the archive of an image by everything that went into it.
+// archivePath returns the path of an image's archive, derived from all of its inputs.
 func archivePath(cacheDir, ref string, key any) (string, error) {
 	b, err := json.Marshal([]any{format, runtime.GOARCH, key})
 	if err != nil {
@@ -156,7 +155,7 @@ func write(path string, image Image, layers []v1.Layer) error {
 	return tarball.WriteToFile(path, tag, img)
 }
 
-// epoch is when everything in an image was made.
+// epoch is the timestamp of everything in an image.
 func epoch() time.Time { return time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC) }
 
 // layer writes members as a layer's tar in the directory work.

@@ -39,7 +39,7 @@ func load(t *testing.T, path, ref string) v1.Image {
 	return img
 }
 
-// root makes a directory with the files of an image.
+// root extracts an image's files into a new directory.
 func root(t *testing.T, img v1.Image) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -53,13 +53,13 @@ func root(t *testing.T, img v1.Image) string {
 	return dir
 }
 
-// TestDebian runs what was packed, with the image as its root.
+// TestDebian runs the packed binaries, chrooted into the image.
 func TestDebian(t *testing.T) {
 	needsRoot(t)
 	tests := map[string]struct {
 		image   Image
 		command []string // run with the image as its root
-		want    string   // in what it prints
+		want    string   // substring of the output
 	}{
 		"nginx":    {Nginx("nginx:latest"), []string{"nginx", "-t"}, "test is successful"},
 		"redis":    {Redis("redis:latest"), []string{"redis-server", "--version"}, "Redis server v="},
@@ -134,7 +134,7 @@ func TestCache(t *testing.T) {
 		t.Fatal(err)
 	}
 	gone, cancel := context.WithCancel(t.Context())
-	cancel() // with which nothing can be run
+	cancel() // so that no command can run
 	again, err := Debian(gone, cache, image)
 	if err != nil || again != first {
 		t.Errorf("packed again: %q, %v; want %q from the cache", again, err, first)

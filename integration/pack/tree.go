@@ -17,12 +17,12 @@ import (
 // entry is one member of a layer.
 type entry struct {
 	header tar.Header
-	// open gives what a file holds; nil for anything else.
+	// open returns the content of a regular file; nil for other types.
 	open func() (io.ReadCloser, error)
 }
 
-// entries are the members that files make. Directories above them are no members:
-// a layer that names one replaces what an earlier layer has there, be it a link.
+// entries returns the layer members for files. Parent directories are not included, because a
+// directory in a layer replaces whatever an earlier layer has at that path, even a link.
 func entries(files []File) []entry {
 	var out []entry
 	for _, f := range files {
@@ -43,10 +43,10 @@ func entries(files []File) []entry {
 	return out
 }
 
-// tree is the members that make the directory root: files, directories and links.
+// tree returns the layer members for the directory root: files, directories and links.
 func tree(root string) ([]entry, error) {
 	var out []entry
-	first := map[uint64]string{} // of the names of one file, by inode
+	first := map[uint64]string{} // first name of each file, by inode
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || path == root {
 			return err
@@ -91,7 +91,7 @@ func member(path, name string, info fs.FileInfo, first map[uint64]string) (entry
 	return e, nil
 }
 
-// permissions are mode's as tar writes them, set-user-id and the like included.
+// permissions returns mode's permission bits in tar format, including setuid and similar bits.
 func permissions(mode fs.FileMode) int64 {
 	bits := int64(mode.Perm())
 	for flag, bit := range map[fs.FileMode]int64{fs.ModeSetuid: 0o4000, fs.ModeSetgid: 0o2000, fs.ModeSticky: 0o1000} {
@@ -102,9 +102,9 @@ func permissions(mode fs.FileMode) int64 {
 	return bits
 }
 
-// writeTar writes members sorted by name and made at the epoch, so that the
-// same members give the same bytes. A hard link sorts after the name it leads
-// to, which was found first in the same order.
+// writeTar writes members sorted by name and timestamped with the epoch, so that the same members
+// produce the same bytes. A hard link sorts after its target, which was found first in the same
+// order.
 func writeTar(path string, members []entry) error {
 	f, err := os.Create(path)
 	if err != nil {
@@ -114,7 +114,7 @@ func writeTar(path string, members []entry) error {
 	buffered := bufio.NewWriterSize(f, 1<<20)
 	w := tar.NewWriter(buffered)
 	slices.SortStableFunc(members, func(a, b entry) int {
-		// A directory sorts as its path and not as its name in the tar, to come before what it holds.
+		// Sort a directory by its path, not its tar name, so that it comes before its contents.
 		return strings.Compare(strings.ReplaceAll(strings.TrimSuffix(a.header.Name, "/"), "/", "\x00"),
 			strings.ReplaceAll(strings.TrimSuffix(b.header.Name, "/"), "/", "\x00"))
 	})

@@ -20,7 +20,7 @@ import (
 
 const apiUsage = "[@NODE] STATUS METHOD PATH [Header:value...] [BODY | < FILE]"
 
-// exchange is a call of the Engine API as a script writes it, and its answer.
+// exchange is an Engine API request from a script, and its response.
 type exchange struct {
 	node, method, target string
 	header               http.Header
@@ -72,7 +72,7 @@ func (s story) exchange(ts *testscript.TestScript, args []string) *exchange {
 	return e
 }
 
-// send makes the call on a connection of its own, and reads the answer to its end.
+// send sends the request on a new connection and reads the entire response.
 func (s story) send(ts *testscript.TestScript, e *exchange) {
 	body, input := e.body, ""
 	if e.header.Get("Upgrade") != "" {
@@ -97,7 +97,7 @@ func (s story) send(ts *testscript.TestScript, e *exchange) {
 	var answer io.Reader = response.Body
 	if response.StatusCode == http.StatusSwitchingProtocols {
 		answer = wire
-		_, _ = io.WriteString(conn, input) // the process may have ended
+		_, _ = io.WriteString(conn, input) // the process may have exited
 		ts.Check(conn.(interface{ CloseWrite() error }).CloseWrite())
 	}
 	e.status, e.answered = response.StatusCode, response.Header
@@ -105,13 +105,13 @@ func (s story) send(ts *testscript.TestScript, e *exchange) {
 	ts.Check(err)
 }
 
-// escaped lets scripts write the JSON of filters as it is.
+// escaped URL-escapes target so that scripts can write JSON filters literally.
 func escaped(target string) string {
 	return regexp.MustCompile(`[ "{}\[\]\\^|]`).ReplaceAllStringFunc(target, url.PathEscape)
 }
 
-// pick sets a variable to a value within the JSON that was printed last; to its JSON
-// unless it is a string.
+// pick sets a variable to a value from the last JSON output. Values other than strings are stored
+// as JSON.
 func pick(ts *testscript.TestScript, _ bool, args []string) {
 	values, ok := jsonValues([]byte(ts.ReadFile("stdout")))
 	if !ok || len(values) == 0 {

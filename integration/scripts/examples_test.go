@@ -29,10 +29,10 @@ import (
 // onRealMachines marks a block of a page that is not run; see the package's comment.
 const onRealMachines = "real"
 
-// block is what one block of a page shows: commands, or a file.
+// block is one fenced block of a page. It contains either commands or a file.
 type block struct {
-	on       string // a machine, or onRealMachines
-	lost     string // a machine that is switched off before, if any
+	on       string // a host, or onRealMachines
+	lost     string // a host to power off first, if any
 	commands []example
 
 	file, content string
@@ -46,8 +46,7 @@ type example struct {
 	output  []string
 }
 
-// TestExamples: what the README and the pages of docs/ show on the command line
-// works as they show it.
+// TestExamples checks that the command-line examples in the README and docs/ work as shown.
 func TestExamples(t *testing.T) {
 	pages, err := filepath.Glob("../../docs/*.md")
 	if err != nil || len(pages) == 0 {
@@ -91,11 +90,11 @@ func TestExamples(t *testing.T) {
 	}
 }
 
-// exitStatus is how a comment behind a command says that it fails.
+// exitStatus matches the trailing comment that marks a command as failing.
 var exitStatus = regexp.MustCompile(`exit status (\d+)`)
 
-// readBlocks returns the commands and files of a page. Commands anywhere else would
-// be tried by nobody.
+// readBlocks returns the commands and files of a page. Commands outside these blocks would go
+// untested.
 func readBlocks(t *testing.T, page, text string) (blocks []block) {
 	t.Helper()
 	in, console, inFile := false, false, false
@@ -152,7 +151,7 @@ func newExample(at, line string) example {
 	return e
 }
 
-// write makes the file of a block in dir.
+// write creates the block's file in dir.
 func (b block) write(t *testing.T, dir string) {
 	t.Helper()
 	path := filepath.Join(dir, b.file)
@@ -161,7 +160,7 @@ func (b block) write(t *testing.T, dir string) {
 	}
 }
 
-// check looks whether the commands of a block exist, with their flags.
+// check verifies that the block's commands and their flags exist.
 func (b block) check(t *testing.T) {
 	t.Helper()
 	makefile, err := os.ReadFile("../../Makefile")
@@ -190,7 +189,7 @@ func (b block) check(t *testing.T) {
 	}
 }
 
-// parses says what is wrong with a command line, which it does not run.
+// parses validates a command line without running it.
 func parses(args []string) error {
 	env := &command.Env{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard}
 	root := cli.Root(env, daemon.NewCommand("test"))
@@ -203,7 +202,7 @@ func parses(args []string) error {
 		if err := cmd.Flags().Set(f.Name, value); !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		return nil // the reader has that file
+		return nil // the reader supplies that file
 	})
 	if err != nil {
 		return err
@@ -211,18 +210,18 @@ func parses(args []string) error {
 	return cmd.ValidateArgs(cmd.Flags().Args())
 }
 
-// reader tries what a page says, command by command.
+// reader runs a page's examples, one command at a time.
 type reader struct {
 	ctx     context.Context
 	cluster *cluster.Cluster
-	join    []string          // what the last output said that machines join by
-	files   map[string]string // what was redirected
+	join    []string          // the most recently printed join command
+	files   map[string]string // redirected output, by file name
 }
 
 // redirection splits any line into a command, "<", ">" or nothing, and a file.
 var redirection = regexp.MustCompile(`^(.*?)(?: ([<>]) ([\w.]+))?$`)
 
-// joins finds the command that lets a machine join.
+// joins matches a printed join command.
 var joins = regexp.MustCompile(`(?m)^ *muster (swarm join --token \S+ \S+)$`)
 
 func (r *reader) try(t *testing.T, b block) {
@@ -233,7 +232,7 @@ func (r *reader) try(t *testing.T, b block) {
 	}
 	if b.lost != "" {
 		r.cluster.PowerOff(r.cluster.Nodes[b.lost])
-		time.Sleep(time.Second) // until the others have noticed
+		time.Sleep(time.Second) // until the other nodes have detected it
 	}
 	for _, e := range b.commands {
 		line, input := e.piped()
@@ -266,8 +265,7 @@ func (r *reader) try(t *testing.T, b block) {
 	}
 }
 
-// piped returns the command that is run, and what a printf before it writes into
-// its standard input.
+// piped returns the command to run and the input that a preceding printf pipes into it.
 func (e example) piped() (line, input string) {
 	writes, line, _ := strings.Cut(e.command, " | ")
 	if words, err := shellwords.Parse(writes); err == nil && len(words) == 2 && words[0] == "printf" {
@@ -278,7 +276,7 @@ func (e example) piped() (line, input string) {
 
 var spaces = regexp.MustCompile(` +`)
 
-// shows returns what matches the output that a page shows.
+// shows returns a regexp that matches the output shown on a page.
 func shows(lines []string) *regexp.Regexp {
 	pattern := `^`
 	for _, line := range lines {
@@ -292,8 +290,7 @@ func shows(lines []string) *regexp.Regexp {
 	return regexp.MustCompile(pattern + `$`)
 }
 
-// TestDaemonOptions: docs/daemon.md has the options of the daemon, all of them
-// and no others.
+// TestDaemonOptions checks that docs/daemon.md lists exactly the daemon's options.
 func TestDaemonOptions(t *testing.T) {
 	text, err := os.ReadFile("../../docs/daemon.md")
 	if err != nil {

@@ -38,12 +38,12 @@ func TestScripts(t *testing.T) {
 	}
 }
 
-// offered are the generic resources that the workers have.
+// offered returns the workers' generic resources.
 func offered() map[string][]string {
 	return map[string][]string{"w1": {"gpu=2"}, "w2": {"ssd=disk1", "ssd=disk2", "nvidia.com/gpu=GPU-a", "nvidia.com/gpu=GPU-b"}}
 }
 
-// installed are the devices that the nodes have.
+// installed returns the nodes' devices.
 func installed() map[string][]string {
 	return map[string][]string{
 		"m1": {"/dev/fuse", "/dev/net/tun"},
@@ -52,8 +52,8 @@ func installed() map[string][]string {
 	}
 }
 
-// inline is a test whose subtests run at once and in place: a bubble of fake
-// time has none.
+// inline is a test whose subtests run immediately and inline, because a fake-time bubble does not
+// support subtests.
 type inline struct{ *testing.T }
 
 // Parallel implements testscript.T.
@@ -65,7 +65,7 @@ func (t inline) Run(_ string, f func(testscript.T)) { f(t) }
 // Verbose implements testscript.T.
 func (inline) Verbose() bool { return testing.Verbose() }
 
-// story is what the commands of a script act on.
+// story is the state that a script's commands act on.
 type story struct {
 	ctx     context.Context
 	cluster *cluster.Cluster
@@ -73,10 +73,10 @@ type story struct {
 	recorded *strings.Builder
 }
 
-// verb is a command of scripts. Fails tells that it must fail.
+// verb is a script command. The fails argument of do means that the command must fail.
 type verb struct {
 	usage string
-	least int // of arguments
+	least int // minimum number of arguments
 	do    func(ts *testscript.TestScript, fails bool, args []string)
 }
 
@@ -104,7 +104,7 @@ func (s story) commands() map[string]func(*testscript.TestScript, bool, []string
 	return commands
 }
 
-// machine returns a machine by its name.
+// machine returns the host with the given name.
 func (s story) machine(ts *testscript.TestScript, name string) *cluster.Node {
 	n := s.cluster.Nodes[name]
 	if n == nil {
@@ -127,7 +127,7 @@ func (s story) muster(ts *testscript.TestScript, _ bool, args []string) {
 	s.run(ts, on, want, input, args[1:]...)
 }
 
-// run runs a command that must end with a status.
+// run runs a command and checks its exit status.
 func (s story) run(ts *testscript.TestScript, on *cluster.Node, want int, input string, args ...string) {
 	s.cluster.WorkDir = ts.MkAbs(".")
 	s.cluster.Environment = map[string]string{"DOCKER_CONFIG": ts.MkAbs("docker")}
@@ -141,7 +141,7 @@ func (s story) run(ts *testscript.TestScript, on *cluster.Node, want int, input 
 	}
 }
 
-// join lets a machine join by the token in a file.
+// join joins a host to the cluster with the token in a file.
 func (s story) join(ts *testscript.TestScript, fails bool, args []string) {
 	want := 0
 	if fails {
@@ -151,22 +151,22 @@ func (s story) join(ts *testscript.TestScript, fails bool, args []string) {
 		"--token", strings.TrimSpace(ts.ReadFile(args[1])), s.cluster.Nodes["m1"].ControlAddr())
 }
 
-// image says what the tasks of an image do.
+// image sets the behavior of an image's tasks.
 func (s story) image(ts *testscript.TestScript, _ bool, args []string) {
 	var b executortest.Behaviour
 	for _, arg := range args[1:] {
 		key, value, _ := strings.Cut(arg, "=")
 		var err error
 		switch key {
-		case "exit": // with this status, after a second unless "after" says when
+		case "exit": // exit status; after one second unless "after" is set
 			var code int
 			code, err = strconv.Atoi(value)
 			b.ExitAfter, b.Exit = cmp.Or(b.ExitAfter, time.Second), executor.Exit{Code: int32(code)}
 		case "after":
 			b.ExitAfter, err = time.ParseDuration(value)
-		case "start": // takes so long
+		case "start": // start delay
 			b.StartDelay, err = time.ParseDuration(value)
-		case "stop": // takes so long
+		case "stop": // stop delay
 			b.StopDelay, err = time.ParseDuration(value)
 		default:
 			ts.Fatalf("no behaviour is called %q", key)
@@ -178,7 +178,7 @@ func (s story) image(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// use says what each task of a service uses.
+// use sets the resource usage of each task of a service.
 func (s story) use(ts *testscript.TestScript, _ bool, args []string) {
 	n := make([]float64, len(args))
 	for i, arg := range args[1:] {
@@ -195,7 +195,7 @@ func (s story) pass(ts *testscript.TestScript, _ bool, args []string) {
 	time.Sleep(d)
 }
 
-// crash cuts a machine's power.
+// crash powers a host off.
 func (s story) crash(ts *testscript.TestScript, _ bool, args []string) {
 	s.cluster.PowerOff(s.machine(ts, args[0]))
 }

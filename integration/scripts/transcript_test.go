@@ -14,7 +14,7 @@ import (
 	"strings"
 )
 
-// transcript is the exchange as its golden file has it.
+// transcript formats the exchange for its golden file.
 func (e *exchange) transcript() string {
 	everywhere := map[string]bool{"Api-Version": true, "Content-Length": true, "Date": true, "Docker-Experimental": true, "Ostype": true, "Server": true}
 	return masked(fmt.Sprintf("> %s %s @%s\n%s%s< %d\n%s%s\n",
@@ -22,8 +22,8 @@ func (e *exchange) transcript() string {
 		e.status, headerLines(e.answered, everywhere), readable(e.answered, e.answer, settled)))
 }
 
-// masks hide what differs from run to run. The fake clock runs in the year 2000, so a time
-// that was left zero stays visible, as does an empty id.
+// masks hide values that differ between runs. The fake clock runs in the year 2000, so a zero time
+// stays visible, as does an empty ID.
 var masks = []struct {
 	pattern *regexp.Regexp
 	with    string
@@ -66,7 +66,7 @@ func settled(v any) {
 
 func headerLines(h http.Header, without map[string]bool) string {
 	var b strings.Builder
-	_ = h.WriteSubset(&b, without) // a Builder takes everything
+	_ = h.WriteSubset(&b, without) // a Builder never fails
 	return strings.ReplaceAll(b.String(), "\r", "")
 }
 

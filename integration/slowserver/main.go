@@ -1,11 +1,10 @@
-// Command slowserver is a web server that is slow to start and slow to stop,
-// for tests of rollouts: it listens late, is healthy later, and on SIGTERM
-// goes on answering for a while before it ends. It answers UDP as well.
+// Command slowserver is a web server that is slow to start and slow to stop, for rollout tests. It
+// listens after a delay and becomes healthy after another. On SIGTERM it keeps serving for a while
+// before it exits. It also responds to UDP.
 //
-// Environment: START_DELAY (default 1s) until it listens, HEALTH_DELAY
-// (default 1s) until /health answers 200, STOP_DELAY (default 1s) between
-// SIGTERM and the end, ANSWER_DELAY (default 20ms) for each request, FAIL=1
-// to never become healthy, VERSION to tell by /version.
+// Environment: START_DELAY (default 1s) until it listens, HEALTH_DELAY (default 1s) until /health
+// returns 200, STOP_DELAY (default 1s) between SIGTERM and exit, ANSWER_DELAY (default 20ms) for
+// each request, FAIL=1 to never become healthy, VERSION for the response of /version.
 package main
 
 import (
@@ -65,7 +64,7 @@ func run() error {
 	return nil
 }
 
-// answerUDP answers every datagram with the name of the host, for ever.
+// answerUDP responds to every datagram with the hostname, indefinitely.
 func answerUDP(ctx context.Context, addr string) error {
 	var lc net.ListenConfig
 	conn, err := lc.ListenPacket(context.WithoutCancel(ctx), "udp", addr)

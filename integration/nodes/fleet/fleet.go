@@ -1,5 +1,4 @@
-// Package fleet makes a cluster of the nodes of a rack, for stories and
-// benchmarks.
+// Package fleet forms a cluster from the nodes of a rack, for scenario tests and benchmarks.
 package fleet
 
 import (
@@ -15,8 +14,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// Converge bounds a wait for a service. It is generous: two cores run three
-// nodes here.
+// Converge is the timeout for a service to converge. It is generous because three nodes share two
+// cores here.
 const Converge = 90 * time.Second
 
 // Fleet is a rack whose nodes are one cluster.
@@ -25,7 +24,7 @@ type Fleet struct {
 	t nodes.T
 }
 
-// Start makes a cluster of n nodes, the first of which are managers.
+// Start creates a cluster of n nodes. The first of them, up to the count managers, are managers.
 func Start(t nodes.T, n, managers int, flags ...string) *Fleet {
 	t.Helper()
 	return Make(nodes.Build(t, nodes.Config{Nodes: n, Clients: 2, Flags: flags}), t, managers)
@@ -34,7 +33,7 @@ func Start(t nodes.T, n, managers int, flags ...string) *Fleet {
 // Of returns the fleet of a rack whose cluster already exists or is created by the caller.
 func Of(rack *nodes.Rack, t nodes.T) *Fleet { return &Fleet{Rack: rack, t: t} }
 
-// Make starts the nodes of a rack and makes them a cluster, the first of which
+// Make starts the nodes of a rack and forms a cluster. The first nodes, up to the count managers,
 // are managers.
 func Make(rack *nodes.Rack, t nodes.T, managers int) *Fleet {
 	t.Helper()
@@ -53,7 +52,7 @@ func Make(rack *nodes.Rack, t nodes.T, managers int) *Fleet {
 	return f
 }
 
-// Join makes the node a member by a token of the first node.
+// Join joins the node to the cluster with a token from the first node.
 func (f *Fleet) Join(node *nodes.Node, role string) {
 	f.t.Helper()
 	first := f.Nodes[0]
@@ -73,12 +72,13 @@ func (f *Fleet) AwaitReady(n int) {
 	})
 }
 
-// Task is what "service ps" says of a task.
+// Task is a task as "service ps" reports it.
 type Task struct {
 	ID, Name, Image, Node, DesiredState, CurrentState, Error string
 }
 
-// Running returns the service's tasks that run and should, as a node tells.
+// Running returns the service's tasks whose current and desired state is running, as reported by
+// the node from.
 func (f *Fleet) Running(from *nodes.Node, service string) (tasks []Task) {
 	f.t.Helper()
 	out := from.MustMuster("service", "ps", "--no-trunc", "--filter", "desired-state=running", "--format", "json", service)
@@ -113,7 +113,7 @@ func (f *Fleet) AwaitRunning(service string, n int, notOn ...*nodes.Node) {
 	})
 }
 
-// Load packs an image and gives it to nodes, all when none is named.
+// Load packs an image and loads it on the given nodes, or on all nodes if none is given.
 func (f *Fleet) Load(image pack.Image, to ...*nodes.Node) {
 	f.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
@@ -125,7 +125,7 @@ func (f *Fleet) Load(image pack.Image, to ...*nodes.Node) {
 	f.LoadFile(path, to...)
 }
 
-// LoadFile gives the image in an archive to nodes, all when none is named.
+// LoadFile loads an image archive on the given nodes, or on all nodes if none is given.
 func (f *Fleet) LoadFile(path string, to ...*nodes.Node) {
 	f.t.Helper()
 	if len(to) == 0 {
@@ -145,7 +145,7 @@ func IDs(tasks []Task) (ids []string) {
 	return ids
 }
 
-// PIDs returns the processes of each node whose command line begins so.
+// PIDs returns, for each node, the processes whose command line starts with command.
 func (f *Fleet) PIDs(command string) map[string][]int {
 	f.t.Helper()
 	all := make(map[string][]int)
@@ -156,7 +156,7 @@ func (f *Fleet) PIDs(command string) map[string][]int {
 		}
 		found := make(map[int]bool)
 		for _, p := range procs {
-			// What it forked bears its name until it takes one of its own.
+			// A forked child has its parent's name until it sets its own.
 			if strings.HasPrefix(p.String(), command) && !found[p.Parent] {
 				found[p.PID] = true
 				all[node.Name] = append(all[node.Name], p.PID)

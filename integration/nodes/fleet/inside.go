@@ -7,14 +7,14 @@ import (
 	"github.com/muster/muster/integration/nodes"
 )
 
-// Inside is the inside of a container: its namespaces and its files.
+// Inside gives access to a container's namespaces and files.
 type Inside struct {
 	*nodes.Namespace
 	pid int
 }
 
-// Inside finds the inside of the container on a node whose process has a command
-// line that begins so; the first of several.
+// Inside returns the first container on a node with a process whose command line starts with
+// command.
 func (f *Fleet) Inside(node *nodes.Node, command string) Inside {
 	f.t.Helper()
 	pids := f.PIDs(command)[node.Name]
@@ -24,8 +24,7 @@ func (f *Fleet) Inside(node *nodes.Node, command string) Inside {
 	return Inside{nodes.NamespaceOf(pids[0]), pids[0]}
 }
 
-// Run runs one of the container's own programs in it, as root, and returns what
-// it printed.
+// Run runs one of the container's own binaries inside it, as root, and returns its output.
 func (in Inside) Run(ctx context.Context, name string, args ...string) (string, error) {
 	return nodes.Output(ctx, "nsenter", append([]string{"--target", strconv.Itoa(in.pid), "--all", "--root", "--wd", "--", name}, args...)...)
 }

@@ -9,10 +9,9 @@ import (
 	"github.com/muster/muster/integration/nodes"
 )
 
-// LookUp asks the resolver of a task, whose network namespace that is, and again
-// where nobody answers within a second, as clients do. It returns the addresses in
-// the order in which they were told, those of IPv6 where there are none of IPv4;
-// without any, rcode says why.
+// LookUp queries the resolver in a task's network namespace. Like a real client, it retries if
+// there is no response within a second. It returns the IPv4 addresses in response order, or the
+// IPv6 addresses if there are no IPv4 addresses. If there are none, rcode gives the reason.
 func LookUp(from *nodes.Namespace, name string) (addrs []string, rcode string, err error) {
 	for range 5 {
 		if addrs, rcode, err = lookUpOnce(from, name, dns.TypeA); err == nil && len(addrs) == 0 && rcode == "NOERROR" {

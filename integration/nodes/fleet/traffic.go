@@ -9,18 +9,18 @@ import (
 	"github.com/muster/muster/integration/nodes"
 )
 
-// Traffic requests a service from outside, kept alive and with a connection
-// for each request.
+// Traffic sends external requests to a service, both over kept-alive connections and with one
+// connection per request.
 type Traffic struct {
 	Single, Kept *load.Generator
-	// Connections is how many kept-alive ones there are at a time.
+	// Connections is the number of concurrent kept-alive connections.
 	Connections uint64
 
 	t nodes.T
 }
 
-// Request begins to request address, :PORT/PATH, through the nodes. single and
-// kept say with how many clients, and how fast.
+// Request starts sending requests to address, :PORT/PATH, through the nodes. single and kept
+// specify the number of clients and their rate.
 func (f *Fleet) Request(through []*nodes.Node, address string, single, kept load.Config) *Traffic {
 	var urls []string
 	for _, n := range through {
@@ -31,7 +31,7 @@ func (f *Fleet) Request(through []*nodes.Node, address string, single, kept load
 	return f.Generate(single, kept)
 }
 
-// Generate begins to request what single and kept say, from where they dial.
+// Generate starts the load that single and kept specify, using their dialers.
 func (f *Fleet) Generate(single, kept load.Config) *Traffic {
 	const patience = 10 * time.Second
 	single.Timeout, kept.Timeout, kept.KeepAlive = patience, patience, true
@@ -41,10 +41,10 @@ func (f *Fleet) Generate(single, kept load.Config) *Traffic {
 	}
 }
 
-// Requests is how many were made so far.
+// Requests returns the number of requests so far.
 func (tr *Traffic) Requests() uint64 { return tr.Kept.Requests() + tr.Single.Requests() }
 
-// None ends the requests and fails the test unless every one was answered.
+// None stops the load and fails the test if any request failed.
 func (tr *Traffic) None() {
 	tr.t.Helper()
 	for name, g := range map[string]*load.Generator{"kept alive": tr.Kept, "a connection each": tr.Single} {

@@ -7,10 +7,10 @@ import (
 	"github.com/muster/muster/integration/nodes"
 )
 
-// Asked is what nginx's /whoami answers: which replica, and whom it saw.
+// Asked is a response from nginx's /whoami: the replica and the client address that it saw.
 type Asked struct{ Replica, Client string }
 
-// Ask requests /whoami n times from one machine and returns what was answered.
+// Ask requests /whoami n times from one host and returns the responses.
 func Ask(from *nodes.Namespace, url string, n int) (answers []Asked, err error) {
 	for range n {
 		body, err := from.Get(url)
@@ -26,7 +26,7 @@ func Ask(from *nodes.Namespace, url string, n int) (answers []Asked, err error) 
 	return answers, nil
 }
 
-// Replicas counts the different ones.
+// Replicas counts the distinct replicas in the responses.
 func Replicas(answers []Asked) int {
 	seen := make(map[string]bool)
 	for _, a := range answers {

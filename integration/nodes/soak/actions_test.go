@@ -18,12 +18,12 @@ import (
 	"github.com/muster/muster/integration/nodes/fleet"
 )
 
-// action is something that happens to a node.
+// action is an operation or fault applied to a node.
 type action struct {
 	name string
 	// planned actions lose no request.
 	planned bool
-	// on chooses the node; any one when nil.
+	// on chooses the node. If nil, a random node is used.
 	on func(s *soak) *nodes.Node
 	do func(s *soak, n *nodes.Node)
 }
@@ -74,8 +74,8 @@ func plannedActions() []action {
 	}
 }
 
-// network makes a network with a service, lets another service in, which has to
-// reach the first by its name, and takes all of it away.
+// network creates a network with a service, connects a second service that must reach the first by
+// name, and removes everything again.
 func network(s *soak, n *nodes.Node) {
 	by := s.manager(n)
 	s.networks++
@@ -157,7 +157,7 @@ func faults() []action {
 	}
 }
 
-// wipe takes a node's state away; it joins again as another one.
+// wipe erases a node's state and rejoins it as a new node.
 func wipe(s *soak, n *nodes.Node) {
 	by := s.manager(n)
 	id := strings.TrimSpace(by.MustMuster("node", "inspect", "--format", "{{.ID}}", n.Name))
@@ -188,13 +188,13 @@ func (s *soak) join(n *nodes.Node) {
 	n.MustMuster("swarm", "join", "--token", token, "--advertise-addr", n.Addr.String(), by.Addr.String()+":2377")
 }
 
-// clone starts a machine with a copy of the node's state: it is refused, and
-// nobody's tasks suffer.
+// clone starts a host with a copy of the node's state. The copy must be rejected without affecting
+// any task.
 func clone(s *soak, n *nodes.Node) {
 	copyState(s, n, "")
 	if s.role(n) == "manager" {
-		// Log and snapshots must be of one moment, as in the image of a disk: a copy
-		// across a compaction is refused as damaged before it says who it is.
+		// The log and snapshots must be copied at one instant, as in a disk image. A copy that spans a
+		// compaction is rejected as corrupt before it presents its identity.
 		s.signal(n, unix.SIGSTOP, "muster daemon")
 		copyState(s, n, "raft")
 		s.signal(n, unix.SIGCONT, "muster daemon")
@@ -213,12 +213,12 @@ func clone(s *soak, n *nodes.Node) {
 		s.t.Errorf("the tasks were %v and are %v", before, now)
 	}
 	s.spare.Kill()
-	if err := os.Remove(s.spare.LogFile()); err != nil { // its next life is another copy's
+	if err := os.Remove(s.spare.LogFile()); err != nil { // its next run is a different copy
 		s.t.Fatal(err)
 	}
 }
 
-// copyState replaces a directory of the spare machine's state by that of n.
+// copyState replaces a directory of the spare host's state with n's.
 func copyState(s *soak, n *nodes.Node, dir string) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -226,13 +226,13 @@ func copyState(s *soak, n *nodes.Node, dir string) {
 	if err := os.RemoveAll(to); err != nil {
 		s.t.Fatal(err)
 	}
-	// A mount or a file that goes meanwhile is no matter: a copy of a running machine is like that.
+	// Ignore mounts or files that disappear meanwhile, as in any copy of a running host.
 	if out, err := exec.CommandContext(ctx, "cp", "-a", "--one-file-system", from, to).CombinedOutput(); err != nil {
 		s.t.Logf("copy %s: %v: %.200s", n.Name, err, out)
 	}
 }
 
-// role is what a node is; the first are managers.
+// role returns a node's role. The first nodes are managers.
 func (s *soak) role(n *nodes.Node) string {
 	if slices.Contains(s.Nodes[:managers], n) {
 		return "manager"
@@ -258,7 +258,7 @@ func (s *soak) manager(n *nodes.Node) *nodes.Node {
 	return n
 }
 
-// pause lets some random time pass in which the harm lasts.
+// pause sleeps for a random time while the fault lasts.
 func (s *soak) pause(least, most time.Duration) {
 	time.Sleep(least + time.Duration(s.rand.Int64N(int64(most-least))))
 }
@@ -272,7 +272,7 @@ func (s *soak) sh(n *nodes.Node, command string) {
 	}
 }
 
-// oneWay drops what comes in at a node, or what goes out.
+// oneWay drops a node's incoming or outgoing traffic.
 func (s *soak) oneWay(n *nodes.Node, hook string) {
 	s.t.Helper()
 	s.sh(n, fmt.Sprintf("nft 'table inet deaf { chain c { type filter hook %s priority -300; meta iifname \"lo\" accept; meta oifname \"lo\" accept; drop; }; }'", hook))
@@ -280,8 +280,7 @@ func (s *soak) oneWay(n *nodes.Node, hook string) {
 	s.sh(n, "nft delete table inet deaf")
 }
 
-// signal sends a signal to a process of the node whose command line begins
-// so, if there is one.
+// signal signals the node's first process whose command line starts with command, if any.
 func (s *soak) signal(n *nodes.Node, sig unix.Signal, command string) {
 	s.t.Helper()
 	all, err := n.Processes()

@@ -12,12 +12,11 @@ import (
 	"github.com/muster/muster/integration/nodes/fleet"
 )
 
-// churnChanges is how many changes one churn makes: an hour has more than a thousand.
+// churnChanges is the number of changes per churn. An hour's run makes more than a thousand.
 const churnChanges = 150
 
-// churn makes random changes without waiting for any, and has the leader's daemon die
-// in their middle. Then names have to mean what the state says, and kernels to hold it.
-// What it leaks is found at the end of the soak.
+// churn makes random changes without waiting for them, and kills the leader's daemon halfway.
+// Afterward DNS and the kernels must match the state. Leaks are detected at the end of the soak.
 func churn(s *soak, n *nodes.Node) {
 	by := s.manager(n)
 	for made := range churnChanges {
@@ -47,8 +46,8 @@ func churn(s *soak, n *nodes.Node) {
 	})
 }
 
-// changeAnything tries one change, and reports whether it was made: many are of what
-// is not there, or is in use.
+// changeAnything tries one change and reports whether it succeeded. Many target objects that are
+// missing or in use.
 func changeAnything(s *soak, by, n *nodes.Node) bool {
 	service, network := fmt.Sprint("churn", s.rand.IntN(3)), fmt.Sprint("churned", s.rand.IntN(3))
 	commands := []string{
@@ -75,7 +74,7 @@ func changeAnything(s *soak, by, n *nodes.Node) bool {
 	return r.Exit == 0
 }
 
-// namesItsTasks holds when a task finds those of a service that the managers list.
+// namesItsTasks checks that a task resolves a service to the tasks that the managers list.
 func namesItsTasks(s *soak, by *nodes.Node, service string) error {
 	want := strings.Fields(by.MustMuster("network", "inspect", "--verbose", "--format",
 		fmt.Sprintf(`{{range (index .Services %q).Tasks}}{{println .EndpointIP}}{{end}}`, service), "back"))

@@ -113,7 +113,7 @@ func (d *database) copies() []*nodes.Node {
 	})
 }
 
-// settled holds when the current version of the service is the only server that runs.
+// settled returns nil if the service's current version is the only running server.
 func (d *database) settled() error {
 	d.checkDisks()
 	tasks := d.s.Running(d.s.Nodes[0], d.service())

@@ -10,11 +10,10 @@ import (
 	"github.com/muster/muster/integration/nodes/fleet"
 )
 
-// told bounds how long it takes until a node is known to be unwell.
+// told is the time limit for a node to be reported as unwell.
 const told = 30 * time.Second
 
-// freezeDisk has the disk of a node stand still. That costs no task, not even
-// its own, and no command, not even one that it is given.
+// freezeDisk freezes a node's disk. No task may be lost and no command may fail, even on that node.
 func freezeDisk(s *soak, n *nodes.Node) {
 	stays := s.stay(func(fleet.Task) bool { return true })
 	s.must(n.Disk.Freeze())
@@ -29,15 +28,15 @@ func freezeDisk(s *soak, n *nodes.Node) {
 	s.must(n.Disk.Thaw())
 }
 
-// fillDisk takes all room on the disk of a node. That costs no other node's
-// task. A manager that cannot write its vote down ends; systemd starts it again.
+// fillDisk fills a node's disk. No other node may lose a task. A manager that cannot persist its
+// vote exits, and systemd restarts it.
 func fillDisk(s *soak, n *nodes.Node) {
 	stays := s.stay(func(t fleet.Task) bool { return t.Node != n.Name })
 	s.must(n.Disk.Fill())
 	s.pause(0, 10*time.Second)
 	_, ended := n.Process("muster", "daemon")
 	if ended == nil && s.rand.IntN(2) == 0 {
-		s.unwell(n, n.Disk.Fill) // a node that was wiped gives some room back, once it has its images
+		s.unwell(n, n.Disk.Fill) // a wiped node frees some space once it has its images
 	}
 	stays()
 	s.must(n.Disk.Free())
@@ -47,8 +46,8 @@ func fillDisk(s *soak, n *nodes.Node) {
 	}
 }
 
-// unwell waits until others say that the node's disk does not take what it
-// writes, and has keep see to it that this stays so.
+// unwell waits until another node reports that n cannot write to its disk. It calls keep to
+// maintain the fault.
 func (s *soak) unwell(n *nodes.Node, keep func() error) {
 	s.t.Helper()
 	s.Eventually(n.Name+" to be unwell", told, func() error {
@@ -61,8 +60,8 @@ func (s *soak) unwell(n *nodes.Node, keep func() error) {
 	})
 }
 
-// stay notes the tasks of which fits says so; what it returns fails the test
-// unless they run then.
+// stay records the tasks that match fits. The returned function fails the test unless they are
+// still running.
 func (s *soak) stay(fits func(fleet.Task) bool) (check func()) {
 	s.t.Helper()
 	tasks := slices.DeleteFunc(s.Running(s.Nodes[0], "web"), func(t fleet.Task) bool { return !fits(t) })
@@ -77,13 +76,13 @@ func (s *soak) stay(fits func(fleet.Task) bool) (check func()) {
 	}
 }
 
-// leader is the manager that leads.
+// leader returns the leader.
 func (s *soak) leader() *nodes.Node { return s.leading(true) }
 
-// follower is a manager that does not lead.
+// follower returns a random follower.
 func (s *soak) follower() *nodes.Node { return s.leading(false) }
 
-// leading is a manager that leads, or does not.
+// leading returns the leader if leads is true, else a random follower.
 func (s *soak) leading(leads bool) *nodes.Node {
 	s.t.Helper()
 	name := strings.TrimSpace(s.Nodes[0].MustMuster("node", "ls", "--format", `{{if eq .ManagerStatus "Leader"}}{{.Hostname}}{{end}}`))
@@ -91,7 +90,7 @@ func (s *soak) leading(leads bool) *nodes.Node {
 	return of[s.rand.IntN(len(of))]
 }
 
-// worker is a node that is no manager.
+// worker returns a random worker.
 func (s *soak) worker() *nodes.Node { return s.Nodes[managers+s.rand.IntN(members-managers)] }
 
 func (s *soak) must(err error) {

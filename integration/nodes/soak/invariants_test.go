@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/integration/nodes/fleet"
 )
 
-// whole waits until the cluster is as if nothing had happened.
+// whole waits until the cluster has fully recovered.
 func (s *soak) whole() {
 	s.t.Helper()
 	for what, holds := range map[string]func() error{
@@ -29,7 +29,7 @@ func (s *soak) whole() {
 	s.Eventually("every node to be ready", whole, s.ready)
 }
 
-// ready holds when every node that tells has every node ready.
+// ready returns nil if every manager reports every node as ready.
 func (s *soak) ready() error {
 	for _, n := range s.Nodes[:managers] {
 		r := n.Muster("node", "ls", "--format", "{{.Hostname}} {{.Status}}")
@@ -40,7 +40,7 @@ func (s *soak) ready() error {
 	return nil
 }
 
-// answers holds when all replicas, and no others, answer through every node.
+// answers returns nil if exactly the expected replicas respond through every node.
 func (s *soak) answers() error {
 	for _, n := range s.Nodes {
 		answers, err := fleet.Ask(&s.Clients[0].Namespace, fmt.Sprintf("http://%s:%d/whoami", n.Addr, port), 3*s.replicas)
@@ -54,8 +54,8 @@ func (s *soak) answers() error {
 	return nil
 }
 
-// found holds when another service finds all replicas, and nobody else, by name, and
-// reaches them all by the address of their service.
+// found returns nil if another service resolves exactly the expected replicas by name, and reaches
+// them all through the VIP.
 func (s *soak) found() error {
 	return s.fromLedger(func(from *nodes.Namespace) error {
 		tasks, rcode, err := fleet.LookUp(from, "tasks.web")
@@ -84,7 +84,7 @@ func (s *soak) fromLedger(f func(from *nodes.Namespace) error) error {
 	return errors.New("the ledger does not run")
 }
 
-// once holds when the nodes run what they should and nothing beside it.
+// once returns nil if the nodes run exactly the expected processes.
 func (s *soak) once() error {
 	for command, want := range map[string]int{"nginx: master": s.replicas, "sleep 1000000": 1} {
 		have := 0
@@ -112,7 +112,7 @@ func (s *soak) noPanic() {
 	}
 }
 
-// well holds when no node finds a fault of its own.
+// well returns nil if "node doctor" passes on every node.
 func (s *soak) well() error {
 	for _, n := range s.Nodes {
 		if r := n.Muster("node", "doctor"); r.Exit != 0 {

@@ -21,7 +21,7 @@ func (s jobs) create() {
 		"--overlap", "replace", "--run-history", "20", "--restart-delay", "0s", "busybox:latest", "true")
 }
 
-// everywhere holds when each node runs one process of the global service.
+// everywhere returns nil if each node runs one process of the global service.
 func (s jobs) everywhere() error {
 	pids := s.PIDs("sleep 7000000")
 	for _, n := range s.Nodes {
@@ -32,8 +32,8 @@ func (s jobs) everywhere() error {
 	return nil
 }
 
-// ticks holds when a scheduled run has completed lately, and no time has two runs.
-// The history reaches further back than anything is waited for.
+// ticks returns nil if a scheduled run completed recently and no scheduled time has two runs. The
+// history is longer than any wait.
 func (s jobs) ticks() error {
 	r := s.Nodes[0].Muster("service", "runs", "--format", "{{.ScheduledAt}} {{.State}}", "tick")
 	seen, lately := make(map[string]bool), false

@@ -12,15 +12,15 @@ import (
 	"github.com/muster/muster/integration/nodes"
 )
 
-// writer writes one number after the other into the cluster's state.
+// writer writes consecutive numbers to the cluster state.
 type writer struct {
 	key string
-	// tried is the last number, acknowledged the last that was said to be written.
+	// tried is the last number sent, and acknowledged is the last one confirmed.
 	tried, acknowledged int
 }
 
-// write has every writer write through managers, those that are not harmed
-// first, until the returned function is called.
+// write runs every writer through a manager, preferring unharmed ones, until the returned function
+// is called.
 func (s *soak) write(harmed *nodes.Node) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -55,7 +55,7 @@ func (s *soak) writeOne(w *writer, n *nodes.Node) {
 	}
 }
 
-// kept fails the test unless every manager has what was acknowledged.
+// kept fails the test unless every manager has the acknowledged writes.
 func (s *soak) kept() {
 	s.t.Helper()
 	for _, n := range s.Nodes[:managers] {
@@ -71,7 +71,7 @@ func (s *soak) kept() {
 	}
 }
 
-// written sums up for people.
+// written returns a human-readable summary.
 func (s *soak) written() string {
 	var all []string
 	for _, w := range s.writes {

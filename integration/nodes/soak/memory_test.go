@@ -8,15 +8,15 @@ import (
 	"github.com/muster/muster/integration/nodes"
 )
 
-// growth is how much more memory the daemons may hold at the end than in the
-// second quarter of the run. While they warm up, they may hold half as much more.
+// growth limits the daemons' memory at the end, relative to the second quarter of the run. While
+// they warm up, it may grow by 50%.
 const (
 	growth   = 1.10
 	warmth   = 1.50
 	warmedUp = 20 * time.Minute
 )
 
-// memory is what the daemons held together after each action, in bytes.
+// memory records the daemons' total memory after each action, in bytes.
 type memory struct{ samples []int64 }
 
 func (m *memory) sample(t *testing.T, all []*nodes.Node) {

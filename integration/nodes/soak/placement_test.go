@@ -29,7 +29,7 @@ func preempt(s *soak, n *nodes.Node) {
 	by.MustMuster("service", "rm", "modest")
 }
 
-// rebalance empties a node and fills it again.
+// rebalance drains a node, reactivates it and rebalances the service.
 func rebalance(s *soak, n *nodes.Node) {
 	by := s.manager(n)
 	by.MustMuster("node", "update", "--availability", "drain", "--wait", n.Name)
@@ -40,7 +40,7 @@ func rebalance(s *soak, n *nodes.Node) {
 	for _, t := range s.Running(by, "web") {
 		copies[t.Node]++
 	}
-	// Between nodes that are one task apart, other services' tasks decide, and those come and go.
+	// When nodes differ by one task, other services' tasks break the tie, and those keep changing.
 	left := by.MustMuster("service", "rebalance", "--plan", "web")
 	for line := range strings.Lines(left) {
 		if move := strings.Fields(line); copies[move[2]] > copies[move[3]]+1 {

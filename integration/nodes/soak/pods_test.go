@@ -7,9 +7,9 @@ import (
 	"github.com/muster/muster/integration/nodes"
 )
 
-// interruptPod runs a job on a node whose main container fetches from its sidecar what its
-// init container wrote, and kills the daemon or containerd at some point of that. The job
-// has to complete and leave no sidecar behind.
+// interruptPod runs a job whose main container fetches the init container's output from the
+// sidecar, and kills the node's daemon or containerd at a random point. The job must complete and
+// leave no sidecar behind.
 func interruptPod(s *soak, n *nodes.Node) {
 	const shared = `image=busybox:latest,"mount=type=pod,source=www,target=/www",`
 	by := s.manager(n)

@@ -21,23 +21,23 @@ import (
 const (
 	members  = 5
 	managers = 3
-	// whole bounds how long it takes until a cluster that was harmed is whole.
+	// whole is the time limit for a cluster to recover fully from a fault.
 	whole = 2 * time.Minute
 	port  = 8111
 )
 
-// soak is a cluster on trial.
+// soak is a cluster under test.
 type soak struct {
 	*fleet.Fleet
 	t     *testing.T
 	rand  *rand.Rand
 	spare *nodes.Node
-	// bare is what each node holds without a service.
+	// bare is each node's inventory without services.
 	bare map[*nodes.Node]nodes.Inventory
 	// replicas is how many tasks the service should have.
 	replicas int
 	version  int
-	networks int // how many there were
+	networks int // the number created so far
 	writes   []*writer
 	db       *database
 	memory   memory
@@ -65,7 +65,7 @@ func TestSoak(t *testing.T) {
 	// Even a short run applies each database action once.
 	left := s.shuffled(databaseActions(), harm)
 	for end := time.Now().Add(length); time.Now().Before(end) && !t.Failed(); {
-		if len(left) == 0 { // each kind comes before one comes again
+		if len(left) == 0 { // each kind runs once before any repeats
 			if left = s.shuffled(actions(), harm); len(left) == 0 {
 				t.Fatalf("MUSTER_HARM: no action is called like %q", harm)
 			}
@@ -85,7 +85,7 @@ func (s *soak) shuffled(all []action, names *regexp.Regexp) []action {
 	return all
 }
 
-// start makes the cluster. Each node has a disk of its own, which can stand still or be filled.
+// start creates the cluster. Each node has its own disk, which can be frozen or filled.
 func start(t *testing.T, random *rand.Rand) *soak {
 	t.Helper()
 	f := fleet.Make(nodes.Build(t, nodes.Config{Nodes: members, Spare: 1, Clients: 2, Disk: 1 << 30}), t, managers)
@@ -100,7 +100,7 @@ func start(t *testing.T, random *rand.Rand) *soak {
 	return s
 }
 
-// serve makes the service that is requested, and the one that is written to.
+// serve creates the service that receives requests and the service that the writers update.
 func (s *soak) serve() {
 	first := s.Nodes[0]
 	first.MustMuster("network", "create", "back")
@@ -116,7 +116,7 @@ func (s *soak) serve() {
 	s.whole()
 }
 
-// try takes an action under load and waits until the cluster is whole.
+// try performs an action under load and waits until the cluster has recovered.
 func (s *soak) try(a action) {
 	s.t.Helper()
 	n := s.Nodes[s.rand.IntN(len(s.Nodes))]
@@ -153,7 +153,7 @@ func (s *soak) try(a action) {
 	s.memory.sample(s.t, s.Nodes)
 }
 
-// leaveNothing removes the services and their network, and looks for what is left.
+// leaveNothing removes the services and their network, and checks for leftovers.
 func (s *soak) leaveNothing() {
 	s.t.Helper()
 	s.Nodes[0].MustMuster("service", "rm", "web", "ledger", "agent", "tick")

@@ -69,7 +69,7 @@ func moveDatabase(s *soak, n *nodes.Node) {
 	s.db.node = to
 }
 
-// removeDatabaseNode removes the node while its daemon is away and its server still runs.
+// removeDatabaseNode removes the node while its daemon is down and its server is still running.
 func removeDatabaseNode(s *soak, n *nodes.Node) {
 	by := s.manager(n)
 	n.KillDaemon()

@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestDBAllowsApp: in one network db is called by whom it allows, on two nodes. An
-// update lets another in, and the connection that app has goes on.
+// TestDBAllowsApp checks on two nodes that only allowed services in the network can reach db. An
+// update allows another service, and app's connection survives it.
 func TestDBAllowsApp(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
@@ -24,8 +24,8 @@ func TestDBAllowsApp(t *testing.T) {
 			"service", "create", "-q", "--name", name, "--network", "back", "--constraint", "node.hostname==" + node, "--stop-grace-period", "1s", "--update-monitor", "0s",
 		}, args...)...)
 	}
-	create("db", second.Name, "--allow-from", "app:6379", "redis:latest") // app is to come
-	// A connection has one number for as long as it lasts.
+	create("db", second.Name, "--allow-from", "app:6379", "redis:latest") // app does not exist yet
+	// A connection keeps its client ID for its lifetime.
 	create("app", first.Name, "redis:latest", "sh", "-c", `(while sleep 0.2; do echo client id; done) | redis-cli -h db 2>&1`)
 	call := `while sleep 0.2; do echo "db says $(timeout 6 redis-cli -h db ping 2>&1 | tail -n 1)"; done`
 	create("web", first.Name, "redis:latest", "sh", "-c", call)
@@ -62,7 +62,7 @@ func TestDBAllowsApp(t *testing.T) {
 	if after := c.Running(first, "db")[0].ID; after != before {
 		t.Errorf("task %s of db was replaced by %s", before, after)
 	}
-	// What it says from now on comes after all of that.
+	// Any further output is from after all the updates.
 	heard := len(logs("app"))
 	c.Eventually("app to go on", fleet.Converge, func() error {
 		said := logs("app")

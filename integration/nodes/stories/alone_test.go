@@ -9,8 +9,9 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestOneTaskAlone: a task with its node's own network listens where the node does, one
-// without any has no way to anybody, and a running task enters a network and leaves it.
+// TestOneTaskAlone checks that a task on the host network listens on the node's addresses, that a
+// task without a network reaches nothing, and that a running task can be connected to a network and
+// disconnected.
 func TestOneTaskAlone(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)

@@ -24,8 +24,8 @@ import (
 	"github.com/muster/muster/raftstore/storage"
 )
 
-// foundingOn reads what a cluster was founded with from the disk of a manager that is not
-// autolocked, as root on that machine can.
+// foundingOn reads the cluster's bootstrap entry from the disk of a manager without autolock, as
+// root on that host can.
 func foundingOn(manager *nodes.Node) (founded *raftpb.CreateCluster, err error) {
 	keys := keystore.New(filepath.Join(manager.StateDir(), "identity"))
 	if _, err := keys.Load(""); err != nil {
@@ -59,8 +59,8 @@ func copyOfLog(manager *nodes.Node, keys *keystore.Store) (*storage.Log, error) 
 	return storage.OpenLog(path, &keys.Keys)
 }
 
-// grepDisk tells which files of a node's state directory, or its log, hold which of the
-// needles, as they are or in base64.
+// grepDisk reports which needles occur, raw or in base64, in which files of a node's state
+// directory or log.
 func grepDisk(t *testing.T, n *nodes.Node, needles map[string]string) (found []string) {
 	t.Helper()
 	grep := func(path string, d fs.DirEntry, err error) error {

@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestAutoscale: a service grows with its CPU use and goes to zero in spite of its
-// health checks. One request wakes it and is answered, by its port and by its name.
+// TestAutoscale checks that a service scales up with CPU usage and scales to zero despite its
+// health checks. A single request, by port or by name, wakes it and gets a response.
 func TestAutoscale(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
@@ -49,7 +49,7 @@ func TestAutoscale(t *testing.T) {
 			_, err := worker.Output(t.Context(), "nft", "list", "chain", "ip", "muster", "v_hold")
 			return err
 		})
-		// However slow this machine is, the next replica stays until its request is answered.
+		// Keep the next replica until its request completes, however slow this host is.
 		manager.MustMuster("service", "autoscale", "--down-window", "1h", "web")
 	}
 	create("client", worker, "busybox:latest", "sleep", "3600")
@@ -82,7 +82,7 @@ func TestAutoscale(t *testing.T) {
 		return nil
 	})
 	context.AfterFunc(ctx, func() { conn.Close() })
-	_, _ = io.WriteString(conn, "GET /calm HTTP/1.0\r\n\r\n") // reading tells if it fails
+	_, _ = io.WriteString(conn, "GET /calm HTTP/1.0\r\n\r\n") // the read detects any failure
 	if got, err := io.ReadAll(conn); !strings.HasSuffix(string(got), "hello") {
 		t.Errorf("by the port: %q, %v", got, err)
 	}

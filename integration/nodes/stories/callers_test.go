@@ -21,13 +21,12 @@ type caller struct {
 	task string
 }
 
-// ports counts the connections. Each comes from a port of its own: one that is used
-// again within 10 s may lead to a task that has just gone, see "Ends of
-// connections" in ingress/DESIGN.md.
+// ports counts the connections, so that each gets its own source port. A port reused within 10 s
+// may route to a task that was just removed; see "Ends of connections" in ingress/DESIGN.md.
 var ports atomic.Int64
 
-// dialer returns what connects, whatever address is asked for, to the first
-// address that the task finds by the name.
+// dialer returns a dial function that ignores its address and connects to the first address that
+// the task resolves for name.
 func (c caller) dialer(name string) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	return func(ctx context.Context, _, _ string) (net.Conn, error) {
 		addr, err := c.find(name)
@@ -38,7 +37,7 @@ func (c caller) dialer(name string) func(ctx context.Context, network, addr stri
 	}
 }
 
-// find returns the first address that the task finds by a name.
+// find returns the first address that the task resolves for name.
 func (c caller) find(name string) (addr string, err error) {
 	addrs, rcode, err := fleet.LookUp(nodes.NamespaceOfTask(c.node, c.task), name)
 	if err != nil || len(addrs) == 0 {
@@ -57,10 +56,10 @@ func (c caller) connect(ctx context.Context, addr string) (net.Conn, error) {
 	return conn, nil
 }
 
-// patience is how long a call may take: much more than one that is answered does.
+// patience is the call timeout, far longer than a successful call takes.
 const patience = time.Second
 
-// get requests /whoami at an address and returns what is answered.
+// get requests /whoami from an address and returns the response body.
 func (c caller) get(addr string) (answer string, err error) {
 	client := &http.Client{Timeout: patience, Transport: &http.Transport{
 		DisableKeepAlives: true,
@@ -75,14 +74,14 @@ func (c caller) get(addr string) (answer string, err error) {
 	return strings.TrimSpace(string(body)), err
 }
 
-// called is a call by a name: when it began, at which address, and why it failed.
+// called records a call by name: its start time, address and error.
 type called struct {
 	name, addr string
 	at         time.Time
 	err        error
 }
 
-// keepCalling calls each name over and over until what it returns is called.
+// keepCalling calls each name repeatedly until stop is called.
 func (c caller) keepCalling(names ...string) (stop func() []called) {
 	var mu sync.Mutex
 	var all []called

@@ -130,7 +130,8 @@ func specsOn(t *testing.T, n *nodes.Node) map[string]*serviceSpec {
 	return specs
 }
 
-// erased returns a copy of s without its known differences, except for that in one key.
+// erased returns a copy of s without its known differences, keeping only the one for the key
+// except.
 func erased(s *serviceSpec, except string) *serviceSpec {
 	s = proto.CloneOf(s)
 	c := pod.Main(s.GetTask())
@@ -143,12 +144,11 @@ func erased(s *serviceSpec, except string) *serviceSpec {
 	return s
 }
 
-// sameService reports whether two specs are equal but for the order of lists and for
-// defaults that one of them spells out.
+// sameService reports whether two specs are equal, ignoring list order and explicit defaults.
 func sameService(a, b *serviceSpec) bool {
 	rest := func(s *serviceSpec) *serviceSpec {
 		s = proto.CloneOf(s)
-		s.Task = &clusterpb.TaskSpec{Networks: s.GetTask().GetNetworks()} // SameTask overlooks aliases and addresses
+		s.Task = &clusterpb.TaskSpec{Networks: s.GetTask().GetNetworks()} // SameTask ignores aliases and addresses
 		slices.SortFunc(s.Ports, port.Compare)
 		if s.Update != nil {
 			s.Update.Parallelism = new(spec.Parallelism(s.Update))

@@ -85,7 +85,7 @@ func (c *console) expect(pattern string) string {
 	}
 }
 
-// exits waits for the client's end, and returns the rest of its output.
+// exits waits for the client to exit, and returns its remaining output.
 func (c *console) exits(status int) string {
 	c.t.Helper()
 	for err := error(nil); err == nil; {

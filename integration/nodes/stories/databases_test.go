@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestDatabasesKeepTheirData: what PostgreSQL and redis have acknowledged is there after
-// an update, a power failure of their node and a move to another one.
+// TestDatabasesKeepTheirData checks that writes acknowledged by PostgreSQL and redis survive an
+// update, a power failure and a move to another node.
 func TestDatabasesKeepTheirData(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
@@ -27,8 +27,8 @@ func TestDatabasesKeepTheirData(t *testing.T) {
 	muster("service create -d --name db --mount source=db,target=/var/lib/postgresql/data postgres:latest")
 	muster("service create -d --name cache --keep-image-volumes redis:latest redis-server --appendonly yes --appendfsync always")
 
-	// Each step is written to both, which then must have all steps so far. Writing one
-	// twice changes nothing, so it can be tried until they are up.
+	// Each step is written to both, which must then have all steps so far. The write is idempotent,
+	// so it is retried until they are up.
 	var steps []string
 	survived := func(step string, on *nodes.Node) {
 		t.Helper()

@@ -16,21 +16,20 @@ import (
 )
 
 const (
-	// lost is when a node is known to be lost: after three seconds. A new leader
-	// gives each two leases to find it, and there has to be one first.
+	// lost is the time until a node is declared lost. lostLeader is longer: an election comes first,
+	// and the new leader gives each node two leases to find it.
 	lost, lostLeader = 3 * time.Second, 8 * time.Second
-	// slack is for a machine that has other work.
+	// slack allows for a busy host.
 	slack = 5 * time.Second
 )
 
-// TestNamesOfDeadNodes: when a node dies, and when the leader does, the calls that
-// fail are those to its tasks, until it is known to be lost. From then on nobody is
-// sent there, neither by the names of tasks nor by the address of their service,
-// and names are looked up all the time.
+// TestNamesOfDeadNodes kills a node, and then the leader. Only calls to its tasks may fail, and
+// only until it is declared lost. After that, neither task DNS nor the VIP routes to it. DNS
+// lookups must succeed throughout.
 func TestNamesOfDeadNodes(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 3, 3)
-	last := c.Nodes[2] // the one that lives on
+	last := c.Nodes[2] // the surviving node
 	c.Load(pack.Nginx("nginx:latest"))
 	last.MustMuster("network", "create", "back")
 	last.MustMuster("service", "create", "-q", "--name", "app", "--network", "back", "--constraint", "node.hostname=="+last.Name, "nginx:latest", "sleep", "1000000")
@@ -80,12 +79,12 @@ func TestNamesOfDeadNodes(t *testing.T) {
 	}
 }
 
-// judge says which calls had no reason to fail: gone are the addresses of tasks of
-// a node that died then, and is known to be lost within some time.
+// judge reports calls that should not have failed. gone lists the task addresses of a node that was
+// killed at died and must be declared lost in the time within.
 func judge(t *testing.T, calls []called, gone []string, died time.Time, within time.Duration) {
 	t.Helper()
 	failed, late := 0, 0
-	var healed time.Duration // when the last call that failed began
+	var healed time.Duration // start of the last failed call
 	for _, call := range calls {
 		after := call.at.Sub(died)
 		if after > within {

@@ -12,10 +12,9 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestDeathsDuringARolloutDropNothing: a node loses its power in the middle of a
-// rollout, and then the leader does. They run none of the tasks, so none of 100,000
-// requests fails, neither by the virtual address nor by the names of the tasks. What
-// becomes of calls to tasks that die with their node is TestNamesOfDeadNodes.
+// TestDeathsDuringARolloutDropNothing powers off a node during a rollout, and then the leader.
+// Neither runs any task, so none of 100,000 requests may fail, by VIP or by task DNS.
+// TestNamesOfDeadNodes covers calls to tasks that die with their node.
 func TestDeathsDuringARolloutDropNothing(t *testing.T) {
 	t.Parallel()
 	const requests = 100_000
@@ -58,7 +57,7 @@ func TestDeathsDuringARolloutDropNothing(t *testing.T) {
 	}
 }
 
-// awaitRollout waits until a manager tells that the rollout of web is in a state.
+// awaitRollout waits until a manager reports the given state for web's rollout.
 func awaitRollout(c *fleet.Fleet, manager *nodes.Node, state string) {
 	c.Eventually("the rollout to be "+state, fleet.Converge, func() error {
 		if r := manager.Muster("service", "inspect", "--format", "{{.UpdateStatus.State}}", "web"); strings.TrimSpace(r.Stdout) != state {

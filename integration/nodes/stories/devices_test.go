@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// ordinaryGPUs describes two devices that every machine has as GPUs.
+// ordinaryGPUs is a CDI spec that presents two devices found on every host as GPUs.
 const ordinaryGPUs = `cdiVersion: 0.6.0
 kind: nvidia.com/gpu
 containerEdits: {env: [DRIVER=loaded]}

@@ -1,7 +1,7 @@
-// Package stories holds tests on real nodes: network namespaces with a daemon,
-// a containerd and an address each, real images, a real kernel. A story reads
-// like the incident that it prevents.
+// Package stories contains scenario tests on real nodes, with real images and a real kernel. Each
+// node is a network namespace with its own daemon, containerd and address. Each test reads like the
+// incident that it prevents.
 //
-// Each story has a rack of its own and mostly waits, so they run in parallel, but
-// for those that keep the cores busy on purpose.
+// Each test has its own rack and mostly waits, so the tests run in parallel, except those that
+// deliberately keep the CPU busy.
 package stories

@@ -28,16 +28,16 @@ type dockerRow struct {
 	// script runs the command and checks its effect. It is run by sh -eu with the
 	// functions of testdata/docker/rows.sh and the variables of dockerRack.client.
 	script string
-	// want is a regular expression for what the script prints, if that matters.
+	// want is an optional regular expression for the script's output.
 	want string
-	// refused says that the script is a single command, which must fail with status 501.
+	// refused means that the script is a single command, which must fail with status 501.
 	refused bool
-	// instead replaces "works" in the table, where that would say too much.
+	// instead replaces "works" in the table where that would overstate it.
 	instead string
 }
 
-// TestDockerCLI: the docker command alone founds a cluster, uses it and dissolves it.
-// Each row builds on those before it.
+// TestDockerCLI bootstraps, uses and tears down a cluster with only the docker command. Each row
+// builds on the previous ones.
 func TestDockerCLI(t *testing.T) {
 	t.Parallel()
 	rack := newDockerRack(t)
@@ -60,7 +60,7 @@ func TestDockerCLI(t *testing.T) {
 	goldentest.Compare(t, "../../../../docs/docker-cli.md", dockerTable(results))
 }
 
-// run returns what the table says of the command.
+// run returns the command's entry for the table.
 func (r dockerRow) run(t *testing.T, rack dockerRack) string {
 	t.Helper()
 	if r.refused {
@@ -77,8 +77,8 @@ func runScript(t *testing.T, c dockercli.Client, script string) string {
 	return c.Run(t, "sh", "-euc", `. "$TESTDATA/rows.sh"`+"\n"+script)
 }
 
-// refusal returns the reason that the command prints. docker does not show the
-// status, so a proxy looks at it.
+// refusal returns the reason that the command prints. docker does not show the HTTP status, so a
+// proxy records it.
 func refusal(t *testing.T, rack dockerRack, command string) string {
 	t.Helper()
 	var status atomic.Int64
@@ -105,8 +105,8 @@ func socketTransport(path string) *http.Transport {
 	}}
 }
 
-// commandsOf reads a group's commands from its help. Without a daemon to ask, docker
-// hides none of them.
+// commandsOf reads a group's commands from its help. Without a reachable daemon, docker hides none
+// of them.
 func commandsOf(t *testing.T, c dockercli.Client, group string) (commands []string) {
 	t.Helper()
 	help := c.With("DOCKER_HOST=unix:///nonexistent").Must(t, group, "--help")

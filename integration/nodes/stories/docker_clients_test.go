@@ -27,12 +27,12 @@ type clientsStory struct {
 	fleet *fleet.Fleet
 }
 
-// A view is the replicas of web that a tool sees, each as "HOSTNAME VERSION". An
-// error may pass, as when a task has just stopped; what must never happen fails the test.
+// A view returns the replicas of web that a tool sees, each as "HOSTNAME VERSION". It returns
+// transient errors, such as for a task that just stopped. Any other problem fails the test.
 type view func(t *testing.T) ([]string, error)
 
-// TestDockerClients: tools that are set up as docs/clients.md says follow a rolling
-// update, and the SDKs for Go and Python manage services.
+// TestDockerClients checks that tools configured as in docs/clients.md follow a rolling update, and
+// that the Go and Python SDKs can manage services.
 func TestDockerClients(t *testing.T) {
 	t.Parallel()
 	s := clientsStory{dockerRack: newDockerRack(t)}
@@ -91,9 +91,8 @@ func installed(t *testing.T, program string) string {
 	return ""
 }
 
-// deploy deploys a recipe. Tests cannot pull its images, so the machine's program of
-// the same name runs in their place, with the machine's libraries. Without a
-// program, the services only sleep.
+// deploy deploys a recipe. Tests cannot pull its images, so the host's binary of the same name runs
+// instead, with the host's libraries. Without a program, the services only sleep.
 func (s clientsStory) deploy(t *testing.T, name, program string) {
 	t.Helper()
 	standIn := "image: " + s.registry + "/app:1\n    entrypoint: [sh, -c, sleep 1d]"
@@ -113,8 +112,8 @@ func (s clientsStory) deploy(t *testing.T, name, program string) {
 	s.client.Must(t, "stack", "deploy", "--with-registry-auth", "-c", name+".yml", name)
 }
 
-// awaitViews waits until the replicas have these versions and every tool sees just
-// them. The tools are asked all the while, so they also meet the states in between.
+// awaitViews waits until the replicas have these versions and every tool sees exactly them. The
+// tools are polled throughout, so they also see the intermediate states.
 func (s clientsStory) awaitViews(t *testing.T, views map[string]view, versions ...string) {
 	t.Helper()
 	pending := maps.Clone(views)
@@ -154,7 +153,7 @@ func appVersion(ref string) string {
 	return tag
 }
 
-// askTraefik sends enough requests for its round robin to reach every server it knows.
+// askTraefik sends enough requests for Traefik's round robin to reach all its servers.
 func (s clientsStory) askTraefik(*testing.T) (seen []string, _ error) {
 	for range 6 {
 		answer, err := s.Clients[0].Get("http://" + s.Nodes[1].Addr.String())
@@ -168,8 +167,8 @@ func (s clientsStory) askTraefik(*testing.T) (seen []string, _ error) {
 	return seen, nil
 }
 
-// askPrometheus returns what it scraped by the role tasks, provided that the roles
-// services and nodes have found their targets too.
+// askPrometheus returns the targets scraped by the tasks role, provided that the services and nodes
+// roles have found their targets too.
 func (s clientsStory) askPrometheus(*testing.T) (seen []string, _ error) {
 	query := fmt.Sprintf(`app_version{job="tasks",service="web",node=~"node[12]"}
 		and on() app_version{job="services",service="web"}

@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/integration/nodes/fleet"
 )
 
-// goClient checks what programs in Go rely on and the docker command does not show:
-// the negotiated version, the kinds of errors, and the framing of streams.
+// goClient checks behavior that Go clients rely on and the docker command does not show: version
+// negotiation, error kinds and stream framing.
 func (s clientsStory) goClient(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), fleet.Converge)
 	defer cancel()
@@ -81,7 +81,7 @@ func mobyClient(t *testing.T, socket string) *client.Client {
 	return api
 }
 
-// outcome is what a call returned: try(f()).must(t) is the value of one that may not fail.
+// outcome is a call's result. try(f()).must(t) returns the value of a call that must not fail.
 type outcome[T any] struct {
 	value T
 	err   error

@@ -23,8 +23,8 @@ func dockerOn(t *testing.T, n *nodes.Node) dockercli.Client {
 		"MUSTER_HOST=unix://"+n.Socket(), "PATH="+filepath.Join(checkout.Dir(), "bin")+":"+os.Getenv("PATH"))
 }
 
-// dockerRack is two nodes, not yet started, and a registry that wants a login and
-// holds app:1 and app:2.
+// dockerRack is two nodes, not yet started, and a registry that requires a login and contains app:1
+// and app:2.
 type dockerRack struct {
 	*nodes.Rack
 	registry string
@@ -56,7 +56,8 @@ func dockerTestdata(name string) string {
 // recipe is the path of a file that docs/clients.md offers to its readers.
 func recipe(name string) string { return filepath.Join(checkout.Dir(), "docs/clients", name) }
 
-// appImage prints "hello" and answers "HOSTNAME VERSION" on port 80. It has one metric.
+// appImage returns an image that prints "hello" and serves "HOSTNAME VERSION" on port 80. It has
+// one metric.
 func appImage(t *testing.T, version string) v1.Image {
 	t.Helper()
 	return try(mutate.Config(packed(t, pack.Busybox("busybox:latest")), v1.Config{

@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-// The functions of this file stand in for tools that tests cannot install. Each makes
-// the requests of the source file that it names, and checks what is read there.
+// The functions in this file emulate tools that tests cannot install. Each makes the same requests
+// as the source file that it names, and checks the fields used there.
 
 const serviceNameLabel = "com.docker.swarm.service.name"
 
@@ -42,7 +42,7 @@ func (s clientsStory) replayTraefik(t *testing.T) (seen []string, _ error) {
 		if task.Status.State != swarm.TaskStateRunning {
 			continue
 		}
-		// Unless it is told a network, Traefik takes any of a task's.
+		// Unless a network is configured, Traefik picks any of a task's networks.
 		if len(task.NetworksAttachments) != 1 || task.NetworksAttachments[0].Network.ID != proxy.ID || task.Slot == 0 {
 			t.Fatalf("slot %d is in %+v, want proxy alone", task.Slot, task.NetworksAttachments)
 		}
@@ -99,8 +99,8 @@ func (s clientsStory) replayAgents(t *testing.T) {
 	}
 }
 
-// replayPortainer follows pkg/snapshot/docker.go of portainer/portainer. The agents
-// pass its requests to a manager, or to every node and merge the answers.
+// replayPortainer follows pkg/snapshot/docker.go of portainer/portainer. The agents forward its
+// requests to a manager, or to every node and merge the responses.
 func (s clientsStory) replayPortainer(t *testing.T) (seen []string, _ error) {
 	t.Helper()
 	ctx := t.Context()

@@ -2,8 +2,8 @@ package stories
 
 import "strings"
 
-// The rows of TestDockerCLI. What docker changed is read back by muster where that
-// is possible, so that two mistakes of the Engine API cannot cancel each other out.
+// The rows of TestDockerCLI. Where possible, muster reads back docker's changes, so that two bugs
+// in the Engine API cannot cancel out.
 
 var swarmRows = []dockerRow{
 	{command: "version", script: `prints '1.51 1.24 linux' docker version -f '{{.Server.APIVersion}} {{.Server.MinAPIVersion}} {{.Server.Os}}'`},
@@ -69,8 +69,8 @@ func fileRows(kind string) []dockerRow {
 	}
 }
 
-// serviceRows leave the service web with a task on each node. docker waits for
-// services, so what follows a command needs no waiting.
+// serviceRows leave the service web with a task on each node. docker waits for services to
+// converge, so later commands need not wait.
 var serviceRows = []dockerRow{
 	{command: "network create", script: `
 		docker network create -d overlay --subnet 10.200.0.0/24 --label tier=web front

@@ -13,7 +13,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// A task that has Docker's socket bind-mounted, as Traefik has, is answered by every later daemon.
+// A task with Docker's socket bind-mounted, like Traefik, can still use it after the daemon
+// restarts.
 func TestMountedDockerSocket(t *testing.T) {
 	t.Parallel()
 	link := filepath.Join(t.TempDir(), "docker.sock")

@@ -18,9 +18,9 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// emptyRunDir takes all away that is in a node's run directory, as a cleaner of
-// temporary files or a mistaken command does. Unless mounts go first, they stay,
-// and what is in the tasks' root file systems goes.
+// emptyRunDir deletes the contents of a node's run directory, as a temp file cleaner or a mistaken
+// command would. Without mountsToo, mounts stay and the contents of the tasks' root file systems
+// are deleted.
 func emptyRunDir(t *testing.T, n *nodes.Node, mountsToo bool) {
 	t.Helper()
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
@@ -46,9 +46,9 @@ func emptyRunDir(t *testing.T, n *nodes.Node, mountsToo bool) {
 	}
 }
 
-// TestEmptiedRunDirectory empties the run directory of a node under load: its
-// tasks serve on and no request fails, the node recovers by itself and through a
-// restart, nothing runs twice, and nothing is left at the end.
+// TestEmptiedRunDirectory empties a node's run directory under load. Its tasks keep serving and no
+// request fails. The node recovers automatically and through a restart, nothing runs twice, and
+// nothing is left at the end.
 func TestEmptiedRunDirectory(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
@@ -117,8 +117,8 @@ func TestEmptiedRunDirectory(t *testing.T) {
 	}
 }
 
-// TestServiceWithInit: through the daemon, a first process frees what loses its
-// parent, passes the stop signal on, and leaves nothing.
+// TestServiceWithInit checks through the daemon that the init process reaps orphans, forwards the
+// stop signal, and leaves nothing behind.
 func TestServiceWithInit(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 1, 1)

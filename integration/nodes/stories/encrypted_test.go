@@ -16,9 +16,9 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestEncrypted has a task call another one of its encrypted network, on another
-// node: it is answered, also after WireGuard was killed and without a daemon, and
-// nobody on the way reads what they say.
+// TestEncrypted has a task call a task on another node over an encrypted network. Calls succeed,
+// even after WireGuard is killed and while the daemon is down, and no plain text appears on the
+// wire.
 func TestEncrypted(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
@@ -45,7 +45,7 @@ func TestEncrypted(t *testing.T) {
 		}
 		return errors.New("none does")
 	})
-	// both has both tasks answer, one of which is on the other node.
+	// both checks that both tasks respond. One of them is on the other node.
 	both := func(from *nodes.Namespace, url string) error {
 		answers, err := fleet.Ask(from, url, 4)
 		if err == nil && fleet.Replicas(answers) != 2 {
@@ -91,8 +91,8 @@ func TestEncrypted(t *testing.T) {
 	}
 }
 
-// sniff returns a function that returns what went over the node's cable since it was
-// called last.
+// sniff returns a function that returns the traffic captured on the node's link since its last
+// call.
 func sniff(t *testing.T, n *nodes.Node) func() []byte {
 	t.Helper()
 	const all = unix.ETH_P_ALL<<8&0xff00 | unix.ETH_P_ALL>>8 // in network order

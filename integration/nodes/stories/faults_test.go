@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestPartitionsAndLeaders cuts a worker off, then the leader.
+// TestPartitionsAndLeaders partitions a worker, then the leader.
 func TestPartitionsAndLeaders(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 4, 3)
@@ -78,7 +78,7 @@ func TestPartitionsAndLeaders(t *testing.T) {
 	})
 }
 
-// leaderOf returns the node that leads.
+// leaderOf returns the leader.
 func leaderOf(t *testing.T, c *fleet.Fleet) *nodes.Node {
 	t.Helper()
 	out := c.Nodes[0].MustMuster("node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}")

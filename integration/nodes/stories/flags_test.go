@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// probe is a shell command, and what it prints in a task after some flags of
-// "service create" and then after some of "service update".
+// probe is a shell command and its expected output in a task, first after "service create" flags
+// and then after "service update" flags.
 type probe struct{ command, create, created, update, updated string }
 
 func probes() []probe {
@@ -41,7 +41,7 @@ func probes() []probe {
 		{"cd /sys/fs/cgroup; cat memory.max memory/memory.limit_in_bytes", "--limit-memory 64m", "67108864", "--limit-memory 32m", "33554432"},
 		{"cd /sys/fs/cgroup; cat pids.max pids/pids.max", "--limit-pids 77", "77", "--limit-pids 88", "88"},
 	}
-	if _, err := os.Stat("/sys/fs/cgroup/memory/memory.memsw.limit_in_bytes"); err == nil { // cgroup v1 that counts swap
+	if _, err := os.Stat("/sys/fs/cgroup/memory/memory.memsw.limit_in_bytes"); err == nil { // cgroup v1 with swap accounting
 		all = append(all, probe{
 			"cd /sys/fs/cgroup/memory; cat memory.memsw.limit_in_bytes memory.swappiness",
 			"--memory-swap 64m --memory-swappiness 10", "134217728 10", "--memory-swap 32m --memory-swappiness 20", "67108864 20",
@@ -50,8 +50,7 @@ func probes() []probe {
 	return all
 }
 
-// TestFlagsSeenFromInside has a task look at itself, once as it was created and once
-// as it was updated.
+// TestFlagsSeenFromInside has a task inspect itself, after creation and again after an update.
 func TestFlagsSeenFromInside(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 1, 1)

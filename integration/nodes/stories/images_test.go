@@ -11,13 +11,13 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestLoadedImageOutlivesItsNode: an image without a registry is loaded on one
-// node, which is lost for good; then so is the next one that held it.
+// TestLoadedImageOutlivesItsNode loads an image without a registry on one node, and then loses that
+// node permanently. The image must be replicated again and still run.
 func TestLoadedImageOutlivesItsNode(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 4, 3)
 	first := c.Nodes[0]
-	c.Load(pack.Busybox("busybox:latest"), c.Nodes[2]) // a manager: workers do not decide what a name stands for
+	c.Load(pack.Busybox("busybox:latest"), c.Nodes[2]) // a manager: workers do not resolve image names
 	holders := func() (list []*nodes.Node) {
 		for _, n := range c.Nodes {
 			if strings.TrimSpace(n.MustMuster("image", "ls", "-q", "busybox")) != "" {
@@ -39,7 +39,7 @@ func TestLoadedImageOutlivesItsNode(t *testing.T) {
 	lost := c.Nodes[2]
 	lost.Isolate()
 	whole := c.Nodes
-	defer func() { c.Nodes = whole }() // the one that is lost is taken down with the others
+	defer func() { c.Nodes = whole }() // tear down the lost node with the others
 	c.Nodes = append(c.Nodes[:2:2], c.Nodes[3])
 	twoHold()
 	first.MustMuster("service", "create", "-q", "--replicas", "3", "--stop-grace-period", "1s", "--name", "idle", "busybox:latest", "sleep", "1000000")

@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestBadInput gives what cannot work: one line that names the value, another
-// exit status than 0, and nothing changed.
+// TestBadInput checks that invalid input gives a one-line error that names the value and a nonzero
+// exit status, and changes nothing.
 func TestBadInput(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
@@ -84,7 +84,7 @@ func TestBadInput(t *testing.T) {
 	})
 }
 
-// refused runs a command that must fail with one line that has all of want.
+// refused runs a command that must fail with one line that contains all of want.
 func refused(t *testing.T, on *nodes.Node, args []string, want ...string) {
 	t.Helper()
 	res := on.Muster(args...)

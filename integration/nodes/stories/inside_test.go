@@ -19,13 +19,13 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// insideStory has a user at one manager and tasks on another; the third one leads at first.
+// insideStory has a user on one manager and tasks on another. The third is the initial leader.
 type insideStory struct {
 	*fleet.Fleet
 	user, host *nodes.Node
 }
 
-// TestInside reaches into tasks on another node with every command that does.
+// TestInside runs every container access command against tasks on another node.
 func TestInside(t *testing.T) {
 	t.Parallel()
 	f := fleet.Start(t, 3, 3)
@@ -167,7 +167,7 @@ func TestInside(t *testing.T) {
 		s.awaitGone(t, "sleep 1005")
 	})
 	t.Run("a session outlives the leader", func(t *testing.T) {
-		// Any node may lead by now, so each has a task.
+		// Any node may be the leader by now, so run a task on each.
 		f.AwaitReady(3)
 		s.run(t, `muster service create -q --timeout 1m --update-monitor 0s --name each --mode global --init busybox sleep 1d`, ``)
 		name := strings.TrimSpace(s.user.MustMuster("node", "ls", "--format", `{{if eq .ManagerStatus "Leader"}}{{.Hostname}}{{end}}`))
@@ -191,7 +191,7 @@ func TestInside(t *testing.T) {
 	})
 }
 
-// run runs a script as the user, in an empty directory. All that it prints must match.
+// run runs a script as the user, in an empty directory. Its combined output must match pattern.
 func (s insideStory) run(t *testing.T, script, pattern string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), fleet.Converge)

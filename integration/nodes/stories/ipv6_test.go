@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestIPv6Alone: machines without an IPv4 address are a cluster like any other.
-// Services have ports and networks of IPv6, and names and addresses there.
+// TestIPv6Alone checks a cluster of hosts without IPv4 addresses. Services have IPv6 ports,
+// networks, names and addresses.
 func TestIPv6Alone(t *testing.T) {
 	t.Parallel()
 	rack := nodes.Build(t, nodes.Config{Nodes: 2})

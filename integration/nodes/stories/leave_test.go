@@ -7,8 +7,8 @@ import (
 	"github.com/muster/muster/integration/nodes/fleet"
 )
 
-// TestLeavingDropsNothing has a worker and a manager leave while others pass
-// requests on to their tasks.
+// TestLeavingDropsNothing has a worker and a manager leave while other nodes forward requests to
+// their tasks.
 func TestLeavingDropsNothing(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 4, 3)

@@ -22,7 +22,7 @@ import (
 type legacyCluster struct {
 	*nodes.Rack
 	t *testing.T
-	// binary is that of the old release, and image an archive of busybox.
+	// binary is the old release's binary, and image is a busybox archive.
 	binary, image string
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestLogDrivers reads logs that drivers ship, and ships them while the receiver,
-// the daemon and at last the service go away.
+// TestLogDrivers reads the logs that drivers ship, and checks shipping while the receiver, the
+// daemon and finally the service go away.
 func TestLogDrivers(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
@@ -83,8 +83,8 @@ func TestLogDrivers(t *testing.T) {
 
 const syslogAddr = "127.0.0.1:5514"
 
-// receiveSyslog returns what follows the header in each message. A daemon that was
-// killed may repeat a batch, so each text is returned once.
+// receiveSyslog returns the text after the header in each message. It drops duplicates, because a
+// killed daemon may resend a batch.
 func receiveSyslog(t *testing.T, on *nodes.Node, header string) <-chan string {
 	t.Helper()
 	l, err := on.Listen(t.Context(), syslogAddr)

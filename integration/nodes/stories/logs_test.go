@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestLogsGoOn follows a task's log while the daemon of its node is killed and
-// while its containerd is: no line is lost, none comes twice.
+// TestLogsGoOn follows a task's logs while its node's daemon and then its containerd are killed. No
+// line may be lost or duplicated.
 func TestLogsGoOn(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
@@ -62,7 +62,7 @@ func TestLogsGoOn(t *testing.T) {
 	}
 }
 
-// follow returns the lines of "service logs -f" as they come, until ctx is done.
+// follow streams the lines of "service logs -f" until ctx is done.
 func follow(ctx context.Context, t *testing.T, from *nodes.Node, service string) <-chan string {
 	t.Helper()
 	cmd := from.MusterCommand(ctx, "service", "logs", "--raw", "--follow", service)
@@ -99,7 +99,7 @@ type counted struct {
 	last  int
 }
 
-// await takes n lines, each of which must follow the one before.
+// await reads n lines, which must be consecutive.
 func (c *counted) await(n int) {
 	c.t.Helper()
 	timeout := time.After(fleet.Converge)

@@ -21,8 +21,8 @@ import (
 
 const metricsToken = "0123456789abcdef"
 
-// TestStatsAndMetrics: what real containers use reaches "muster stats" on another node,
-// and a real Prometheus that is set up as docs/metrics.md says.
+// TestStatsAndMetrics checks that real containers' resource usage reaches "muster stats" on another
+// node, and a real Prometheus configured as in docs/metrics.md.
 func TestStatsAndMetrics(t *testing.T) {
 	t.Parallel()
 	needs.Programs(t, "prometheus", "promtool")
@@ -32,7 +32,7 @@ func TestStatsAndMetrics(t *testing.T) {
 	p.start(t, c)
 	c.Load(pack.Busybox("busybox:latest"))
 	manager.MustMuster("network", "create", "back")
-	// It holds 20 MiB, loses a process that wants more, serves 1 MB, and spins.
+	// The task uses 20 MiB, has a process OOM-killed, serves 1 MB, and spins.
 	manager.MustMuster("service", "create", "-q", "--name", "busy", "--constraint", "node.role==worker", "-p", "8080:80", "--network", "back",
 		"--limit-cpu", "0.1", "--limit-memory", "40m", "busybox", "sh", "-c",
 		"dd if=/dev/zero of=/dev/shm/held bs=1M count=20; dd if=/dev/zero of=/dev/null bs=100M count=1; nslookup -type=a busy; "+
@@ -147,7 +147,7 @@ func lintMetrics(t *testing.T, n *nodes.Node) {
 
 const prometheusAPI = "http://127.0.0.1:9090/api/v1/"
 
-// prometheus is a server on a machine beside the cluster.
+// prometheus is a server on a host outside the cluster.
 type prometheus struct {
 	dir string
 	in  *nodes.Namespace

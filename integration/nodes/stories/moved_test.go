@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// readdress gives the machine another address, as DHCP may.
+// readdress gives the host a new address, as DHCP might.
 func readdress(t *testing.T, node *nodes.Node, addr netip.Addr) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -26,9 +26,8 @@ func readdress(t *testing.T, node *nodes.Node, addr netip.Addr) {
 	node.Addr = addr
 }
 
-// TestMachineGetsAnotherAddress: a manager whose daemon starts at another address
-// says where it is now, and its tasks, which run on, answer again through every
-// node.
+// TestMachineGetsAnotherAddress checks that a manager whose daemon starts at a new address can
+// announce it. Its tasks keep running and respond through every node again.
 func TestMachineGetsAnotherAddress(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 3, 3)
@@ -58,7 +57,7 @@ func TestMachineGetsAnotherAddress(t *testing.T) {
 	if after := fleet.IDs(c.Running(first, "web")); strings.Join(after, " ") != strings.Join(before, " ") {
 		t.Errorf("tasks %v run, want %v still", after, before)
 	}
-	// Its vote counts: the other one may go.
+	// Its vote counts, so the quorum survives losing another manager.
 	c.Nodes[1].Kill()
 	first.MustMuster("service", "scale", "-d", "web=2")
 }

@@ -22,8 +22,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// lookUp returns what a task finds by a name: addresses in order, or the code that
-// says that there are none.
+// lookUp resolves a name from a task. It returns the addresses in order, or the response code if
+// there are none.
 func lookUp(n *nodes.Node, taskID, name string) (found string, err error) {
 	addrs, rcode, err := fleet.LookUp(nodes.NamespaceOfTask(n, taskID), name)
 	if len(addrs) == 0 {
@@ -39,8 +39,8 @@ func dialFrom(n *nodes.Node, taskID, network, addr string) (net.Conn, error) {
 	return nodes.NamespaceOfTask(n, taskID).Dial(ctx, network, addr)
 }
 
-// nameServer has the first name server of this machine answer on a node: every
-// name is at addr.
+// nameServer runs a DNS server on a node, at the address of this host's first name server. It
+// resolves every name to addr.
 func nameServer(t *testing.T, n *nodes.Node, addr string) {
 	t.Helper()
 	conf, err := dns.ClientConfigFromFile("/etc/resolv.conf")
@@ -48,7 +48,7 @@ func nameServer(t *testing.T, n *nodes.Node, addr string) {
 		t.Skip("this machine names no server in /etc/resolv.conf")
 	}
 	at := conf.Servers[0]
-	_, _ = n.Output(t.Context(), "ip", "addr", "add", at, "dev", "lo") // it may be there
+	_, _ = n.Output(t.Context(), "ip", "addr", "add", at, "dev", "lo") // it may already exist
 	started := make(chan struct{})
 	s := &dns.Server{NotifyStartedFunc: func() { close(started) }, Handler: dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {
 		m := new(dns.Msg)
@@ -68,7 +68,7 @@ func nameServer(t *testing.T, n *nodes.Node, addr string) {
 	t.Cleanup(func() { _ = s.Shutdown() })
 }
 
-// resolvers are the processes that answer a node's tasks.
+// resolvers returns the PIDs of a node's resolver processes.
 func resolvers(t *testing.T, n *nodes.Node) (pids []int) {
 	t.Helper()
 	all, err := n.Processes()
@@ -83,9 +83,8 @@ func resolvers(t *testing.T, n *nodes.Node) (pids []int) {
 	return pids
 }
 
-// TestLookUps: a program in a task finds names outside of the cluster and its
-// node, and goes on to while the daemon and the resolver are killed, and while
-// another version of both comes.
+// TestLookUps checks that a task resolves external names and its node, even while the daemon and
+// the resolver are killed and while both are upgraded.
 func TestLookUps(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 1, 1)
@@ -120,7 +119,7 @@ func TestLookUps(t *testing.T) {
 			asked++
 		}
 	})
-	// another waits for one resolver in place of those that are there.
+	// another waits until a single new resolver has replaced the previous ones.
 	another := func(before []int) {
 		t.Helper()
 		c.Eventually("another resolver", 20*time.Second, func() error {
@@ -166,9 +165,9 @@ func TestLookUps(t *testing.T) {
 	})
 }
 
-// TestServicesFindEachOther: a task finds the services of its networks by name,
-// nobody else does, and what it finds is who serves now, whoever of daemon and
-// resolver was killed.
+// TestServicesFindEachOther checks that service names resolve only for tasks in the service's
+// networks. The results match the currently serving tasks, even after the daemon or the resolver is
+// killed.
 func TestServicesFindEachOther(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestNetworks has the tasks of three services call the first one by its own
-// addresses: itself, one of its network on both nodes, and one of another.
+// TestNetworks has the tasks of three services call the first service's VIPs: the service itself, a
+// service in the same network on both nodes, and a service in another network.
 func TestNetworks(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)

@@ -14,7 +14,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestOutages takes one cluster through the faults that need a closer look than the soak takes.
+// TestOutages runs one cluster through faults that need more detailed checks than the soak test
+// makes.
 func TestOutages(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 4, 3)
@@ -25,7 +26,8 @@ func TestOutages(t *testing.T) {
 	t.Run("leader suspended", func(t *testing.T) { leaderSuspended(t, c) })
 }
 
-// gossipBlocked: gossip is only a hint, so a node that it gives up on keeps its tasks.
+// gossipBlocked checks that a node that gossip marks as failed keeps its tasks, because gossip is
+// only a hint.
 func gossipBlocked(t *testing.T, c *fleet.Fleet) {
 	t.Helper()
 	needs.Long(t)
@@ -62,7 +64,7 @@ func gossipBlocked(t *testing.T, c *fleet.Fleet) {
 	}
 }
 
-// addressesSwapped: a manager and a worker each come back at the other's address.
+// addressesSwapped restarts a manager and a worker at each other's addresses.
 func addressesSwapped(t *testing.T, c *fleet.Fleet) {
 	t.Helper()
 	needs.Long(t)
@@ -87,7 +89,8 @@ func addressesSwapped(t *testing.T, c *fleet.Fleet) {
 	}
 }
 
-// leaderSuspended: a leader that wakes up alone shows its old state only when asked to.
+// leaderSuspended checks that a leader that resumes in isolation returns its stale state only on
+// explicit request.
 func leaderSuspended(t *testing.T, c *fleet.Fleet) {
 	t.Helper()
 	old := leaderOf(t, c)

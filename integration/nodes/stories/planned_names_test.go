@@ -9,9 +9,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestPlannedActionsDropNothingByName: no request that a task makes of another
-// service by its name is lost either, though that has no published port: neither
-// where the name stands for one address, nor for those of its tasks.
+// TestPlannedActionsDropNothingByName checks that planned actions lose no request that a task sends
+// by name to a service without a published port, in both VIP and DNSRR modes.
 func TestPlannedActionsDropNothingByName(t *testing.T) {
 	c := fleet.Start(t, 3, 3)
 	first := c.Nodes[0]
@@ -31,7 +30,7 @@ func TestPlannedActionsDropNothingByName(t *testing.T) {
 			}
 			steps := planned(t, c)
 			if flags == nil {
-				steps = steps[2:] // a daemon's restart knows no health check
+				steps = steps[2:] // daemon restarts do not depend on health checks
 			}
 			during(t, c.Generate(single, kept), steps)
 			first.MustMuster("service", "rm", "web")

@@ -14,11 +14,11 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// keptPerSingle is how many kept-alive requests are asked for with each of those with a connection of its own.
+// keptPerSingle is the required number of keep-alive requests per single-connection request.
 const keptPerSingle = 2.5
 
-// least is how many requests with a connection each are made during every
-// step: MUSTER_REQUESTS, or as many as there is time for.
+// least returns the minimum number of single-connection requests per step: MUSTER_REQUESTS, or 0
+// for as many as time allows.
 func least() uint64 {
 	n, err := strconv.ParseUint(os.Getenv("MUSTER_REQUESTS"), 10, 64)
 	if err != nil {
@@ -27,33 +27,32 @@ func least() uint64 {
 	return n
 }
 
-// step is something that is done on purpose, and ends so many tasks.
+// step is a planned action, and the number of tasks that it stops.
 type step struct {
 	name  string
 	stops uint64
 	do    func()
 }
 
-// clients are how many request with a connection each, and kept alive. Where a
-// number of requests is asked for, there are so many that the machine and not the
-// wait for answers decides how long that takes.
+// clients returns the single-connection and keep-alive load configurations. If a request count is
+// set, there are enough clients that the host's speed, not response latency, determines the
+// duration.
 func clients() (single, kept load.Config) {
 	if least() > 0 {
-		// In this proportion both have made their requests at about the same time.
+		// With this ratio both finish their requests at about the same time.
 		return load.Config{Clients: 128}, load.Config{Clients: 80}
 	}
 	return load.Config{Clients: 8}, load.Config{Clients: 4}
 }
 
-// startTraffic requests the service at address, :PORT/PATH, through nodes.
+// startTraffic sends requests to the service at address (:PORT/PATH) through the nodes.
 func startTraffic(c *fleet.Fleet, through []*nodes.Node, address string) *fleet.Traffic {
 	single, kept := clients()
 	return c.Request(through, address, single, kept)
 }
 
-// during takes steps one after the other, each a test of its own, while a service
-// is requested and other work keeps every core busy. Each is repeated until enough
-// was requested meanwhile.
+// during runs the steps in order, each as a subtest, while a service is under load and other work
+// keeps every core busy. Each step repeats until enough requests have been made.
 func during(t *testing.T, tr *fleet.Traffic, steps []step) {
 	t.Helper()
 	contend(t)
@@ -72,7 +71,7 @@ func during(t *testing.T, tr *fleet.Traffic, steps []step) {
 			if failed > 0 {
 				t.Errorf("%d requests failed: %q, %q", failed, one.Examples, more.Examples)
 			}
-			// A server that is stopped closes what is kept alive. Nobody else does.
+			// Only a stopping server may close keep-alive connections.
 			if n := more.Closed - kept.Closed; n > times*s.stops*tr.Connections {
 				t.Errorf("%d kept-alive connections were closed, %d tasks stopped", n, times*s.stops)
 			}
@@ -97,11 +96,11 @@ func contend(t *testing.T) {
 	}
 }
 
-// checked gives a web server a health check that tells soon that it is up.
+// checked gives a web server a health check that passes soon after it starts.
 var checked = []string{"--health-http", "80", "--health-start-interval", "200ms", "--health-start-period", "10s"}
 
-// TestPlannedActionsDropNothing: whatever is done on purpose to a service or
-// to a node, no request is lost, with a health check and without.
+// TestPlannedActionsDropNothing checks that no planned action on a service or node loses a request,
+// with or without a health check.
 func TestPlannedActionsDropNothing(t *testing.T) {
 	c := fleet.Start(t, 3, 3)
 	c.Load(pack.Nginx("nginx:latest"))
@@ -113,7 +112,7 @@ func TestPlannedActionsDropNothing(t *testing.T) {
 		{"checked", checked, planned},
 		{"unchecked", nil, func(t *testing.T, c *fleet.Fleet) []step {
 			t.Helper()
-			return planned(t, c)[2:] // a daemon's restart knows no health check
+			return planned(t, c)[2:] // daemon restarts do not depend on health checks
 		}},
 	} {
 		t.Run(check.name, func(t *testing.T) {
@@ -145,7 +144,7 @@ func planned(t *testing.T, c *fleet.Fleet) []step {
 			c.AwaitReady(3)
 		}},
 		{"change the leader", 0, func() {
-			leader := leaderOf(t, c) // a planned stop hands leadership over
+			leader := leaderOf(t, c) // a planned stop transfers leadership
 			leader.Stop()
 			leader.Start()
 			c.AwaitReady(3)

@@ -13,8 +13,7 @@ import (
 	"github.com/muster/muster/integration/nodes/fleet"
 )
 
-// TestPublishedPorts publishes ports in every other way than TCP on a port of
-// the user's choice.
+// TestPublishedPorts covers every way to publish a port except TCP on a user-chosen port.
 func TestPublishedPorts(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
@@ -25,8 +24,7 @@ func TestPublishedPorts(t *testing.T) {
 		first.MustMuster("service", "create", "-q", "--replicas", "2", "--name", name, "-p", publish,
 			"--env", "START_DELAY=0s", "--env", "STOP_DELAY=0s", "--stop-grace-period", "1s", "--update-monitor", "0s", "slow:latest")
 	}
-	// answers waits until a service is answered through a node by its tasks on
-	// the nodes named.
+	// answers waits until a service's tasks on the named nodes respond through a node.
 	answers := func(t *testing.T, service string, get func(*nodes.Node) (string, error), through *nodes.Node, want ...string) {
 		t.Helper()
 		nodeOf := make(map[string]string)
@@ -124,7 +122,7 @@ func TestPublishedPorts(t *testing.T) {
 	})
 }
 
-// askUDP sends a datagram and returns the answer.
+// askUDP sends a datagram and returns the response.
 func askUDP(from *nodes.Namespace, addr string) (answer string, err error) {
 	var conn net.Conn
 	if err := from.Do(func() (err error) {

@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestWebReachesDB: web does not reach db, and what docs/networks.md says to do
-// about it helps, on two nodes and as programs in tasks see it.
+// TestWebReachesDB checks that the remedies in docs/networks.md work when web cannot reach db, on
+// two nodes and as seen from inside the tasks.
 func TestWebReachesDB(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
@@ -27,7 +27,7 @@ func TestWebReachesDB(t *testing.T) {
 	create("web", first.Name, "redis:latest", "sh", "-c", `
 		call() { echo "$1 says $(timeout 6 redis-cli -h $1 -p $2 ping 2>&1 | tail -n 1)"; }
 		while sleep 0.2; do call db 6379; call host.docker.internal 8080; call host.docker.internal 2377; done`)
-	// hears waits until all of it is among what web heard last.
+	// hears waits until web's last log lines contain all the strings.
 	hears := func(why string, all ...string) {
 		t.Helper()
 		c.Eventually(why, fleet.Converge, func() error {

@@ -26,9 +26,9 @@ import (
 
 const user, password = "tester", "pa:ss word"
 
-// TestRegistry pulls from a registry that asks for a login, by its own name
-// with the login of the client, and as the mirror of another with the login that
-// the nodes have for it: the other's is not for a mirror.
+// TestRegistry pulls from a registry that requires a login. Under its own name it uses the client's
+// login. As a mirror of another registry it uses the nodes' login, because the other registry's
+// login must not go to a mirror.
 func TestRegistry(t *testing.T) {
 	t.Parallel()
 	certs := t.TempDir()
@@ -76,7 +76,7 @@ func TestRegistry(t *testing.T) {
 	}
 }
 
-// serveRegistry serves an empty registry that wants a login.
+// serveRegistry serves an empty registry that requires a login.
 func serveRegistry(t *testing.T, host *nodes.Client, addr string) {
 	t.Helper()
 	l, err := host.Listen(t.Context(), addr)
@@ -116,7 +116,7 @@ func packed(t *testing.T, definition pack.Image) v1.Image {
 	return image
 }
 
-// push gives the registry an image under a name.
+// push pushes an image to the registry as ref.
 func push(t *testing.T, host *nodes.Client, image v1.Image, ref string) {
 	t.Helper()
 	tag, err := name.NewTag(ref, name.Insecure)
@@ -130,8 +130,8 @@ func push(t *testing.T, host *nodes.Client, image v1.Image, ref string) {
 	}
 }
 
-// hosts has the nodes ask the registry at addr for the images of another name;
-// more is put after it.
+// hosts configures the nodes to pull a registry name's images from addr. more is appended to the
+// configuration.
 func hosts(t *testing.T, dir, of, addr, more string) {
 	t.Helper()
 	text := fmt.Sprintf("[host.\"http://%s\"]\n  capabilities = [\"pull\", \"resolve\"]\n%s", addr, more)
@@ -150,7 +150,7 @@ func writeHosts(t *testing.T, dir, of, text string) {
 
 func auth() string { return base64.StdEncoding.EncodeToString([]byte(user + ":" + password)) }
 
-// login writes what "docker login" writes.
+// login writes a config.json as "docker login" does.
 func login(t *testing.T, dir string, registries ...string) {
 	t.Helper()
 	var entries []string

@@ -20,7 +20,7 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// atTop runs a shell script at the top of the repository, and returns all that it prints.
+// atTop runs a shell script at the repository root, and returns its combined output.
 func atTop(script string, args ...string) (string, error) {
 	cmd := exec.Command("bash", append([]string{"-euo", "pipefail", "-c", script, "bash"}, args...)...)
 	cmd.Dir = checkout.Dir()
@@ -194,7 +194,8 @@ func (m *bootedMachine) await(script, want string) {
 	})
 }
 
-// checkInstalled checks the files, and that a task outlives all that can happen to the unit.
+// checkInstalled checks the installed files, and that a task survives every restart or stop of the
+// unit.
 func (m *bootedMachine) checkInstalled(prefix string) {
 	m.must(`cd ` + prefix + `/share
 		zgrep -q replicas man/man1/muster-service-create.1.gz
@@ -208,7 +209,7 @@ func (m *bootedMachine) checkInstalled(prefix string) {
 	m.must(`muster swarm init --advertise-addr ` + addr + `
 		muster image load -i /var/nginx.tar
 		muster service create -q --name web -p 8111:80 --update-monitor 0s nginx:latest`)
-	// The start time of the task's process, and the ids of all tasks there have been.
+	// The start time of the task's process, and the IDs of all tasks so far.
 	const task = "muster exec web.1 cat /proc/1/stat | cut -d' ' -f22; muster service ps -q web"
 	before := m.must(task)
 	for _, action := range []string{

@@ -48,8 +48,8 @@ func TestRolesChangeUnderLoad(t *testing.T) {
 	}
 }
 
-// TestManagersAreLostOneByOne: one dies and is replaced by the spare, one has a wrong clock,
-// then the quorum is lost for good, and at last the one that is left is cloned.
+// TestManagersAreLostOneByOne has one manager die and be replaced by the spare, and another get a
+// wrong clock. Then the quorum is lost permanently, and finally the remaining manager is cloned.
 func TestManagersAreLostOneByOne(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 4, 3)

@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// slow is the slow server's image.
+// slow loads the slow server's image.
 func slow(t *testing.T, c *fleet.Fleet) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestSecretDriver: tasks say that the plugin is missing, start once it is there, and
-// each has a value of its own.
+// TestSecretDriver checks that tasks report a missing plugin, start once it exists, and each get
+// their own value.
 func TestSecretDriver(t *testing.T) {
 	t.Parallel()
 	plugins := t.TempDir()

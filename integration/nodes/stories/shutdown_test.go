@@ -7,8 +7,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestShutdownsDropNothing reboots machines one after the other, the leader's
-// too, while others pass requests on to their tasks.
+// TestShutdownsDropNothing reboots hosts one by one, including the leader's, while other nodes
+// forward requests to their tasks.
 func TestShutdownsDropNothing(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 3, 3)

@@ -36,7 +36,7 @@ networks:
     driver: bridge
 `
 
-// quickRollouts spares the test the monitor period of each rollout.
+// quickRollouts shortens each rollout's monitor period.
 const quickRollouts = `services:
   reverse_proxy:
     deploy: {update_config: {monitor: 1ms}}
@@ -48,8 +48,7 @@ const proxyConf = `server {
   location = /edition { return 200 %s; }
 }`
 
-// confined has a directory and a single file, for a user other than root in a user
-// namespace.
+// confined mounts a directory and a single file, for a non-root user in a user namespace.
 const confined = `services:
   probe:
     image: nginx:latest
@@ -77,7 +76,7 @@ func stockNginx() pack.Image {
 	return image
 }
 
-// onePage is an image that answers with text on a port.
+// onePage returns an image that serves text on a port.
 func onePage(name, port, text string) pack.Image {
 	image := pack.Busybox(name)
 	image.Files = append(image.Files, pack.File{Path: "/index.html", Content: text})
@@ -85,8 +84,8 @@ func onePage(name, port, text string) pack.Image {
 	return image
 }
 
-// TestStack deploys a compose file as it is, changes the directory that nginx has from
-// it, goes back without the files, and removes all of it.
+// TestStack deploys an unmodified compose file, changes the directory mounted into nginx, rolls
+// back without the files, and removes the stack.
 func TestStack(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)

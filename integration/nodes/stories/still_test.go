@@ -16,9 +16,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestNodeThatStandsStill: neither a containerd that hangs while the leader
-// changes nor a disk that hangs while tasks come makes a node Down, which would
-// cost it its tasks.
+// TestNodeThatStandsStill checks that a node is not marked Down, and so keeps its tasks, when its
+// containerd hangs during a leader change or its disk hangs while tasks are assigned.
 func TestNodeThatStandsStill(t *testing.T) {
 	t.Parallel()
 	c := fleet.Make(nodes.Build(t, nodes.Config{Nodes: 4, Disk: 1 << 30}), t, 3)
@@ -26,7 +25,7 @@ func TestNodeThatStandsStill(t *testing.T) {
 	c.Load(pack.Busybox("busybox:latest"))
 	first.MustMuster("service", "create", "-q", "--replicas", "4", "--name", "idle", "--stop-grace-period", "1s", "busybox:latest", "sleep", "1000000")
 
-	// lives fails the test if the worker is Down within the time that it takes to be so, three times over.
+	// lives fails the test if the worker is marked Down within three times the detection time.
 	lives := func(t *testing.T, by *nodes.Node, before []fleet.Task) {
 		t.Helper()
 		began := time.Now()

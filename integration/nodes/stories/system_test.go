@@ -12,17 +12,17 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestEventsAndDisks: a manager tells what happens to real containers on another node and
-// what they take of its disk, and prunes images on both.
+// TestEventsAndDisks checks that a manager reports the events and disk usage of real containers on
+// another node, and prunes images on both nodes.
 func TestEventsAndDisks(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	m, w := c.Nodes[0], c.Nodes[1]
 	c.Load(pack.Busybox("busybox:latest"), m)
 	spare := pack.Busybox("spare:1")
-	spare.Config.Env = append(spare.Config.Env, "SPARE=1") // another content
+	spare.Config.Env = append(spare.Config.Env, "SPARE=1") // different content
 	c.Load(spare, m)
-	// await waits until the output of a command has a line that fits each pattern.
+	// await waits until each pattern matches a line of the command's output.
 	await := func(command string, patterns ...string) {
 		t.Helper()
 		c.Eventually(command, fleet.Converge, func() error {
@@ -56,7 +56,7 @@ func TestEventsAndDisks(t *testing.T) {
 	}
 	await("events --no-follow", ` image load .*name=spare:1`, ` image pull .*name=spare:1, node.name=`+w.Name)
 
-	// From here on only the history of the service names busybox.
+	// From here on only the service's history references busybox.
 	m.MustMuster("service", "update", "-d", "--replicas", "0", "--no-resolve-image", "--image", "other:1", "app")
 	if out := m.MustMuster("system", "prune", "--force"); strings.Contains(out, "Deleted") {
 		t.Errorf("an image with a tag was pruned:\n%s", out)

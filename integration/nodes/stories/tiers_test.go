@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// application is an image whose only page, on port 8080, counts in redis at
-// "cache" and asks PostgreSQL at "db": HOSTNAME COUNT SUM.
+// application returns an image that serves one page on port 8080. The page increments a counter in
+// redis at "cache", queries PostgreSQL at "db" and prints HOSTNAME COUNT SUM.
 func application() pack.Image {
 	image := pack.Redis("application:latest")
 	image.Packages = append(image.Packages, "postgresql-client", "busybox-static")
@@ -30,7 +30,7 @@ echo "$(hostname) $(redis-cli -h cache incr visits) $(/usr/lib/postgresql/*/bin/
 	return image
 }
 
-// front is an nginx that hands every request on to the service "app".
+// front returns an nginx image that proxies every request to the service "app".
 func front() pack.Image {
 	image := pack.Nginx("front:latest")
 	for i, f := range image.Files {
@@ -42,8 +42,8 @@ func front() pack.Image {
 	return image
 }
 
-// TestThreeTiers is why people want networks: nginx reaches the application, the
-// application redis and PostgreSQL, all by name, and nothing reaches past its tier.
+// TestThreeTiers covers the main use case for networks. nginx reaches the application, and the
+// application reaches redis and PostgreSQL, all by name. Nothing reaches past its tier.
 func TestThreeTiers(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
@@ -95,7 +95,7 @@ func TestThreeTiers(t *testing.T) {
 	}
 }
 
-// addresses are those of a service and of its tasks in the network "inner".
+// addresses returns the VIPs of a service.
 func addresses(c *fleet.Fleet, service string) []string {
 	out := c.Nodes[0].MustMuster("service", "inspect", "--format",
 		"{{range .Endpoint.VirtualIPs}}{{.Addr}} {{end}}", service)

@@ -8,8 +8,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestTrace: "network trace" names what is to blame, as it is in the kernels of
-// two nodes.
+// TestTrace checks that "network trace" reports the cause of a failure from the kernel state of two
+// nodes.
 func TestTrace(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
@@ -27,7 +27,7 @@ func TestTrace(t *testing.T) {
 		first.MustMuster("service", "create", "-q", "--name", name, "--network", s.network, "--constraint", "node.hostname=="+s.node,
 			"--stop-grace-period", "1s", "busybox:latest", "sh", "-c", s.command)
 	}
-	// says has the command end with a status and say something last.
+	// says runs the command and checks its exit status and last line of output.
 	says := func(status int, last string, args ...string) {
 		t.Helper()
 		r := first.Muster(append([]string{"network", "trace"}, args...)...)

@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestUnwellNode: a node that cannot do its work says so to everybody, gets no
-// new tasks, keeps those it has, and is ready again by itself.
+// TestUnwellNode checks that an unhealthy node reports its condition, gets no new tasks, keeps its
+// existing tasks and becomes ready again automatically.
 func TestUnwellNode(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
@@ -45,7 +45,7 @@ func TestUnwellNode(t *testing.T) {
 		{
 			"another's tunnel has its number",
 			func() error {
-				// The daemon puts its device back within milliseconds: be faster once.
+				// The daemon recreates its device within milliseconds, so retry until we win the race.
 				return run("until ip link add other type vxlan id 4097 dstport 4789 2>/dev/null; do ip link del mu0 2>/dev/null || true; done")
 			},
 			func() error { return run("ip link del other") },

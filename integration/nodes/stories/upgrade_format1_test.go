@@ -29,7 +29,7 @@ func TestUpgradeFromFormat1(t *testing.T) {
 	previous := format1Program(t)
 	c, traffic := serveUnderLoad(t, previous, 1)
 	first, writes := c.Nodes[0], 0
-	// Each mix of versions has to take a write.
+	// Each mix of versions has to accept a write.
 	restart := func(n *nodes.Node) {
 		n.Stop()
 		n.Start()
@@ -81,7 +81,7 @@ func TestUpgradeFromFormat1(t *testing.T) {
 		"the new manager reads only up to format")
 }
 
-// attendUpgrade runs "swarm upgrade", and restarts the nodes that it asks an operator to.
+// attendUpgrade runs "swarm upgrade" and restarts each node for which it prompts the operator.
 func attendUpgrade(t *testing.T, c *fleet.Fleet, restart func(*nodes.Node)) {
 	t.Helper()
 	cmd := c.Nodes[0].MusterCommand(t.Context(), "swarm", "upgrade", "--monitor", "1s", "--timeout", fleet.Converge.String())

@@ -26,7 +26,7 @@ var linkNext = sync.OnceValues(func() (string, error) {
 	return atTop(`go build -ldflags "-s -w -X main.version=$1" -o .cache/next/muster ./cli/muster`, nextVersion)
 })
 
-// nextProgram is this source under another version number.
+// nextProgram builds this source with a different version number and returns the binary's path.
 func nextProgram(t *testing.T) string {
 	t.Helper()
 	if _, err := linkNext(); err != nil {
@@ -35,7 +35,8 @@ func nextProgram(t *testing.T) string {
 	return filepath.Join(checkout.Dir(), ".cache/next/muster")
 }
 
-// serveUnderLoad makes a cluster of three managers, and workers, that run program, and requests a service through all of them.
+// serveUnderLoad creates a cluster of three managers and the given workers, all running program,
+// and sends requests to a service through every node.
 func serveUnderLoad(t *testing.T, program string, workers int) (*fleet.Fleet, *fleet.Traffic) {
 	t.Helper()
 	rack := nodes.Build(t, nodes.Config{Nodes: 3 + workers, Spare: 1, Clients: 2})

@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestUserNamespaces has two tasks look at who they are. Each has ids of its own,
-// which its sidecar shares, and all else works as without them.
+// TestUserNamespaces checks the ID mappings of two tasks. Each task has its own IDs, which its
+// sidecar shares. Everything else works as it does without user namespaces.
 func TestUserNamespaces(t *testing.T) {
 	t.Parallel()
 	f := fleet.Make(nodes.Build(t, nodes.Config{Nodes: 1}), t, 1)
@@ -59,10 +59,10 @@ exec httpd -f -p 80`
 	})
 }
 
-// openRunDir lets the users of a user namespace pass through a node's run directory.
+// openRunDir lets the users of a user namespace traverse a node's run directory.
 func openRunDir(t *testing.T, n *nodes.Node) {
 	t.Helper()
-	for dir := n.RunDir(); strings.HasPrefix(dir, os.TempDir()+"/"); dir = filepath.Dir(dir) { // as /run/muster is
+	for dir := n.RunDir(); strings.HasPrefix(dir, os.TempDir()+"/"); dir = filepath.Dir(dir) { // same mode as /run/muster
 		if err := os.Chmod(dir, 0o711); err != nil {
 			t.Fatal(err)
 		}

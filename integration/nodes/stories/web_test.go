@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// answersEverywhere says what is wrong until n replicas answer through every
-// node, to a client outside, whose address they see, and to each node itself.
+// answersEverywhere returns an error unless n replicas respond through every node, both to an
+// external client and to the node itself. The replicas must see the external client's address.
 func answersEverywhere(c *fleet.Fleet, through []*nodes.Node, port, n int) error {
 	client := c.Clients[0]
 	for _, node := range through {
@@ -45,8 +45,8 @@ func answersEverywhere(c *fleet.Fleet, through []*nodes.Node, port, n int) error
 	return nil
 }
 
-// TestThreeReplicasOnThreeNodes is one cluster that things happen to: every
-// part leaves three replicas that answer everywhere.
+// TestThreeReplicasOnThreeNodes runs a series of scenarios on one cluster. Each must leave three
+// replicas that respond through every node.
 func TestThreeReplicasOnThreeNodes(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 3, 3)
@@ -170,13 +170,13 @@ func TestThreeReplicasOnThreeNodes(t *testing.T) {
 	})
 }
 
-// untouched fails the test unless the same tasks run as the same processes.
+// untouched fails the test if any task or process was replaced.
 func untouched(t *testing.T, c *fleet.Fleet, before []fleet.Task, pids map[string][]int) {
 	t.Helper()
 	if now := c.Running(c.Nodes[0], "web-server"); !slices.Equal(fleet.IDs(before), fleet.IDs(now)) {
 		t.Errorf("tasks were replaced: %v became %v", before, now)
 	}
-	// What was scaled away may still be ending.
+	// Tasks removed by a scale-down may still be stopping.
 	c.Eventually("the processes of before", fleet.Converge, func() error {
 		for node, is := range c.PIDs("nginx: master") {
 			if were := pids[node]; !slices.Equal(were, is) {

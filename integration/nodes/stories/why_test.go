@@ -28,17 +28,17 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// breakage is something that is really done to a cluster, and what "why" says of it.
+// breakage is a real fault injected into a cluster, with the expected output of "why".
 type breakage struct {
 	name        string
 	stage, mend func() error // mend may be nil
-	ask         string       // the command, given to the first node
-	// first is a pattern for the first line, and then one for the rest.
+	ask         string       // the command to run on the first node
+	// first is a pattern for the first line; then is a pattern for the rest.
 	first, then string
 }
 
-// TestWhy breaks one cluster in twenty ways and a few more. The first line of the answer
-// has to name each. The breakages of a round are there at the same time.
+// TestWhy breaks one cluster in more than twenty ways. The first line of the output must name each
+// fault. The faults of a round are active at the same time.
 func TestWhy(t *testing.T) {
 	t.Parallel()
 	certs := t.TempDir()
@@ -51,7 +51,7 @@ func TestWhy(t *testing.T) {
 	hosts(t, certs, private, private, "")
 	hosts(t, certs, empty, empty, "")
 
-	// sh runs a script on a node, in which "create" and "update" are those of services.
+	// sh runs a script on a node. In the script, "create" and "update" are the service subcommands.
 	sh := func(on *nodes.Node, script string) func() error {
 		return func() error {
 			_, err := on.Output(t.Context(), "sh", "-ec", fmt.Sprintf(`
@@ -134,7 +134,7 @@ func TestWhy(t *testing.T) {
 		"service why web", `^no quorum: node1 reaches 1 of 3 managers .*node2, node3`, `node2: the machine is up`,
 	}}}
 
-	// That a service keeps callers out is no fault, though probes are not among those it allows.
+	// An allow list is not a fault, even though it excludes the probes.
 	if err := sh(n1, `muster network create back
 		create web --constraint node.hostname==node1 -p published=8111,target=80,allow=192.0.2.0/24 --network back --allow-from app busybox httpd -f`)(); err != nil {
 		t.Fatal(err)
@@ -167,7 +167,7 @@ func TestWhy(t *testing.T) {
 	}
 }
 
-// awaitWhy asks a node until it answers as expected.
+// awaitWhy runs the command on a node until the output is as expected.
 func awaitWhy(t *testing.T, on *nodes.Node, exit int, b breakage) {
 	t.Helper()
 	nodes.Eventually(t, fmt.Sprintf("%s to match %#q and %#q", b.ask, b.first, b.then), fleet.Converge, func() error {
@@ -181,8 +181,8 @@ func awaitWhy(t *testing.T, on *nodes.Node, exit int, b breakage) {
 	})
 }
 
-// keepFull returns what fills a disk, and what frees it. In between it takes the room
-// that the node frees, as when containerd collects its garbage.
+// keepFull returns functions that fill and free a disk. In between it refills any space that the
+// node frees, for example through containerd's garbage collection.
 func keepFull(t *testing.T, disk *nodes.Disk) (fill, free func() error) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -191,7 +191,7 @@ func keepFull(t *testing.T, disk *nodes.Disk) (fill, free func() error) {
 	fill = func() error {
 		filling.Go(func() {
 			for tick := time.Tick(time.Second); ctx.Err() == nil; <-tick {
-				_ = disk.Fill() // the node's answer shows whether it is full
+				_ = disk.Fill() // the node's output shows whether it is full
 			}
 		})
 		return nil
@@ -203,7 +203,7 @@ func keepFull(t *testing.T, disk *nodes.Disk) (fill, free func() error) {
 	}
 }
 
-// serveEmptyRegistry serves a registry that is open to all and has nothing.
+// serveEmptyRegistry serves an empty registry without authentication.
 func serveEmptyRegistry(t *testing.T, host *nodes.Client, addr string) {
 	t.Helper()
 	l, err := host.Listen(t.Context(), addr)
@@ -215,9 +215,9 @@ func serveEmptyRegistry(t *testing.T, host *nodes.Client, addr string) {
 	t.Cleanup(s.Close)
 }
 
-// expireCertificate restarts a node as if it had been switched off for too long. No
-// manager issues a certificate for less than an hour, so the node's own is signed again,
-// with an earlier end, by the root key on a manager's disk.
+// expireCertificate restarts a node as if it had been powered off for too long. Managers never
+// issue a certificate for less than an hour, so it re-signs the node's certificate with an earlier
+// expiry, using the root key on a manager's disk.
 func expireCertificate(n, manager *nodes.Node) error {
 	n.Stop()
 	defer n.Start()

@@ -33,7 +33,8 @@ func put(dir, name, content string) error {
 	return errors.Join(os.MkdirAll(filepath.Dir(at), 0o755), os.WriteFile(at, []byte(content), 0o644))
 }
 
-// listing tells all that is to be kept of a directory, without the code under test.
+// listing describes everything that an archive must preserve in a directory. It does not use the
+// code under test.
 func listing(t *testing.T, dir string) string {
 	t.Helper()
 	var out strings.Builder
@@ -95,7 +96,7 @@ func TestEverythingIsKept(t *testing.T) {
 		t.Errorf("the sparse file takes %d blocks", sparse.Blocks)
 	}
 
-	// GNU tar reads what is written here, and writes what is read here.
+	// Archives are compatible with GNU tar in both directions.
 	theirs, back := t.TempDir(), t.TempDir()
 	unpack := exec.Command("tar", "-x", "--xattrs", "--xattrs-include=*", "-C", theirs)
 	unpack.Stdin = written(t, Write, from, time.Time{})
@@ -125,7 +126,7 @@ func TestHostileArchivesStayInside(t *testing.T) {
 	stamped := func(s string) tar.Header { return tar.Header{Name: "x", PAXRecords: map[string]string{stampRecord: s}} }
 	for name, tt := range map[string]struct {
 		entries []tar.Header
-		want    string // of the error; empty for an archive that is harmless
+		want    string // part of the error; empty for a harmless archive
 	}{
 		"dots":                       {[]tar.Header{{Name: "a/../../outside/new"}}, "leads out"},
 		"an absolute name":           {[]tar.Header{{Name: "/proc/new"}}, "leads out"},
@@ -169,7 +170,8 @@ func TestEndlessHoleCanBeCancelled(t *testing.T) {
 	}
 }
 
-// TestTornArchivesAreRefused, also those that end between two entries.
+// TestTornArchivesAreRefused checks that truncated archives are rejected, even if they end between
+// two entries.
 func TestTornArchivesAreRefused(t *testing.T) {
 	from := t.TempDir()
 	must(t, put(from, "a", "1"), put(from, "b", strings.Repeat("2", 1024)))
@@ -181,8 +183,8 @@ func TestTornArchivesAreRefused(t *testing.T) {
 	}
 }
 
-// tick returns a time after all changes so far and not after any to come, by the file
-// system's own coarse clock.
+// tick returns a time that is after all past changes and not after any future change, according to
+// the file system's coarse clock.
 func tick(t *testing.T) time.Time {
 	t.Helper()
 	dir, now := t.TempDir(), time.Now()
@@ -218,7 +220,8 @@ func TestTwoPasses(t *testing.T) {
 	same(t, to, from)
 }
 
-// TestWalkFollowsNoLinkThatAppears: a container swaps a directory for a link while it is read.
+// TestWalkFollowsNoLinkThatAppears simulates a container that replaces a directory with a symlink
+// during the walk.
 func TestWalkFollowsNoLinkThatAppears(t *testing.T) {
 	dir, outside := t.TempDir(), t.TempDir()
 	must(t, put(dir, "d/own", ""), put(outside, "secret", ""))
@@ -234,8 +237,8 @@ func TestWalkFollowsNoLinkThatAppears(t *testing.T) {
 	}
 }
 
-// BenchmarkSecondPass is what a move does while tasks are stopped, without network and
-// flush, for 256 MiB in 2,048 files: with a first pass that brought them all, and without.
+// BenchmarkSecondPass measures the work of a move while tasks are stopped, excluding network and
+// flush. It uses 256 MiB in 2,048 files, with and without a first pass that copied them all.
 func BenchmarkSecondPass(b *testing.B) {
 	from, base, since := b.TempDir(), b.TempDir(), time.Now().Add(time.Hour)
 	for i := range 2048 {

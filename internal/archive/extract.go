@@ -19,26 +19,27 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// ErrNoBase says that an archive refers to a file that the first pass did not bring.
+// ErrNoBase indicates that an archive refers to a file that the first pass did not transfer.
 var ErrNoBase = errors.New("its content is not in the archive")
 
 var errTruncated = errors.New("the archive is cut short")
 
 const (
-	// holeSize is the length of zeros that become a hole, so that sparse files stay sparse.
+	// holeSize is the size of the all-zero blocks that become holes, so that sparse files stay
+	// sparse.
 	holeSize = 64 << 10
-	// maxDirMemory bounds what is remembered of directories, in bytes: about two million
-	// ordinary ones. dirMemory is what each takes besides its texts.
+	// maxDirMemory limits the memory used to track directories, in bytes: about two million typical
+	// directories. dirMemory is the cost of each, excluding its strings.
 	maxDirMemory = 1 << 30
 	dirMemory    = 400
 )
 
-// Extract fills dir from an archive, and reads r to its end. dir must be empty and out of
-// everybody else's reach; after an error it is to be thrown away. base is where an archive
-// of WriteBase was extracted, on the same file system, or "".
+// Extract extracts an archive into dir and reads r to EOF. dir must be empty and inaccessible to
+// other processes, and must be discarded after an error. base is the directory, on the same file
+// system, into which a WriteBase archive was extracted, or "".
 //
-// Nothing outside of dir is touched: entries are only made in directories that this call
-// has made, and no directory is ever replaced, so no path leads through a link.
+// Nothing outside dir is modified. Entries are created only in directories that this call created,
+// and a directory is never replaced, so no path goes through a link.
 func Extract(ctx context.Context, r io.Reader, dir, base string) error {
 	x := &extractor{root: dir, base: base, dirs: map[string]*tar.Header{".": nil}, buf: make([]byte, holeSize)}
 	if err := eachEntry(r, func(h *tar.Header, content io.Reader) error { return x.add(ctx, h, content) }); err != nil {
@@ -47,7 +48,7 @@ func Extract(ctx context.Context, r io.Reader, dir, base string) error {
 	return x.finishDirs()
 }
 
-// eachEntry calls add for the entries of an archive, and reads r to its end.
+// eachEntry calls add for each entry of an archive, and reads r to EOF.
 func eachEntry(r io.Reader, add func(h *tar.Header, content io.Reader) error) error {
 	in := tar.NewReader(unending{r})
 	for count := 0; ; count++ {
@@ -69,8 +70,8 @@ func eachEntry(r io.Reader, add func(h *tar.Header, content io.Reader) error) er
 	}
 }
 
-// unending makes the end of input an error. Package tar would take it for the end of the
-// archive when it comes between two entries; a whole archive has a marker before that.
+// unending turns EOF into an error. Package tar would treat EOF between two entries as the end of
+// the archive, but a complete archive has an end marker before EOF.
 type unending struct{ io.Reader }
 
 func (r unending) Read(p []byte) (int, error) {
@@ -83,7 +84,7 @@ func (r unending) Read(p []byte) (int, error) {
 
 type extractor struct {
 	root, base string
-	dirs       map[string]*tar.Header // those made so far; nil for one without an entry
+	dirs       map[string]*tar.Header // directories created so far; nil if one has no entry
 	memory     int
 	buf        []byte
 }
@@ -105,7 +106,7 @@ func (x *extractor) add(ctx context.Context, h *tar.Header, content io.Reader) e
 		return err
 	}
 	at := filepath.Join(x.root, name)
-	// A later entry replaces an earlier one, as in tar(1). Unlink refuses a directory.
+	// A later entry replaces an earlier one, as in tar(1). Unlink fails on a directory.
 	if err := unix.Unlink(at); err != nil && !errors.Is(err, unix.ENOENT) {
 		return err
 	}
@@ -154,7 +155,7 @@ func (x *extractor) link(first, at string) error {
 	if _, made := x.dirs[path.Dir(first)]; !made || !filepath.IsLocal(first) {
 		return fmt.Errorf("it is a hard link to %s, which is not in the archive", text.Quote(first))
 	}
-	return unix.Link(filepath.Join(x.root, first), at) // which does not follow a symbolic link
+	return unix.Link(filepath.Join(x.root, first), at) // does not follow a symbolic link
 }
 
 func (x *extractor) create(ctx context.Context, at string, h *tar.Header, content io.Reader) error {
@@ -177,7 +178,7 @@ func (x *extractor) create(ctx context.Context, at string, h *tar.Header, conten
 	return fmt.Errorf("its type %q is not supported", h.Typeflag)
 }
 
-// takeFromBase links rather than renames, so that a pass which breaks off can be repeated.
+// takeFromBase links rather than renames, so that an interrupted pass can be repeated.
 func (x *extractor) takeFromBase(stamp, at string) error {
 	if x.base == "" || strings.Contains(stamp, "/") {
 		return ErrNoBase
@@ -218,8 +219,8 @@ func writeSparse(ctx context.Context, f *os.File, size int64, content io.Reader,
 	return f.Truncate(size)
 }
 
-// finishDirs gives directories their attributes last: new entries would change their
-// times and inherit their default ACLs.
+// finishDirs sets directory attributes last, because new entries would change a directory's times
+// and inherit its default ACLs.
 func (x *extractor) finishDirs() error {
 	for name, h := range x.dirs {
 		if h == nil {

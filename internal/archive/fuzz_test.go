@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// FuzzExtract: a link and a file, whatever their names, create nothing beside the directory.
+// FuzzExtract checks that a symlink and a file with arbitrary names create nothing outside the
+// directory.
 func FuzzExtract(f *testing.F) {
 	f.Add("up", "..", "up/file")
 	f.Add("a", "b", "../file")

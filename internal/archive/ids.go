@@ -9,14 +9,14 @@ import (
 	"github.com/muster/muster/internal/thread"
 )
 
-// IDRange is the user and group ids of a user namespace: its ids from 0 are Size ids of
-// the machine from First. The zero value is the machine's own namespace.
+// IDRange is the UID and GID mapping of a user namespace: its IDs from 0 map to Size host IDs from
+// First. The zero value is the host's own namespace.
 type IDRange struct{ First, Size int }
 
-// nobody is what the kernel shows for an id that a namespace does not have.
+// nobody is the ID that the kernel shows for an unmapped ID.
 const nobody = 65534
 
-// Inner returns what an id of the machine is in the namespace.
+// Inner maps a host ID to the ID inside the namespace.
 func (r IDRange) Inner(id int) int {
 	if r.Size > 0 && (id < r.First || id >= r.First+r.Size) {
 		return nobody
@@ -32,15 +32,15 @@ func (r IDRange) outer(id int) (int, error) {
 	return r.First + id, nil
 }
 
-// asRoot calls f so that it creates files as the namespace's root. An idmapped mount
-// takes none from an id that it cannot map, such as the machine's root.
+// asRoot calls f so that it creates files as the namespace's root. An idmapped mount rejects file
+// creation by an ID that it cannot map, such as the host's root.
 func (r IDRange) asRoot(f func() error) error {
 	if r.Size == 0 {
 		return f()
 	}
 	return thread.Disposable(func() error {
 		header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
-		var caps [2]unix.CapUserData // setfsuid drops those that concern files
+		var caps [2]unix.CapUserData // setfsuid drops the file-related capabilities
 		err := cmp.Or(unix.Capget(&header, &caps[0]), unix.Setfsgid(r.First), unix.Setfsuid(r.First), unix.Capset(&header, &caps[0]))
 		if err != nil {
 			return fmt.Errorf("become root of the user namespace: %w", err)

@@ -10,8 +10,8 @@ import (
 // maxLinks is how many symbolic links Linux follows in one path.
 const maxLinks = 40
 
-// Resolve returns the absolute path that name leads to once all symbolic links in it are
-// followed; it need not exist. It returns "" for a loop of links.
+// Resolve returns the absolute path of name after following all symbolic links in it. The path need
+// not exist. It returns "" for a link loop.
 func (r Root) Resolve(name string) string {
 	resolved := "/"
 	for links := 0; name != ""; {

@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Root is a file tree that others may change at any time, such as a container's. The
-// kernel resolves every path as if Dir were "/", so neither a symbolic link nor a rename
-// leads out of it.
+// Root is a file tree that other processes may change at any time, such as a container's. The
+// kernel resolves every path as if Dir were "/", so neither a symbolic link nor a rename can escape
+// it.
 type Root struct {
 	Dir *os.File
 	IDs IDRange
@@ -22,10 +22,10 @@ type Root struct {
 // Close closes Dir.
 func (r Root) Close() error { return r.Dir.Close() }
 
-// inRoot also refuses the links of /proc, which jump to wherever a descriptor leads.
+// inRoot also rejects the magic links in /proc, which jump to a descriptor's target.
 const inRoot = unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS
 
-// openPath returns an O_PATH descriptor, which opens no device and waits for no FIFO.
+// openPath returns an O_PATH descriptor, which does not open a device or block on a FIFO.
 func openPath(dir int, name string, flags, resolve uint64) (fd int, err error) {
 	const attempts = 64 // the kernel gives up when anything is renamed while it resolves ".."
 	for range attempts {
@@ -44,7 +44,7 @@ func (r Root) open(path string, follow bool) (fd int, err error) {
 	return openPath(int(r.Dir.Fd()), path, unix.O_NOFOLLOW, inRoot)
 }
 
-// Stat describes the file at path; with follow, what a symbolic link there leads to.
+// Stat describes the file at path. With follow, it describes the target of a symbolic link.
 func (r Root) Stat(path string, follow bool) (fs.FileInfo, error) {
 	fd, err := r.open(path, follow)
 	if err != nil {
@@ -55,7 +55,7 @@ func (r Root) Stat(path string, follow bool) (fs.FileInfo, error) {
 	return f.Stat()
 }
 
-// ReadFile returns the content of an ordinary file of at most limit bytes.
+// ReadFile returns the content of a regular file of at most limit bytes.
 func (r Root) ReadFile(path string, limit int64) ([]byte, error) {
 	fd, err := r.open(path, true)
 	if err != nil {
@@ -79,8 +79,8 @@ func (r Root) ReadFile(path string, limit int64) ([]byte, error) {
 
 var errOfKernel = errors.New("files of /proc and /sys are not copied")
 
-// ofKernel reports whether a file is an interface of the kernel. Through those, root of
-// the node would see and do more than the container may.
+// ofKernel reports whether a file is a kernel interface. Through such files, the node's root user
+// would have more access than the container is allowed.
 func ofKernel(fd int) bool {
 	var st unix.Statfs_t
 	if unix.Fstatfs(fd, &st) != nil {
@@ -93,8 +93,8 @@ func ofKernel(fd int) bool {
 	return false
 }
 
-// maxLinked bounds the files with several names that Pack remembers, as a container can
-// make any number. One that is forgotten is written again under its next name.
+// maxLinked limits the number of hard-linked files that Pack tracks, because a container can create
+// any number. A file that is no longer tracked is written again under its next name.
 const maxLinked = 16 << 10
 
 // Pack writes the file or directory at path as an archive in which it is called name.
@@ -136,8 +136,8 @@ func (r Root) Pack(w io.Writer, path, name string, follow bool) error {
 	return out.tar.Close()
 }
 
-// anchor begins the names in h with "./", as tar(1) does for the content of a directory.
-// "docker cp" renames that directory by replacing the dot.
+// anchor prefixes the names in h with "./", as tar(1) does for the contents of a directory. "docker
+// cp" renames that directory by replacing the dot.
 func anchor(h *tar.Header) {
 	if h.Name != "." && h.Name != "./" {
 		h.Name = "./" + h.Name

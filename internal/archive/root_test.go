@@ -90,7 +90,7 @@ func TestBrokenCopyLeavesTheOldFile(t *testing.T) {
 	}
 }
 
-// A container swaps a directory and a link to the node's files while both ways are copied
+// A container swaps a directory with a symlink to the node's files during copies in both directions
 // (CVE-2018-15664).
 func TestRootHoldsAgainstRenames(t *testing.T) {
 	outside := t.TempDir()

@@ -18,19 +18,19 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// UnpackOptions say how far an archive is trusted.
+// UnpackOptions specify how far an archive is trusted.
 type UnpackOptions struct {
-	// KeepOwners gives files the owners that the archive names.
+	// KeepOwners preserves the file owners recorded in the archive.
 	KeepOwners bool
-	// Confine is set for an archive that may be hostile. It is the one name that the
-	// archive may write to or below, or "." for any. Set-id bits are dropped then.
+	// Confine is set for an archive that may be hostile. It is the only name that the archive may
+	// write to or below, or "." for any name. Setuid and setgid bits are then dropped.
 	Confine string
 }
 
-// Unpack adds the files of an archive to a directory, and reads in to its end. Each file
-// appears whole or not at all. Directories that exist keep their attributes, and a file
-// and a directory never replace each other. Devices and extended attributes are left out.
-// No symbolic link below dir is followed: anybody may have put it there.
+// Unpack adds the files of an archive to a directory, and reads in to EOF. Each file appears
+// atomically. Existing directories keep their attributes, and a file and a directory never replace
+// each other. Devices and extended attributes are omitted. Symbolic links below dir are not
+// followed, because any process may have created them.
 func (r Root) Unpack(ctx context.Context, in io.Reader, dir string, opts UnpackOptions) error {
 	top, err := r.open(dir+"/", true)
 	if err != nil {
@@ -47,9 +47,9 @@ func (r Root) Unpack(ctx context.Context, in io.Reader, dir string, opts UnpackO
 type unpacker struct {
 	UnpackOptions
 	ids IDRange
-	top int // the directory that is unpacked into
-	// filling are the new directories above the current entry. They get their attributes
-	// when the archive leaves them: they may be read-only, and entries change their times.
+	top int // the destination directory
+	// filling holds the new directories above the current entry. Their attributes are set when the
+	// archive leaves them, because they may be read-only and new entries change their times.
 	filling []newDir
 	buf     []byte
 }
@@ -64,7 +64,7 @@ func within(name, dir string) bool {
 	return dir == "." || name == dir || strings.HasPrefix(name, dir+"/")
 }
 
-// allowed returns a name of the archive in its shortest form, if it may be used.
+// allowed returns the cleaned form of an archive name, or an error if the name is not allowed.
 func (u *unpacker) allowed(name string) (string, error) {
 	clean := path.Clean(name)
 	if !filepath.IsLocal(clean) || !within(clean, cmp.Or(u.Confine, ".")) {
@@ -89,7 +89,7 @@ func (u *unpacker) add(ctx context.Context, h *tar.Header, content io.Reader) er
 		return err
 	}
 	defer unix.Close(parent)
-	// What is at the name already is never opened: it may be a link, a device or a FIFO.
+	// Never open an existing file at the name: it may be a link, a device or a FIFO.
 	draft := ".muster-" + rand.Text()
 	defer func() { _ = unix.Unlinkat(parent, draft, 0) }()
 	if err := u.create(ctx, parent, draft, h, content); err != nil {
@@ -122,7 +122,7 @@ func (u *unpacker) openDir(name string) (fd int, err error) {
 	return fd, err
 }
 
-// ensureDir opens a directory, after making it and those above it if need be.
+// ensureDir opens a directory, creating it and its parents if necessary.
 func (u *unpacker) ensureDir(name string, mode uint32) (fd int, made bool, err error) {
 	if fd, err = u.openDir(name); !errors.Is(err, unix.ENOENT) || name == "." {
 		return fd, false, err
@@ -193,7 +193,7 @@ func (u *unpacker) link(first string, parent int, name string) error {
 	return unix.Linkat(from, path.Base(first), parent, name, 0)
 }
 
-// finish sets the attributes of a file that cannot be made and opened in one step.
+// finish sets the attributes of a file that cannot be created and opened in one step.
 func (u *unpacker) finish(parent int, name string, kind uint32, h *tar.Header) error {
 	fd, err := openPath(parent, name, unix.O_NOFOLLOW, 0)
 	if err != nil {

@@ -16,26 +16,26 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// entry is a file that is held by a descriptor, so that it stays the same file whatever
-// happens to its name.
+// entry is a file held by a descriptor, so it stays the same file even if its name changes.
 type entry struct {
 	name string // relative to the root, which is "."
 	fd   int    // O_PATH
 	stat unix.Stat_t
 }
 
-// handle is a path that leads to an open file itself, even if that is a symbolic link.
+// handle returns a path that refers to the open file itself, even if it is a symbolic link.
 func handle(fd int) string { return "/proc/self/fd/" + strconv.Itoa(fd) }
 
 func (e *entry) kind() uint32 { return e.stat.Mode & unix.S_IFMT }
 
-// unchangedSince reports whether the entry is a file with content that is older than t.
+// unchangedSince reports whether the entry is a nonempty regular file that last changed before t.
 func (e *entry) unchangedSince(t time.Time) bool {
 	return e.kind() == unix.S_IFREG && e.stat.Size > 0 && time.Unix(e.stat.Ctim.Unix()).Before(t)
 }
 
-// walk visits dir and everything in it, each directory before its entries, those of a small
-// one by name. It follows no link, and skips what disappears meanwhile.
+// walk visits dir and everything in it, each directory before its entries. The entries of a small
+// directory are visited in name order. It does not follow links, and skips files that disappear
+// during the walk.
 func walk(dir string, visit func(*entry) error) error {
 	if _, err := os.Lstat(dir); err != nil {
 		return err
@@ -44,7 +44,7 @@ func walk(dir string, visit func(*entry) error) error {
 }
 
 func walkAt(parent int, base, name string, visit func(*entry) error) error {
-	if len(name) >= unix.PathMax { // which also bounds the open descriptors
+	if len(name) >= unix.PathMax { // this also limits the open descriptors
 		return entryError(name, unix.ENAMETOOLONG)
 	}
 	fd, err := unix.Openat(parent, base, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
@@ -75,7 +75,7 @@ func walkFrom(fd int, name string, visit func(*entry) error) error {
 	return walkChildren(fd, name, visit)
 }
 
-// batchSize bounds the names of one directory that are in memory at a time.
+// batchSize limits how many names of one directory are in memory at a time.
 const batchSize = 256
 
 func walkChildren(fd int, name string, visit func(*entry) error) error {
@@ -99,7 +99,7 @@ func walkChildren(fd int, name string, visit func(*entry) error) error {
 	return entryError(name, err)
 }
 
-// entryError names the entry that err is about, and drops the node's own paths from it.
+// entryError adds the entry's name to err and removes the node's own paths from it.
 func entryError(name string, err error) error {
 	if e, ok := errors.AsType[*fs.PathError](err); ok {
 		err = e.Err

@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// Write writes dir as an archive. With the zero time that is an ordinary one; otherwise
-// files that have not changed since then only refer to what WriteBase wrote.
+// Write writes dir as an archive. If since is zero, the archive is an ordinary one. Otherwise,
+// files that have not changed since then are written as references to the output of WriteBase.
 func Write(w io.Writer, dir string, since time.Time) error {
 	out := newWriter(w)
 	return out.all(dir, func(e *entry) error {
@@ -59,7 +59,7 @@ const maxXattr = 64 << 10
 
 type writer struct {
 	tar   *tar.Writer
-	names map[string]string // by stamp, of files with several links
+	names map[string]string // first names of hard-linked files, by stamp
 	boot  []byte
 	buf   []byte
 }
@@ -68,8 +68,8 @@ func newWriter(w io.Writer) *writer {
 	return &writer{tar: tar.NewWriter(w), names: make(map[string]string), buf: make([]byte, maxXattr)}
 }
 
-// all ends the archive only if every entry was written, so that a part cannot pass for
-// the whole.
+// all writes the end marker only if every entry was written, so that a partial archive cannot be
+// mistaken for a complete one.
 func (w *writer) all(dir string, visit func(*entry) error) error {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
@@ -82,8 +82,8 @@ func (w *writer) all(dir string, visit func(*entry) error) error {
 	return w.tar.Close()
 }
 
-// stamp identifies the content of a file. It does not outlast the boot, as a power failure
-// can keep a write and lose its change time.
+// stamp identifies the content of a file. It is valid only until a reboot, because a power failure
+// can keep a write but lose its change time.
 func (w *writer) stamp(e *entry) string {
 	return fmt.Sprintf("%.8s-%x-%x-%x-%x", w.boot, e.stat.Dev, e.stat.Ino, e.stat.Ctim.Nano(), e.stat.Size)
 }
@@ -151,8 +151,8 @@ func (w *writer) xattrs(e *entry) (map[string]string, error) {
 	return records, nil
 }
 
-// put writes a header and as much content as it announces. A file that has shrunk
-// meanwhile is padded, as GNU tar does.
+// put writes a header and as much content as the header specifies. A file that has shrunk in the
+// meantime is padded, as GNU tar does.
 func (w *writer) put(h *tar.Header, e *entry) error {
 	if err := w.tar.WriteHeader(h); err != nil || h.Size == 0 {
 		return err

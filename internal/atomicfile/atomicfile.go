@@ -1,6 +1,6 @@
-// Package atomicfile replaces files so that a reader finds the old content or the
-// new, also after a crash. Once a function has returned nil, its effect survives a
-// power cut. Files are readable by their owner only.
+// Package atomicfile replaces files atomically: a reader sees either the old or the new content,
+// even after a crash. Once a function has returned nil, its effect survives a power failure. Files
+// are readable only by their owner.
 package atomicfile
 
 import (
@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// draftInfix stands between the name of a file and the random part of its draft's.
+// draftInfix separates the final name from the random suffix in a temporary file's name.
 const draftInfix = ".new-"
 
 // Write creates or replaces the file at path with data.
@@ -23,19 +23,19 @@ func Write(path string, data []byte) error {
 	})
 }
 
-// WriteFunc creates or replaces the file at path with what write writes. If write
-// fails, the file stays as it was.
+// WriteFunc creates or replaces the file at path with the output of write. If write fails, the file
+// is unchanged.
 func WriteFunc(path string, write func(io.Writer) error) error {
 	return publish(path, write, os.Rename)
 }
 
-// CreateFunc is WriteFunc for a file that must be new: otherwise its error is fs.ErrExist.
+// CreateFunc is like WriteFunc, but returns fs.ErrExist if the file exists.
 func CreateFunc(path string, write func(io.Writer) error) error {
 	return publish(path, write, renameToNew)
 }
 
 func renameToNew(draft, path string) error {
-	if os.Link(draft, path) == nil { // which, unlike a rename, replaces nothing
+	if os.Link(draft, path) == nil { // unlike a rename, a link never replaces a file
 		return os.Remove(draft)
 	}
 	if _, err := os.Lstat(path); err == nil {
@@ -67,14 +67,14 @@ func publish(path string, write func(io.Writer) error, rename func(draft, path s
 	return SyncDir(filepath.Dir(path))
 }
 
-// CutDraft returns the name of the file that a draft was to become, and other names as they are.
+// CutDraft returns the final name for a temporary file. Other names are returned unchanged.
 func CutDraft(name string) (final string, isDraft bool) {
 	final, _, isDraft = strings.Cut(name, draftInfix)
 	return final, isDraft
 }
 
-// RemoveDrafts removes what interrupted writes have left in dir. No write may be
-// under way there.
+// RemoveDrafts removes the temporary files that interrupted writes left in dir. No write may be in
+// progress there.
 func RemoveDrafts(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -88,7 +88,7 @@ func RemoveDrafts(dir string) error {
 	return err
 }
 
-// SyncDir makes the renames and removals in dir last. A missing dir is no error.
+// SyncDir makes the renames and removals in dir durable. A missing dir is not an error.
 func SyncDir(dir string) error {
 	d, err := os.Open(dir)
 	if errors.Is(err, fs.ErrNotExist) {

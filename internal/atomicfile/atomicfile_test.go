@@ -32,7 +32,7 @@ func TestFailedWriteLeavesTheOldFile(t *testing.T) {
 func TestCreateReplacesNothing(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "file")
-	err := atomicfile.CreateFunc(path, func(io.Writer) error { // somebody else is faster
+	err := atomicfile.CreateFunc(path, func(io.Writer) error { // another writer wins the race
 		return atomicfile.CreateFunc(path, func(w io.Writer) error {
 			_, err := io.WriteString(w, "first")
 			return err

@@ -1,5 +1,5 @@
-// Package boltfile opens bbolt files that may have been damaged, and tells
-// damage from other trouble.
+// Package boltfile opens bbolt files that may be corrupt, and distinguishes corruption from other
+// errors.
 package boltfile
 
 import (
@@ -16,7 +16,7 @@ import (
 	berrors "go.etcd.io/bbolt/errors"
 )
 
-// lockTimeout is how long another daemon may take to let go of a file.
+// lockTimeout is how long to wait for another daemon to unlock a file.
 const lockTimeout = 2 * time.Second
 
 // Open checks the file at path and opens it, or creates one. Errors are those
@@ -25,8 +25,7 @@ func Open(path string) (*bbolt.DB, error) {
 	if err := readThrough(path); err != nil {
 		return nil, Explain(path, err)
 	}
-	// The list of free pages is found by a scan at the start instead of being written
-	// with every change.
+	// The freelist is rebuilt by a scan at startup instead of being written with every change.
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockTimeout, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType})
 	if err != nil {
 		return nil, Explain(path, err)
@@ -34,14 +33,13 @@ func Open(path string) (*bbolt.DB, error) {
 	return db, nil
 }
 
-// readThrough checks the file at path before it is used; one that is empty
-// or not there is fine. Bolt trusts what it has mapped: a page that is gone or
-// garbled would end the process, in a goroutine where nothing can be done
-// about it.
+// readThrough checks the file at path before it is used. An empty or missing file is valid. Bolt
+// trusts its memory mapping, so a missing or corrupt page would crash the process, in a goroutine
+// where we cannot recover.
 func readThrough(path string) (err error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && info.Size() == 0) {
-		return nil // a new one
+		return nil // a new file
 	} else if err != nil {
 		return err
 	}
@@ -71,11 +69,9 @@ func readThrough(path string) (err error) {
 	})
 }
 
-// Explain says what is wrong with a file that could not be opened. It is
-// FailedPrecondition when another daemon uses it, and the system's own error
-// when the system refused, as it does without permission or on a disk that
-// fails. Anything else is DataLoss: then the error's text is
-// "PATH is damaged (WHY): data loss", and the caller says what can be done.
+// Explain classifies an error from opening a file. It returns FailedPrecondition if another daemon
+// is using the file. It wraps system errors, such as a permission or disk error. Anything else is
+// DataLoss, with the text "PATH is damaged (WHY): data loss"; the caller adds the remedy.
 func Explain(path string, err error) error {
 	_, system := errors.AsType[syscall.Errno](err)
 	switch {

@@ -8,8 +8,8 @@ import (
 	"io"
 )
 
-// The layout of bolt's pages (format 2; go.etcd.io/bbolt/internal/common), in the byte
-// order of the machine. A header is followed by elements, which point at keys and values.
+// The layout of bolt's pages (format 2; go.etcd.io/bbolt/internal/common), in host byte order. A
+// header is followed by elements, which point at keys and values.
 const (
 	pageHeader   = 16 // id uint64, flags uint16, count uint16, overflow uint32
 	elementSize  = 16 // branch: pos, key size uint32, page uint64; leaf: flags, pos, key size, value size uint32
@@ -19,16 +19,16 @@ const (
 	bucketFlag   = 1
 )
 
-// tree checks the pages of a file. Bolt's own check cannot be used for that: it follows
-// what it reads unchecked, so one flipped bit can make it crash or fill the memory.
+// tree checks the pages of a file. Bolt's own check is unsuitable: it follows references without
+// validating them, so one flipped bit can make it crash or exhaust memory.
 type tree struct {
 	file     io.ReaderAt
 	pageSize uint64
 	seen     []bool // by page id
 }
 
-// check checks a page and all below it. Its keys must be at least low, and below high
-// unless that is nil.
+// check checks a page and its descendants. Its keys must be at least low, and less than high unless
+// high is nil.
 func (t *tree) check(id uint64, low, high []byte) error {
 	page, err := t.read(id)
 	if err == nil {
@@ -40,7 +40,7 @@ func (t *tree) check(id uint64, low, high []byte) error {
 	return nil
 }
 
-// read returns a page with those that it overflows into.
+// read returns a page together with its overflow pages.
 func (t *tree) read(id uint64) ([]byte, error) {
 	if id >= uint64(len(t.seen)) {
 		return nil, errors.New("it is beyond the end of the file")
@@ -99,7 +99,7 @@ func (t *tree) checkBucket(value []byte) error {
 	return t.checkElements(value[bucketHeader:], nil, nil)
 }
 
-// element leads to a child page, or has a value, which may be a bucket.
+// element either points to a child page or has a value, which may be a bucket.
 type element struct {
 	key, value     []byte
 	child          uint64

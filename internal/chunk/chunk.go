@@ -7,11 +7,11 @@ import (
 	"slices"
 )
 
-// maxSize is the most that one message carries.
+// maxSize is the maximum payload of one message.
 const maxSize = 256 << 10
 
-// Send calls write, and passes what that writes to send, a message's worth at a time.
-// send may keep its argument.
+// Send calls write and passes its output to send, one message at a time. send may retain its
+// argument.
 func Send(send func(data []byte) error, write func(io.Writer) error) error {
 	w := bufio.NewWriterSize(Writer(send), maxSize)
 	if err := write(w); err != nil {
@@ -20,7 +20,7 @@ func Send(send func(data []byte) error, write func(io.Writer) error) error {
 	return w.Flush()
 }
 
-// Copy is Send for all that r holds.
+// Copy is like Send for the contents of r.
 func Copy(send func(data []byte) error, r io.Reader) error {
 	return Send(send, func(w io.Writer) error {
 		_, err := io.Copy(w, r)
@@ -28,7 +28,7 @@ func Copy(send func(data []byte) error, r io.Reader) error {
 	})
 }
 
-// Writer sends what is written to it at once. The function may keep its argument.
+// Writer sends each write immediately. The function may retain its argument.
 type Writer func([]byte) error
 
 func (send Writer) Write(p []byte) (n int, err error) {
@@ -44,8 +44,8 @@ func (send Writer) Write(p []byte) (n int, err error) {
 // Message has a piece of the stream.
 type Message interface{ GetData() []byte }
 
-// Receive returns a reader of the data in the messages that recv returns. It ends with
-// the first error of recv.
+// Receive returns a reader of the data in the messages that recv returns. Reading ends with the
+// first error from recv.
 func Receive[M Message](recv func() (M, error)) io.Reader { return &receiver[M]{recv: recv} }
 
 type receiver[M Message] struct {

@@ -1,4 +1,4 @@
-// Package goldentest compares what a test got with a golden file.
+// Package goldentest compares test output with a golden file.
 package goldentest
 
 import (
@@ -12,8 +12,8 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-// Compare fails the test where got is not what is in testdata/NAME of its
-// package. With -update it is written there first.
+// Compare fails the test if got differs from testdata/NAME in the test's package. With -update, it
+// first writes got to that file.
 func Compare(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", name)

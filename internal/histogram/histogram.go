@@ -1,5 +1,5 @@
-// Package histogram counts how long operations take. With it the parts of a node
-// measure themselves without knowing a metrics library or a registry.
+// Package histogram records how long operations take. It lets a node's components measure
+// themselves without depending on a metrics library or a registry.
 package histogram
 
 import (
@@ -13,11 +13,11 @@ const Buckets = 16
 // Bound is the upper bound of bucket i: 250 µs for the first, doubling up to 8.192 s.
 func Bound(i int) time.Duration { return 250 * time.Microsecond << i }
 
-// Counts is a histogram at one moment.
+// Counts is a snapshot of a histogram.
 type Counts struct {
 	// AtMost[i] is how many operations took no longer than Bound(i).
 	AtMost [Buckets]uint64
-	// Count and Sum are of all operations.
+	// Count and Sum cover all operations.
 	Count uint64
 	Sum   time.Duration
 }
@@ -28,7 +28,7 @@ type Histogram struct {
 	counts Counts
 }
 
-// Since counts an operation that began then and ends now.
+// Since records an operation that started at began and ends now.
 func (h *Histogram) Since(began time.Time) {
 	took := time.Since(began)
 	h.mu.Lock()
@@ -40,7 +40,7 @@ func (h *Histogram) Since(began time.Time) {
 	}
 }
 
-// Counts returns what was counted so far.
+// Counts returns a snapshot of the histogram.
 func (h *Histogram) Counts() Counts {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package https makes HTTP clients for servers that are not ours, such as an identity
-// provider: they speak TLS only, and bound how long an answer takes and how large it is.
+// Package https creates HTTP clients for third-party servers, such as an identity provider. The
+// clients use only TLS, and limit the duration and size of a response.
 package https
 
 import (
@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-// maxAnswer bounds the header of an answer, and its body, in bytes.
+// maxAnswer limits the response header and the response body, in bytes each.
 const maxAnswer = 256 << 10
 
-// Dial opens a connection; nil is the machine's network.
+// Dial opens a connection; nil selects the host's network.
 type Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// NewClient returns a client that verifies servers by the PEM certificates in ca, or by the
-// system's if that is empty. It uses the proxy that HTTPS_PROXY names, and keeps no connection.
+// NewClient returns a client that verifies servers against the PEM certificates in ca, or against
+// the system roots if ca is empty. It uses the proxy in HTTPS_PROXY and does not reuse connections.
 func NewClient(ca []byte, dial Dial, timeout time.Duration) *http.Client {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if len(ca) > 0 {
@@ -34,7 +34,7 @@ func NewClient(ca []byte, dial Dial, timeout time.Duration) *http.Client {
 
 type transport struct{ next *http.Transport }
 
-// RoundTrip implements [http.RoundTripper]. It also sees where redirects lead.
+// RoundTrip implements [http.RoundTripper]. It is also called for each redirect.
 func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.URL.Scheme != "https" {
 		if r.Body != nil {

@@ -1,6 +1,5 @@
-// Package metric exports to Prometheus values that are kept elsewhere. A family is
-// declared where its values are read, at each scrape, so a series goes with the
-// object that it is about.
+// Package metric exports values that are stored elsewhere to Prometheus. A family is declared where
+// its values are read, at each scrape, so a series disappears with the object that it describes.
 package metric
 
 import (
@@ -16,13 +15,14 @@ const MaxObjects = 1000
 // Collector is a prometheus.Collector whose families may differ from scrape to scrape.
 type Collector func(Out)
 
-// Describe implements prometheus.Collector, as what the library calls an unchecked one.
+// Describe implements prometheus.Collector. It sends nothing, which makes this an unchecked
+// collector.
 func (Collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
 func (c Collector) Collect(out chan<- prometheus.Metric) { c(out) }
 
-// Out takes the series of one scrape.
+// Out receives the series of one scrape.
 type Out chan<- prometheus.Metric
 
 // Family is the series of one name.
@@ -61,7 +61,7 @@ func (o Out) Histogram(name, help string, c histogram.Counts) {
 	o <- prometheus.MustNewConstHistogram(prometheus.NewDesc(name, help, nil, nil), c.Count, c.Sum.Seconds(), buckets)
 }
 
-// Limit returns the first MaxObjects of a kind, and exports how many it left out.
+// Limit returns the first MaxObjects objects of a kind, and exports how many it omitted.
 func Limit[T any](o Out, kind string, all []T) []T {
 	kept := all[:min(len(all), MaxObjects)]
 	o.Gauge("muster_metrics_omitted", "Objects without series because there are too many of their kind.", "kind").

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// Check returns why an address cannot be a node's advertised or data-path address in any
-// cluster. A loopback address passes: see [CheckShared].
+// Check returns an error if an address cannot be a node's advertised or data-path address in any
+// cluster. A loopback address passes; see [CheckShared].
 func Check(a netip.Addr) error {
 	switch a = a.Unmap(); {
 	case !a.IsValid() || a.Zone() != "":
@@ -25,7 +25,7 @@ func Check(a netip.Addr) error {
 	return nil
 }
 
-// CheckShared returns why an address cannot be the data-path address of a node in a cluster
+// CheckShared returns an error if an address cannot be the data-path address of a node in a cluster
 // that has other nodes.
 func CheckShared(a netip.Addr) error {
 	if a.IsLoopback() {
@@ -34,8 +34,8 @@ func CheckShared(a netip.Addr) error {
 	return Check(a)
 }
 
-// CheckAmong returns why a node cannot register with a data-path address in a cluster of
-// these nodes. Nodes that are down do not count.
+// CheckAmong returns an error if a node cannot register with a data-path address in a cluster of
+// these nodes. Nodes that are down are ignored.
 func CheckAmong(nodes iter.Seq[*clusterpb.Node], nodeID string, a netip.Addr) error {
 	if err := Check(a); err != nil {
 		return err
@@ -55,7 +55,8 @@ func CheckAmong(nodes iter.Seq[*clusterpb.Node], nodeID string, a netip.Addr) er
 	return nil
 }
 
-// CheckJoinable returns why no node can join a cluster of these nodes, whatever its address.
+// CheckJoinable returns an error if no node can join a cluster of these nodes, regardless of its
+// address.
 func CheckJoinable(nodes iter.Seq[*clusterpb.Node]) error {
 	for n := range nodes {
 		if err := admitsOthers(n); err != nil {

@@ -5,11 +5,10 @@ import (
 	"time"
 )
 
-// maxSources bounds the memory of Failures. Further sources are not counted.
+// maxSources limits the memory used by Failures. Additional sources are not counted.
 const maxSources = 4096
 
-// Failures bounds how often each source may fail in a period. It is safe for use by
-// several goroutines.
+// Failures limits how often each source may fail in a period. It is safe for concurrent use.
 type Failures struct {
 	limit  int
 	period time.Duration
@@ -32,7 +31,7 @@ func (f *Failures) Allow(source string, now time.Time) bool {
 	return f.failed[source] < f.limit
 }
 
-// Count notes that the source has failed.
+// Count records a failure of the source.
 func (f *Failures) Count(source string, now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

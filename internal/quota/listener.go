@@ -5,8 +5,8 @@ import (
 	"net"
 )
 
-// Listener returns a listener that closes the connections of l beyond so many open ones
-// in all, and from each address.
+// Listener wraps l with a limit on open connections, in total and per source address. Connections
+// beyond a limit are closed.
 func Listener(l net.Listener, total, each int) net.Listener {
 	return limitedListener{l, New(total, each)}
 }
@@ -41,7 +41,7 @@ func (c *countedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// CloseWrite closes the sending side, if the connection can do that.
+// CloseWrite closes the sending side, if the connection supports that.
 func (c *countedConn) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()

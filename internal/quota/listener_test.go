@@ -7,7 +7,7 @@ import (
 	"github.com/muster/muster/internal/quota"
 )
 
-// backlog has so many connections waiting, all from one address.
+// backlog is a listener with a number of pending connections, all from one address.
 type backlog struct {
 	net.Listener
 	left int

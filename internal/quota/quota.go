@@ -1,5 +1,5 @@
-// Package quota bounds how many of something there are, in all and for each
-// source: one that takes too many must not take those of others.
+// Package quota limits the use of a resource, in total and per source, so that one source cannot
+// starve the others.
 package quota
 
 import (
@@ -7,7 +7,7 @@ import (
 	"sync"
 )
 
-// Quota bounds how many there are. It is safe for use by several goroutines.
+// Quota limits the number of units in use. It is safe for concurrent use.
 type Quota struct {
 	total, each int
 
@@ -16,13 +16,13 @@ type Quota struct {
 	source map[string]int
 }
 
-// New returns a quota of so many in all, and for each source.
+// New returns a quota with the given total and per-source limits.
 func New(total, each int) *Quota {
 	return &Quota{total: total, each: each, source: make(map[string]int)}
 }
 
-// Take takes one for a source, unless there is none left. It is given back by
-// release, which may be called more than once.
+// Take acquires one unit for a source, unless a limit is reached. release frees the unit and is
+// idempotent.
 func (q *Quota) Take(source string) (release func(), ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -43,7 +43,7 @@ func (q *Quota) give(source string) {
 	}
 }
 
-// Source is who a connection counts for: an address without its port.
+// Source returns the quota key of a connection: its remote address without the port.
 func Source(conn net.Conn) string {
 	addr := conn.RemoteAddr().String()
 	if host, _, err := net.SplitHostPort(addr); err == nil {

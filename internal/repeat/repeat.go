@@ -1,4 +1,4 @@
-// Package repeat keeps what is said again and again from filling logs.
+// Package repeat keeps repeated messages from flooding the logs.
 package repeat
 
 import (
@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// Every is how long something is not said again.
+// Every is how long repeats of a message are suppressed.
 const Every = 10 * time.Second
 
-// most is how many different things are said in Every: who makes others up must
-// not fill a log either.
+// most is the number of distinct messages allowed per Every, so that a client that varies its
+// messages cannot flood the log either.
 const most = 1000
 
-// Filter lets what repeats pass once in Every. Its zero value is ready, and it is
-// safe for use by several goroutines.
+// Filter passes a repeated message once per Every. Its zero value is ready to use, and it is safe
+// for concurrent use.
 type Filter struct {
 	mu   sync.Mutex
 	said map[string]*said
@@ -25,8 +25,8 @@ type said struct {
 	skipped int
 }
 
-// Pass reports whether what key stands for is to be said now, and how often it
-// was not since it was said last.
+// Pass reports whether the message identified by key should be logged now, and how many times it
+// was suppressed since it was last logged.
 func (f *Filter) Pass(key string) (skipped int, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

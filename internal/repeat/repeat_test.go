@@ -24,7 +24,8 @@ func TestPass(t *testing.T) {
 	})
 }
 
-// TestPassOfMadeUpThings: there are no more lines for more keys.
+// TestPassOfMadeUpThings checks that the number of lines is capped regardless of the number of
+// keys.
 func TestPassOfMadeUpThings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var f Filter

@@ -1,6 +1,6 @@
-// Package s3 puts, lists and deletes objects on a server that speaks Amazon S3's protocol:
-// https://docs.aws.amazon.com/AmazonS3/latest/API/. Three requests do not justify an SDK
-// in the binary; only their signatures are left to Amazon's library.
+// Package s3 puts, lists and deletes objects on a server that implements the Amazon S3 protocol:
+// https://docs.aws.amazon.com/AmazonS3/latest/API/. Three requests do not justify an SDK in the
+// binary; only request signing uses Amazon's library.
 package s3
 
 import (
@@ -25,15 +25,16 @@ import (
 )
 
 const (
-	// maxAnswer bounds one answer, in bytes: a page has up to 1,000 keys of 1 KiB.
+	// maxAnswer limits one response, in bytes: a page has up to 1,000 keys of 1 KiB.
 	maxAnswer = 4 << 20
-	// maxPages and maxObjects bound a listing.
+	// maxPages and maxObjects limit a listing.
 	maxPages, maxObjects = 1000, 100_000
 )
 
-// Bucket is one bucket of a server. Calls are bounded by their contexts and not repeated.
+// Bucket is one bucket on a server. Calls are limited by their contexts and are not retried.
 type Bucket struct {
-	// Transport makes the requests. Redirects are not followed: the signature is for one host.
+	// Transport sends the requests. Redirects are not followed, because a signature is valid for one
+	// host.
 	Transport http.RoundTripper
 	// Endpoint is SCHEME://HOST[:PORT], or empty for Amazon. Region is us-east-1 when empty.
 	Endpoint, Region string
@@ -47,13 +48,13 @@ type Object struct {
 	Size int64
 }
 
-// Put stores an object wholly or not at all. Keys must need no escaping in a URL.
+// Put stores an object atomically. Keys must not need URL escaping.
 func (b Bucket) Put(ctx context.Context, key string, data []byte) error {
 	_, err := b.do(ctx, http.MethodPut, key, nil, data)
 	return err
 }
 
-// Delete removes an object. One that is missing is no error.
+// Delete removes an object. A missing object is not an error.
 func (b Bucket) Delete(ctx context.Context, key string) error {
 	_, err := b.do(ctx, http.MethodDelete, key, nil, nil)
 	if r, ok := errors.AsType[*refusal](err); ok && r.Code == "NoSuchKey" {
@@ -89,8 +90,8 @@ func (b Bucket) List(ctx context.Context, prefix string) (objects []Object, err 
 
 func (b Bucket) region() string { return cmp.Or(b.Region, "us-east-1") }
 
-// url puts the bucket into the path, which every other server understands. Amazon prefers it
-// in the host, where its certificate covers no name with a dot.
+// url uses path-style addressing for custom endpoints, which all other servers support. Amazon
+// prefers the bucket in the hostname, but its certificate does not cover bucket names with a dot.
 func (b Bucket) url(key string) string {
 	switch {
 	case b.Endpoint != "":
@@ -101,13 +102,13 @@ func (b Bucket) url(key string) string {
 	return "https://" + b.Name + ".s3." + b.region() + ".amazonaws.com/" + key
 }
 
-// do makes a request and returns the body of a successful answer.
+// do sends a request and returns the body of a successful response.
 func (b Bucket) do(ctx context.Context, method, key string, query url.Values, body []byte) ([]byte, error) {
 	request, err := http.NewRequestWithContext(ctx, method, b.url(key), bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
-	request.URL.RawQuery = strings.ReplaceAll(query.Encode(), "+", "%20") // as it is signed
+	request.URL.RawQuery = strings.ReplaceAll(query.Encode(), "+", "%20") // match the encoding that is signed
 	if err := b.sign(request, body); err != nil {
 		return nil, fmt.Errorf("sign the request: %w", err)
 	}
@@ -119,7 +120,7 @@ func (b Bucket) do(ctx context.Context, method, key string, query url.Values, bo
 	answer, err := io.ReadAll(io.LimitReader(response.Body, maxAnswer))
 	if response.StatusCode/100 != 2 {
 		r := &refusal{host: request.URL.Host, status: response.StatusCode}
-		_ = xml.Unmarshal(answer, r) // a proxy says it otherwise, and the status must do
+		_ = xml.Unmarshal(answer, r) // a proxy uses another format; the status is then enough
 		return nil, r
 	}
 	if err != nil {
@@ -145,7 +146,7 @@ type allHeaders struct{}
 // IsSigned implements v4.SignedHeaderRules.
 func (allHeaders) IsSigned(string) bool { return true }
 
-// refusal is an answer other than success.
+// refusal is an error response.
 type refusal struct {
 	host          string
 	status        int

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// server answers without a network.
+// server serves requests without a network.
 type server http.HandlerFunc
 
 func (s server) RoundTrip(r *http.Request) (*http.Response, error) {

@@ -1,8 +1,8 @@
-// Package seal encrypts and authenticates what a node keeps on its disk: records with
-// XChaCha20-Poly1305, streams in the format of age (https://age-encryption.org/v1).
+// Package seal encrypts and authenticates the data that a node stores on disk: records with
+// XChaCha20-Poly1305, and streams in the age format (https://age-encryption.org/v1).
 //
-// Everything is sealed for a place, such as the key of a record in a database, and
-// opens only there. All errors about what was read are of kind DataLoss.
+// All data is sealed for a place, such as the key of a database record, and can be opened only with
+// that place. All errors about the data read are of kind DataLoss.
 package seal
 
 import (
@@ -16,11 +16,11 @@ import (
 	"golang.org/x/crypto/chacha20poly1305"
 )
 
-// A record is: marker, id of the key, nonce, cipher text with its tag. The nonce is
-// random, because raft writes an index more than once, and long enough never to repeat.
+// A record consists of the marker, the key ID, the nonce, and the ciphertext with its tag. The
+// nonce is random, because raft writes an index more than once, and is long enough never to repeat.
 const (
-	// marker begins no valid msgpack, so a version of muster that knows no sealing
-	// cannot mistake a sealed log entry for a clear one.
+	// marker cannot start valid msgpack, so a muster version without sealing cannot mistake a sealed
+	// log entry for a plaintext one.
 	marker     = 0xc1
 	idSize     = 8
 	headerSize = 1 + idSize
@@ -30,14 +30,14 @@ const (
 // KeySize is the length of a key's secret, in bytes.
 const KeySize = chacha20poly1305.KeySize
 
-// Why something does not open.
+// Errors for data that cannot be opened.
 var (
 	ErrDamaged    = errdefs.ErrDataLoss.WithMessage("it was changed after it was written")
 	ErrUnknownKey = errdefs.ErrDataLoss.WithMessage("it is sealed with a data key that this node does not have")
 	ErrNotSealed  = errdefs.ErrDataLoss.WithMessage("it should be sealed and is not")
 )
 
-// Key seals and opens. A nil Key stands for clear text: it passes data through.
+// Key seals and opens data. A nil Key means plaintext: it passes data through.
 type Key struct {
 	secret [KeySize]byte
 	header []byte
@@ -53,12 +53,12 @@ func NewKey() *Key {
 
 // KeyOf returns the key with that secret.
 func KeyOf(secret [KeySize]byte) *Key {
-	aead, _ := chacha20poly1305.NewX(secret[:]) // fails for another length only
+	aead, _ := chacha20poly1305.NewX(secret[:]) // fails only for a wrong length
 	id := sha256.Sum256(append([]byte("muster key id\x00"), secret[:]...))
 	return &Key{secret: secret, header: append([]byte{marker}, id[:idSize]...), aead: aead}
 }
 
-// Secret returns what [KeyOf] makes the key from; nil for clear text.
+// Secret returns the secret from which [KeyOf] recreates the key; nil for plaintext.
 func (k *Key) Secret() []byte {
 	if k == nil {
 		return nil
@@ -74,7 +74,7 @@ func (k *Key) Equal(other *Key) bool {
 	return k == other || k != nil && other != nil && k.secret == other.secret
 }
 
-// Seal returns the record that holds data at a place.
+// Seal encrypts data into a record that is bound to place.
 func (k *Key) Seal(place string, data []byte) []byte {
 	if k == nil {
 		return data
@@ -86,7 +86,7 @@ func (k *Key) Seal(place string, data []byte) []byte {
 	return k.aead.Seal(record, nonce, data, []byte(place))
 }
 
-// Open returns the data of a record found at a place, in memory of its own.
+// Open returns the data of a record that was read from place. The result is newly allocated.
 func (k *Key) Open(place string, record []byte) ([]byte, error) {
 	if k == nil {
 		return slices.Clone(record), nil

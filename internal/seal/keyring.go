@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 )
 
-// Keyring holds a node's data keys: the current one and, until all files are sealed
-// with that, earlier ones. A nil Key among them admits files in clear text, and is all
-// that a nil or zero Keyring holds. It is safe for concurrent use.
+// Keyring holds a node's data keys: the current key and, until all files are sealed with it,
+// earlier keys. A nil Key among them allows plaintext files. A nil or zero Keyring holds only the
+// nil Key. It is safe for concurrent use.
 type Keyring struct{ keys atomic.Pointer[[]*Key] }
 
 // NewKeyring returns a keyring with those keys.
@@ -35,7 +35,7 @@ func (r *Keyring) all() []*Key {
 // Current returns the key that new files are sealed with.
 func (r *Keyring) Current() *Key { return r.all()[0] }
 
-// AdmitClear returns [ErrNotSealed] unless files may be in clear text.
+// AdmitClear returns [ErrNotSealed] unless plaintext files are allowed.
 func (r *Keyring) AdmitClear() error {
 	if slices.Contains(r.all(), nil) {
 		return nil
@@ -43,7 +43,7 @@ func (r *Keyring) AdmitClear() error {
 	return ErrNotSealed
 }
 
-// Open opens a sealed record, and tells with which key.
+// Open opens a sealed record and returns the key that it used.
 func (r *Keyring) Open(place string, record []byte) ([]byte, *Key, error) {
 	for _, k := range r.all() {
 		if k != nil && bytes.HasPrefix(record, k.header) {

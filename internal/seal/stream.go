@@ -29,8 +29,8 @@ type clearStream struct{ io.Writer }
 // Close implements io.Closer.
 func (clearStream) Close() error { return nil }
 
-// OpenStream returns the content of a stream of size bytes, and the key that it is sealed
-// with. A stream that was cut off is refused here; other damage when it is read.
+// OpenStream returns the content of a stream of size bytes, and the key that it is sealed with. It
+// rejects a truncated stream; other corruption is detected during reading.
 func (r *Keyring) OpenStream(place string, from io.ReaderAt, size int64) (*io.SectionReader, *Key, error) {
 	magic := make([]byte, len(streamMagic))
 	if _, err := from.ReadAt(magic, 0); err != nil && !errors.Is(err, io.EOF) {
@@ -47,7 +47,7 @@ func (r *Keyring) OpenStream(place string, from io.ReaderAt, size int64) (*io.Se
 	return io.NewSectionReader(explained{content}, 0, size), id.used, nil
 }
 
-// explain makes what age has against a stream an ErrDamaged.
+// explain converts age's errors about a stream to ErrDamaged.
 func explain(err error) error {
 	_, system := errors.AsType[*fs.PathError](err)
 	if system || errors.Is(err, ErrUnknownKey) || errors.Is(err, ErrDamaged) {

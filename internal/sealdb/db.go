@@ -1,6 +1,6 @@
-// Package sealdb is a bbolt database whose values are sealed, each for its bucket and
-// key. Names of buckets and keys stay readable. A file is sealed with one key
-// throughout; without one it is a plain bbolt file.
+// Package sealdb is a bbolt database with sealed values, each bound to its bucket and key. Bucket
+// names and keys stay readable. A whole file is sealed with one data key; without a data key it is
+// a plain bbolt file.
 package sealdb
 
 import (
@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/internal/seal"
 )
 
-// batchDelay is how long [DB.Batch] waits for others to share a sync with.
+// batchDelay is how long [DB.Batch] waits for other calls to share a sync.
 const batchDelay = 2 * time.Millisecond
 
 // DB is an open database.
@@ -32,8 +32,8 @@ type file struct {
 	key  *seal.Key
 }
 
-// Open opens the file at path and verifies all of it, or creates one. Errors are those
-// of [boltfile.Explain].
+// Open opens and fully verifies the file at path, or creates it. It returns the errors of
+// [boltfile.Explain].
 func Open(path string, keys *seal.Keyring) (*DB, error) {
 	f, err := openFile(path, keys)
 	if err != nil {
@@ -60,7 +60,7 @@ func openFile(path string, keys *seal.Keyring) (*file, error) {
 	return f, nil
 }
 
-// verify finds the file's key, and checks that each record opens and none is missing.
+// verify finds the file's key, and checks that every record can be opened and none is missing.
 func (f *file) verify(bolt *bbolt.Tx, keys *seal.Keyring) (err error) {
 	if name, _ := bolt.Cursor().First(); name == nil {
 		if bolt.ID() > 1 && keys.AdmitClear() != nil { // a new file has the id 1
@@ -90,16 +90,16 @@ func (f *file) verify(bolt *bbolt.Tx, keys *seal.Keyring) (err error) {
 // Close closes the file.
 func (db *DB) Close() error { return db.file.Load().bolt.Close() }
 
-// View runs do in a transaction that reads.
+// View runs do in a read-only transaction.
 func (db *DB) View(do func(*Tx) error) error { return db.transact((*bbolt.DB).View, do) }
 
-// Update runs do in a transaction that writes, and returns once that is on disk.
+// Update runs do in a read-write transaction, and returns once it is on disk.
 func (db *DB) Update(do func(*Tx) error) error { return db.transact((*bbolt.DB).Update, do) }
 
-// Batch is Update that shares one sync with concurrent calls. It may call do repeatedly.
+// Batch is like Update, but shares one sync with concurrent calls. It may call do repeatedly.
 func (db *DB) Batch(do func(*Tx) error) error { return db.transact((*bbolt.DB).Batch, do) }
 
-// transact starts over if Reseal replaced the file before the transaction began.
+// transact retries if Reseal replaced the file before the transaction began.
 func (db *DB) transact(begin func(*bbolt.DB, func(*bbolt.Tx) error) error, do func(*Tx) error) error {
 	for {
 		f := db.file.Load()

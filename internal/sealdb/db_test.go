@@ -39,7 +39,7 @@ func filled(t testing.TB, keys *seal.Keyring) *DB {
 	return db
 }
 
-// content opens a file and returns all of it.
+// content opens a file and returns all of its records.
 func content(path string, keys *seal.Keyring) (map[string]string, error) {
 	db, err := Open(path, keys)
 	if err != nil {
@@ -116,8 +116,8 @@ func TestTamperingIsRefused(t *testing.T) {
 	}
 }
 
-// A flipped byte is refused or does not matter. The two meta pages are left out: bolt
-// takes a damaged one for a write that was not finished.
+// A flipped byte is either detected or has no effect. The two meta pages are excluded because bolt
+// treats a damaged meta page as an incomplete write.
 func FuzzFlippedByte(f *testing.F) {
 	keys, page := seal.NewKeyring(seal.NewKey()), os.Getpagesize()
 	db := filled(f, keys)

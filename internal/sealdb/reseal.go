@@ -14,16 +14,16 @@ import (
 // copyBytes is how much of a file Reseal holds in memory at a time.
 const copyBytes = 8 << 20
 
-// Reseal seals the database with the current key, unless it is already. It copies the
-// records to a new file, because bolt's free pages keep what was overwritten. Writes wait
-// meanwhile, reads do not. A failure or a crash leaves the old file or the new one. It
-// must not run concurrently with itself or with Close.
+// Reseal seals the database with the current key, unless it already uses that key. It copies the
+// records to a new file, because bolt's free pages retain overwritten data. It blocks writes, but
+// not reads. A failure or a crash leaves either the old or the new file. It must not run
+// concurrently with itself or with Close.
 func (db *DB) Reseal() error {
 	old := db.file.Load()
 	if old.key.Equal(db.keys.Current()) {
 		return atomicfile.SyncDir(filepath.Dir(db.path)) // in case that failed last time
 	}
-	tx, err := old.bolt.Begin(true) // keeps writers out
+	tx, err := old.bolt.Begin(true) // blocks other writers
 	if err == nil {
 		err = errors.Join(db.replace(&Tx{bolt: tx, key: old.key}), tx.Rollback())
 	}
@@ -38,9 +38,9 @@ func (db *DB) Reseal() error {
 
 func (db *DB) draft() string { return db.path + ".resealing" }
 
-// replace puts a copy of from in the place of the file.
+// replace replaces the file with a copy of from.
 func (db *DB) replace(from *Tx) error {
-	defer os.Remove(db.draft()) // still there only after a failure
+	defer os.Remove(db.draft()) // exists only after a failure
 	next, err := openFile(db.draft(), db.keys)
 	if err != nil {
 		return err
@@ -51,7 +51,7 @@ func (db *DB) replace(from *Tx) error {
 	if err != nil {
 		return errors.Join(err, next.bolt.Close())
 	}
-	defer db.file.Store(next) // writes go on only once the rename is on disk
+	defer db.file.Store(next) // writes resume only once the rename is on disk
 	return atomicfile.SyncDir(filepath.Dir(db.path))
 }
 

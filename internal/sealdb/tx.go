@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/internal/seal"
 )
 
-// A sealed file has a manifest: the number of its other records. A seal shows that a
-// record was changed, but not that one is gone.
+// A sealed file has a manifest that stores the number of its other records. A seal detects a
+// modified record, but not a missing one.
 const (
 	manifestBucket = "seal"
 	countKey       = "records"
@@ -20,7 +20,7 @@ const (
 type Tx struct {
 	bolt  *bbolt.Tx
 	key   *seal.Key
-	added int64 // records, less those deleted
+	added int64 // records added minus records deleted
 }
 
 func place(bucket, key string) string { return bucket + "\x00" + key }
@@ -122,7 +122,7 @@ func (tx *Tx) count() (int64, error) {
 	return n, err
 }
 
-// saveCount brings the manifest up to date. It is the last thing that a transaction does.
+// saveCount updates the manifest. It is the last step of a transaction.
 func (tx *Tx) saveCount() error {
 	if tx.key == nil {
 		return nil

@@ -1,6 +1,6 @@
-// Package sharded is an immutable map for large tables of which little changes
-// at a time. A map shares all but the changed shards with the one it was made of,
-// so both making it and finding what differs cost little more than what changed.
+// Package sharded provides an immutable map for large tables that change a little at a time. A
+// derived map shares its unchanged shards with the original, so the cost of both deriving and
+// diffing it depends mostly on the size of the change.
 package sharded
 
 import (
@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// shardCount is how many shards a map has: a change copies one of them, and a
-// comparison looks at one pointer of each.
+// shardCount is the number of shards in a map. A change copies one shard, and a comparison checks
+// one pointer per shard.
 const shardCount = 256
 
 // Map maps strings to values. The zero value is empty. Two maps are == only if
@@ -94,8 +94,8 @@ func (m Map[V]) Values() []V {
 	return values
 }
 
-// With returns the map with the values of put, and then without the keys of
-// remove. It returns m itself if both are empty.
+// With returns a map with the entries of put added and then the keys in remove deleted. It returns
+// m itself if both are empty.
 func (m Map[V]) With(put map[string]V, remove ...string) Map[V] {
 	if len(put)+len(remove) == 0 {
 		return m
@@ -104,7 +104,7 @@ func (m Map[V]) With(put map[string]V, remove ...string) Map[V] {
 	if m.shards != nil {
 		*next.shards = *m.shards
 	}
-	// vacate takes a key out of next's own copy of its shard, and says where it belongs.
+	// vacate removes a key from next's private copy of its shard, and returns the key's position.
 	vacate := func(key string) (s *shard[V], at int) {
 		i := shardOf(key)
 		if next.shards[i] == m.shard(i) {
@@ -129,8 +129,8 @@ func (m Map[V]) With(put map[string]V, remove ...string) Map[V] {
 	return next
 }
 
-// Since returns, once each, the keys that were put or removed on the way from old
-// to m. Where m was not made of old these are all keys of both.
+// Since returns the keys that were put or removed between old and m, once each. If m was not
+// derived from old, it returns all keys of both.
 func (m Map[V]) Since(old Map[V]) (keys []string) {
 	for i := range shardCount {
 		before, now := old.shard(i), m.shard(i)

@@ -16,8 +16,8 @@ func keys(m Map[int]) (list []string) {
 	return list
 }
 
-// TestAgainstAPlainMap changes a map at random. The keys are of two shards, so
-// that they meet.
+// TestAgainstAPlainMap changes a map at random. The keys come from only two shards, so that they
+// collide.
 func TestAgainstAPlainMap(t *testing.T) {
 	var pool []string
 	for i := 0; len(pool) < 12; i++ {

@@ -12,19 +12,20 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// MaxAsked bounds a text that somebody asks for, in bytes: Linux takes no
-// longer argument or variable (MAX_ARG_STRLEN).
+// MaxAsked limits a string in a request, in bytes. Linux accepts no longer argument or environment
+// variable (MAX_ARG_STRLEN).
 const MaxAsked = 128 << 10
 
-// MaxWord is the longest argument or variable of a process in bytes: MaxAsked
-// with the NUL behind it.
+// MaxWord is the maximum length of a process argument or environment variable, in bytes: MaxAsked
+// minus the terminating NUL.
 const MaxWord = MaxAsked - 1
 
-// Check refuses a message, with ErrInvalidArgument and a line that names the
-// field and quotes the value, that holds: a text that is not valid UTF-8,
-// longer than MaxAsked, or with a NUL, which no system call takes; a number
-// for a word, or a field, that this version does not know; a time or duration
-// out of range.
+// Check validates a message. On failure it returns ErrInvalidArgument with a line that names the
+// field and quotes the value. It rejects:
+//   - a string that is not valid UTF-8, is longer than MaxAsked, or contains a NUL, which no system
+//     call accepts
+//   - an enum value or field that is unknown to this version
+//   - a time or duration that is out of range
 func Check(m proto.Message) error {
 	err := walk(m.ProtoReflect(), func(p place, s string) (string, error) { return s, checkString(p, s) })
 	if err != nil {
@@ -51,8 +52,8 @@ func checkString(p place, s string) error {
 	return fmt.Errorf("%s %s: %s: %w", name(p.field), Quote(s), why, errdefs.ErrInvalidArgument)
 }
 
-// CheckLine refuses a value of the kind named that is not one line of
-// characters which a terminal shows.
+// CheckLine rejects s unless it is a single line of printable characters. what names the value in
+// the error.
 func CheckLine(what, s string) error {
 	if !utf8.ValidString(s) || strings.ContainsFunc(s, func(r rune) bool { return r == '\n' || r == '\t' || steers(r) }) {
 		return fmt.Errorf("%s %s: use one line without control characters: %w", what, Quote(s), errdefs.ErrInvalidArgument)
@@ -60,13 +61,13 @@ func CheckLine(what, s string) error {
 	return nil
 }
 
-// name is what people call a field.
+// name returns the user-facing name of a field.
 func name(fd protoreflect.FieldDescriptor) string {
 	return strings.ReplaceAll(string(fd.Name()), "_", " ")
 }
 
-// Quote writes a value for a message: what is no visible text as Go writes it,
-// and of a long one the beginning.
+// Quote formats a value for a message. It escapes nonprintable characters as Go does, and truncates
+// a long value.
 func Quote(s string) string {
 	const most = 64
 	if len(s) > most {
@@ -75,7 +76,7 @@ func Quote(s string) string {
 	return fmt.Sprintf("%q", s)
 }
 
-// checkWords checks what is written as a number.
+// checkWords checks enum values, times and durations.
 func checkWords(m protoreflect.Message) (err error) {
 	m.Range(func(fd protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch {
@@ -105,8 +106,8 @@ func checkWord(fd protoreflect.FieldDescriptor, v protoreflect.Value) error {
 	return checkWords(v.Message())
 }
 
-// fault says why v is no word that this version knows, or no time or duration;
-// nil for all else.
+// fault returns an error if v is an unknown enum value or an invalid time or duration, and nil
+// otherwise.
 func fault(fd protoreflect.FieldDescriptor, v protoreflect.Value) error {
 	switch fd.Kind() {
 	case protoreflect.EnumKind:
@@ -125,7 +126,7 @@ func fault(fd protoreflect.FieldDescriptor, v protoreflect.Value) error {
 		if err := valid(); err != nil {
 			return fmt.Errorf("%s: %w: %w", name(fd), err, errdefs.ErrInvalidArgument)
 		}
-	default: // holds no word
+	default: // nothing to check
 	}
 	return nil
 }

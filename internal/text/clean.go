@@ -9,19 +9,18 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// MaxObserved bounds a text that was observed, in bytes.
+// MaxObserved limits an observed string, in bytes.
 const MaxObserved = 4 << 10
 
-// cut ends a text of which more was said.
+// cut is the suffix of a truncated string.
 const cut = "…"
 
-// Clean returns s as valid UTF-8 of at most limit bytes, in whole characters.
-// What is no character, or one that steers terminals, becomes U+FFFD; lines
-// stay lines, however they end, and tabs tabs.
+// Clean returns s as valid UTF-8 of at most limit bytes, in whole characters. Invalid bytes and
+// terminal control characters become U+FFFD. Line breaks of any style and tabs are preserved.
 func Clean(s string, limit int) string {
 	if len(s) > limit {
 		s = s[:max(0, limit-len(cut))]
-		for i := 0; i < utf8.UTFMax && len(s) > 0; i++ { // a character that the cut has halved
+		for i := 0; i < utf8.UTFMax && len(s) > 0; i++ { // drop a character that the truncation split
 			if r, size := utf8.DecodeLastRuneInString(s); r != utf8.RuneError || size != 1 {
 				break
 			}
@@ -39,7 +38,7 @@ func Clean(s string, limit int) string {
 		}
 		return r
 	}, s)
-	if len(s) > limit { // the sign of replacement is longer than a byte
+	if len(s) > limit { // the replacement character is longer than one byte
 		return Clean(s, limit)
 	}
 	return s
@@ -47,16 +46,15 @@ func Clean(s string, limit int) string {
 
 func clean(s string) bool { return utf8.ValidString(s) && !strings.ContainsFunc(s, steers) }
 
-// steers reports whether a terminal does not show r but acts on it: control
-// characters, and those that turn the direction of text around (the Unicode
-// standard, annex 9, 2).
+// steers reports whether a terminal interprets r instead of displaying it: control characters, and
+// characters that change the text direction (Unicode Standard Annex 9, section 2).
 func steers(r rune) bool {
 	return unicode.IsControl(r) && r != '\n' && r != '\t' || unicode.Is(unicode.Bidi_Control, r)
 }
 
-// CleanMessage cleans all texts in m, at any depth, to MaxObserved bytes each,
-// and drops fields and words that this version does not know, and times that are
-// none. It writes only where something has to change.
+// CleanMessage cleans all strings in m, at any depth, to MaxObserved bytes each. It drops fields
+// and enum values that are unknown to this version, and invalid times. It writes only to fields
+// that must change.
 func CleanMessage(m proto.Message) {
 	dropUnknown(m.ProtoReflect())
 	walk(m.ProtoReflect(), func(_ place, s string) (string, error) { //nolint:errcheck // it refuses nothing
@@ -64,21 +62,20 @@ func CleanMessage(m proto.Message) {
 	})
 }
 
-// Each calls f with each text in m, at any depth, and whether it is the key of
-// an entry of the field, until f returns an error, which it returns.
+// Each calls f for each string in m, at any depth. key reports whether the string is a map key of
+// the field. Each stops at the first error from f and returns it.
 func Each(m proto.Message, f func(field protoreflect.FieldDescriptor, key bool, s string) error) error {
 	return walk(m.ProtoReflect(), func(p place, s string) (string, error) { return s, f(p.field, p.key, s) })
 }
 
-// place is where a text stands.
+// place is the location of a string.
 type place struct {
 	field protoreflect.FieldDescriptor
-	// key: it is the key of an entry, not what stands in it.
+	// key is true for a map key and false for a value.
 	key bool
 }
 
-// walk calls f with each text in m and writes back what it returns, until it
-// returns an error.
+// walk calls f for each string in m and writes back the result. It stops at the first error.
 func walk(m protoreflect.Message, f func(place, string) (string, error)) (err error) {
 	m.Range(func(fd protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch {
@@ -94,7 +91,7 @@ func walk(m protoreflect.Message, f func(place, string) (string, error)) (err er
 	return err
 }
 
-// one walks a value that stands by itself.
+// one walks a single value.
 func one(fd protoreflect.FieldDescriptor, v protoreflect.Value, f func(place, string) (string, error), set func(protoreflect.Value)) error {
 	switch fd.Kind() {
 	case protoreflect.MessageKind, protoreflect.GroupKind:
@@ -105,7 +102,7 @@ func one(fd protoreflect.FieldDescriptor, v protoreflect.Value, f func(place, st
 			set(protoreflect.ValueOfString(s))
 		}
 		return err
-	default: // holds no text
+	default: // contains no string
 		return nil
 	}
 }

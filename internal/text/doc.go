@@ -1,10 +1,9 @@
-// Package text is the door for what people, tasks, images, hosts and other
-// machines say: it is data, and enters a message only as valid UTF-8, of
-// bounded length and without characters that steer a terminal.
+// Package text handles untrusted text from users, tasks, images, hosts and other machines. Such
+// text is data. It enters a message only as valid UTF-8, with limited length and without terminal
+// control characters.
 //
-// What somebody observed is cleaned ([Clean], [CleanMessage]): it is told in
-// any case, and rather with a sign of replacement than not at all. What
-// somebody asks for is checked ([Check]): it is refused, by name, and nothing
-// is changed. Both go through whole messages by reflection, so that a field
-// that is added later is not forgotten.
+// Observed text is sanitized ([Clean], [CleanMessage]): it is always reported, with replacement
+// characters if necessary. Text in a request is validated ([Check]): an invalid request is rejected
+// with the field's name, and nothing is changed. Both traverse whole messages by reflection, so
+// fields added later are covered automatically.
 package text

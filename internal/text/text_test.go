@@ -69,7 +69,7 @@ func FuzzClean(f *testing.F) {
 	})
 }
 
-// messages are all message types of the project.
+// messages returns all of the project's message types.
 func messages(t *testing.T) (all []protoreflect.MessageDescriptor) {
 	t.Helper()
 	protoregistry.GlobalFiles.RangeFiles(func(fd protoreflect.FileDescriptor) bool {
@@ -86,7 +86,7 @@ func messages(t *testing.T) (all []protoreflect.MessageDescriptor) {
 	return all
 }
 
-// fill sets every text in m, a few levels deep, and reports whether there is any.
+// fill sets every string field in m, a few levels deep, and reports whether there was any.
 func fill(m protoreflect.Message, s string, depth int) (any bool) {
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
@@ -115,7 +115,7 @@ func fill(m protoreflect.Message, s string, depth int) (any bool) {
 	return any
 }
 
-// TestEveryTextOfEveryMessage: whatever a message holds, cleaned it can be sent.
+// TestEveryTextOfEveryMessage checks that any message can be marshaled after cleaning.
 func TestEveryTextOfEveryMessage(t *testing.T) {
 	for _, md := range messages(t) {
 		m := dynamicpb.NewMessage(md)
@@ -190,13 +190,14 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// withUnknown sets a field that nobody knows.
+// withUnknown adds an unknown field to m.
 func withUnknown[M proto.Message](m M) M {
 	m.ProtoReflect().SetUnknown(protoreflect.RawFields{0xf8, 0xff, 0x01, 0x01})
 	return m
 }
 
-// TestCleanMessageDropsUnknownFields: they would be kept without a bound.
+// TestCleanMessageDropsUnknownFields checks that unknown fields are dropped. Otherwise they would
+// be stored with no size limit.
 func TestCleanMessageDropsUnknownFields(t *testing.T) {
 	m := withUnknown(&clusterpb.TaskStatus{
 		Message: "on", Containers: []*clusterpb.ContainerStatus{withUnknown(&clusterpb.ContainerStatus{Pid: 7})},
@@ -211,10 +212,10 @@ func TestCleanMessageDropsUnknownFields(t *testing.T) {
 	}
 }
 
-// TestCleanMessageDropsWhatCannotBeShown: no time of day and no JSON can be made
-// of such a time, and no sense of such a word.
+// TestCleanMessageDropsWhatCannotBeShown covers invalid timestamps, which cannot be converted to a
+// time or to JSON, and unknown enum values.
 func TestCleanMessageDropsWhatCannotBeShown(t *testing.T) {
-	const later = 99 // a word of a later version
+	const later = 99 // an enum value from a later version
 	m := &clusterpb.TaskStatus{
 		State: clusterpb.TaskState_TASK_STATE_RUNNING, At: &timestamppb.Timestamp{Seconds: 1 << 62},
 		HostPorts: []*clusterpb.Port{{Published: 80, Mode: later}},

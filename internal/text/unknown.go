@@ -7,8 +7,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// checkKnown refuses fields that this version does not know: whoever set them
-// asks for something that would not be done.
+// checkKnown rejects fields that are unknown to this version, because the request that they express
+// would be ignored.
 func checkKnown(m protoreflect.Message) error {
 	return eachMessage(m, func(m protoreflect.Message) error {
 		if n := len(m.GetUnknown()); n > 0 {
@@ -18,9 +18,9 @@ func checkKnown(m protoreflect.Message) error {
 	})
 }
 
-// dropUnknown takes out what this version would keep, but neither bound nor
-// clean, and what it could not show: words that it does not know, and times and
-// durations out of range, count as not said.
+// dropUnknown removes unknown fields, which this version would store without limiting or cleaning
+// them. It also clears values that it could not display: unknown enum values, and times and
+// durations out of range.
 func dropUnknown(m protoreflect.Message) {
 	eachMessage(m, func(m protoreflect.Message) error { //nolint:errcheck // it refuses nothing
 		if len(m.GetUnknown()) > 0 {
@@ -36,8 +36,8 @@ func dropUnknown(m protoreflect.Message) {
 	})
 }
 
-// eachMessage calls f with m and each message in it, at any depth, until it
-// returns an error, which it returns.
+// eachMessage calls f for m and each message in it, at any depth. It stops at the first error from
+// f and returns it.
 func eachMessage(m protoreflect.Message, f func(protoreflect.Message) error) error {
 	err := f(m)
 	m.Range(func(fd protoreflect.FieldDescriptor, v protoreflect.Value) bool {
@@ -48,7 +48,7 @@ func eachMessage(m protoreflect.Message, f func(protoreflect.Message) error) err
 				err = eachMessage(v.Message(), f)
 				return err == nil
 			})
-		case fd.IsMap() || fd.Kind() != protoreflect.MessageKind: // holds no message
+		case fd.IsMap() || fd.Kind() != protoreflect.MessageKind: // contains no message
 		case fd.IsList():
 			for i := 0; i < v.List().Len() && err == nil; i++ {
 				err = eachMessage(v.List().Get(i).Message(), f)

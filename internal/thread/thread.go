@@ -1,5 +1,5 @@
-// Package thread runs code that changes its operating system thread for good, such as
-// its mount namespace or its credentials.
+// Package thread runs code that permanently changes its operating system thread, such as the
+// thread's mount namespace or credentials.
 package thread
 
 import (
@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Disposable calls f on a thread that ends when f returns.
+// Disposable calls f on a thread that exits when f returns.
 func Disposable(f func() error) error {
 	done := make(chan error, 1)
 	go func() {
@@ -17,8 +17,8 @@ func Disposable(f func() error) error {
 			done <- f()
 			return
 		}
-		// The main thread never ends, and /proc/self describes it. While it is locked
-		// here, the next goroutine gets another one.
+		// The main thread never exits, and /proc/self describes it. While it is locked here, the next
+		// goroutine gets another thread.
 		defer runtime.UnlockOSThread()
 		done <- Disposable(f)
 	}()

@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestNodesThatNeverConnect: workers that joined, and no more, make room again
-// an hour later, or after the change of leader that kept them from it.
+// TestNodesThatNeverConnect checks that a worker that joined but never connected is removed an hour
+// later. A leader change restarts that hour.
 func TestNodesThatNeverConnect(t *testing.T) {
 	w := controltest.New(t)
 	w.Now = time.Now().Add(-30 * time.Minute)
@@ -22,7 +22,7 @@ func TestNodesThatNeverConnect(t *testing.T) {
 		w.Apply(state.PutNode(&raftpb.PutNode{Id: id, Role: role}))
 	}
 	put("worker", clusterpb.NodeRole_NODE_ROLE_WORKER)
-	put("manager", clusterpb.NodeRole_NODE_ROLE_MANAGER) // it may have a vote
+	put("manager", clusterpb.NodeRole_NODE_ROLE_MANAGER) // it may be a voter
 	leads := controllers()
 	began := time.Now()
 	late := began.Add(20 * time.Minute)

@@ -52,7 +52,7 @@ func BenchmarkJobs(b *testing.B) {
 	b.ReportMetric(float64(b.N*jobs*completions)/b.Elapsed().Seconds(), "tasks/s")
 }
 
-// hollowCluster starts a leader, and returns when that many hollow nodes are ready.
+// hollowCluster starts a leader and returns when the given number of hollow nodes are ready.
 func hollowCluster(b *testing.B, nodes int) (store *raftstore.Store, stop func()) {
 	b.Helper()
 	store = storetest.New(b)
@@ -91,7 +91,7 @@ func hollowCluster(b *testing.B, nodes int) (store *raftstore.Store, stop func()
 type hollowNode struct {
 	*dispatchertest.Worker
 
-	// reports holds, by sequence less one, the tasks that each report said are running.
+	// reports contains the tasks that each report marked as running, indexed by sequence minus one.
 	reports  [][]string
 	recorded uint64
 }
@@ -104,7 +104,7 @@ func (n *hollowNode) Assignments(a *dispatchpb.Assignments) error {
 		}
 	}
 	n.report(tasks, lifecycle.Running)
-	// Without the rest, which the embedded worker would keep for ever.
+	// Pass only the index. The embedded worker would keep the rest forever.
 	return n.Worker.Assignments(&dispatchpb.Assignments{Index: a.GetIndex()})
 }
 
@@ -136,7 +136,7 @@ func mustPropose(b *testing.B, store *raftstore.Store, changes ...*raftpb.Change
 	}
 }
 
-// awaitState waits until the state is as wanted.
+// awaitState waits until wanted returns true for the state.
 func awaitState(b *testing.B, store *raftstore.Store, wanted func(*state.State) bool) {
 	b.Helper()
 	sub := store.Subscribe()

@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// caState shows the replicated state to the certificate service.
+// caState exposes the replicated state to the certificate service.
 type caState struct{ store *raftstore.Store }
 
 var _ ca.State = caState{}
@@ -69,5 +69,5 @@ func (s caState) RegisterNode(ctx context.Context, nodeID string, role clusterpb
 	case have.GetRole() != role || have.GetDescription() != nil:
 		return fmt.Errorf("this join request was used before: %w", errdefs.ErrPermissionDenied)
 	}
-	return nil // the first answer was lost
+	return nil // the first response was lost
 }

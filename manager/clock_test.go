@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// twoLeaders is a cluster that was led by a clock that was a day ahead.
+// twoLeaders is a cluster whose first leader's clock was a day ahead.
 type twoLeaders struct {
 	*controltest.World
 
@@ -33,13 +33,13 @@ func ledByAClockThatWasAhead(t *testing.T) *twoLeaders {
 	return w
 }
 
-// comeRight is another leader, whose clock is right.
+// comeRight switches to a new leader with a correct clock.
 func (w *twoLeaders) comeRight() {
 	w.leads = controllers()
 	w.Now = time.Now()
 }
 
-// within runs the cluster until something holds, and no longer.
+// within runs the cluster until holds returns true, and fails after limit.
 func (w *twoLeaders) within(limit time.Duration, what string, holds func() bool) {
 	w.t.Helper()
 	for end := w.Now.Add(limit); ; w.Now = w.Now.Add(limit / 20) {
@@ -53,7 +53,7 @@ func (w *twoLeaders) within(limit time.Duration, what string, holds func() bool)
 	}
 }
 
-// work lets managers and workers do all that is to be done at this time.
+// work lets managers and workers do all work that is due at the current time.
 func (w *twoLeaders) work() {
 	for busy := true; busy; {
 		w.Settle(w.leads...)
@@ -67,7 +67,7 @@ func (w *twoLeaders) work() {
 	}
 }
 
-// serving returns the tasks that run, by their images.
+// serving returns the serving tasks by image.
 func (w *twoLeaders) serving() map[string]*clusterpb.Task {
 	found := make(map[string]*clusterpb.Task)
 	for t := range w.State.Tasks() {
@@ -78,8 +78,8 @@ func (w *twoLeaders) serving() map[string]*clusterpb.Task {
 	return found
 }
 
-// TestRestartAfterAClockThatWasAhead: what waits for its restart waits for the
-// delay, and no longer.
+// TestRestartAfterAClockThatWasAhead checks that a pending restart waits for the restart delay and
+// no longer.
 func TestRestartAfterAClockThatWasAhead(t *testing.T) {
 	w := ledByAClockThatWasAhead(t)
 	w.Put("web", func(s *clusterpb.ServiceSpec) {
@@ -99,7 +99,7 @@ func TestRestartAfterAClockThatWasAhead(t *testing.T) {
 	w.within(5*time.Second, "not restarted", func() bool { return len(w.serving()) > 0 })
 }
 
-// TestRolloutAfterAClockThatWasAhead: a rollout goes on, and ends.
+// TestRolloutAfterAClockThatWasAhead checks that a rollout continues and completes.
 func TestRolloutAfterAClockThatWasAhead(t *testing.T) {
 	w := ledByAClockThatWasAhead(t)
 	edit := func(image string) func(*clusterpb.ServiceSpec) {
@@ -119,7 +119,7 @@ func TestRolloutAfterAClockThatWasAhead(t *testing.T) {
 	})
 }
 
-// TestGossipKeysAfterAClockThatWasAhead: they live for twelve hours.
+// TestGossipKeysAfterAClockThatWasAhead checks that the keys are still rotated within twelve hours.
 func TestGossipKeysAfterAClockThatWasAhead(t *testing.T) {
 	w := ledByAClockThatWasAhead(t)
 	w.work()
@@ -128,8 +128,8 @@ func TestGossipKeysAfterAClockThatWasAhead(t *testing.T) {
 	w.within(12*time.Hour, "the keys are the same", func() bool { return w.State.Secrets().GetVersion() != first })
 }
 
-// TestLostNodeAfterAClockThatWasAhead: tasks of a node that is down are given up
-// after a day.
+// TestLostNodeAfterAClockThatWasAhead checks that the tasks of a down node are abandoned after a
+// day.
 func TestLostNodeAfterAClockThatWasAhead(t *testing.T) {
 	w := ledByAClockThatWasAhead(t)
 	w.Put("web", func(*clusterpb.ServiceSpec) {})

@@ -15,42 +15,41 @@ import (
 )
 
 const (
-	// electionPatience is how long a call waits for managers that are electing a
-	// leader, before its caller is told to ask again: asking would find the
-	// leader later.
+	// electionPatience is how long a call waits for a leader election before it fails with a
+	// retryable error. Waiting finds the new leader sooner than a retry would.
 	electionPatience = time.Second
-	// electionPeriod is how often such a call looks; at first more often, since a
-	// planned change of leader takes milliseconds.
+	// electionPeriod is the maximum polling interval of such a call. Polling starts faster, because a
+	// planned leadership transfer takes milliseconds.
 	electionPeriod = 20 * time.Millisecond
 )
 
-// errElecting says that there will be a leader in a moment, or none for long.
+// errElecting indicates that there is no leader, either briefly or for a long time.
 var errElecting = call.ErrNoLeader()
 
-// errNoState refuses a stale read, which would show an empty cluster.
+// errNoState rejects a stale read that would show an empty cluster.
 var errNoState = fmt.Errorf("this manager has nothing to show: it has no snapshot, and has heard no leader since it started; ask another one: %w", errdefs.ErrFailedPrecondition)
 
-// election is what a manager knows of who leads.
+// election is a manager's view of the leadership.
 type election interface {
 	ID() string
 	// IsLeader reports whether this manager acts as the leader.
 	IsLeader() bool
-	// Leader is the manager that was elected, as far as this one knows.
+	// Leader returns the elected manager, as seen by this one.
 	Leader() (id, addr string)
-	// VerifyLeader returns nil if a quorum confirms that this manager leads.
+	// VerifyLeader returns nil if a quorum confirms that this manager is the leader.
 	VerifyLeader(ctx context.Context) error
 	State() *state.State
 }
 
-// director finds the way to the manager that leads.
+// director routes calls to the leader.
 type director struct {
 	election election
-	inside   *grpc.ClientConn // to what only the leader answers, in this process
+	inside   *grpc.ClientConn // to the leader-only services in this process
 	leader   leaderConn
 }
 
-// direct names the connection to the manager that answers a call: this one if the
-// answer may be stale, or else the leader.
+// direct returns the connection to the manager that should handle a call: this manager if a stale
+// response is allowed, otherwise the leader.
 func (d *director) direct(ctx context.Context) (*grpc.ClientConn, error) {
 	switch {
 	case !call.MayBeStale(ctx):
@@ -63,15 +62,15 @@ func (d *director) direct(ctx context.Context) (*grpc.ClientConn, error) {
 
 // successor is a [forward.Successor].
 func (d *director) successor(ctx context.Context, failed *grpc.ClientConn) *grpc.ClientConn {
-	conn, _ := d.await(ctx, failed) // the call's own error says more
+	conn, _ := d.await(ctx, failed) // the call's own error is more informative
 	return conn
 }
 
-// await waits a moment for a leader, other than the one that except leads to.
+// await waits briefly for a leader whose connection is not except.
 //
-// This is the only place that makes calls linearizable: none reaches a handler before a
-// quorum has confirmed this manager. That goes for writes too, because one that is refused
-// or has nothing to change is answered from the state, like a read.
+// This is the only place that makes calls linearizable: no call reaches a handler before a quorum
+// has confirmed this manager. That includes writes, because a write that is rejected or changes
+// nothing is served from the state, like a read.
 func (d *director) await(ctx context.Context, except *grpc.ClientConn) (*grpc.ClientConn, error) {
 	ctx, cancel := context.WithTimeout(ctx, electionPatience)
 	defer cancel()
@@ -91,9 +90,9 @@ func (d *director) await(ctx context.Context, except *grpc.ClientConn) (*grpc.Cl
 	}
 }
 
-// route names the connection to the manager that leads now. What another manager
-// has handed on goes no further: it is asked for again, and that manager will
-// know better by then.
+// route returns the connection to the current leader. A call that another manager forwarded is not
+// forwarded again. It fails with a retryable error, and by the retry that manager will have found
+// the new leader.
 func (d *director) route(ctx context.Context) (*grpc.ClientConn, error) {
 	if d.election.IsLeader() {
 		return d.inside, nil
@@ -108,8 +107,8 @@ func (d *director) route(ctx context.Context) (*grpc.ClientConn, error) {
 	return d.leader.to(addr)
 }
 
-// elsewhere is the control address of another manager that leads, or empty:
-// also while this one has been elected and does not act as the leader yet.
+// elsewhere returns the leader's control address if another manager is the leader, or "". It also
+// returns "" while this manager is elected but not yet acting as the leader.
 func (d *director) elsewhere() string {
 	id, addr := d.election.Leader()
 	if id == d.election.ID() {
@@ -118,12 +117,12 @@ func (d *director) elsewhere() string {
 	return addr
 }
 
-// leaderPeriod is how often is looked who leads.
+// leaderPeriod is the interval for checking which manager is the leader.
 const leaderPeriod = 100 * time.Millisecond
 
-// run cuts off the calls that were handed on to a manager which leads no more,
-// until ctx is done: one that lost its power or its network says nothing of it,
-// and the callers wait. They ask again, and the new leader knows their request ids.
+// run aborts calls that were forwarded to a former leader, until ctx is done. A leader that loses
+// power or its network does not close its connections, so the callers would hang. Instead they
+// retry, and the new leader recognizes their request IDs.
 func (d *director) run(ctx context.Context) error {
 	look := time.NewTicker(leaderPeriod)
 	defer look.Stop()
@@ -139,7 +138,7 @@ func (d *director) run(ctx context.Context) error {
 	}
 }
 
-// leaderConn keeps one connection to the manager that leads.
+// leaderConn maintains one connection to the leader.
 type leaderConn struct {
 	dial func(addr string) (*grpc.ClientConn, error)
 
@@ -151,9 +150,8 @@ type leaderConn struct {
 func (l *leaderConn) to(addr string) (*grpc.ClientConn, error) {
 	conn, old, err := l.swap(addr)
 	if old != nil {
-		// Calls under way go to a manager that no longer leads; they fail, and
-		// their callers ask again. Closing may take seconds when that manager is
-		// gone, so no call waits for it.
+		// In-flight calls go to a former leader; they fail, and their callers retry. Closing may take
+		// seconds if that manager is gone, so no call waits for it.
 		go old.Close()
 	}
 	return conn, err
@@ -173,7 +171,7 @@ func (l *leaderConn) leave(addr string) {
 	go old.Close()
 }
 
-// swap returns the connection to addr, and the one that it took the place of.
+// swap returns the connection to addr, and the connection that it replaced.
 func (l *leaderConn) swap(addr string) (conn, old *grpc.ClientConn, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

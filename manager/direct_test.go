@@ -18,12 +18,12 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// vote is what manager m1 knows of who leads.
+// vote is manager m1's view of the leadership.
 type vote struct {
 	mu       sync.Mutex
 	leads    bool
 	id, addr string
-	deposed  error // what a quorum says of it
+	deposed  error // the result of VerifyLeader
 }
 
 func (v *vote) VerifyLeader(context.Context) error { return v.deposed }
@@ -44,7 +44,7 @@ func (v *vote) Leader() (id, addr string) {
 	return v.id, v.addr
 }
 
-// turns makes id the one that was elected; leads tells whether m1 acts as the leader.
+// turns sets the elected leader to id. leads sets whether m1 acts as the leader.
 func (v *vote) turns(id string, leads bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -54,7 +54,7 @@ func (v *vote) turns(id string, leads bool) {
 	}
 }
 
-// directing returns the director of m1. It knows nobody that leads.
+// directing returns the director of m1, initially with no known leader.
 func directing(t *testing.T) (*director, *vote) {
 	t.Helper()
 	dial := func(addr string) (*grpc.ClientConn, error) {
@@ -72,7 +72,7 @@ func directing(t *testing.T) (*director, *vote) {
 	return &director{election: v, inside: inside, leader: leaderConn{dial: dial}}, v
 }
 
-// forwarded is the context of a call that another manager has handed on.
+// forwarded returns the context of a call that another manager has forwarded.
 func forwarded(ctx context.Context, t *testing.T) context.Context {
 	t.Helper()
 	out, err := call.Forward(call.NewContext(ctx, call.Principal{Kind: call.Local, NodeID: "m2", ClusterID: "c"}))
@@ -83,14 +83,14 @@ func forwarded(ctx context.Context, t *testing.T) context.Context {
 	return metadata.NewIncomingContext(ctx, md)
 }
 
-// TestDirect: a call goes to the leader, and never round in a circle: a manager
-// that was elected and does not act as the leader yet hands nothing on to itself.
+// TestDirect checks that a call goes to the leader and never loops. A manager that was elected but
+// does not act as the leader yet must not forward to itself.
 func TestDirect(t *testing.T) {
 	for name, tt := range map[string]struct {
 		elected   string
 		leads     bool
 		forwarded bool
-		want      string // where it goes, or why not
+		want      string // the destination, or the error
 		after     time.Duration
 	}{
 		"it leads":                           {"m1", true, false, "inside", 0},
@@ -127,7 +127,7 @@ func TestDirect(t *testing.T) {
 	}
 }
 
-// TestDirectWaitsForTheElection: a call finds the leader that is elected in a moment.
+// TestDirectWaitsForTheElection checks that a call waits briefly for a leader to be elected.
 func TestDirectWaitsForTheElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, v := directing(t)
@@ -145,8 +145,8 @@ func TestDirectWaitsForTheElection(t *testing.T) {
 	})
 }
 
-// TestCallsAreCutOff: from a manager that leads no more, as soon as another one
-// does, and not before.
+// TestCallsAreCutOff checks that calls to a former leader are cut off as soon as there is a new
+// leader, and not before.
 func TestCallsAreCutOff(t *testing.T) {
 	for _, next := range []string{"m1", "m3"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -155,7 +155,7 @@ func TestCallsAreCutOff(t *testing.T) {
 			defer cancel()
 			ended := make(chan error, 1)
 			go func() { ended <- d.run(ctx) }()
-			// known tells whether the connection is kept after a look at who leads.
+			// kept reports whether the connection survives the next leader check.
 			kept := func(conn *grpc.ClientConn) bool {
 				<-time.After(leaderPeriod + 1)
 				synctest.Wait()

@@ -1,7 +1,7 @@
-// Package manager is the control plane of a node that votes.
+// Package manager is the control plane of a voting node.
 //
-// Every manager holds the replicated state and takes every call. The one that
-// leads also runs the controllers that [controllers] lists, the dispatcher
-// that workers talk to, and the services that answer users; the others hand
-// calls on to it. Leadership is a context: when it ends, all of that ends.
+// Every manager stores the replicated state and accepts every call. The leader also runs the
+// controllers that [controllers] lists, the dispatcher that workers connect to, and the user-facing
+// services. The other managers forward calls to it. Leadership is a context: when it is canceled,
+// all of these stop.
 package manager

@@ -28,36 +28,35 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-// controllers returns what the cluster does by itself in a term that begins
-// now: the table of contents of its behaviour. They take turns in this order,
-// each on a state that holds what the one before proposed, so that a new
-// service is placed in one round. Correctness does not depend on the order, but
-// for the clock, which comes first.
+// controllers returns the controllers for a new term, which together define the cluster's automatic
+// behavior. They run in turn in this order. Each sees a state that includes the previous
+// controller's proposals, so a new service is placed in one round. Correctness does not depend on
+// the order, except that the clock must come first.
 func controllers() []*control.Controller {
 	return []*control.Controller{
-		clock.Controller(),                    // sets the clock back, where the last leader's was ahead
-		runs.Controller(),                     // begins and ends the runs of jobs
+		clock.Controller(),                    // sets the clock back if the last leader's was ahead
+		runs.Controller(),                     // starts and finishes job runs
 		fill.Controller(id.New),               // fills the slots of services
-		update.Controller(id.New, time.Now()), // rolls slots that are out of date
-		restart.Controller(),                  // starts replacements when their time has come
+		update.Controller(id.New, time.Now()), // updates outdated slots
+		restart.Controller(),                  // starts replacements when they are due
 		enforce.Controller(id.New),            // moves tasks off nodes that have lost resources
 		rebalance.Controller(id.New),          // moves tasks to less loaded nodes
-		volumes.Controller(),                  // moves volumes, and stops the tasks of those that move or drain
-		scheduler.Controller(),                // places tasks and gives them addresses
-		reaper.Controller(),                   // forgets tasks that are history
-		stacks.Controller(),                   // removes what stacks no longer need
-		membership.Controller(time.Now()),     // forgets nodes that joined and never connected
-		login.Controller(),                    // forgets logins that have expired
-		gossipkeys.Controller(),               // gives gossip new keys
+		volumes.Controller(),                  // moves volumes; stops the tasks of moving or draining volumes
+		scheduler.Controller(),                // places tasks and assigns their addresses
+		reaper.Controller(),                   // deletes old task history
+		stacks.Controller(),                   // removes objects that stacks no longer need
+		membership.Controller(time.Now()),     // removes nodes that joined and never connected
+		login.Controller(),                    // deletes expired logins
+		gossipkeys.Controller(),               // rotates the gossip keys
 		ca.Controller(),                       // finishes a rotation of the root certificate
 	}
 }
 
-// lead runs all that only the leader does, for one term. A part that fails
-// ends the manager: nobody would notice a cluster that half works.
+// lead runs all leader-only components for one term. If one fails, the manager exits, because a
+// half-working cluster would go unnoticed.
 func (m *Manager) lead(term context.Context) error {
-	// A node runs with the values of the call that made it a member. Events must not
-	// name that caller as the cause of all that the leader does.
+	// A node's context carries the values of the call that made it a member. Events must not
+	// attribute the leader's actions to that caller.
 	term = call.NewContext(term, call.Principal{Kind: call.Anonymous})
 	running := controllers()
 	m.running.Store(&running)

@@ -51,29 +51,28 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Config says how a manager runs.
+// Config configures a manager.
 type Config struct {
 	// Store is this manager's member of the replicated state. Run runs it.
 	Store *raftstore.Store
-	// Dial opens a connection to the control port of another manager. It must
-	// not wait for it to be up.
+	// Dial opens a connection to the control port of another manager. It must not wait for the
+	// connection to be established.
 	Dial func(addr string) (*grpc.ClientConn, error)
-	// Node opens a connection to the control port of the node of an id, whatever its
-	// role. It must not wait for it to be up.
+	// Node opens a connection to the control port of the node with that ID, regardless of its role.
+	// It must not wait for the connection to be established.
 	Node func(id, addr string) (*grpc.ClientConn, error)
-	// Connect opens a bare connection to HOST:PORT. It is how the leader finds out
-	// whether it reaches a new manager, and how it asks a Prometheus or S3 server or an
-	// identity provider.
+	// Connect opens a raw connection to HOST:PORT. The leader uses it to check that a new manager is
+	// reachable, and to contact Prometheus, S3 servers and identity providers.
 	Connect func(ctx context.Context, addr string) (net.Conn, error)
-	// Images finds out what image references stand for.
+	// Images resolves image references.
 	Images service.Images
-	// ExternalCA is how external certificate authorities are reached.
+	// ExternalCA is the client for external certificate authorities.
 	ExternalCA ca.Client
-	// Hostname and Version are what backups say of the manager that took them.
+	// Hostname and Version identify this manager in its backups.
 	Hostname, Version string
 	// PluginDir holds the sockets of secret drivers.
 	PluginDir string
-	// Gossip tells what membership gossip says of each node, by node id.
+	// Gossip returns each node's membership gossip status, by node ID.
 	Gossip func() map[string]string
 	Log    *slog.Logger
 }
@@ -86,9 +85,9 @@ type Manager struct {
 	autoscaler *autoscale.Autoscaler
 	backups    *backups.Scheduler
 	roles      *membership.Reconciler
-	inside     *forward.Inside // what only the leader answers
+	inside     *forward.Inside // the leader-only services
 	director   director
-	// running are the controllers of the last term that this manager led.
+	// running holds the controllers of this manager's last term as the leader.
 	running atomic.Pointer[[]*control.Controller]
 }
 
@@ -117,13 +116,13 @@ func New(cfg Config) (*Manager, error) {
 	return m, nil
 }
 
-// Register registers what this manager answers itself, leading or not. The
-// server must hand all other calls to Handler.
+// Register registers the services that this manager handles itself, whether or not it is the
+// leader. The server must pass all other calls to Handler.
 func (m *Manager) Register(s grpc.ServiceRegistrar) {
 	dispatchpb.RegisterDispatcherServiceServer(s, m.dispatcher)
 }
 
-// register registers what only the leader can answer.
+// register registers the leader-only services.
 func (m *Manager) register(s grpc.ServiceRegistrar) {
 	users := api.New(api.Config{
 		ExternalCA: m.cfg.ExternalCA,
@@ -147,7 +146,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	quorumpb.RegisterLeaderServiceServer(s, &node.LeaderServer{Store: m.cfg.Store})
 }
 
-// preview asks the orchestrators, which the API does not know.
+// preview calls the orchestrators, which the API does not import.
 func preview(st *state.State, svc, next *clusterpb.Service) []*controlpb.PlannedSlot {
 	return update.Preview(svc, next, slices.Collect(st.TasksOf(svc.GetId())), st)
 }
@@ -162,12 +161,12 @@ func tally(st *state.State, svc *clusterpb.Service) (desired, completed uint32) 
 	return slot.Tally(svc, st.TasksOf(svc.GetId()), st)
 }
 
-// Handler hands calls on to the leader, which may be this manager.
+// Handler forwards calls to the leader, which may be this manager.
 func (m *Manager) Handler() grpc.StreamHandler {
 	return forward.Handler(m.director.direct, m.director.successor)
 }
 
-// Metrics returns a new exporter of this manager's figures.
+// Metrics returns a new exporter of this manager's metrics.
 func (m *Manager) Metrics() *metrics.Exporter {
 	return metrics.New(metrics.Config{Store: m.cfg.Store, Dispatcher: m.dispatcher.Load, Tally: tally, Controllers: func() []*control.Controller {
 		if running := m.running.Load(); running != nil {
@@ -177,11 +176,10 @@ func (m *Manager) Metrics() *metrics.Exporter {
 	}})
 }
 
-// Suspect is the hint of gossip that a node does not answer.
+// Suspect passes on a hint from gossip that a node is not responding.
 func (m *Manager) Suspect(nodeID string) { m.dispatcher.Suspect(nodeID) }
 
-// Run runs the manager until ctx is done. It then hands leadership over and
-// closes the store.
+// Run runs the manager until ctx is done. It then transfers leadership and closes the store.
 func (m *Manager) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return m.cfg.Store.Run(ctx) })

@@ -14,10 +14,10 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Reissue certifies this manager's own key by the root that its own disk holds:
-// the way back for managers whose certificates have expired, such as those of a
-// cluster that was switched off for months. No other manager would answer them.
-// The rules are those of every renewal.
+// Reissue issues a certificate for this manager's own key, using the root on its own disk. It is
+// the recovery path for managers whose certificates have expired, for example after the cluster was
+// switched off for months. No other manager would accept their calls. The usual renewal rules
+// apply.
 func (m *Manager) Reissue(ctx context.Context, csrPEM []byte) (*capb.IssueNodeCertificateResponse, error) {
 	st, err := raftstore.Recorded(m.cfg.Store)
 	if err != nil {
@@ -30,7 +30,7 @@ func (m *Manager) Reissue(ctx context.Context, csrPEM []byte) (*capb.IssueNodeCe
 		IssueNodeCertificate(self, &capb.IssueNodeCertificateRequest{CsrPem: csrPEM})
 }
 
-// recorded shows the certificate service a state that nothing is added to.
+// recorded exposes a read-only state to the certificate service.
 type recorded struct{ state *state.State }
 
 var _ ca.State = recorded{}

@@ -10,17 +10,17 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Standing tells what a node is in the cluster by now; see [mtls.Standing]. A
-// manager that leads knows every node. One that does not may be a moment behind,
-// or have been away for long: a node that it does not know has its word, and the
-// leader decides.
+// Standing returns a node's effective role in the cluster; see [mtls.Standing]. The leader's state
+// has every node. A follower may lag slightly or may have been offline for a long time, so it
+// accepts the role that an unknown node presents and leaves the decision to the leader.
 func (m *Manager) Standing(nodeID string, kind call.Callers) (call.Callers, error) {
-	leads := m.cfg.Store.IsLeader() // first: the state holds all that came before
+	leads := m.cfg.Store.IsLeader() // read first, so that the state includes all earlier entries
 	return standing(m.cfg.Store.State(), leads, nodeID, kind)
 }
 
-// SurvivorStanding is Standing for the calls of a manager that recovers the cluster. One that
-// has restored a backup is new to everybody, so its certificate is enough.
+// SurvivorStanding is like Standing for calls from a manager that is recovering the cluster. A
+// manager that has restored a backup is unknown to all other nodes, so its certificate is
+// sufficient.
 func (m *Manager) SurvivorStanding(nodeID string, kind call.Callers) (call.Callers, error) {
 	if kind != call.Manager {
 		return m.Standing(nodeID, kind)
@@ -35,7 +35,7 @@ func standing(st *state.State, leads bool, nodeID string, kind call.Callers) (ca
 	n, ok := st.Node(nodeID)
 	switch {
 	case ok && kind == call.Manager && n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER:
-		return call.Worker, nil // what it is by now; its next certificate will say so
+		return call.Worker, nil // its current role; its next certificate will match
 	case ok && kind == call.Worker && call.GrantsRead(n.GetSpec().GetLabels()):
 		return call.Worker | call.Reader, nil
 	case !ok && leads && st.Cluster() != nil:
@@ -44,9 +44,9 @@ func standing(st *state.State, leads bool, nodeID string, kind call.Callers) (ca
 	return kind, nil
 }
 
-// RaftStanding is Standing for raft between managers. A follower does not hear a node
-// that is a manager neither in its state nor in its membership, unless that may be because
-// it missed a join or a promotion: it hears no leader, or hears this one.
+// RaftStanding is like Standing for raft traffic between managers. A follower rejects a node that
+// is a manager in neither its state nor its raft membership. The exception is when the follower may
+// have missed a join or a promotion: it has no leader, or that node is its leader.
 func (m *Manager) RaftStanding(nodeID string, certified call.Callers) (call.Callers, error) {
 	kind, err := m.Standing(nodeID, certified)
 	if err != nil {

@@ -1,8 +1,8 @@
-// Package allocator owns the addresses of tasks: it says which networks a task
-// attaches to, and gives it addresses that are free there.
+// Package allocator manages task addresses. It determines which networks a task attaches to, and
+// assigns it a free address in each.
 //
-// Which are free is told by the state that is planned on, and looked up there. So
-// nothing can leak, and what a task costs does not grow with the cluster.
+// Free addresses are looked up in the state that is being planned on. As a result, addresses cannot
+// leak, and the cost per task does not grow with the cluster.
 package allocator
 
 import (
@@ -17,21 +17,21 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Allocator gives addresses as long as one leader leads. It remembers which it
-// gave last in each network, and goes on from there: an address rests for long
-// before it is used again. It is not safe for concurrent use.
+// Allocator assigns addresses during one leader's term. It continues from the last address that it
+// assigned in each network, so an address is not reused for a long time. It is not safe for
+// concurrent use.
 type Allocator struct {
 	last map[string]netip.Addr // by network id; nil before the first pass
 }
 
-// Pass gives the addresses that are free in one state, each once.
+// Pass assigns the addresses that are free in one state, each at most once.
 type Pass struct {
 	state    *state.State
 	last     map[string]netip.Addr
-	networks map[string]*addresses // by id, those asked for
+	networks map[string]*addresses // by ID, filled on demand
 }
 
-// addresses are those of one network.
+// addresses is the allocation state of one network.
 type addresses struct {
 	id, name string
 	hosts    network.Hosts
@@ -41,7 +41,7 @@ type addresses struct {
 // New returns the allocator of a leader's term.
 func New() *Allocator { return new(Allocator) }
 
-// On begins a pass over a state.
+// On starts a pass over a state.
 func (a *Allocator) On(s *state.State) *Pass {
 	if a.last == nil {
 		a.last = lastGiven(s)
@@ -53,9 +53,9 @@ func (a *Allocator) On(s *state.State) *Pass {
 	return &Pass{state: s, last: a.last, networks: make(map[string]*addresses)}
 }
 
-// Attach takes addresses for a task in all of its networks: first in that of
-// published ports, then in those that its spec names. An error says, in words for
-// the task's status, which network has none to give; then none is taken.
+// Attach allocates a task's addresses in all of its networks: first the ingress network, then the
+// networks in its spec. If a network has no address available, nothing is allocated, and the error
+// names the network in text suitable for the task's status.
 func (p *Pass) Attach(t *clusterpb.Task) (list []*clusterpb.Attachment, err error) {
 	in, err := p.networksOf(t)
 	if err != nil {
@@ -69,7 +69,7 @@ func (p *Pass) Attach(t *clusterpb.Task) (list []*clusterpb.Attachment, err erro
 	return list, nil
 }
 
-// networksOf returns the networks of a task, each with an address to give.
+// networksOf returns the networks of a task, each of which has a free address.
 func (p *Pass) networksOf(t *clusterpb.Task) (list []*addresses, err error) {
 	if network.Instead(t.GetSpec()) != "" {
 		return nil, nil
@@ -92,7 +92,7 @@ func (p *Pass) networksOf(t *clusterpb.Task) (list []*addresses, err error) {
 	return list, nil
 }
 
-// addresses returns those of a network.
+// addresses returns the allocation state of a network.
 func (p *Pass) addresses(n *clusterpb.Network) *addresses {
 	if known := p.networks[n.GetId()]; known != nil {
 		return known

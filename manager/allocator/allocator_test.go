@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// task is one in the network of published ports, and in front.
+// task creates a task in the ingress network and, given more addresses, in the network front.
 func task(id string, addrs ...string) *raftpb.Change {
 	in := storetest.Attached(addrs[0])
 	if len(addrs) > 1 {
@@ -24,7 +24,7 @@ func task(id string, addrs ...string) *raftpb.Change {
 	return state.CreateTask(&clusterpb.Task{Id: id, ServiceId: "s", Desired: lifecycle.Running, Attachments: in})
 }
 
-// in is a task that waits for addresses in these networks.
+// in returns a task that needs addresses in these networks.
 func in(networks ...string) *clusterpb.Task {
 	return &clusterpb.Task{Spec: &clusterpb.TaskSpec{Networks: storetest.Networks(networks...)}}
 }
@@ -92,8 +92,8 @@ func TestAttach(t *testing.T) {
 	}
 }
 
-// TestNothingIsTakenInVain: neither for a network without addresses nor for one
-// that is gone.
+// TestNothingIsTakenInVain checks that no address is allocated if one of the task's networks is
+// full or was removed.
 func TestNothingIsTakenInVain(t *testing.T) {
 	pass := New().On(storetest.State(t, storetest.Ingress("10.0.0.0/29"), storetest.Network("x1", "front", "10.1.0.0/29"),
 		storetest.Network("x2", "full", "10.2.0.0/31")))
@@ -113,8 +113,8 @@ func TestNothingIsTakenInVain(t *testing.T) {
 	}
 }
 
-// TestAddressesRest: what became free is not given again at once, by the same
-// leader nor by the next one.
+// TestAddressesRest checks that a released address is not reused immediately, by the same leader or
+// the next.
 func TestAddressesRest(t *testing.T) {
 	s := storetest.State(t, storetest.Ingress("10.0.0.0/28"))
 	leader := New()

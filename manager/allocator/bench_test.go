@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// BenchmarkAttach is a pass for one task, beside 10,000 services with three tasks
-// each, in 200 networks.
+// BenchmarkAttach measures a pass for one task in a cluster with 200 networks and 10,000 services
+// of three tasks each.
 func BenchmarkAttach(b *testing.B) {
 	changes := []*raftpb.Change{storetest.Ingress("10.128.0.0/16", "fd00::/64")}
 	for i := range 200 {

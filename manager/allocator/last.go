@@ -8,8 +8,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// lastGiven finds out where the leader before gave addresses last: in each
-// network, what the newest task has there, or had.
+// lastGiven recovers the last address that the previous leader assigned in each network: the
+// address that the newest task has or had there.
 func lastGiven(s *state.State) map[string]netip.Addr {
 	last, newest := make(map[string]netip.Addr), make(map[string]*clusterpb.Task)
 	for t := range s.Tasks() {
@@ -19,7 +19,7 @@ func lastGiven(s *state.State) map[string]netip.Addr {
 			if order < 0 || len(a.GetAddresses()) == 0 {
 				continue
 			}
-			// Of tasks created together the highest address was the last one.
+			// Among tasks created together, the highest address was assigned last.
 			if addr, err := netip.ParseAddr(a.GetAddresses()[0]); err == nil && (order > 0 || last[id].Less(addr)) {
 				last[id], newest[id] = addr, t
 			}

@@ -17,14 +17,14 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// world is a cluster in which things happen in any order.
+// world is a cluster model to which operations are applied in any order.
 type world struct {
 	state  *state.State
 	leader *Allocator
-	made   int // how many objects were, for their ids
+	made   int // number of objects created, for their IDs
 }
 
-// try applies changes, which may be refused: then nothing has happened.
+// try applies changes. Rejected changes have no effect.
 func (w *world) try(changes ...*raftpb.Change) error {
 	next, err := storetest.TryAt(w.state, w.state.Time.Add(time.Second), changes...)
 	w.state = next
@@ -47,8 +47,8 @@ func some[T interface{ GetId() string }](t *rapid.T, all func(func(T) bool)) str
 
 var names = []string{"a", "b", "c", "d"}
 
-// createNetwork makes one of 5 to 13 hosts, of one family or both, with a range
-// and reserved addresses or without.
+// createNetwork creates a single-stack or dual-stack network of 5 to 13 hosts, optionally with a
+// range and reserved addresses.
 func (w *world) createNetwork(t *rapid.T) {
 	name := rapid.SampledFrom(names).Draw(t, "name")
 	n := slices.Index(names, name) + 1
@@ -67,7 +67,7 @@ func (w *world) createNetwork(t *rapid.T) {
 	_ = w.try(state.CreateNetwork(&raftpb.CreateNetwork{Id: w.id(), Spec: spec, Subnets: subnets}))
 }
 
-// putService makes a service in some networks, or brings one into others.
+// putService creates a service in some networks, or changes the networks of an existing one.
 func (w *world) putService(t *rapid.T) {
 	svc, ok := w.state.Service(some(t, w.state.Services()))
 	if !ok || rapid.Bool().Draw(t, "new") {
@@ -89,8 +89,8 @@ func (w *world) createTasks(t *rapid.T) {
 	}
 }
 
-// schedule gives addresses to all tasks that wait, as one pass of the scheduler
-// does. What is given is never refused, and what is not given was not there.
+// schedule allocates addresses to all pending tasks, like one scheduler pass. The state must accept
+// every allocation, and an allocation may fail only if no address was available.
 func (w *world) schedule(t *rapid.T) {
 	pass := w.leader.On(w.state)
 	var changes []*raftpb.Change
@@ -144,7 +144,7 @@ func (w *world) lacks(task *clusterpb.Task) bool {
 	return false
 }
 
-// check fails for an address that two have, or that nobody should have.
+// check fails if an address is assigned twice or must not be assigned at all.
 func (w *world) check(t *rapid.T) {
 	holders := make(map[string]string)
 	hold := func(who string, list []*clusterpb.Attachment) {
@@ -177,8 +177,8 @@ func (w *world) check(t *rapid.T) {
 	}
 }
 
-// mayNotHave says what is wrong with an address of the i-th subnet, by what users
-// are told of networks.
+// mayNotHave returns the reason why an address of the ith subnet must not be assigned, according to
+// the documented rules for networks.
 func mayNotHave(n *clusterpb.Network, i int, text string) string {
 	addr, subnet := netip.MustParseAddr(text), netip.MustParsePrefix(n.GetSubnets()[i])
 	switch {
@@ -197,8 +197,8 @@ func mayNotHave(n *clusterpb.Network, i int, text string) string {
 	return asked.GetReserved()[text]
 }
 
-// TestAddressesProperty: whatever happens, no address is held twice, and none is
-// outside of its network's range or reserved.
+// TestAddressesProperty checks that no sequence of operations assigns an address twice, outside its
+// network's range or from the reserved addresses.
 func TestAddressesProperty(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := &world{state: state.NewState(), leader: New()}

@@ -1,8 +1,8 @@
-// Package api is what users ask of a cluster, a package for each noun. A
-// handler checks what is asked, decides on one change to the replicated state
-// and names it; how a write is applied once (once), how objects are found
-// (lookup), who may call (dispatcher/mtls, by the rules in the proto files) and
-// how a call comes to the leader (manager/forward) are the same for all.
+// Package api implements the cluster's user API, with one package per resource type. A handler
+// validates the request and decides on one named change to the replicated state. All handlers share
+// the code for applying a write only once (once), finding objects (lookup), authorizing callers
+// (dispatcher/mtls, using the rules in the proto files) and forwarding calls to the leader
+// (manager/forward).
 //
 // It runs on the leader.
 package api
@@ -31,39 +31,40 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Config is what the nouns need.
+// Config holds the dependencies of the resource servers.
 type Config struct {
 	Store   service.Store
 	Members node.Members
 	Images  service.Images
-	// ExternalCA is how external certificate authorities are reached.
+	// ExternalCA is the client for external certificate authorities.
 	ExternalCA ca.Client
-	// Gossip tells what membership gossip says of each node, by node id.
+	// Gossip returns each node's membership gossip status, by node ID.
 	Gossip func() map[string]string
-	// Preview returns what the orchestrators would do to each slot of svc if it
-	// were next.
+	// Preview returns the action that the orchestrators would take on each slot if svc were replaced
+	// by next.
 	Preview func(st *state.State, svc, next *clusterpb.Service) []*controlpb.PlannedSlot
-	// Explain judges every node for one more task of svc, the most interesting first.
+	// Explain evaluates every node for one more task of svc, the most relevant first.
 	Explain func(st *state.State, svc *clusterpb.Service, now time.Time) []*controlpb.NodeVerdict
-	// Moves returns up to limit moves of tasks that even out svc.
+	// Moves returns up to limit task moves that rebalance svc.
 	Moves func(st *state.State, svc *clusterpb.Service, limit int, now time.Time) []*controlpb.PlannedMove
-	// Tally returns how many tasks of a service should run as things are, and how many
-	// have completed in the present run of a job.
+	// Tally returns how many tasks of a service should currently run, and how many have completed in
+	// the current run of a job.
 	Tally func(st *state.State, svc *clusterpb.Service) (desired, completed uint32)
-	// LowWaterMark returns the lowest index of the state that the kernels of all
-	// live nodes hold, and what is closed when it rises.
+	// LowWaterMark returns the lowest state index that the kernels of all live nodes have applied,
+	// and a channel that is closed when it rises.
 	LowWaterMark func() (mark uint64, risen <-chan struct{})
-	// Objections returns why a node could not take one more task of svc, wherever its volumes are.
+	// Objections returns the reasons why a node cannot run one more task of svc, ignoring the
+	// location of its volumes.
 	Objections func(st *state.State, svc *clusterpb.Service, n *clusterpb.Node, now time.Time) []string
-	// OutOfDate returns what tells whether a rollout of svc would replace a task.
+	// OutOfDate returns a predicate that reports whether a rollout of svc would replace a task.
 	OutOfDate func(st *state.State, svc *clusterpb.Service) func(*clusterpb.Task) bool
-	// Autoscaling returns the autoscaler's last look at a service, or nil.
+	// Autoscaling returns the autoscaler's latest evaluation of a service, or nil.
 	Autoscaling func(*clusterpb.Service) *autoscalepb.Status
 	// Node opens a connection to the control port of a node.
 	Node func(id, addr string) (*grpc.ClientConn, error)
 }
 
-// API has a server for each noun.
+// API has a server for each resource type.
 type API struct {
 	cluster *cluster.Server
 	file    *file.Server
@@ -99,7 +100,7 @@ func New(c Config) *API {
 	return a
 }
 
-// Register registers every noun.
+// Register registers all resource servers.
 func (a *API) Register(r grpc.ServiceRegistrar) {
 	accesspb.RegisterUserServiceServer(r, a.user)
 	autoscalepb.RegisterAutoscaleServiceServer(r, a.autoscale)
@@ -113,7 +114,7 @@ func (a *API) Register(r grpc.ServiceRegistrar) {
 	controlpb.RegisterVolumeServiceServer(r, a.volume)
 }
 
-// Forget takes a node's vote, entry and certificate from it.
+// Forget removes a node's vote and entry, and revokes its certificate.
 func (a *API) Forget(ctx context.Context, requestID string, n *clusterpb.Node) error {
 	return a.node.Forget(ctx, requestID, n)
 }

@@ -33,7 +33,7 @@ var (
 type censor struct {
 	filter
 	volumes func() map[string]*clusterpb.VolumeSpec
-	// known are the words that the user can read elsewhere.
+	// known returns the words that the user can read elsewhere.
 	known func() map[string]bool
 }
 
@@ -77,7 +77,7 @@ func (c censor) hides(before, word string, about *eventspb.Event) bool {
 	return !own && (preemptor || task || about != nil && introduced && strings.ContainsAny(word, "_.-"))
 }
 
-// named returns the objects with that name, and the service with the other name.
+// named returns the objects called name, and the service called service.
 func (c censor) named(name, service string) (objects []access.Object) {
 	if svc, ok := c.st.ServiceByName(service); ok {
 		objects = append(objects, serviceObject(svc))
@@ -153,8 +153,8 @@ func (f filter) knownWords() map[string]bool {
 	return words
 }
 
-// seesEvent is [SeesEvent], without the events that a visible object has about a hidden task:
-// a network's about its members, and a node's about a task that was deleted.
+// seesEvent is like [SeesEvent], but hides a visible object's events about a hidden task: network
+// events about members, and node events about a deleted task.
 func (f filter) seesEvent(e *eventspb.Event) bool {
 	switch {
 	case !SeesEvent(f.user, e):

@@ -17,10 +17,10 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Change checks what a change would do, by applying it to a copy of the state and comparing
-// each object that it touches. An update, a rollback and a stack are thus held to the same
-// rules, with all that follows from them. If the state machine refuses the change, that is
-// the error. p is the permission of the method that makes it.
+// Change authorizes a change by applying it to a copy of the state and comparing each object that
+// it touches. Updates, rollbacks and stacks are thus subject to the same rules, including their
+// side effects. If the state machine rejects the change, Change returns that error. p is the
+// permission of the calling method.
 func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 	cmd := &raftpb.Command{ProposedAt: timestamppb.New(s.st.Time), Changes: []*raftpb.Change{proto.CloneOf(change)}}
 	after, outcome := s.st.Apply(s.st.Index+1, cmd)
@@ -28,7 +28,7 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 		return outcome.Err
 	}
 	d := diff{before: s, after: NewScope(after, s.user)}
-	if name := change.GetRemoveVolume().GetName(); name != "" { // one that only nodes knew of loses its labels by it
+	if name := change.GetRemoveVolume().GetName(); name != "" { // removal drops the labels of a node-only volume
 		return s.volume(p, name)
 	}
 	return each(outcome.Touched, func(ref state.Ref) error {
@@ -40,7 +40,7 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 		case state.KindFile:
 			return d.file(ref.ID)
 		case state.KindFileContent:
-			return nil // it goes with its file
+			return nil // checked with its file
 		case state.KindNetwork:
 			return d.network(ref.ID)
 		case state.KindVolume:
@@ -91,8 +91,8 @@ func (d diff) service(serviceID string) error {
 	return nil
 }
 
-// runsTheSame reports whether a change only scales, restarts or pauses a service. Anything
-// else in a spec may bear on its code: labels feed templates, ports let callers in.
+// runsTheSame reports whether a change only scales, restarts or pauses a service. Any other spec
+// field can affect its code: labels feed templates, and ports admit clients.
 func runsTheSame(old, next *clusterpb.Service) bool {
 	newArgs := slices.ContainsFunc(job.All(next.GetJob()), func(run *clusterpb.JobRun) bool {
 		return len(run.GetArgs()) > 0 && run.GetNumber() > old.GetJob().GetLastNumber()
@@ -123,13 +123,13 @@ func (d diff) file(fileID string) error {
 	newContent := file.Present(old).GetNumber() != file.Present(next).GetNumber()
 	switch {
 	case old != nil && !newContent && equal(old.GetSpec(), next.GetSpec()):
-		return nil // a revision that nobody has any more was dropped
+		return nil // an unused revision was dropped
 	case err != nil || next == nil:
 		return err
-	case next.GetSpec().GetDriver() != "": // its name and labels choose what the driver fetches
+	case next.GetSpec().GetDriver() != "": // its name and labels select the driver's content
 		return d.after.adminOnly(fileObject(next), "a driver")
 	}
-	return d.after.adminOnly(fileObject(next), clusterCredential(d.before.st, old)) // the services that get the content are touched too
+	return d.after.adminOnly(fileObject(next), clusterCredential(d.before.st, old)) // services that get the content are checked too
 }
 
 func (d diff) network(networkID string) error {

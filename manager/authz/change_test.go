@@ -38,7 +38,7 @@ func putSecret(name, fields, content string) string {
 	return fmt.Sprintf(`put_file{id:%q spec{kind:FILE_KIND_SECRET name:%[1]q %s} content:%q}`, name, fields, content)
 }
 
-// TestNoEscalation tries what would take a deployer of one stack beyond it.
+// TestNoEscalation tries changes that would give a deployer access beyond its stack.
 func TestNoEscalation(t *testing.T) {
 	const (
 		rootDir   = `options{key:"type" value:"none"} options{key:"o" value:"bind"} options{key:"device" value:"/"}`
@@ -147,7 +147,7 @@ func TestNoEscalation(t *testing.T) {
 		}
 	}
 
-	// A task may be of an older spec than its service.
+	// A task may have an older spec than its service.
 	store.Commit(parse(t, new(raftpb.Change), `create_task{task{id:"old" service_id:"web" spec{containers{} containers{name:"side" privileged:true}}}}`))
 	if err := NewScope(store.State(), s.user).Request(access.ExecService, &insidepb.StatPathRequest{ContainerId: "old"}); !errdefs.IsPermissionDenied(err) {
 		t.Errorf("entering a task with a privileged sidecar: %v", err)
@@ -157,8 +157,8 @@ func TestNoEscalation(t *testing.T) {
 	}
 }
 
-// TestPrivilegesCountUntilTheyAreRolledOut: an admin takes the privileges of a service away, and
-// a deployer tries to get at what still has them, or would have them again.
+// TestPrivilegesCountUntilTheyAreRolledOut has an admin remove a service's privileges. A deployer
+// then tries to access objects that still have them or would regain them.
 func TestPrivilegesCountUntilTheyAreRolledOut(t *testing.T) {
 	volume := mount(`name:"shop_agent" SHOP`)
 	store := apitest.New(t)

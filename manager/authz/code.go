@@ -18,10 +18,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// code checks that the user may decide what runs in the tasks of service o. Who can do so
-// has whatever the tasks have: their privileges, secrets, configs and volumes. was is the
-// spec that the service has so far, or nil; the networks in it may be kept, which is how
-// an admin shares one.
+// code checks that the user may choose the code that runs in the tasks of service o. Such a user
+// gains the tasks' privileges, secrets, configs and volumes. was is the current spec, or nil. Its
+// networks may be kept, which lets an admin share a network.
 func (s *Scope) code(o access.Object, was, next *clusterpb.TaskSpec) error {
 	if err := s.adminOnly(o, cmp.Or(privilege(s.st, o.Name, was), privilege(s.st, o.Name, next))); err != nil {
 		return err
@@ -40,8 +39,8 @@ func (s *Scope) code(o access.Object, was, next *clusterpb.TaskSpec) error {
 	)
 }
 
-// fallback refuses a rollout that would bring privileges back if it failed: the user can make
-// it fail, and the cluster then rolls back without asking anybody.
+// fallback rejects a rollout that would restore privileges if it failed. The user can make it fail,
+// and the automatic rollback is not subject to authorization.
 func (s *Scope) fallback(svc *clusterpb.Service) error {
 	if what := privilege(s.st, svc.GetSpec().GetName(), claims.Fallback(svc)); what != "" {
 		return s.adminOnly(serviceObject(svc), what+" in the spec that a failed update goes back to")
@@ -58,7 +57,7 @@ func (s *Scope) mount(v *clusterpb.VolumeSpec, kept bool) error {
 		}
 	}
 	if v.GetName() == "" {
-		return nil // it is the task's own
+		return nil // an anonymous volume
 	}
 	err := each(existingVolumes(s.st, v.GetName()), func(name string) error {
 		return s.check(access.UseVolume, volumeObject(volumeapi.Named(s.st, name).GetSpec()))
@@ -72,8 +71,8 @@ func (s *Scope) mount(v *clusterpb.VolumeSpec, kept bool) error {
 	return s.sharing(v.GetName())
 }
 
-// newVolume checks that the user may bring a volume into being. It must not be one that
-// another's service is about to mount.
+// newVolume checks that the user may create a volume. It must not be a volume that another user's
+// service is about to mount.
 func (s *Scope) newVolume(v *clusterpb.VolumeSpec) error {
 	o := volumeObject(v)
 	o.Unclaimed = true
@@ -85,7 +84,8 @@ func (s *Scope) newVolume(v *clusterpb.VolumeSpec) error {
 	}))
 }
 
-// sharing refuses a volume that a service with privileges mounts, which trusts what is in it.
+// sharing rejects a volume that a privileged service mounts, because that service trusts its
+// content.
 func (s *Scope) sharing(pattern string) error {
 	return each(mounters(s.st, pattern), func(m mounter) error {
 		name := m.service.GetSpec().GetName()
@@ -112,7 +112,8 @@ func privilege(st *state.State, service string, t *clusterpb.TaskSpec) string {
 	return what
 }
 
-// volumePrivilege looks at every copy of a volume: nodes may have made it with different options.
+// volumePrivilege checks every copy of a volume, because nodes may have created it with different
+// options.
 func volumePrivilege(st *state.State, name string) string {
 	v, _ := st.Volume(name)
 	what := access.VolumePrivilege(v.GetSpec())

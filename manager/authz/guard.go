@@ -1,7 +1,6 @@
-// Package authz holds the calls of users to their roles and scopes. What a role may do is
-// decided by proto/access; this package finds the objects that a call concerns, in its
-// request, in the change that it makes and in its responses. Handlers know nothing of it.
-// See DESIGN.md.
+// Package authz enforces users' roles and scopes on API calls. Package proto/access defines the
+// permissions of each role. This package finds the objects that a call affects in its request, its
+// change and its responses. Handlers do not depend on it. See DESIGN.md.
 package authz
 
 import (
@@ -23,16 +22,16 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// catchUpTimeout is how long a follower waits to learn of a credential that it does not
-// know: the leader may have added it a moment ago.
+// catchUpTimeout is how long a follower waits for an unknown credential to be replicated. The
+// leader may have just added it.
 const catchUpTimeout = 500 * time.Millisecond
 
-// Guard implements [mtls.Users] by a manager's state.
+// Guard implements [mtls.Users] using a manager's state.
 type Guard struct {
-	// Store returns that state, or nil while this node is no manager.
+	// Store returns the manager's store, or nil while this node is not a manager.
 	Store func() *raftstore.Store
-	// Forwards says that the server hands the leader's methods on. They are then left to
-	// the leader's guard, which has the newest state.
+	// Forwards is set if the server forwards leader methods. The leader's Guard then authorizes them,
+	// because it has the newest state.
 	Forwards bool
 }
 
@@ -58,7 +57,7 @@ func (g Guard) Authenticate(ctx context.Context, p call.Principal) (call.Princip
 	return p, err
 }
 
-// Valid returns why a credential is not valid, or nil. It does not wait.
+// Valid returns an error if a credential is not valid. It does not block.
 func (g Guard) Valid(credentialID string) error {
 	store := g.Store()
 	if store == nil {
@@ -73,7 +72,8 @@ func owner(st *state.State, credentialID string) (*clusterpb.User, error) {
 	return u, access.CheckCredential(u, credentialID, time.Now())
 }
 
-// awaitCredential reports whether the state has a credential, or gets it in time.
+// awaitCredential reports whether the state contains a credential, waiting up to catchUpTimeout for
+// it.
 func awaitCredential(ctx context.Context, store *raftstore.Store, credentialID string) bool {
 	changes := store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindUser })
 	defer changes.Close()
@@ -101,9 +101,9 @@ type admitted struct {
 	user       *clusterpb.User
 	rule       call.Rule
 	permission access.Permission
-	// handedOn says that its roles are left to the leader: this manager may be behind.
+	// handedOn is set if the leader checks the roles, because this manager may be behind.
 	handedOn bool
-	// inspected says that the objects of the call are checked here.
+	// inspected is set if the objects of the call are checked here.
 	inspected bool
 }
 
@@ -115,7 +115,7 @@ func (g Guard) admit(ctx context.Context, rule call.Rule) (c admitted, err error
 	if c.user, err = owner(c.store.State(), call.From(ctx).CredentialID); err != nil || c.handedOn {
 		return c, err
 	}
-	// A manager that is cut off learns of no revocation. It still helps to find the fault.
+	// A partitioned manager receives no revocations. It still serves reads, for diagnosis.
 	if (rule.Write || c.permission == access.ExecService) && !hasLeader(c.store) {
 		return c, errNoLeader
 	}
@@ -125,9 +125,9 @@ func (g Guard) admit(ctx context.Context, rule call.Rule) (c admitted, err error
 
 func (c admitted) on(st *state.State) *Scope { return NewScope(st, c.user) }
 
-// checkRequest is the check before the handler runs. The leader's handlers say themselves
-// what does not exist, or answer a repeated removal; a node may still have what this
-// manager has forgotten.
+// checkRequest runs before the handler. It leaves NotFound to the leader's handlers, which report
+// it themselves or respond to a repeated removal. Other calls fail, because a node may still have
+// an object that this manager has deleted.
 func (c admitted) checkRequest(request proto.Message) error {
 	err := c.on(c.store.State()).Request(c.permission, request)
 	if errdefs.IsNotFound(err) && c.rule.Leader && !c.rule.Stream {
@@ -136,7 +136,7 @@ func (c admitted) checkRequest(request proto.Message) error {
 	return err
 }
 
-// recheck refuses a request whose names have come to stand for objects out of scope.
+// recheck rejects a request whose names now resolve to objects out of scope.
 func (c admitted) recheck(st *state.State, request proto.Message) error {
 	if err := c.on(st).Request(c.permission, request); errdefs.IsPermissionDenied(err) {
 		return err

@@ -23,8 +23,8 @@ import (
 	whypb "github.com/muster/muster/proto/why/v1"
 )
 
-// Request checks a permission for the objects that a request names. A request that is not
-// known here needs it for all objects.
+// Request checks a permission for the objects that a request references. An unknown request type
+// requires the permission for all objects.
 func (s *Scope) Request(p access.Permission, request proto.Message) error {
 	if !p.PerObject() {
 		return nil
@@ -47,7 +47,7 @@ func (s *Scope) serviceRequest(p access.Permission, request proto.Message) error
 	case *controlpb.ListServicesRequest, *controlpb.ListTasksRequest:
 		return nil // the response is filtered
 	case *controlpb.CreateServiceRequest:
-		if svc, ok := s.st.ServiceByName(r.GetSpec().GetName()); ok { // a repetition is answered with it
+		if svc, ok := s.st.ServiceByName(r.GetSpec().GetName()); ok { // a repeated request returns this service
 			return s.check(p, serviceObject(svc))
 		}
 		return s.check(p, access.ObjectOf(event.Service, r.GetSpec()))
@@ -77,12 +77,12 @@ func (s *Scope) serviceRequest(p access.Permission, request proto.Message) error
 }
 
 func (s *Scope) containerRequest(p access.Permission, request proto.Message) error {
-	const debug = "a debug container" // it may trace processes, and its caller says where the node gets the image
+	const debug = "a debug container" // it may trace processes, and the caller chooses the image source
 	switch r := request.(type) {
 	case *containerspb.ListContainersRequest, *containerspb.LocateContainerRequest, *statspb.ListStatsRequest:
 		return nil // the response is filtered
 	case *insidepb.ResizeSessionRequest, *insidepb.SignalSessionRequest:
-		return nil // the node takes them only from who opened the session
+		return nil // the node accepts them only from the session's owner
 	case *insidepb.FindContainerRequest:
 		name, _, _ := strings.Cut(r.GetTarget(), ":")
 		return each(lookup.Tasks(s.st, name), func(t *clusterpb.Task) error { return s.check(p, taskObject(s.st, t)) })
@@ -115,7 +115,7 @@ func (s *Scope) objectRequest(p access.Permission, request proto.Message) error 
 		return nil // the response is filtered
 	case *controlpb.CreateFileRequest, *controlpb.CreateNetworkRequest, *controlpb.CreateVolumeRequest:
 		return nil // the change and the response are checked
-	case *controlpb.ApplyRequest: // its plan compares volumes whoever they belong to
+	case *controlpb.ApplyRequest: // its plan compares volumes of any owner
 		return cmp.Or(s.check(p, access.Stack(r.GetStack())), each(r.GetObjects().GetVolumes(), func(v *clusterpb.DeclaredVolume) error {
 			return ifExists(s.volume(p, v.GetSpec().GetName()))
 		}))

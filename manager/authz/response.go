@@ -69,7 +69,7 @@ func (s *Scope) filterObjects(response any) error {
 		keep(&r.Containers, func(c *containerspb.Container) bool { return f.seesTask(c.GetTask()) })
 	case interface{ GetContainerId() string }:
 		return s.container(access.ReadService, r.GetContainerId())
-	case interface{ GetService() *clusterpb.Service }: // a repeated write is answered by id, whatever its name stands for by now
+	case interface{ GetService() *clusterpb.Service }: // a repeated write is looked up by ID, not by its name
 		if svc := r.GetService(); svc != nil {
 			return s.check(access.ReadService, serviceObject(svc))
 		}
@@ -77,7 +77,8 @@ func (s *Scope) filterObjects(response any) error {
 	return nil
 }
 
-// SeesEvent reports whether a user may see an event, by what its object was at the time.
+// SeesEvent reports whether a user may see an event, based on the object's name and labels at the
+// time of the event.
 func SeesEvent(u *clusterpb.User, e *eventspb.Event) bool {
 	o := access.Object{Kind: e.GetType(), Name: e.GetName(), Labels: e.GetLabels()}
 	switch e.GetType() {
@@ -91,7 +92,7 @@ func SeesEvent(u *clusterpb.User, e *eventspb.Event) bool {
 	return reads(u, o)
 }
 
-// reads leaves objects of other kinds than those that scopes cover to admins.
+// reads reports whether u may read o. Kinds that scopes do not cover are for admins only.
 func reads(u *clusterpb.User, o access.Object) bool {
 	switch o.Kind {
 	case event.Service:
@@ -108,7 +109,7 @@ func reads(u *clusterpb.User, o access.Object) bool {
 	return access.IsAdmin(u)
 }
 
-// filter tells what of a response the user may read.
+// filter determines which parts of a response the user may read.
 type filter struct{ *Scope }
 
 func (f filter) scoped() bool { return !access.AllowsAll(f.user, access.ReadService) }
@@ -118,17 +119,17 @@ func (f filter) sees(o access.Object) bool { return reads(f.user, o) }
 func (f filter) seesTask(t *clusterpb.Task) bool { return f.sees(taskObject(f.st, t)) }
 
 func (f filter) seesService(serviceID string) bool {
-	svc, _ := f.st.Service(serviceID) // one that is gone is in no scope
+	svc, _ := f.st.Service(serviceID) // a deleted service is in no scope
 	return f.sees(serviceObject(svc))
 }
 
-// fileView filters a view and returns what it is of.
+// fileView filters a view and returns its access object.
 func (f filter) fileView(v *controlpb.FileView) access.Object {
 	keep(&v.Users, func(u *controlpb.FileUser) bool { return f.seesService(u.GetServiceId()) })
 	return fileObject(v.GetFile())
 }
 
-// volumeView filters a view and returns what it is of.
+// volumeView filters a view and returns its access object.
 func (f filter) volumeView(v *controlpb.VolumeView) access.Object {
 	keep(&v.Services, func(name string) bool {
 		svc, _ := f.st.ServiceByName(name)

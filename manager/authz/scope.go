@@ -18,8 +18,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Scope answers what one user may do with the objects of one state. It is pure. Its errors
-// are PermissionDenied, or those of [lookup] for a name that stands for no single object.
+// Scope evaluates one user's permissions on the objects of one state. It is pure. It returns
+// PermissionDenied errors, or [lookup] errors for a name that does not resolve to exactly one
+// object.
 type Scope struct {
 	st   *state.State
 	user *clusterpb.User
@@ -28,9 +29,9 @@ type Scope struct {
 // NewScope returns the scope of a user in a state.
 func NewScope(st *state.State, u *clusterpb.User) *Scope { return &Scope{st, u} }
 
-// Named checks a permission for the object that people call so. One that does not exist is
-// judged as if it were created without labels. Permissions that change what a service runs
-// are refused if it has privileges.
+// Named checks a permission for the object of the given kind and name. A missing object is checked
+// as if it were created without labels. Permissions to change a service's code are denied if the
+// service is privileged.
 func (s *Scope) Named(p access.Permission, kind, name string) error {
 	err := access.Check(s.user, p)
 	if err != nil || name == "" || !p.PerObject() {
@@ -62,7 +63,7 @@ func (s *Scope) check(p access.Permission, o access.Object) error {
 	return access.CheckObject(s.user, p, o)
 }
 
-// adminOnly refuses an object that has a setting for admins, unless setting is empty.
+// adminOnly rejects an object with an admin-only setting. An empty setting always passes.
 func (s *Scope) adminOnly(o access.Object, setting string) error {
 	if setting == "" {
 		return nil
@@ -89,7 +90,7 @@ func (s *Scope) task(p access.Permission, ref string) error {
 	return cmp.Or(err, s.check(p, taskObject(s.st, t)))
 }
 
-// container takes a whole id, as nodes do.
+// container requires a full ID, as nodes do.
 func (s *Scope) container(p access.Permission, containerID string) error {
 	t, ok := s.st.Task(pod.TaskID(containerID))
 	if !ok {
@@ -99,7 +100,7 @@ func (s *Scope) container(p access.Permission, containerID string) error {
 	if err := s.check(p, o); err != nil || p != access.ExecService {
 		return err
 	}
-	// The task counts, not its service: it may be of an older spec, or connected by hand.
+	// Check the task, not its service: it may have an older spec, or a manually connected network.
 	return cmp.Or(s.code(o, t.GetSpec(), t.GetSpec()), each(t.GetAttachments(), func(a *clusterpb.Attachment) error {
 		n, _ := s.st.Network(a.GetNetworkId())
 		if isCommon(n) {
@@ -121,7 +122,8 @@ func (s *Scope) network(p access.Permission, ref string) error {
 	}
 }
 
-// isCommon reports whether a network belongs to nobody in particular.
+// isCommon reports whether a network is shared by all users: the ingress network or a predefined
+// one.
 func isCommon(n *clusterpb.Network) bool {
 	return n.GetId() == network.Ingress || network.IsPredefined(n.GetId())
 }
@@ -159,7 +161,7 @@ func fileObject(f *clusterpb.File) access.Object {
 	return access.ObjectOf(file.Word(f.GetSpec().GetKind()), f.GetSpec())
 }
 
-// taskObject is a task's service, or what the task remembers of it.
+// taskObject returns a task's service, or else the service name and labels stored in the task.
 func taskObject(st *state.State, t *clusterpb.Task) access.Object {
 	if svc, ok := st.Service(t.GetServiceId()); ok {
 		return serviceObject(svc)
@@ -167,7 +169,8 @@ func taskObject(st *state.State, t *clusterpb.Task) access.Object {
 	return access.Object{Kind: event.Service, Name: t.GetServiceName(), Labels: t.GetServiceLabels()}
 }
 
-// each checks all items. A refusal goes before other errors, which callers may let pass.
+// each checks all items. PermissionDenied takes precedence over other errors, which callers may
+// ignore.
 func each[T any](items []T, check func(T) error) (first error) {
 	for _, item := range items {
 		err := check(item)
@@ -179,7 +182,7 @@ func each[T any](items []T, check func(T) error) (first error) {
 	return first
 }
 
-// ifExists drops the error that there is no such object.
+// ifExists drops a NotFound error.
 func ifExists(err error) error {
 	if errdefs.IsNotFound(err) {
 		return nil

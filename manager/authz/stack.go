@@ -12,9 +12,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// stack also checks what a new revision declares. Where changes by hand are kept, or a volume
-// is used as it is, that is not what the objects become; but it is what they would become
-// when an admin rolls the stack back.
+// stack also checks the declarations of a new revision. They differ from the resulting objects when
+// manual changes are kept or an existing volume is used unchanged. But they would take effect if an
+// admin rolled the stack back.
 func (d diff) stack(name string) error {
 	if err := d.before.check(access.DeployStack, access.Stack(name)); err != nil {
 		return err
@@ -35,8 +35,8 @@ func lastRevision(s *clusterpb.Stack) *clusterpb.StackRevision {
 	return nil
 }
 
-// declaredService checks a declaration as an update of the one before it, unless the service
-// has become just that.
+// declaredService checks a declaration as an update of the previous one, unless the service now
+// matches it exactly.
 func (d diff) declaredService(before *clusterpb.ObjectSet, declared *clusterpb.DeclaredService) error {
 	name := declared.GetSpec().GetName()
 	old, _ := d.before.st.ServiceByName(name)
@@ -60,7 +60,7 @@ func declaresTheSame(old, next *clusterpb.Service) bool {
 	return access.ServiceSetting(old, next) == "" && onlyScales(credential.Redact(old.GetSpec()), credential.Redact(next.GetSpec()))
 }
 
-// declaredVolume refuses options that neither the volume nor the declaration before had.
+// declaredVolume rejects options that neither the volume nor the previous declaration had.
 func (d diff) declaredVolume(before *clusterpb.ObjectSet, v *clusterpb.DeclaredVolume) error {
 	live := volumeapi.Named(d.before.st, v.GetSpec().GetName())
 	same := maps.Equal(live.GetSpec().GetOptions(), v.GetSpec().GetOptions()) && maps.Equal(live.GetPolicy().GetSecrets(), v.GetPolicy().GetSecrets())

@@ -26,8 +26,9 @@ func startsTasks(old, next *clusterpb.Service) bool {
 		policy != nil && !equal(policy, old.GetAutoscale().GetPolicy())
 }
 
-// start checks a change that starts tasks without changing their code. The volumes may have
-// left the scope since the spec was authorized, and a secret may have become the cluster's.
+// start checks a change that starts tasks without changing their code. Since the spec was
+// authorized, its volumes may have left the scope, and a secret may have become a cluster
+// credential.
 func (s *Scope) start(svc *clusterpb.Service) error {
 	o, task := serviceObject(svc), svc.GetSpec().GetTask()
 	return cmp.Or(

@@ -26,7 +26,7 @@ func (g Guard) Stream(in grpc.ServerStream, rule call.Rule, handler func(grpc.Se
 	}
 	ctx, end := context.WithCancelCause(in.Context())
 	defer end(nil)
-	if rule.Stream { // not a single write on its way to the leader, which may revoke its own credential
+	if rule.Stream { // not a forwarded unary write, which may revoke its own credential
 		go func() { end(c.watch(ctx)) }()
 	}
 	err = handler(&stream{ServerStream: in, admitted: c, end: end, ctx: event.WithVisible(ctx, func(e *eventspb.Event) bool {
@@ -38,8 +38,8 @@ func (g Guard) Stream(in grpc.ServerStream, rule call.Rule, handler func(grpc.Se
 	return err
 }
 
-// watch returns when ctx is done, the credential is no longer valid, or the user has lost
-// one of the roles with which the call began.
+// watch returns when ctx is done, the credential is no longer valid, or the user has lost a role
+// that they had when the call started.
 func (c admitted) watch(ctx context.Context) error {
 	credentialID := call.From(ctx).CredentialID
 	changes := c.store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindUser && r.ID == c.user.GetName() })
@@ -64,8 +64,8 @@ func (c admitted) watch(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// stream checks the messages of a call. A refusal also cancels the call's context, since
-// a handler may take a failed receive for a caller that has gone.
+// stream checks the messages of a call. A rejection also cancels the call's context, because a
+// handler may treat a failed receive as a client disconnect.
 type stream struct {
 	grpc.ServerStream
 	admitted
@@ -74,7 +74,7 @@ type stream struct {
 
 	mu      sync.Mutex
 	request proto.Message // the first message, which names the objects of the call
-	index   uint64        // of the state that request was last checked against
+	index   uint64        // the state index of the last check of request
 }
 
 // Context implements grpc.ServerStream.
@@ -98,8 +98,8 @@ func (s *stream) SendMsg(m any) error {
 	return s.ServerStream.SendMsg(m)
 }
 
-// check takes the first message received as the request, and checks that again whenever
-// the state has changed: an object may leave the scope while it is being followed.
+// check treats the first received message as the request. It rechecks the request whenever the
+// state has changed, because an object may leave the scope during the stream.
 func (s *stream) check(received any) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -116,7 +116,7 @@ func (s *stream) check(received any) error {
 	return s.recheck(st, s.request)
 }
 
-// endOn ends the call if err is not nil, and returns why the call has ended.
+// endOn cancels the call if err is not nil, and returns the cause of the cancellation.
 func (s *stream) endOn(err error) error {
 	if err != nil {
 		s.end(err)

@@ -9,20 +9,20 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// alarmRounds is for how many rounds in a row a condition must hold to be reported: a
-// replica needs two for its first CPU sample.
+// alarmRounds is the number of consecutive rounds that a condition must last before it is reported.
+// A replica needs two rounds for its first CPU sample.
 const alarmRounds = 3
 
-// condition is whether the autoscaler can follow a service's load.
+// condition describes whether the autoscaler can follow a service's load.
 type condition int
 
 const (
 	following  condition = iota
 	unmeasured           // a target has no value
-	limited              // the load calls for more than the maximum
+	limited              // the load requires more than the maximum
 )
 
-// action is that of the event which says that the condition has begun.
+// action returns the action of the event that marks the start of the condition.
 func (c condition) action() string {
 	return "autoscale: " + [...]string{following: "recovered", unmeasured: "unmeasured", limited: "limited"}[c]
 }
@@ -40,13 +40,13 @@ func conditionOf(svc *clusterpb.Service, measured []*autoscalepb.Measurement) (c
 	return c, reason
 }
 
-// alarm tells which changes of a condition have lasted long enough to be reported.
+// alarm debounces condition changes, so that only lasting ones are reported.
 type alarm struct {
 	reported, last condition
-	rounds         int // for which last has held
+	rounds         int // consecutive rounds with condition last
 }
 
-// observe takes the condition of one round, and returns whether to report it now.
+// observe records the condition of one round and returns whether to report it now.
 func (a *alarm) observe(c condition) bool {
 	if c != a.last {
 		a.last, a.rounds = c, 0

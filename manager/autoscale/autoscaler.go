@@ -25,25 +25,24 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Store is what the autoscaler needs of the replicated store.
+// Store is the part of the replicated store that the autoscaler uses.
 type Store interface {
 	State() *state.State
 	SubscribeTo(match func(state.Ref) bool) *raftstore.Subscription
 	Propose(ctx context.Context, changes ...*raftpb.Change) error
 }
 
-// Config is what an Autoscaler needs. All fields are required.
+// Config configures an Autoscaler. All fields are required.
 type Config struct {
 	Store Store
-	// Node opens a connection to the control port of the node of an id. It must not
-	// wait for it to be up.
+	// Node opens a connection to a node's control port. It must not block until the connection is up.
 	Node func(id, addr string) (*grpc.ClientConn, error)
 	// Connect opens a TCP connection to a Prometheus server, HOST:PORT.
 	Connect func(ctx context.Context, addr string) (net.Conn, error)
 	Log     *slog.Logger
 }
 
-// Autoscaler scales services while its manager leads.
+// Autoscaler scales services while its manager is the leader.
 type Autoscaler struct {
 	cfg     Config
 	nodes   *pool
@@ -54,15 +53,15 @@ type Autoscaler struct {
 	loops map[string]*loop // by service
 }
 
-// loop scales one service, for as long as what it remembers applies.
+// loop scales one service for as long as its measurements remain valid.
 type loop struct {
-	started *clusterpb.Service // as it was then
+	started *clusterpb.Service // the service when the loop started
 	stop    context.CancelFunc
 	status  atomic.Pointer[autoscalepb.Status]
 }
 
-// applies reports whether the loop's measurements and windows still hold for svc. They
-// start anew with another policy, around a pause, and on the way to or from zero.
+// applies reports whether the loop's measurements and windows are still valid for svc. They are
+// reset by a policy change, a pause or resume, and scaling to or from zero.
 func (l *loop) applies(svc *clusterpb.Service) bool {
 	return l != nil && proto.Equal(autoscale.Policy(l.started), autoscale.Policy(svc)) &&
 		l.started.GetPausedToZero() == svc.GetPausedToZero() &&
@@ -77,13 +76,14 @@ func New(cfg Config) *Autoscaler {
 		nodes: &pool{dial: cfg.Node, conns: make(map[string]*grpc.ClientConn)},
 		web: &http.Client{
 			Transport: &http.Transport{DialContext: dial, TLSHandshakeTimeout: measureTimeout, DisableKeepAlives: true},
-			// The server may be a task, which must not choose what the leader asks for.
+			// The server may be a task, which must not control the URLs that the leader requests.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
 	}
 }
 
-// Status returns the last look at a service; nil if there was none by its present policy.
+// Status returns the latest measurement of a service, or nil if there is none under its current
+// policy.
 func (a *Autoscaler) Status(svc *clusterpb.Service) *autoscalepb.Status {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -93,7 +93,7 @@ func (a *Autoscaler) Status(svc *clusterpb.Service) *autoscalepb.Status {
 	return nil
 }
 
-// Lead scales services until the term ends, and then forgets what it measured.
+// Lead scales services until the term ends, and then discards its measurements.
 func (a *Autoscaler) Lead(term context.Context) error {
 	term = event.ByComponent(term, "autoscale")
 	sub := a.cfg.Store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindService || r.Kind == state.KindNode })
@@ -173,8 +173,8 @@ func (a *Autoscaler) run(ctx context.Context, l *loop) {
 	}
 }
 
-// scale proposes a decision. One that fails, as when the service was changed while it
-// was measured, is made again from the next measurement.
+// scale proposes a decision. If that fails, for example because the service changed during the
+// measurement, the next round decides again.
 func (a *Autoscaler) scale(ctx context.Context, svc *clusterpb.Service, replicas uint32, reason string) {
 	err := a.cfg.Store.Propose(ctx, state.AutoscaleService(svc, autoscale.Policy(svc), replicas, reason))
 	if err != nil && ctx.Err() == nil {
@@ -187,6 +187,6 @@ func (a *Autoscaler) report(ctx context.Context, svc *clusterpb.Service, is cond
 	if is != following {
 		a.cfg.Log.WarnContext(ctx, "a service cannot follow its load", "service", svc.GetSpec().GetName(), "reason", reason)
 	}
-	// This fails when the term ends, and then the next leader finds the same.
+	// This fails when the term ends. The next leader then detects the same condition.
 	_ = a.cfg.Store.Propose(ctx, state.Note(&eventspb.Note{Type: event.Service, Id: svc.GetId(), Action: is.action(), Reason: reason}))
 }

@@ -12,10 +12,11 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// minUpStep is how many replicas may be added at a time by default, however few there are.
+// minUpStep is the default number of replicas that may be added in one step, even to a smaller
+// service.
 const minUpStep = 4
 
-// history is what was recommended for one service, oldest first.
+// history holds the recommendations for one service, oldest first.
 type history []recommendation
 
 type recommendation struct {
@@ -23,14 +24,14 @@ type recommendation struct {
 	replicas uint32
 }
 
-// decide returns how many replicas the service is to have now that c is recommended,
-// and the history for the next call, which is to come an interval later.
+// decide returns the replica count to apply now, given the recommendation c. It also returns the
+// history for the next call, which is expected one interval later.
 func decide(svc *clusterpb.Service, c choice, before history, now time.Time) (choice, history) {
 	p, current := autoscale.Policy(svc), spec.Replicas(svc.GetSpec())
 	up, down := p.GetUpWindow().AsDuration(), autoscale.DownWindow(p)
 	h := append(slices.Clip(before), recommendation{now, c.replicas})
 	switch {
-	case len(before) == 0: // another leader may have taken a step a moment ago
+	case len(before) == 0: // another leader may have just scaled
 		c = c.but(current, "waiting for a second measurement")
 	case c.replicas > current:
 		lowest, _ := h.span(now.Add(-up))
@@ -58,8 +59,8 @@ func (h history) inForce(t time.Time) int {
 	return -1
 }
 
-// span returns the lowest and the highest recommendation since a time. If the history
-// does not reach back that far, they may have been anything.
+// span returns the lowest and highest recommendations since a time. If the history does not reach
+// back that far, it returns the widest possible range.
 func (h history) span(since time.Time) (lowest, highest uint32) {
 	first := h.inForce(since)
 	if first < 0 {

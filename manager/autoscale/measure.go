@@ -21,20 +21,20 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// measureTimeout bounds one round of measuring. What has not answered by then is missing.
+// measureTimeout limits one round of measuring. Later responses count as missing.
 const measureTimeout = 5 * time.Second
 
-// meter measures the load of one service, round after round.
+// meter measures the load of one service in successive rounds.
 type meter struct {
 	nodes *pool
 	web   *http.Client
-	// last are the samples of the round before, by task. Only ready tasks have one, so
-	// the CPU time that a task takes to start never counts as load.
+	// last holds the samples of the previous round, by task. Only ready tasks have one, so a task's
+	// startup CPU time never counts as load.
 	last   map[string]*statspb.Sample
 	lastAt time.Time
 }
 
-// report is what one node says of its ready tasks of a service.
+// report holds one node's measurements of its ready tasks of a service.
 type report struct {
 	tasks   []*clusterpb.Task
 	stats   map[string]*statspb.Sample // by task
@@ -42,7 +42,7 @@ type report struct {
 	err     error
 }
 
-// measure asks for what the service's policy needs, everybody at once.
+// measure collects the metrics that the service's policy needs, from all sources concurrently.
 func (m *meter) measure(ctx context.Context, st *state.State, svc *clusterpb.Service) load {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
@@ -85,7 +85,7 @@ func (m *meter) measure(ctx context.Context, st *state.State, svc *clusterpb.Ser
 	return l
 }
 
-// fill asks the node.
+// fill queries the node.
 func (r *report) fill(ctx context.Context, conn *grpc.ClientConn, svc *clusterpb.Service) (err error) {
 	p := autoscale.Policy(svc)
 	if p.GetCpuPercent() > 0 || p.GetMemoryPercent() > 0 {
@@ -107,7 +107,7 @@ func (r *report) fill(ctx context.Context, conn *grpc.ClientConn, svc *clusterpb
 	return err
 }
 
-// addUsage adds a task's CPU and memory as far as two samples tell, which may be nil.
+// addUsage adds a task's CPU and memory usage, computed from two samples. Either sample may be nil.
 func (l *load) addUsage(t *clusterpb.Task, before, now *statspb.Sample) {
 	if now == nil {
 		return
@@ -120,8 +120,8 @@ func (l *load) addUsage(t *clusterpb.Task, before, now *statspb.Sample) {
 	}
 }
 
-// addTraffic adds a task's connections, if its node told them, and whether it had none
-// during the period.
+// addTraffic adds a task's connection count, if its node reported one, and records whether the task
+// was idle for the period.
 func (l *load) addTraffic(t *clusterpb.Task, told *autoscalepb.MeasureTrafficResponse, period time.Duration) {
 	if told == nil {
 		return

@@ -8,29 +8,31 @@ import (
 )
 
 const (
-	// tolerance is how far a metric may be from its target, as a share of it, before
-	// that calls for a change.
+	// tolerance is the fraction by which a metric may deviate from its target without causing a
+	// change.
 	tolerance = 0.1
 	// epsilon keeps the rounding errors of floats from counting as load.
 	epsilon = 1e-9
 )
 
-// load is what one round of measuring found.
+// load holds the results of one round of measuring.
 type load struct {
-	// ready replicas take connections; unready ones are to run, and do not.
+	// ready counts the replicas that accept connections; unready counts those that should, but do
+	// not.
 	ready, unready int
-	// samples has, by the name of a measurement, a value for each ready replica that gave one.
+	// samples maps a measurement's name to one value per ready replica that reported it.
 	samples map[string][]float64
-	// idle is how many ready replicas are known to have had no connection since the round before.
+	// idle counts the ready replicas that are known to have had no connection since the previous
+	// round.
 	idle int
-	// nodeErr is why one of the nodes gave no samples.
+	// nodeErr is the error from a node that returned no samples.
 	nodeErr error
 
 	external    float64
 	externalErr error
 }
 
-// compare returns how many replicas one target calls for.
+// compare returns the replica count that one target requires.
 func compare(t autoscale.Target, l load, current uint32) *autoscalepb.Measurement {
 	m := &autoscalepb.Measurement{Name: t.Name, Target: t.Value, Replicas: current}
 	if t.Name == autoscale.Metric {
@@ -68,9 +70,10 @@ func compareTotal(m *autoscalepb.Measurement, l load, current uint32) *autoscale
 	return m
 }
 
-// replicasForAverage returns how many replicas would bring an average of so many samples
-// to its target. Replicas without a sample are assumed to speak against the change: on
-// the way up missing and unready ones count as idle, on the way down missing ones as busy.
+// replicasForAverage returns the replica count that would bring an average over the sampled
+// replicas to its target. Replicas without a sample are assumed to oppose the change. When scaling
+// up, missing and unready replicas count as idle. When scaling down, missing replicas count as
+// busy.
 func replicasForAverage(m *autoscalepb.Measurement, sampled int, current uint32) uint32 {
 	up := m.GetValue() > m.GetTarget()
 	total, count := m.GetValue()*float64(sampled), float64(sampled)+float64(m.GetMissing())

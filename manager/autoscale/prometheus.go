@@ -15,10 +15,10 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// maxAnswer bounds a server's answer, in bytes.
+// maxAnswer is the maximum size of a server's response, in bytes.
 const maxAnswer = 1 << 20
 
-// query returns the present value of a metric, by an instant query:
+// query returns the current value of a metric, using an instant query:
 // https://prometheus.io/docs/prometheus/latest/querying/api/#instant-queries
 func query(ctx context.Context, client *http.Client, m *clusterpb.ExternalMetric) (float64, error) {
 	u, err := url.Parse(m.GetServer())
@@ -51,14 +51,14 @@ func query(ctx context.Context, client *http.Client, m *clusterpb.ExternalMetric
 	return answer.Data.sum()
 }
 
-// result is what a query evaluates to.
+// result is the result of a query.
 type result struct {
 	ResultType string
 	Result     json.RawMessage
 }
 
-// sum adds up the series. Having none is an error and not 0: a mistyped name or an
-// exporter that is down must not scale a service down.
+// sum adds up the series. An empty result is an error, not 0: a mistyped name or a failed exporter
+// must not scale a service down.
 func (r result) sum() (total float64, err error) {
 	series := make([]struct{ Value [2]any }, 1) // a time, and a number as text
 	switch r.ResultType {

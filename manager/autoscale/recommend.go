@@ -15,7 +15,7 @@ type choice struct {
 	reason   string
 }
 
-// but returns the choice of another number, and adds why if it is another.
+// but returns c with the given replica count. If the count differs, it appends the reason.
 func (c choice) but(replicas uint32, format string, args ...any) choice {
 	if replicas == c.replicas {
 		return c
@@ -23,11 +23,11 @@ func (c choice) but(replicas uint32, format string, args ...any) choice {
 	return choice{replicas, c.reason + "; " + fmt.Sprintf(format, args...)}
 }
 
-// recommend returns how many replicas the load calls for, within the policy's bounds.
+// recommend returns the replica count that the load requires, within the policy's limits.
 func recommend(svc *clusterpb.Service, l load) (c choice, measured []*autoscalepb.Measurement) {
 	p, current := autoscale.Policy(svc), spec.Replicas(svc.GetSpec())
-	// A metric without a value calls for the present number, so the others can add
-	// replicas but not remove any.
+	// A metric without a value recommends the current count, so the other metrics can add replicas
+	// but not remove any.
 	c.reason = "no target is set"
 	demanded := false
 	for i, t := range autoscale.Targets(p) {
@@ -70,7 +70,7 @@ func isDemand(m *autoscalepb.Measurement) bool {
 	return m.GetReplicas() > 1
 }
 
-// explain says what a measurement calls for.
+// explain describes a measurement and the replica count that it requires.
 func explain(m *autoscalepb.Measurement) string {
 	if m.GetErr() != "" {
 		return fmt.Sprintf("%s unknown: %s", m.GetName(), m.GetErr())

@@ -16,7 +16,7 @@ import (
 
 type policy = clusterpb.AutoscalePolicy
 
-// service returns one with a published port.
+// service returns a service with a published port.
 func service(replicas uint32, p *policy) *clusterpb.Service {
 	s := &clusterpb.ServiceSpec{Ports: []*clusterpb.Port{{Target: 80}}}
 	spec.SetReplicas(s, replicas)
@@ -101,7 +101,7 @@ func TestRecommend(t *testing.T) {
 	}
 }
 
-// TestDecide follows a service of 4 replicas through one recommendation a second.
+// TestDecide feeds a service of 4 replicas one recommendation per second.
 func TestDecide(t *testing.T) {
 	none, two := durationpb.New(0), durationpb.New(2*time.Second)
 	for _, tt := range []struct {

@@ -12,23 +12,24 @@ import (
 )
 
 const (
-	// requestTimeout bounds one request to a destination. Storing a file gets as long again
-	// as it takes at slowestRate, in bytes a second.
+	// requestTimeout limits one request to a destination. An upload also gets the time that it would
+	// take at slowestRate, in bytes per second.
 	requestTimeout = time.Minute
 	slowestRate    = 64 << 10
 )
 
-// destination keeps files. Each method returns within a time limit.
+// destination stores files. Each method returns within a time limit.
 type destination interface {
-	// list returns the files whose names begin with prefix.
+	// list returns the files whose names start with prefix.
 	list(ctx context.Context, prefix string) ([]file, error)
-	// put stores a file wholly or not at all.
+	// put stores a file atomically.
 	put(ctx context.Context, name string, data []byte) error
-	// remove deletes a file, if it is there.
+	// remove deletes a file if it exists.
 	remove(ctx context.Context, name string) error
 }
 
-// bounded gives a request that sends size bytes its time limit. who is what it waits for.
+// bounded returns a context with the timeout for a request that sends size bytes. who names the
+// peer in the timeout error.
 func bounded(ctx context.Context, who string, size int) (context.Context, context.CancelFunc) {
 	limit := requestTimeout + time.Duration(size/slowestRate)*time.Second
 	return context.WithTimeoutCause(ctx, limit, fmt.Errorf("%s did not answer within %s", who, limit))
@@ -40,7 +41,7 @@ func (s *Scheduler) destinationOf(st *state.State) (destination, error) {
 	if !isS3 {
 		return directory{spec.GetDestination(), &s.disks}, nil
 	}
-	content, _ := state.BackupSecret(st, spec) // the state keeps it from being removed
+	content, _ := state.BackupSecret(st, spec) // the state prevents its removal
 	key, err := s3.ParseKey(content)
 	if err != nil {
 		return nil, fmt.Errorf("secret %s holds no access key: %w", spec.GetS3Secret(), err)

@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/internal/atomicfile"
 )
 
-// directory is a destination on this machine. It is made when it is missing.
+// directory is a destination on this host. It is created if it is missing.
 type directory struct {
 	path  string
 	turns *turns
@@ -26,7 +26,7 @@ func (d directory) list(ctx context.Context, prefix string) ([]file, error) {
 			if !e.Type().IsRegular() || !strings.HasPrefix(e.Name(), prefix) {
 				continue
 			}
-			if info, err := e.Info(); err == nil { // else it is gone by now
+			if info, err := e.Info(); err == nil { // otherwise it was just deleted
 				files = append(files, file{e.Name(), info.Size()})
 			}
 		}
@@ -58,14 +58,15 @@ func unlessMissing(err error) error {
 	return err
 }
 
-// turns runs what may hang for ever, one at a time for each directory. So a dead mount
-// costs one thread, however often it is tried.
+// turns serializes, per directory, operations that may hang forever. A dead mount therefore costs
+// one thread, however often it is retried.
 type turns struct {
 	mu   sync.Mutex
 	busy map[string]chan struct{} // closed when the directory is free again
 }
 
-// run waits for f no longer than a request that sends size bytes may take; f then goes on alone.
+// run runs f and waits up to the timeout for a request that sends size bytes. After that, f
+// continues in the background.
 func (t *turns) run(ctx context.Context, dir string, size int, f func() error) error {
 	ctx, cancel := bounded(ctx, "directory "+dir, size)
 	defer cancel()
@@ -74,7 +75,7 @@ func (t *turns) run(ctx context.Context, dir string, size int, f func() error) e
 		select {
 		case <-ctx.Done():
 		case <-t.start(dir, func() { result <- f() }):
-			if len(result) > 0 { // else it was an earlier call that ended
+			if len(result) > 0 { // otherwise an earlier call finished
 				return <-result
 			}
 		}
@@ -82,7 +83,8 @@ func (t *turns) run(ctx context.Context, dir string, size int, f func() error) e
 	return context.Cause(ctx)
 }
 
-// start starts f unless the directory is busy, and returns what is closed once it is free.
+// start starts f unless the directory is busy. It returns a channel that is closed once the
+// directory is free.
 func (t *turns) start(dir string, f func()) <-chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -21,7 +21,7 @@ const (
 	skew = time.Minute
 )
 
-// file is one at a destination. Its size is in bytes.
+// file is a file at a destination. Its size is in bytes.
 type file struct {
 	name string
 	size int64
@@ -29,23 +29,23 @@ type file struct {
 
 func prefixOf(clusterID string) string { return "muster-" + clusterID + "-" }
 
-// nameOf names the backup that was begun at a time, of the state with that index.
+// nameOf returns the file name of a backup that started at the given time and state index.
 func nameOf(clusterID string, at time.Time, index uint64) string {
 	return fmt.Sprintf("%s%s-%d.age", prefixOf(clusterID), at.UTC().Format(nameTime), index)
 }
 
-// parsed is a name and what it says.
+// parsed is a backup file name and the fields parsed from it.
 type parsed struct {
 	name  string
 	at    time.Time
 	index uint64
 }
 
-// parse takes only the very names that nameOf makes for the cluster.
+// parse accepts only the exact names that nameOf returns for the cluster.
 func parse(clusterID, name string) (p parsed, ours bool) {
 	at, index, _ := strings.Cut(strings.TrimSuffix(strings.TrimPrefix(name, prefixOf(clusterID)), ".age"), "-")
 	p.name = name
-	p.at, _ = time.Parse(nameTime, at) // what does not parse gives another name
+	p.at, _ = time.Parse(nameTime, at) // a parse error makes the names differ
 	p.index, _ = strconv.ParseUint(index, 10, 64)
 	return p, nameOf(clusterID, p.at, p.index) == name
 }
@@ -54,8 +54,8 @@ func (p parsed) compare(other parsed) int {
 	return cmp.Or(p.at.Compare(other.at), cmp.Compare(p.index, other.index))
 }
 
-// current finds a backup that was taken under the present schedule, since its last due time.
-// One from before a recovery does not count: it may be of writes that were given up.
+// current finds a backup that was taken under the current schedule, since its last due time. A
+// backup from before a recovery does not count, because it may contain discarded writes.
 func current(files []file, st *state.State, now time.Time) (file, bool) {
 	b := st.Cluster().GetBackups()
 	first := max(b.GetVersion(), st.Cluster().GetRecovery().GetEpoch())
@@ -68,8 +68,8 @@ func current(files []file, st *state.State, now time.Time) (file, bool) {
 	return file{}, false
 }
 
-// keepOf returns how many backups stay; 0 for all. The first one after a recovery deletes
-// none: if the wrong backup was restored, the right one must still be there.
+// keepOf returns the number of backups to retain, or 0 for all. The first backup after a recovery
+// deletes none: if the wrong backup was restored, the right one must still exist.
 func keepOf(c *clusterpb.Cluster) uint32 {
 	b, epoch := c.GetBackups(), c.GetRecovery().GetEpoch()
 	if last, _ := parse(c.GetId(), b.GetLastSuccess().GetName()); cmp.Or(last.index, b.GetVersion()) < epoch {
@@ -78,9 +78,10 @@ func keepOf(c *clusterpb.Cluster) uint32 {
 	return b.GetSpec().GetKeep()
 }
 
-// expired returns what to delete once the backup latest is stored, so that keep remain with
-// it; 0 keeps all. Drafts that a crash has left go too. Only older files are considered, by
-// time and by index: managers from before a recovery may still take backups, of an older state.
+// expired returns the files to delete once the backup latest is stored, so that keep backups
+// remain, including latest; 0 keeps all. It also returns drafts left by a crash. Only files that
+// are older by both time and index are considered, because managers from before a recovery may
+// still take backups of an older state.
 func expired(files []file, clusterID, latest string, keep uint32) (names []string) {
 	newest, _ := parse(clusterID, latest)
 	var older []parsed

@@ -26,8 +26,8 @@ func TestExpired(t *testing.T) {
 	var files []file
 	for _, n := range []string{
 		name(3, 100), name(1, 10), name(3, 99), name(3, 100), latest, draft,
-		name(9, 90), name(9, 91) + ".new-1", // of a clock that was ahead
-		name(4, 1<<50), // of the recovered cluster, which this leader knows nothing of
+		name(9, 90), name(9, 91) + ".new-1", // from a clock that was ahead
+		name(4, 1<<50), // from a recovered cluster, unknown to this leader
 		name(1, 11) + ".keep", "copy-" + name(1, 12), strings.Replace(name(1, 13), "c1", "c2", 1), strings.TrimSuffix(name(1, 14), ".age"),
 		"muster-c1-before-upgrade.age", "muster-c1-20260101T000000Z-015.age",
 	} {

@@ -22,15 +22,15 @@ import (
 )
 
 const (
-	// longestSleep bounds a wait: timers do not notice when the wall clock is stepped.
+	// longestSleep limits a wait, because timers do not notice when the wall clock is stepped.
 	longestSleep = time.Minute
-	// storePause is the wait after raft has failed. A leader without a quorum soon steps down.
+	// storePause is the delay after a raft failure. A leader without a quorum soon steps down.
 	storePause = 5 * time.Second
-	// maxErr bounds the text of a failure in the state, in bytes.
+	// maxErr is the maximum length of an error message in the state, in bytes.
 	maxErr = 1 << 10
 )
 
-// Store is what the scheduler needs of the replicated state.
+// Store is the part of the replicated state that the scheduler uses.
 type Store interface {
 	State() *state.State
 	SubscribeTo(match func(state.Ref) bool) *raftstore.Subscription
@@ -38,35 +38,35 @@ type Store interface {
 	Propose(ctx context.Context, changes ...*raftpb.Change) error
 }
 
-// Config is what a scheduler needs. All fields are required.
+// Config configures a Scheduler. All fields are required.
 type Config struct {
 	Store Store
 	// Connect opens a connection to HOST:PORT of an S3 server or its proxy.
 	Connect func(ctx context.Context, addr string) (net.Conn, error)
-	// Hostname and Version are what backups say of this manager.
+	// Hostname and Version identify this manager in backups.
 	Hostname, Version string
 	Log               *slog.Logger
 }
 
-// Scheduler takes the backups of one manager, in each term that it leads.
+// Scheduler takes backups while its manager is the leader.
 type Scheduler struct {
 	cfg   Config
 	web   *http.Transport
 	disks turns
 }
 
-// New returns a scheduler that does nothing until it leads.
+// New returns a scheduler that does nothing until Lead is called.
 func New(cfg Config) *Scheduler {
 	return &Scheduler{cfg: cfg, web: &http.Transport{
 		Proxy:       http.ProxyFromEnvironment,
 		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return cfg.Connect(ctx, addr) },
-		// A dial outlives the request that began it.
+		// A dial outlives the request that started it.
 		TLSHandshakeTimeout: requestTimeout,
 	}}
 }
 
-// Lead takes backups until the term ends, and then returns nil. An attempt is given up
-// when its schedule is replaced or removed, or a CA rotation ends.
+// Lead takes backups until the term ends, and then returns nil. An attempt is canceled when its
+// schedule is replaced or removed, or a CA rotation ends.
 func (s *Scheduler) Lead(term context.Context) error {
 	term = event.ByComponent(term, "backups")
 	changed := s.cfg.Store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindCluster })
@@ -96,7 +96,7 @@ func (s *Scheduler) schedule() *clusterpb.BackupSchedule {
 	return s.cfg.Store.State().Cluster().GetBackups()
 }
 
-// follow makes the attempts of one version of the schedule.
+// follow runs the backup attempts for one version of the schedule.
 func (s *Scheduler) follow(ctx context.Context, version uint64) {
 	for ctx.Err() == nil {
 		c := s.cfg.Store.State().Cluster()
@@ -117,9 +117,9 @@ func (s *Scheduler) follow(ctx context.Context, version uint64) {
 	}
 }
 
-// attempt takes a backup and records the outcome. Its error is raft's.
+// attempt takes a backup and records the outcome. It returns only raft and context errors.
 func (s *Scheduler) attempt(ctx context.Context, version uint64) error {
-	// A leader that was deposed would store a state that lacks acknowledged writes.
+	// A deposed leader would store a state that is missing acknowledged writes.
 	if err := s.cfg.Store.VerifyLeader(ctx); err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (s *Scheduler) attempt(ctx context.Context, version uint64) error {
 	}
 	stored, err := s.take(ctx, st)
 	if ctx.Err() != nil {
-		return ctx.Err() // it is not the destination that failed
+		return ctx.Err() // not a failure of the destination
 	}
 	a := &clusterpb.BackupAttempt{At: timestamppb.Now(), Hostname: s.cfg.Hostname, Name: stored.name, SizeBytes: stored.size}
 	if err != nil {

@@ -27,12 +27,12 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// fault is what the server does with the requests of a method.
+// fault is the way in which the server fails the requests of a method.
 type fault int
 
 const (
 	denies fault = iota + 1
-	// hangs carries the request out, and never answers.
+	// hangs executes the request but never responds.
 	hangs
 )
 
@@ -68,7 +68,7 @@ func inScene(t *testing.T, f func(*scene)) {
 	})
 }
 
-// lead starts a scheduler that knows nothing but the state.
+// lead starts a new scheduler that has only the replicated state.
 func (s *scene) lead() {
 	scheduler := New(Config{Store: s.store, Hostname: "m1", Log: slog.New(slog.DiscardHandler)})
 	scheduler.web.RegisterProtocol("fake", s)
@@ -127,7 +127,7 @@ func (s *scene) propose(changes ...*raftpb.Change) {
 	}
 }
 
-// schedule asks for a backup at every fifth minute.
+// schedule schedules a backup every five minutes.
 func (s *scene) schedule(keep uint32) {
 	s.propose(state.PutBackupSpec(&clusterpb.BackupSpec{
 		Schedule: "*/5 * * * *", Keep: keep, Recipients: []string{s.key.Recipient().String()},
@@ -143,8 +143,8 @@ func (s *scene) pass(d time.Duration) {
 
 func (s *scene) outcome() *clusterpb.BackupSchedule { return s.store.State().Cluster().GetBackups() }
 
-// expect checks how many files were ever stored and how many are there, and the failures in
-// a row with a part of the last one's text.
+// expect checks the number of files ever stored, the number of files present, the number of
+// consecutive failures and part of the last failure's message.
 func (s *scene) expect(puts, files int, failures uint32, why string) {
 	s.Helper()
 	s.mu.Lock()
@@ -212,7 +212,7 @@ func TestNewLeaderAdoptsAnUnrecordedFile(t *testing.T) {
 			s.Fatal("the file was not recorded")
 		}
 
-		// One from before the last due time is too old.
+		// A file from before the last due time is too old.
 		s.pass(4 * time.Minute)
 		s.resign()
 		s.pass(5 * time.Minute)
@@ -231,18 +231,19 @@ func TestHangingServer(t *testing.T) {
 		s.expect(1, 1, 1, "the server did not answer within 1m0s")
 		s.schedule(0)
 		s.mend()
-		s.schedule(0) // which does not wait for the attempt that hangs
+		s.schedule(0) // does not wait for the hanging attempt
 		s.expect(3, 3, 0, "")
 	})
 }
 
-// TestRetentionFails: backups go on, and the retries make no further files.
+// TestRetentionFails checks that backups continue when retention fails, and that the retries create
+// no additional files.
 func TestRetentionFails(t *testing.T) {
 	for method, why := range map[string]string{http.MethodGet: "cannot be listed", http.MethodDelete: "cannot be deleted"} {
 		inScene(t, func(s *scene) {
 			s.fail(method, denies)
 			s.schedule(0)
-			s.expect(1, 1, 0, "") // a key that may only write is enough to keep all
+			s.expect(1, 1, 0, "") // a write-only key is enough to keep all files
 			s.schedule(1)
 			s.pass(30 * time.Second)
 			s.expect(2, 2, 3, why)

@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// take makes sure that the destination has a backup for the present due time, and then
-// deletes old ones. With an error, the file is set if only the deleting failed.
+// take ensures that the destination has a backup for the current due time, and then deletes old
+// backups. If only the cleanup fails, it returns both the file and the error.
 func (s *Scheduler) take(ctx context.Context, st *state.State) (file, error) {
 	clusterID, b, now := st.Cluster().GetId(), st.Cluster().GetBackups(), time.Now()
 	defer s.web.CloseIdleConnections()
@@ -21,7 +21,7 @@ func (s *Scheduler) take(ctx context.Context, st *state.State) (file, error) {
 	if err != nil {
 		return file{}, err
 	}
-	// Without a listing there can still be a backup, as with a key that may only write.
+	// The backup proceeds if listing fails, for example with a write-only key.
 	listed, listErr := to.list(ctx, prefixOf(clusterID))
 	lastFailure := file{b.GetLastFailure().GetName(), b.GetLastFailure().GetSizeBytes()}
 	stored, found := current(append(listed, lastFailure), st, now)
@@ -53,7 +53,7 @@ func (s *Scheduler) encode(ctx context.Context, st *state.State, now time.Time) 
 		return nil, err
 	}
 	var data bytes.Buffer
-	// The end of a term does not wait for a large state.
+	// Abort on cancellation, so that a large state does not delay the end of a term.
 	until := writerFunc(func(p []byte) (int, error) {
 		if err := ctx.Err(); err != nil {
 			return 0, err

@@ -15,10 +15,10 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// minExpiry is the shortest life of a certificate that leaves time to renew it.
+// minExpiry is the shortest certificate lifetime that leaves time for renewal.
 const minExpiry = time.Hour
 
-// Authority issues the certificates of a cluster, as of one state of it.
+// Authority issues a cluster's certificates, based on one snapshot of its state.
 type Authority struct {
 	cluster *clusterpb.Cluster
 	secrets *clusterpb.ClusterSecrets
@@ -30,15 +30,14 @@ func AuthorityOf(c *clusterpb.Cluster, secrets *clusterpb.ClusterSecrets) Author
 	return Authority{cluster: c, secrets: secrets}
 }
 
-// Via returns the authority that reaches external CAs by client.
+// Via returns a copy of the authority that uses client to reach external CAs.
 func (a Authority) Via(client Client) Authority {
 	a.client = client
 	return a
 }
 
-// Sign certifies the key of a PEM request for a node, and returns the PEM chain.
-// Nothing but the key is taken from the request. The error is Unavailable if
-// external CAs are to sign and none does.
+// Sign issues a node certificate for the key in a PEM CSR, and returns the PEM chain. It uses only
+// the key from the CSR. It returns Unavailable if external CAs are configured and all of them fail.
 func (a Authority) Sign(ctx context.Context, csrPEM []byte, nodeID string, role clusterpb.NodeRole) ([]byte, error) {
 	public, err := requestedKey(csrPEM)
 	if err != nil {
@@ -77,8 +76,8 @@ func (a Authority) Sign(ctx context.Context, csrPEM []byte, nodeID string, role 
 	return slices.Concat(leaf, bytes.Join(rootca.CrossSigned(a.cluster), nil)), nil
 }
 
-// Issue makes a key and certificate for a node in one step: how the first
-// manager, which has nobody to ask, gets its credentials.
+// Issue creates a key and certificate for a node in one step. The first manager gets its
+// credentials this way, because there is no other manager to request them from.
 func (a Authority) Issue(ctx context.Context, nodeID string, role clusterpb.NodeRole) (*mtls.Credentials, error) {
 	key, csr, err := mtls.NewRequest()
 	if err != nil {
@@ -91,7 +90,7 @@ func (a Authority) Issue(ctx context.Context, nodeID string, role clusterpb.Node
 	return mtls.NewCredentials(key, chain, rootca.Trusted(a.cluster))
 }
 
-// signingKey is the PEM key of the root that signs now, if the managers have it.
+// signingKey returns the PEM key of the current signing root, if the managers have it.
 func (a Authority) signingKey() []byte {
 	if a.cluster.GetRootRotation() != nil {
 		return a.secrets.GetNextRootCaKey()

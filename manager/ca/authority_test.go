@@ -99,7 +99,8 @@ func TestSign(t *testing.T) {
 	}
 }
 
-// TestRequestsGetNothingButTheirKey: the wishes in a request are not granted.
+// TestRequestsGetNothingButTheirKey checks that only a CSR's public key is used. Its subject and
+// names are ignored.
 func TestRequestsGetNothingButTheirKey(t *testing.T) {
 	key, _, err := mtls.NewRequest()
 	if err != nil {

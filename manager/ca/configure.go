@@ -35,9 +35,9 @@ func FirstRoot(clusterID string, s *clusterpb.ClusterSpec) (certPEM, keyPEM []by
 	return r.pem, nil, err
 }
 
-// Configure returns the settings s as they are to be stored. If they change how
-// certificates are issued it tries that out, so that a mistake shows now and not
-// when certificates expire.
+// Configure returns the settings s in the form to be stored. If they change how certificates are
+// issued, it issues a test certificate, so that a mistake shows now and not when certificates
+// expire.
 func (a Authority) Configure(ctx context.Context, s *clusterpb.ClusterSpec) (*clusterpb.ClusterSpec, error) {
 	s, old := proto.CloneOf(s), a.cluster.GetSpec()
 	if err := assignRoots(s, rootca.Signing(a.cluster), a.cluster.GetRootCa()); err != nil {
@@ -51,8 +51,8 @@ func (a Authority) Configure(ctx context.Context, s *clusterpb.ClusterSpec) (*cl
 	return s, a.try(ctx)
 }
 
-// assignRoots gives each external CA of s its root in canonical form, which must be
-// one of roots. A CA that names none gets the first.
+// assignRoots sets the root of each external CA in s to its canonical form, which must be one of
+// roots. A CA without a root gets the first.
 func assignRoots(s *clusterpb.ClusterSpec, roots ...[]byte) error {
 	for _, e := range s.GetExternalCas() {
 		if len(e.GetCaCert()) == 0 {
@@ -82,8 +82,8 @@ func withSpec(c *clusterpb.Cluster, s *clusterpb.ClusterSpec) *clusterpb.Cluster
 	return c
 }
 
-// try issues a certificate for a key that is thrown away, and checks that a node
-// accepts it whichever of the roots it trusts.
+// try issues a certificate for a throwaway key, and checks that it verifies against each trusted
+// root.
 func (a Authority) try(ctx context.Context) error {
 	_, csr, err := mtls.NewRequest()
 	if err != nil {
@@ -109,8 +109,8 @@ func (a Authority) try(ctx context.Context) error {
 	return nil
 }
 
-// final keeps clients from repeating a call that an external CA has failed, as they
-// would one that found no leader.
+// final converts an Unavailable error from an external CA to FailedPrecondition. Otherwise clients
+// would retry, as they do when there is no leader.
 func final(err error) error {
 	if errdefs.IsUnavailable(err) {
 		return errdefs.ErrFailedPrecondition.WithMessage(err.Error())

@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Controller returns the controller that finishes a rotation of the root once every
-// node has a certificate of the new one.
+// Controller returns the controller that finishes a root rotation once every node has a certificate
+// from the new root.
 func Controller() *control.Controller {
 	keys := func(s *state.State) []string {
 		if s.Cluster().GetRootRotation() == nil {

@@ -26,18 +26,17 @@ import (
 const (
 	// externalTimeout is shared by all external CAs of a request: a join has 10 s.
 	externalTimeout = 8 * time.Second
-	// maxAnswer bounds what is read of an external CA, in bytes.
+	// maxAnswer is the maximum size of an external CA's response, in bytes.
 	maxAnswer = 64 << 10
 	// crossSignProfile is the cfssl profile that signs a new root, as in Docker Swarm.
 	crossSignProfile = "CA"
 )
 
-// Client reaches external CAs. The zero value uses the machine's network and shows
-// no certificate.
+// Client calls external CAs. The zero value uses the host network and presents no certificate.
 type Client struct {
 	// Dial opens a TCP connection to HOST:PORT.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
-	// Credentials returns the manager's own, for a CA that asks who calls.
+	// Credentials returns the manager's credentials, for a CA that requires a client certificate.
 	Credentials func() *mtls.Credentials
 }
 
@@ -50,14 +49,14 @@ type signRequest struct {
 	Label   string       `json:"label,omitempty"`
 }
 
-// signSubject takes the place of the subject in the certificate request.
+// signSubject overrides the subject in the certificate request.
 type signSubject struct {
 	CN    string              `json:"CN"`
 	Names []map[string]string `json:"names"`
 }
 
-// sign asks the servers in turn until one returns a certificate like the template,
-// signed by r. How long it is valid is up to the server.
+// sign tries the servers in turn until one returns a certificate that matches the template and is
+// signed by r. The server chooses the validity period.
 func (c Client) sign(ctx context.Context, servers []*clusterpb.ExternalCA, r root, template *x509.Certificate, csrPEM []byte) ([]byte, error) {
 	var failures []string
 	for _, server := range servers {
@@ -87,14 +86,13 @@ func requestFor(server *clusterpb.ExternalCA, template *x509.Certificate, csrPEM
 	return req
 }
 
-// post sends a request to a server whose own certificate r has signed. It follows no
-// redirect.
+// post sends a request to a server whose certificate is signed by r. It does not follow redirects.
 func (c Client) post(ctx context.Context, url string, r root, request signRequest) (*x509.Certificate, error) {
 	transport := &http.Transport{
 		DisableKeepAlives: true,
 		TLSClientConfig:   &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: mtls.Pool(r.cert)},
 	}
-	defer transport.CloseIdleConnections() // also ends a handshake that hangs
+	defer transport.CloseIdleConnections() // also aborts a hung handshake
 	if c.Dial != nil {
 		transport.DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) { return c.Dial(ctx, addr) }
 	}
@@ -118,7 +116,7 @@ func (c Client) post(ctx context.Context, url string, r root, request signReques
 	return readAnswer(resp.StatusCode, resp.Body)
 }
 
-// readAnswer returns the certificate in cfssl's answer.
+// readAnswer returns the certificate in a cfssl response.
 func readAnswer(status int, body io.Reader) (*x509.Certificate, error) {
 	var answer struct {
 		Success bool
@@ -139,8 +137,8 @@ func readAnswer(status int, body io.Reader) (*x509.Certificate, error) {
 	return certs[0], nil
 }
 
-// checkSigned refuses a certificate that is not the one asked for. The request comes
-// from a node, and a CA may grant what the node has written into it.
+// checkSigned rejects a certificate that does not match the template. The CSR comes from a node,
+// and a CA may grant any attribute that the node put in it.
 func checkSigned(cert, template *x509.Certificate, r root) error {
 	public, ok := cert.PublicKey.(interface{ Equal(crypto.PublicKey) bool })
 	switch {

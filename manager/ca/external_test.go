@@ -22,8 +22,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// fakeCFSSL signs with r as cfssl does, after edit has had its way with the certificate.
-// The real one is in integration/nodes/stories.
+// fakeCFSSL applies edit to the certificate and signs it with r, as cfssl does. The real cfssl is
+// tested in integration/nodes/stories.
 func fakeCFSSL(t *testing.T, r root, edit func(*x509.Certificate)) *clusterpb.ExternalCA {
 	t.Helper()
 	until := time.Now().AddDate(1, 0, 0)

@@ -13,8 +13,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// FuzzJoinRequest: whatever a stranger sends, a certificate takes the secret of its role,
-// and that of an existing node takes that node's key too.
+// FuzzJoinRequest checks that an unauthenticated client gets a certificate only with the secret for
+// its role. A certificate for an existing node also requires that node's key.
 func FuzzJoinRequest(f *testing.F) {
 	check := func(err error) {
 		if err != nil {

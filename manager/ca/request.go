@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-// requestedKey returns the key of a request that proves to hold it.
+// requestedKey returns the public key of a CSR after verifying the CSR's signature.
 func requestedKey(csrPEM []byte) (*ecdsa.PublicKey, error) {
 	block, _ := pem.Decode(csrPEM)
 	if block == nil || block.Type != "CERTIFICATE REQUEST" {
@@ -36,8 +36,8 @@ func requestedKey(csrPEM []byte) (*ecdsa.PublicKey, error) {
 	return public, nil
 }
 
-// nodeIDOf derives the id of a new node from its key: a join that is repeated
-// because its answer was lost is the same node again. The form is id.New's.
+// nodeIDOf derives the ID of a new node from its key, so that a join repeated after a lost response
+// yields the same node. The format matches id.New.
 func nodeIDOf(csrPEM []byte) (string, error) {
 	public, err := requestedKey(csrPEM)
 	if err != nil {

@@ -22,16 +22,17 @@ import (
 )
 
 const (
-	// rootLife is how long a generated root is valid, and minRootLife how long one
-	// that a user brings must still be. Both are Docker Swarm's.
+	// rootLife is the lifetime of a generated root. minRootLife is the minimum remaining lifetime of
+	// a user-supplied root. Both match Docker Swarm.
 	rootLife    = 20 * minRootLife
 	minRootLife = 365 * 24 * time.Hour
-	// maxRootSize bounds a root in bytes of DER: every node reports those it trusts.
+	// maxRootSize limits the DER size of a root in bytes, because every node reports the roots that
+	// it trusts.
 	maxRootSize = 4 << 10
 	minRSABits  = 2048
 )
 
-// NewRoot makes a root certificate and private key for a cluster, PEM.
+// NewRoot creates a PEM root certificate and private key for a cluster.
 func NewRoot(clusterID string) (certPEM, keyPEM []byte, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -41,13 +42,14 @@ func NewRoot(clusterID string) (certPEM, keyPEM []byte, err error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("make root key: %w", err)
 	}
-	// cfssl gives the key this id when it cross-signs (RFC 5280, 4.2.1.2), Go another one.
-	// OpenSSL finds no chain through a certificate whose id is not the one that leaves name.
+	// cfssl uses this key ID when it cross-signs (RFC 5280, 4.2.1.2); Go would use a different one.
+	// OpenSSL cannot build a chain through a certificate whose key ID differs from the one in the
+	// leaves.
 	keyID := sha1.Sum(point) //nolint:gosec // a name, which protects nothing
 	now := time.Now()
 	template := &x509.Certificate{
-		// Each root has a subject of its own. Some TLS libraries would take a
-		// cross-signed certificate for a self-signed one otherwise.
+		// Each root has a unique subject. Otherwise some TLS libraries would mistake a cross-signed
+		// certificate for a self-signed one.
 		Subject:               pkix.Name{CommonName: "muster-ca-" + id.New(), Organization: []string{clusterID}},
 		SubjectKeyId:          keyID[:],
 		NotBefore:             now.Add(-mtls.Backdate),
@@ -96,7 +98,7 @@ func parseRoot(certPEM, keyPEM []byte) (root, error) {
 	return r, nil
 }
 
-// check refuses a certificate that cannot become the root of a cluster.
+// check rejects a certificate that cannot become the root of a cluster.
 func (r root) check(now time.Time) error {
 	c := r.cert
 	var problem string
@@ -121,7 +123,7 @@ func (r root) check(now time.Time) error {
 	return invalid("root certificate %q %s", c.Subject, problem)
 }
 
-// sign makes the PEM certificate of the template and its public key. It does not
+// sign issues a PEM certificate for the template and its public key. The certificate does not
 // outlive the root.
 func (r root) sign(template *x509.Certificate) ([]byte, error) {
 	if r.key == nil {
@@ -137,7 +139,8 @@ func (r root) sign(template *x509.Certificate) ([]byte, error) {
 	return encodeCertificate(der), nil
 }
 
-// verify checks that who trusts only this root accepts a chain from clients and servers.
+// verify checks that a peer that trusts only this root accepts the chain for both client and server
+// authentication.
 func (r root) verify(chain []*x509.Certificate) error {
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth} {
 		opts := x509.VerifyOptions{Roots: mtls.Pool(r.cert), Intermediates: mtls.Pool(chain[1:]...), KeyUsages: []x509.ExtKeyUsage{usage}}
@@ -148,7 +151,7 @@ func (r root) verify(chain []*x509.Certificate) error {
 	return nil
 }
 
-// sameIssuer reports whether each of two roots verifies what the other signs.
+// sameIssuer reports whether each of two roots verifies the certificates that the other signs.
 func (r root) sameIssuer(other root) bool {
 	return bytes.Equal(r.cert.RawSubject, other.cert.RawSubject) &&
 		bytes.Equal(r.cert.RawSubjectPublicKeyInfo, other.cert.RawSubjectPublicKeyInfo)

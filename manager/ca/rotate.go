@@ -20,10 +20,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Rotate returns the change that sets the settings s and starts a rotation to the PEM
-// root and key given, or to generated ones if both are empty. Without a key, s must
-// have an external CA for the root. If root and key are those that sign already, only
-// the settings change.
+// Rotate returns the change that stores the settings s and starts a rotation to the given PEM root
+// and key, or to generated ones if both are empty. Without a key, s must have an external CA for
+// the root. If the root and key are already the signing pair, only the settings change.
 func (a Authority) Rotate(ctx context.Context, s *clusterpb.ClusterSpec, certPEM, keyPEM []byte) (change *raftpb.Change, err error) {
 	s = cmp.Or(proto.CloneOf(s), new(clusterpb.ClusterSpec))
 	if len(certPEM) == 0 {
@@ -51,7 +50,7 @@ func (a Authority) Rotate(ctx context.Context, s *clusterpb.ClusterSpec, certPEM
 	if err := assignRoots(s, next.pem, a.cluster.GetRootCa(), rootca.Signing(a.cluster)); err != nil {
 		return nil, err
 	}
-	s.ExternalCas = slices.DeleteFunc(s.GetExternalCas(), func(e *clusterpb.ExternalCA) bool { // of an abandoned rotation
+	s.ExternalCas = slices.DeleteFunc(s.GetExternalCas(), func(e *clusterpb.ExternalCA) bool { // left by an abandoned rotation
 		return !bytes.Equal(e.GetCaCert(), next.pem) && !bytes.Equal(e.GetCaCert(), a.cluster.GetRootCa())
 	})
 
@@ -70,8 +69,8 @@ func (a Authority) Rotate(ctx context.Context, s *clusterpb.ClusterSpec, certPEM
 	}), nil
 }
 
-// checkSuccessor refuses a root that is unfit, or that has cross-signed another: a
-// cross-signature cannot be taken back, so that other root would stay valid.
+// checkSuccessor rejects an invalid root, and a root that has cross-signed another. A
+// cross-signature cannot be revoked, so the other root would stay valid.
 func (a Authority) checkSuccessor(next root) error {
 	for _, crossPEM := range rootca.CrossSigned(a.cluster) {
 		cross, err := mtls.ParseCertificates(crossPEM)
@@ -85,8 +84,8 @@ func (a Authority) checkSuccessor(next root) error {
 	return next.check(time.Now())
 }
 
-// crossSign returns next as signed by the cluster's root, PEM; nothing if that root
-// verifies the certificates of next as it is.
+// crossSign returns the PEM certificate of next, signed by the cluster's root. It returns nil if
+// that root already verifies the certificates that next signs.
 func (a Authority) crossSign(ctx context.Context, next root) ([]byte, error) {
 	old, err := parseRoot(a.cluster.GetRootCa(), a.secrets.GetRootCaKey())
 	if err != nil || old.sameIssuer(next) {

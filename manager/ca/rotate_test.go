@@ -25,7 +25,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// foreignRoot makes a root as somebody else would.
+// foreignRoot creates a root as a third party would.
 func foreignRoot(key crypto.Signer, edit func(*x509.Certificate)) (certPEM, keyPEM []byte) {
 	parent := x509.Certificate{
 		Subject: pkix.Name{CommonName: "ours"}, NotBefore: time.Now(), NotAfter: time.Now().AddDate(2, 0, 0), IsCA: true, BasicConstraintsValid: true,
@@ -50,7 +50,8 @@ func founded(t *testing.T) *state.State {
 
 func authorityIn(s *state.State) Authority { return AuthorityOf(s.Cluster(), s.Secrets()) }
 
-// rotated returns the state after a whole rotation, if it has no nodes to wait for.
+// rotated returns the state after a complete rotation, provided that there are no nodes to wait
+// for.
 func rotated(t *testing.T, s *state.State, settings *clusterpb.ClusterSpec, cert, key []byte) *state.State {
 	t.Helper()
 	start, err := authorityIn(s).Rotate(t.Context(), settings, cert, key)
@@ -91,7 +92,7 @@ func TestUnfitRootsAreRefused(t *testing.T) {
 func TestRotationToGivenRoots(t *testing.T) {
 	s := founded(t)
 	first, firstKey := s.Cluster().GetRootCa(), s.Secrets().GetRootCaKey()
-	for i, seed := range []byte{1, 1, 2} { // a new subject and key, both the same, a new key alone
+	for i, seed := range []byte{1, 1, 2} { // new subject and key; same again; new key only
 		cert, key := foreignRoot(keyOf(seed), unchanged)
 		s = rotated(t, s, nil, cert, key)
 		dir := t.TempDir()
@@ -116,7 +117,8 @@ func TestRotationToGivenRoots(t *testing.T) {
 	}
 }
 
-// TestRotationWaitsForEveryNode, even if the leader proposes to finish it.
+// TestRotationWaitsForEveryNode checks that a rotation waits for every node, even if the leader
+// proposes to finish it.
 func TestRotationWaitsForEveryNode(t *testing.T) {
 	s := rotated(t, storetest.Apply(t, founded(t), state.PutNode(&raftpb.PutNode{Id: "n1"})), nil, nil, nil)
 	if changes, _ := Controller().Plan(s, "", time.Now()); len(changes) > 0 || s.Cluster().GetRootRotation() == nil {

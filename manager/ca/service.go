@@ -20,28 +20,27 @@ import (
 	"github.com/muster/muster/proto/rootca"
 )
 
-// An address may show attemptLimit wrong secrets in an attemptPeriod. A secret of 128
-// bits is not guessed; the limit keeps a misconfigured machine from taking the leader's time.
+// An address may present attemptLimit wrong secrets per attemptPeriod. A 128-bit secret cannot be
+// guessed; the limit keeps a misconfigured host from wasting the leader's time.
 const attemptLimit, attemptPeriod = 10, time.Minute
 
-// Cluster is what the service must know of the replicated state.
+// Cluster holds the cluster data that the service needs.
 type Cluster struct {
 	Authority
-	// Subnets of all networks of tasks.
+	// Subnets lists the subnets of all task networks.
 	Subnets []string
 }
 
-// State is the replicated state, as far as the service needs it.
+// State is the part of the replicated state that the service uses.
 type State interface {
 	// Cluster returns false until this manager has caught up.
 	Cluster() (Cluster, bool)
-	// NodeRole returns the role a node shall have, false for a node that
-	// the state does not know.
+	// NodeRole returns a node's desired role, or false if the node is not in the state.
 	NodeRole(nodeID string) (clusterpb.NodeRole, bool)
 	// Removed reports whether a node was removed from the cluster.
 	Removed(nodeID string) bool
-	// RegisterNode records a new node, and returns once that is committed.
-	// Registering the same node again changes nothing, and is refused once it has connected.
+	// RegisterNode records a new node and returns once that is committed. It is idempotent until the
+	// node has connected, and fails after that.
 	RegisterNode(ctx context.Context, nodeID string, role clusterpb.NodeRole) error
 }
 
@@ -54,12 +53,12 @@ type Service struct {
 	wrong  *quota.Failures
 }
 
-// NewService returns the service over state.
+// NewService returns a service backed by state.
 func NewService(state State, client Client, log *slog.Logger) *Service {
 	return &Service{state: state, log: log, client: client, wrong: quota.NewFailures(attemptLimit, attemptPeriod)}
 }
 
-// GetRootCA returns the trusted roots to anybody.
+// GetRootCA returns the trusted roots to any caller.
 func (s *Service) GetRootCA(context.Context, *capb.GetRootCARequest) (*capb.GetRootCAResponse, error) {
 	c, err := s.cluster()
 	if err != nil {
@@ -68,8 +67,8 @@ func (s *Service) GetRootCA(context.Context, *capb.GetRootCARequest) (*capb.GetR
 	return &capb.GetRootCAResponse{RootPem: rootca.Trusted(c.cluster), Now: timestamppb.Now()}, nil
 }
 
-// IssueNodeCertificate lets a node join that shows a secret, or renews the
-// certificate of the node that calls.
+// IssueNodeCertificate admits a node that presents a join secret, or renews the calling node's
+// certificate.
 func (s *Service) IssueNodeCertificate(ctx context.Context, req *capb.IssueNodeCertificateRequest) (*capb.IssueNodeCertificateResponse, error) {
 	c, err := s.cluster()
 	if err != nil {
@@ -85,8 +84,8 @@ func (s *Service) IssueNodeCertificate(ctx context.Context, req *capb.IssueNodeC
 	if err != nil {
 		return nil, err
 	}
-	// A rotation may have begun or ended while the node was recorded. From now on one
-	// waits for it.
+	// A rotation may have started or finished while the node was being recorded. From now on, a
+	// rotation waits for this node.
 	if c, err = s.cluster(); err != nil {
 		return nil, err
 	}
@@ -107,7 +106,7 @@ func (s *Service) IssueNodeCertificate(ctx context.Context, req *capb.IssueNodeC
 	}, nil
 }
 
-// join admits a new node by the secret it shows, and records it.
+// join admits a new node with a valid secret, and records it.
 func (s *Service) join(ctx context.Context, c Cluster, req *capb.IssueNodeCertificateRequest) (string, clusterpb.NodeRole, error) {
 	from := callerHost(ctx)
 	if !s.wrong.Allow(from, time.Now()) {
@@ -141,8 +140,8 @@ func (s *Service) join(ctx context.Context, c Cluster, req *capb.IssueNodeCertif
 	return nodeID, role, nil
 }
 
-// rejoin admits a node whose certificate has expired as the node that it was. Its old
-// key is not enough for that, since it may come from a discarded disk: it needs a token too.
+// rejoin readmits a node with an expired certificate under its former identity. The node also needs
+// a token, because its old key alone may come from a discarded disk.
 func (s *Service) rejoin(c Cluster, req *capb.IssueNodeCertificateRequest, invited clusterpb.NodeRole) (string, clusterpb.NodeRole, error) {
 	former, err := mtls.VerifyFormer(req.GetFormer(), req.GetCsrPem(), rootca.Trusted(c.cluster))
 	if err != nil {
@@ -160,8 +159,8 @@ func (s *Service) rejoin(c Cluster, req *capb.IssueNodeCertificateRequest, invit
 	return former.NodeID, role, nil
 }
 
-// renew finds out who calls; the role is the one the state wants, which is
-// how a promotion reaches the node.
+// renew identifies the calling node and returns its desired role from the state. This is how a
+// promotion reaches the node.
 func (s *Service) renew(ctx context.Context) (string, clusterpb.NodeRole, error) {
 	nodeID, err := call.Node(ctx)
 	if err != nil {
@@ -178,8 +177,8 @@ func (s *Service) renew(ctx context.Context) (string, clusterpb.NodeRole, error)
 	return nodeID, role, nil
 }
 
-// roleOf compares with both secrets, whichever fits, so that the time it
-// takes tells nothing.
+// roleOf returns the role that a secret grants. It always compares with both secrets, so that its
+// timing leaks nothing.
 func roleOf(c Cluster, secret string) clusterpb.NodeRole {
 	manager := jointoken.Equal(secret, c.secrets.GetManagerSecret())
 	worker := jointoken.Equal(secret, c.secrets.GetWorkerSecret())
@@ -200,7 +199,7 @@ func (s *Service) cluster() (Cluster, error) {
 	return c, nil
 }
 
-// callerHost is the address of the caller without its port.
+// callerHost returns the caller's address without the port.
 func callerHost(ctx context.Context) string {
 	return cmp.Or(call.Host(call.From(ctx).Addr), "unknown")
 }

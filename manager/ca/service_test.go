@@ -29,7 +29,7 @@ const (
 	manager = clusterpb.NodeRole_NODE_ROLE_MANAGER
 )
 
-// state is a replicated state of one replica.
+// state is a fake replicated state with one replica.
 type state struct {
 	mu       sync.Mutex
 	cluster  *clusterpb.Cluster
@@ -209,7 +209,7 @@ func TestTooManyWrongTokens(t *testing.T) {
 	}
 }
 
-// renewal asks like a node does, with its certificate and no token.
+// renewal requests a renewal as a node does, with its certificate and no token.
 func renewal(t *testing.T, addr string, c *mtls.Credentials) (*mtls.Credentials, error) {
 	t.Helper()
 	h := new(mtls.Holder)
@@ -240,7 +240,7 @@ func TestRenew(t *testing.T) {
 		t.Fatal(err)
 	}
 	node := c.Identity.NodeID
-	// The role is the state's, not the old certificate's.
+	// The role comes from the state, not from the old certificate.
 	for _, role := range []clusterpb.NodeRole{worker, manager, worker} {
 		s.set(func() { s.nodes[node] = role })
 		next, err := renewal(t, addr, c)
@@ -263,7 +263,7 @@ func TestRenew(t *testing.T) {
 	}
 }
 
-// TestForeignCannotRenew: a node id means nothing under another root.
+// TestForeignCannotRenew checks that a node ID is not trusted under another root.
 func TestForeignCannotRenew(t *testing.T) {
 	s, addr := serve(t)
 	other, key, err := ca.NewRoot("c2")

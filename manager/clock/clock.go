@@ -1,5 +1,5 @@
-// Package clock keeps what waits in the cluster from waiting for a leader's clock
-// that was ahead.
+// Package clock corrects the cluster's time after a leader's clock was ahead, so that timers do not
+// wait for that future time.
 package clock
 
 import (
@@ -10,15 +10,14 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// period is how often is looked whether this leader's own clock was put right.
+// period is the interval for checking whether this leader's own clock was corrected.
 const period = 5 * time.Second
 
 // agenda is the controller's only key: there is one clock.
 const agenda = "clock"
 
-// Controller returns the controller that sets the clock back where the last
-// command was ahead of this leader's. It has to come before those that go by the
-// times in the state.
+// Controller returns the controller that sets the clock back if the last command's time is ahead of
+// this leader's clock. It must run before the controllers that depend on times in the state.
 func Controller() *control.Controller {
 	return &control.Controller{
 		Name:   "clock",

@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// agenda says which keys to look at and when.
+// agenda is a work queue of keys and their due times.
 type agenda struct {
-	// ready keys wait in the order they became due, so that none is passed over.
+	// ready holds the due keys in FIFO order, so that none starves.
 	ready  []string
 	queued map[string]bool
-	// later holds when other keys are due.
+	// later holds the due times of the other keys.
 	later map[string]time.Time
-	// rest holds until when a key whose plan took long is left alone.
+	// rest holds the end of the cooldown for each key whose plan was slow.
 	rest map[string]time.Time
 }
 
@@ -20,7 +20,8 @@ func newAgenda() *agenda {
 	return &agenda{queued: make(map[string]bool), later: make(map[string]time.Time), rest: make(map[string]time.Time)}
 }
 
-// add makes a key due at a time, or earlier if it is so already; the zero time is now.
+// add schedules a key for the given time, unless it is already due earlier. The zero time means
+// now.
 func (a *agenda) add(key string, at time.Time) {
 	if a.queued[key] {
 		return
@@ -39,7 +40,7 @@ func (a *agenda) add(key string, at time.Time) {
 	}
 }
 
-// take returns the keys due at now and forgets them.
+// take removes and returns the keys that are due at now.
 func (a *agenda) take(now time.Time) []string {
 	for key, at := range a.rest {
 		if !at.After(now) {
@@ -62,10 +63,10 @@ func (a *agenda) take(now time.Time) []string {
 	return taken
 }
 
-// pause leaves the key alone until a time.
+// pause defers the key until the given time.
 func (a *agenda) pause(key string, until time.Time) { a.rest[key] = until }
 
-// wait returns how long until a key is due: at most an hour.
+// wait returns the time until the next key is due, at most an hour.
 func (a *agenda) wait(now time.Time) time.Duration {
 	if len(a.ready) > 0 {
 		return 0

@@ -21,16 +21,16 @@ func TestAgenda(t *testing.T) {
 	a.add("b", time.Time{})
 	a.add("a", time.Time{})
 	a.add("b", time.Time{})
-	expect(now, "b a", time.Hour) // in the order they came, each once
+	expect(now, "b a", time.Hour) // in insertion order, without duplicates
 
 	a.add("c", now.Add(3*time.Minute))
 	a.add("c", now.Add(2*time.Minute))
 	a.add("c", now.Add(4*time.Minute))
-	expect(now, "", 2*time.Minute) // the earliest counts
+	expect(now, "", 2*time.Minute) // the earliest time wins
 	a.add("c", time.Time{})
 	expect(now, "c", time.Hour) // and now is earlier still
 
-	// A key whose plan took long rests, and is not forgotten.
+	// A key whose plan was slow is delayed, not dropped.
 	a.pause("d", now.Add(time.Second))
 	a.add("d", time.Time{})
 	a.add("e", time.Time{})

@@ -11,39 +11,38 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Store is what a controller needs of the replicated store.
+// Store is the part of the replicated store that a controller uses.
 type Store interface {
 	State() *state.State
 	Subscribe() *raftstore.Subscription
 	Propose(ctx context.Context, changes ...*raftpb.Change) error
 }
 
-// Controller brings the objects behind its keys to where they should be.
+// Controller reconciles the objects behind its keys with their desired state.
 type Controller struct {
 	Name string
 
-	// Keys returns every key of a state, to start from.
+	// Keys returns every key of a state, for the initial sync.
 	Keys func(*state.State) []string
 
-	// KeysOf maps a changed object to the keys it concerns.
+	// KeysOf maps a changed object to the keys that it affects.
 	KeysOf func(*state.State, state.Ref) []string
 
-	// Plan decides, and only decides: no I/O, no clock but now. It may ask to
-	// be called again after a delay even if nothing changes.
+	// Plan computes changes. It must do no I/O and use no clock other than now. It may return a delay
+	// after which it is called again even if nothing changes.
 	Plan func(s *state.State, key string, now time.Time) (changes []*raftpb.Change, again time.Duration)
 
 	backlog atomic.Int64
 }
 
-// Backlog is how many keys the controller is working on or, between its turns, has to
+// Backlog returns the number of keys that the controller is processing or, between turns, has to
 // retry. It may be called while the controller runs.
 func (c *Controller) Backlog() int { return int(c.backlog.Load()) }
 
-// Run looks at the keys of the controllers until ctx is done, which is how
-// leadership ends; it returns nil then. The controllers take turns in the order given,
-// each on a state that holds what the one before proposed. Proposals that fail
-// are retried with back-off; a plan that panics is an error in the program and
-// ends the run with an error.
+// Run reconciles the controllers' keys until ctx is done, which is how leadership ends, and then
+// returns nil. The controllers take turns in the given order, each on a state that includes the
+// previous one's proposals. Failed proposals are retried with backoff. A panic in a plan is a bug
+// and ends the run with an error.
 func Run(ctx context.Context, store Store, log *slog.Logger, controllers ...*Controller) error {
 	sub := store.Subscribe()
 	defer sub.Close()
@@ -72,7 +71,7 @@ func Run(ctx context.Context, store Store, log *slog.Logger, controllers ...*Con
 	}
 }
 
-// notice puts the keys that a change concerns on the agendas.
+// notice queues the keys that the pending changes affect.
 func notice(loops []*loop, store Store, sub *raftstore.Subscription) {
 	refs := sub.Take()
 	st := store.State()

@@ -22,8 +22,8 @@ import (
 
 func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
-// run starts controllers, lets them come to rest, calls f, and stops them. It
-// returns what Run returned.
+// run starts controllers, waits until they are idle, calls f and stops them. It returns the result
+// of Run.
 func run(t *testing.T, store control.Store, f func(), controllers ...*control.Controller) error {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -136,8 +136,7 @@ func TestChangesWakeTheirKeys(t *testing.T) {
 	})
 }
 
-// Two controllers that would both fill a slot do not, for the second sees what
-// the first did.
+// Two controllers do not fill the same slot, because the second sees the first one's changes.
 func TestControllersTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := controltest.NewStore()
@@ -204,7 +203,7 @@ func TestFailedProposalsAreRetried(t *testing.T) {
 	})
 }
 
-// One key whose changes are refused does not hold up those that were proposed with it.
+// A key whose changes are rejected does not block the keys that were proposed with it.
 func TestRefusedKeyIsProposedAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := controltest.NewStore()

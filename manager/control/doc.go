@@ -1,14 +1,13 @@
 // Package control runs level-triggered controllers.
 //
-// A controller is a set of keys to look at and a function that looks at one.
-// It keeps no memory that matters: a new leader that looks at every key again
-// decides the same things.
+// A controller is a set of keys and a function that reconciles one key. It keeps no essential
+// state: a new leader that reconciles every key makes the same decisions.
 //
-// The loop plans all due keys from one state and proposes their changes
-// together, so that a hundred services cost few log entries. A plan is applied
-// in its order, but a long one in several commands: each prefix of it has to
-// leave a state from which planning again leads to the same end.
+// The loop plans all due keys from one state and proposes their changes together, so that a hundred
+// services cost few log entries. A plan is applied in order, but a long plan is split into several
+// commands. Each prefix of a plan must therefore leave a state from which replanning reaches the
+// same result.
 //
-// Controllers that may take the same decision from the same state are run by
-// one [Run], which lets each see what those before it did.
+// Controllers that could make the same decision from the same state share one [Run], so that each
+// sees the changes of those before it.
 package control

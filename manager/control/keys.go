@@ -20,8 +20,8 @@ func ServiceKeys(s *state.State) []string {
 	return slices.Sorted(maps.Keys(ids))
 }
 
-// ServicesOf maps a changed object to services: itself, the task's, or those
-// with tasks on the node and those that are to have one on each.
+// ServicesOf maps a changed object to services. A service maps to itself, a task to its service,
+// and a node to all global services and the services with tasks on it.
 func ServicesOf(s *state.State, ref state.Ref) []string {
 	switch ref.Kind {
 	case state.KindService:
@@ -37,7 +37,7 @@ func ServicesOf(s *state.State, ref state.Ref) []string {
 			ids[svc.GetId()] = struct{}{}
 		}
 		return slices.Sorted(maps.Keys(ids))
-	default: // is of no service
+	default: // belongs to no service
 	}
 	return nil
 }

@@ -14,19 +14,19 @@ import (
 )
 
 const (
-	// maxChanges and maxBytes bound one command: beyond, a log entry delays
-	// the heartbeats behind it.
+	// maxChanges and maxBytes limit one command. A larger log entry would delay the heartbeats behind
+	// it.
 	maxChanges = 200
 	maxBytes   = 1 << 20
 
 	minRetry = 100 * time.Millisecond
 	maxRetry = 10 * time.Second
 
-	// proposeTimeout bounds the wait for one commit.
+	// proposeTimeout limits the wait for one commit.
 	proposeTimeout = 30 * time.Second
 
-	// A plan that took long is not made again before restFactor times as long
-	// has passed, so that no controller keeps a processor busy.
+	// After a slow plan, the key is not planned again for restFactor times the plan's duration, so
+	// that no controller saturates a CPU.
 	restFactor = 3
 	longPlan   = 2 * time.Millisecond
 )
@@ -38,8 +38,8 @@ type loop struct {
 	log    *slog.Logger
 	agenda *agenda
 	retry  map[string]time.Duration
-	// refused keys were part of a command that was refused: they are proposed
-	// alone, so that one of them cannot hold up the others for long.
+	// refused holds the keys that were part of a rejected command. They are proposed individually, so
+	// that one of them cannot block the others for long.
 	refused map[string]bool
 }
 
@@ -50,7 +50,7 @@ func newLoop(c *Controller, store Store, log *slog.Logger) *loop {
 	}
 }
 
-// turn plans every key that is due and proposes what they need.
+// turn plans every due key and proposes the resulting changes.
 func (l *loop) turn(ctx context.Context) error {
 	batch := new(batch)
 	state := l.store.State()
@@ -83,14 +83,14 @@ func (l *loop) turn(ctx context.Context) error {
 			state = l.store.State()
 		}
 		if ctx.Err() != nil {
-			return nil // it was told to end
+			return nil // canceled
 		}
 	}
 	l.flush(ctx, batch)
 	return nil
 }
 
-// flush proposes a batch and empties it. What fails is due again after a back-off.
+// flush proposes a batch and empties it. Failed keys are retried after a backoff.
 func (l *loop) flush(ctx context.Context, b *batch) {
 	defer b.reset()
 	for _, part := range b.parts() {
@@ -151,7 +151,7 @@ func (b *batch) full() bool { return len(b.changes) >= maxChanges || b.bytes >= 
 
 func (b *batch) reset() { *b = batch{} }
 
-// parts cuts the changes into commands of bounded size, in order.
+// parts splits the changes into commands of limited size, in order.
 func (b *batch) parts() (parts [][]*raftpb.Change) {
 	start, size := 0, 0
 	for i, c := range b.changes {

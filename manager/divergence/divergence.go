@@ -1,5 +1,5 @@
-// Package divergence compares a manager's copy of the state with those of the others.
-// Each manager judges only itself, so the leader is found out like any other.
+// Package divergence compares a manager's copy of the state with the other managers' copies. Each
+// manager checks only itself, so divergence is detected on the leader like on any other.
 package divergence
 
 import (
@@ -19,7 +19,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// askTimeout bounds asking one manager.
+// askTimeout limits a query to one manager.
 const askTimeout = 3 * time.Second
 
 // Watcher watches one manager, and implements DigestService for the others.
@@ -27,14 +27,14 @@ type Watcher struct {
 	replicapb.UnimplementedDigestServiceServer
 
 	Store *raftstore.Store
-	// Version of muster. Only managers of the same one are compared.
+	// Version is the muster version. Only managers with the same version are compared.
 	Version string
 	// Dial opens a connection to the control port of a node.
 	Dial func(id, addr string) (*grpc.ClientConn, error)
 	Log  *slog.Logger
 
 	confirmed uint64                 // the index at which all voters last had this state
-	warning   atomic.Pointer[string] // nil while nobody differs
+	warning   atomic.Pointer[string] // nil while no manager differs
 }
 
 // ListDigests implements DigestService.
@@ -42,7 +42,7 @@ func (w *Watcher) ListDigests(context.Context, *replicapb.ListDigestsRequest) (*
 	return &replicapb.ListDigestsResponse{Version: w.Version, Digests: w.Store.Digests.Digests()}, nil
 }
 
-// Warnings tell the operator of managers that differ from this one and have not halted.
+// Warnings reports the managers that differ from this one and have not halted.
 func (w *Watcher) Warnings() []string {
 	if warning := w.warning.Load(); warning != nil {
 		return []string{*warning}
@@ -50,8 +50,8 @@ func (w *Watcher) Warnings() []string {
 	return nil
 }
 
-// Run compares until a majority of the managers has another state than this one, and
-// says how they differ. It returns "" when ctx is done.
+// Run compares digests until a majority of the managers has a different state from this one, and
+// returns a description of the difference. It returns "" when ctx is done.
 func (w *Watcher) Run(ctx context.Context) (finding string) {
 	tick := time.NewTicker(digest.Period / 2)
 	defer tick.Stop()
@@ -76,7 +76,7 @@ func (w *Watcher) Run(ctx context.Context) (finding string) {
 	}
 }
 
-// compare asks the other voters, unless all have confirmed the present state.
+// compare queries the other voters, unless all have confirmed the current state.
 func (w *Watcher) compare(ctx context.Context) digest.Verdict {
 	now := w.Store.State()
 	voters := slices.DeleteFunc(w.Store.Members(), func(m raftstore.Member) bool { return !m.Voter })
@@ -102,7 +102,7 @@ func (w *Watcher) compare(ctx context.Context) digest.Verdict {
 	return v
 }
 
-// ask returns no digests for a manager that does not answer or has another version.
+// ask returns a manager's digests, or nil if it does not respond or runs a different version.
 func (w *Watcher) ask(ctx context.Context, m raftstore.Member) digest.Set {
 	conn, err := w.Dial(m.ID, m.Addr)
 	if err != nil {

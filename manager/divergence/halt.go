@@ -11,16 +11,17 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// markerFile keeps a manager halted over restarts: its snapshots may hold what is wrong.
+// markerFile keeps a manager halted across restarts, because its snapshots may contain the diverged
+// state.
 const markerFile = "diverged"
 
-// Refusal is what a manager that has halted for a finding answers.
+// Refusal returns the error with which a manager responds after it has halted for a finding.
 func Refusal(finding string) error {
 	return call.ErrHalted(finding +
 		`: run "muster swarm leave --force" here and "muster node rm --force" for this node on another manager, then join again`)
 }
 
-// Mark notes a finding in a node's state directory.
+// Mark records a finding in a node's state directory.
 func Mark(dir, finding string) error {
 	return atomicfile.Write(filepath.Join(dir, markerFile), []byte(finding))
 }

@@ -6,18 +6,18 @@ import (
 	"google.golang.org/grpc/mem"
 )
 
-// frame is a message that stays as it came.
+// frame is a raw message that is forwarded without decoding.
 type frame struct{ data mem.BufferSlice }
 
-// Codec passes frames through and everything else to the codec for protobuf.
-// A server that forwards must be made with grpc.ForceServerCodecV2(Codec()).
+// Codec passes frames through and delegates everything else to the protobuf codec. A forwarding
+// server must be created with grpc.ForceServerCodecV2(Codec()).
 func Codec() encoding.CodecV2 { return codec{encoding.GetCodecV2(proto.Name)} }
 
 type codec struct{ encoding.CodecV2 }
 
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	if f, ok := v.(*frame); ok {
-		f.data.Ref() // the transport frees what it sends
+		f.data.Ref() // the transport frees sent buffers
 		return f.data, nil
 	}
 	return c.CodecV2.Marshal(v)
@@ -25,7 +25,7 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 
 func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	if f, ok := v.(*frame); ok {
-		data.Ref() // kept beyond this call, until it was sent on
+		data.Ref() // retained until it is forwarded
 		f.data = data
 		return nil
 	}

@@ -9,14 +9,14 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 )
 
-// decoded shows the interceptors of a stream messages instead of frames, so that the call
-// of a user can be held to its scope on the way to a node, which knows no users.
+// decoded presents messages instead of frames to a stream's interceptors. This lets them enforce a
+// user's scope on the way to a node, which has no user data.
 type decoded struct {
 	grpc.ServerStream
 	method protoreflect.MethodDescriptor
 }
 
-// RecvMsg implements grpc.ServerStream. What goes on is what the interceptors saw.
+// RecvMsg implements grpc.ServerStream. It forwards exactly the message that the interceptors saw.
 func (d decoded) RecvMsg(to any) error {
 	m, err := newMessage(d.method.Input())
 	if err != nil {

@@ -1,14 +1,13 @@
-// Package forward brings calls to the node that can answer them.
+// Package forward routes calls to the node that can serve them.
 //
-// The services that only the leader can serve are registered on one server
-// inside the leader's process. Every other server, on every node, hands their
-// calls on as they are, byte for byte: to that server when this node leads, to
-// the leader's port when another one does. So no proxy is generated or kept in
-// step with the protocol, and a new service is forwarded without further ado.
+// The leader-only services are registered on one server inside the leader's process. Every other
+// server, on every node, forwards their calls byte for byte: to that server if this node is the
+// leader, and otherwise to the leader's port. No proxy code has to be generated or kept in sync
+// with the protocol, and a new service is forwarded automatically.
 //
-// The services that any node serves for the cluster's users, such as exec, are
-// registered the same way inside each node, and a [Relay] brings their calls there.
+// The services that any node provides to the cluster's users, such as exec, are registered the same
+// way inside each node. A [Relay] routes their calls there.
 //
-// Who called is found out where the call came in and travels with it (package
-// call), which is believed only from managers.
+// The caller is authenticated where the call arrives, and its identity travels with the call
+// (package call). Only managers are trusted to forward an identity.
 package forward

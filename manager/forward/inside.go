@@ -15,18 +15,18 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// Inside is a server at which forwarded calls end. It listens in memory, so that
-// nothing but this process reaches it, and checks the caller once more.
+// Inside is the in-process server that handles forwarded calls. It listens in memory, so that only
+// this process can reach it, and checks the caller again.
 type Inside struct {
-	// Conn leads to the server.
+	// Conn is a connection to the server.
 	Conn *grpc.ClientConn
 
 	listener *bufconn.Listener
 	server   *grpc.Server
 }
 
-// NewInside returns a server of the services that register registers. users is nil if
-// the calls of users were authorized before they are forwarded.
+// NewInside returns a server with the services that register adds. users is nil if users' calls are
+// authorized before they are forwarded.
 func NewInside(register func(grpc.ServiceRegistrar), standing mtls.Standing, users mtls.Users) (*Inside, error) {
 	in := &Inside{listener: bufconn.Listen(1 << 18)}
 	gate := mtls.Gate{Peer: call.Forwarded, Standing: standing, Users: users}
@@ -44,7 +44,7 @@ func NewInside(register func(grpc.ServiceRegistrar), standing mtls.Standing, use
 	return in, nil
 }
 
-// Run serves until ctx is done, which cuts off the calls under way.
+// Run serves until ctx is done, which aborts the calls in progress.
 func (in *Inside) Run(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, in.server.Stop)
 	defer stop()

@@ -14,19 +14,18 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// leaderChanged is the usual reason why a call to the leader is cut off.
+// leaderChanged is the usual reason for an aborted call to the leader.
 const leaderChanged = "another manager takes the lead"
 
-// Director names the connection that a call goes out on.
+// Director returns the connection on which to forward a call.
 type Director func(ctx context.Context) (*grpc.ClientConn, error)
 
-// Handler hands every call on to where direct says. Use it with
-// grpc.UnknownServiceHandler. It returns the error of the server that
-// answered, unchanged, unless that is a cancellation that the caller did not
-// ask for: then the other manager no longer leads, and the caller may ask again.
-// A call that is safe to repeat moves to the successor without that.
+// Handler forwards every call on the connection that direct returns. Use it with
+// grpc.UnknownServiceHandler. It returns the responding server's error unchanged, except for a
+// cancellation that the caller did not request. In that case the other manager is no longer the
+// leader, and the caller may retry. An idempotent call is retried on the new leader automatically.
 //
-// A method that the leader does not answer is not handed on: NotImplemented.
+// A method that the leader does not serve is not forwarded and returns NotImplemented.
 func Handler(direct Director, successor Successor) grpc.StreamHandler {
 	return func(_ any, in grpc.ServerStream) error {
 		method, ok := grpc.Method(in.Context())
@@ -48,14 +47,14 @@ func Handler(direct Director, successor Successor) grpc.StreamHandler {
 	}
 }
 
-// proxy makes the call that in serves on conn. usually is what tends to have
-// happened when the other side cancels it.
+// proxy forwards the incoming call on conn. usually describes the most likely cause if the other
+// side cancels the call.
 func proxy(ctx context.Context, in grpc.ServerStream, conn *grpc.ClientConn, method, usually string) error {
 	outgoing, err := call.Forward(ctx)
 	if err != nil {
 		return err
 	}
-	// Ending this context ends the outgoing stream and its goroutine.
+	// Canceling this context stops the outgoing stream and its goroutine.
 	ctx, cancel := context.WithCancel(outgoing)
 	defer cancel()
 	desc := &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}
@@ -66,7 +65,7 @@ func proxy(ctx context.Context, in grpc.ServerStream, conn *grpc.ClientConn, met
 	return cutOff(in, err, usually)
 }
 
-// cutOff turns a cancellation that the caller did not ask for into Unavailable.
+// cutOff converts a cancellation that the caller did not request to Unavailable.
 func cutOff(in grpc.ServerStream, err error, usually string) error {
 	if status.Code(err) == codes.Canceled && in.Context().Err() == nil {
 		return status.Errorf(codes.Unavailable, "the call was cut off, as when %s: %s", usually, status.Convert(err).Message())
@@ -74,7 +73,7 @@ func cutOff(in grpc.ServerStream, err error, usually string) error {
 	return err
 }
 
-// pipe copies both ways until the answering side has ended.
+// pipe copies in both directions until the server side has finished.
 func pipe(in grpc.ServerStream, out grpc.ClientStream) error {
 	sent := make(chan error, 1)
 	go func() { sent <- upstream(in, out) }()
@@ -82,9 +81,9 @@ func pipe(in grpc.ServerStream, out grpc.ClientStream) error {
 	if errors.Is(err, io.EOF) {
 		err = nil
 	}
-	// The sender ends when the caller has sent all, or with the handler's
-	// context, which gRPC cancels on return; it is not waited for here, since
-	// a caller may keep its side open after the answer is complete.
+	// The sender exits when the caller has sent everything, or when gRPC cancels the handler's
+	// context on return. Do not wait for it: a caller may keep its side open after the response is
+	// complete.
 	select {
 	case sendErr := <-sent:
 		if err == nil {

@@ -22,7 +22,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// leader answers and remembers who asked.
+// leader is a fake server that records its callers.
 type leader struct {
 	controlpb.UnimplementedServiceServiceServer
 	callers []call.Principal
@@ -72,13 +72,13 @@ func serve(t *testing.T, register func(*grpc.Server), opts ...grpc.ServerOption)
 	return conn
 }
 
-// root is the user of a manager.
+// root is the local user on a manager.
 var root = call.Principal{Kind: call.Local, NodeID: "m2", ClusterID: "c", Addr: "192.0.2.1:5"}
 
-// manages is a manager that hands on.
+// manages is a manager that forwards calls.
 var manages = call.Principal{Kind: call.Manager, NodeID: "m2", ClusterID: "c", Expires: time.Unix(1<<40, 0)}
 
-// front is a server that hands calls of a peer on.
+// front starts a server that forwards a peer's calls.
 func front(t *testing.T, peer call.Principal, next Director) *grpc.ClientConn {
 	t.Helper()
 	gate := mtls.Gate{Peer: func(context.Context) (call.Principal, error) { return peer, nil }}
@@ -92,15 +92,15 @@ func to(conn *grpc.ClientConn) Director {
 	return func(context.Context) (*grpc.ClientConn, error) { return conn, nil }
 }
 
-// inside is the server that only those in front reach.
+// inside starts the internal server, which only the forwarding servers can reach.
 func inside(t *testing.T, l *leader) *grpc.ClientConn {
 	t.Helper()
 	return serve(t, func(s *grpc.Server) { controlpb.RegisterServiceServiceServer(s, l) },
 		mtls.Gate{Peer: call.Forwarded}.ServerOptions()...)
 }
 
-// through returns a client whose calls pass two forwarding servers: that of a
-// node, whose user it is, and that of the manager which leads.
+// through returns a client whose calls pass through two forwarding servers: first the user's own
+// node, then the leader.
 func through(t *testing.T, l *leader, who call.Principal) controlpb.ServiceServiceClient {
 	t.Helper()
 	return controlpb.NewServiceServiceClient(front(t, who, to(front(t, manages, to(inside(t, l))))))
@@ -110,7 +110,7 @@ func TestForwardsAnswersErrorsAndCaller(t *testing.T) {
 	l := &leader{}
 	client := through(t, l, root)
 
-	name := strings.Repeat("x", 100<<10) // larger than any buffer on the way
+	name := strings.Repeat("x", 100<<10) // larger than any buffer on the path
 	resp, err := client.GetService(t.Context(), &controlpb.GetServiceRequest{Service: name})
 	if err != nil || resp.GetService().GetId() != name {
 		t.Fatalf("answer of %d bytes, %v", len(resp.GetService().GetId()), err)
@@ -177,8 +177,8 @@ func TestNoLeaderIsAnError(t *testing.T) {
 	}
 }
 
-// TestCutOffIsUnavailable: the manager closes its connection to the old leader
-// when there is a new one, and clients ask again for what was under way.
+// TestCutOffIsUnavailable checks that in-flight calls fail as unavailable when the manager closes
+// its connection to the old leader, so that clients retry them.
 func TestCutOffIsUnavailable(t *testing.T) {
 	next := inside(t, &leader{})
 	conn := front(t, root, to(next))
@@ -204,8 +204,8 @@ func TestCutOffIsUnavailable(t *testing.T) {
 	}
 }
 
-// TestOnlyTheLeadersMethodsAreHandedOn: another node's answer would be about
-// that node.
+// TestOnlyTheLeadersMethodsAreHandedOn checks that node-local methods are not forwarded. The
+// response would describe the wrong node.
 func TestOnlyTheLeadersMethodsAreHandedOn(t *testing.T) {
 	conn := front(t, root, func(context.Context) (*grpc.ClientConn, error) {
 		t.Error("handed on")
@@ -217,8 +217,8 @@ func TestOnlyTheLeadersMethodsAreHandedOn(t *testing.T) {
 	}
 }
 
-// TestClaimsOfCallersAreNotHandedOn: what a worker says of itself ends where
-// its call comes in.
+// TestClaimsOfCallersAreNotHandedOn checks that the identity that a caller claims is dropped by the
+// server that receives the call.
 func TestClaimsOfCallersAreNotHandedOn(t *testing.T) {
 	l := &leader{}
 	claim, err := call.Forward(call.NewContext(t.Context(), root))

@@ -17,21 +17,22 @@ import (
 )
 
 const (
-	// connectTimeout bounds connecting to a node: a machine that is gone does not refuse.
+	// connectTimeout limits connecting to a node, because a dead host does not refuse connections.
 	connectTimeout = 3 * time.Second
-	// answerTimeout bounds calls other than streams: a node may hang and still answer pings.
+	// answerTimeout limits unary calls, because a hung node may still respond to pings.
 	answerTimeout = time.Minute
 )
 
-// Relay brings a call to the node that it names ([call.To]). The leader has no
-// part in it, so such a call outlives elections and needs no quorum.
+// Relay routes a call to its target node ([call.To]). The leader is not involved, so such a call
+// survives elections and needs no quorum.
 type Relay struct {
-	// Self is the id of this node, and Inside leads to what it answers itself.
+	// Self is the ID of this node. Inside connects to its in-process server.
 	Self   string
 	Inside *grpc.ClientConn
-	// Find returns another node, or why this one cannot relay to it.
+	// Find returns another node, or an error if this node cannot relay to it.
 	Find func(nodeID string) (*clusterpb.Node, error)
-	// Dial prepares a connection to a node's control port that leaves errors as they come.
+	// Dial prepares a connection to a node's control port. The connection passes errors through
+	// unchanged.
 	Dial func(nodeID, addr string) (*grpc.ClientConn, error)
 }
 
@@ -65,8 +66,8 @@ func (r Relay) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 	}
 }
 
-// relay gives each call a connection of its own, so that a large copy does not
-// delay the keystrokes of a shell.
+// relay uses a separate connection for each call, so that a large copy does not delay the
+// keystrokes of a shell.
 func (r Relay) relay(ctx context.Context, in grpc.ServerStream, nodeID, method string) error {
 	n, err := r.Find(nodeID)
 	if err != nil {
@@ -88,8 +89,8 @@ func (r Relay) relay(ctx context.Context, in grpc.ServerStream, nodeID, method s
 	return err
 }
 
-// Connect waits until conn is made or has failed, and reports whether either
-// happened in time. The first call on it tells why it failed.
+// Connect waits until conn is established or has failed, and reports whether either happened within
+// limit. The first call on conn returns the reason for a failure.
 func Connect(ctx context.Context, conn *grpc.ClientConn, limit time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

@@ -19,8 +19,8 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// relaying is the server of a node that peer calls. It answers any call with an
-// error that names the node and the caller.
+// relaying starts the server of a node that peer calls. It responds to every call with an error
+// that names the node and the caller.
 func relaying(t *testing.T, self string, peer call.Principal, dial func(string, string) (*grpc.ClientConn, error)) *grpc.ClientConn {
 	t.Helper()
 	answer := func(_ any, s grpc.ServerStream) error {

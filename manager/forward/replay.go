@@ -12,17 +12,18 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// Successor waits a moment for another leader than the one that a connection leads to, and
-// returns the connection to it, or nil.
+// Successor waits briefly for a leader other than the one behind the failed connection. It returns
+// a connection to the new leader, or nil.
 type Successor func(ctx context.Context, failed *grpc.ClientConn) *grpc.ClientConn
 
-// replayable reports whether this manager may make a call twice: a single read, or a write
-// with a request id. That is left to the manager that was asked first.
+// replayable reports whether this manager may retry a call: a unary read, or a write with a request
+// ID. Only the manager that first received the call retries it.
 func replayable(ctx context.Context, rule call.Rule) bool {
 	return !rule.Stream && !call.IsForwarded(ctx) && (!rule.Write || call.HasRequestID(ctx))
 }
 
-// replay makes the call that in serves on conn, and once more if the leader changes meanwhile.
+// replay forwards the incoming call on conn, and retries it once if the leader changes in the
+// meantime.
 func replay(ctx context.Context, in grpc.ServerStream, conn *grpc.ClientConn, method string, successor Successor) error {
 	outgoing, err := call.Forward(ctx)
 	if err != nil {
@@ -42,7 +43,8 @@ func replay(ctx context.Context, in grpc.ServerStream, conn *grpc.ClientConn, me
 	}
 	if err = ask(conn); status.Code(err) == codes.Unavailable {
 		if next := successor(ctx, conn); next != nil {
-			// These refusals would promise that nothing was done, which the first attempt may have.
+			// These errors would imply that nothing was done, but the first attempt may have taken
+			// effect.
 			if again := ask(next); status.Code(again) != codes.PermissionDenied && !call.IsNoLeader(rpcerror.FromWire(again)) {
 				err = again
 			}

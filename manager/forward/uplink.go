@@ -14,28 +14,27 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// minUse is how long a connection is kept although its manager finds no leader, so that an
+// minUse is the minimum time to keep a connection to a manager that finds no leader, so that an
 // election does not cause a handshake for each retry.
 const minUse = 3 * time.Second
 
-// Uplink takes calls from a worker's socket to a manager, over one connection that is
-// made on first use. They arrive as calls of the worker, so the managers decide what is
-// allowed.
+// Uplink forwards calls from a worker's socket to a manager, over one connection that is opened on
+// first use. They arrive with the worker's identity, so the managers authorize them.
 type Uplink struct {
-	// Reach connects to a manager, or fails as Unavailable within seconds. Calls on the
-	// connection return errdefs' kinds.
+	// Reach connects to a manager, or fails with Unavailable within seconds. Calls on the connection
+	// return errdefs errors.
 	Reach func(ctx context.Context) (*grpc.ClientConn, error)
 
 	dials singleflight.Group
 
 	mu     sync.Mutex
 	conn   *grpc.ClientConn
-	made   time.Time // when conn was made
+	made   time.Time // when conn was opened
 	closed bool
 }
 
-// Handler forwards the reads that the managers may allow a worker. It leaves all other
-// calls to rest, and also those that the managers refuse. Unavailable means: ask again.
+// Handler forwards the reads that the managers may allow a worker. It passes all other calls to
+// rest, including those that the managers deny. Unavailable means that the caller should retry.
 func (u *Uplink) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 	return func(srv any, in grpc.ServerStream) error {
 		ctx := in.Context()
@@ -61,8 +60,8 @@ func (u *Uplink) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 	}
 }
 
-// await returns the connection. Calls share an attempt to make it, which therefore does not
-// end with the call that began it.
+// await returns the connection. Concurrent calls share one connection attempt, so the attempt is
+// not canceled with the call that started it.
 func (u *Uplink) await(ctx context.Context) (*grpc.ClientConn, error) {
 	attempt := u.dials.DoChan("", func() (any, error) { return u.connect(context.WithoutCancel(ctx)) })
 	select {
@@ -74,7 +73,7 @@ func (u *Uplink) await(ctx context.Context) (*grpc.ClientConn, error) {
 	}
 }
 
-// connect returns the connection, and makes it if there is none.
+// connect returns the connection, and opens it if needed.
 func (u *Uplink) connect(ctx context.Context) (*grpc.ClientConn, error) {
 	u.mu.Lock()
 	conn := u.conn
@@ -115,7 +114,7 @@ func (u *Uplink) drop(conn *grpc.ClientConn) {
 	}
 }
 
-// Close cuts off the calls under way, and refuses later ones.
+// Close aborts the calls in progress and rejects later ones.
 func (u *Uplink) Close() {
 	u.mu.Lock()
 	u.closed = true

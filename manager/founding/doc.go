@@ -1,5 +1,4 @@
-// Package founding decides what a new cluster begins with: its root
-// certificate, its secrets, the network of its published ports, and the first manager.
-// It changes nothing; the first manager proposes [Founding.Changes] to its
-// empty store.
+// Package founding computes the initial state of a new cluster: its root certificate, secrets,
+// ingress network and first manager. It writes nothing. The first manager proposes
+// [Founding.Changes] to its empty store.
 package founding

@@ -24,46 +24,45 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Request is what is asked of a new cluster.
+// Request holds the options for a new cluster.
 type Request struct {
 	// Spec of the cluster; nil is the default.
 	Spec *clusterpb.ClusterSpec
-	// AddrPools and SubnetBits say which networks are cut from where, see
+	// AddrPools and SubnetBits define the pools from which subnets are allocated; see
 	// [spec.NewAddrPools].
 	AddrPools  []string
 	SubnetBits uint32
 	// DataPathPort is the UDP port of the overlay, 1024 to 49151; 0 is
 	// [spec.DefaultDataPathPort].
 	DataPathPort uint32
-	// EncryptDataPath has published ports encrypted, and with them all that nodes send
-	// each other.
+	// EncryptDataPath encrypts the ingress network, and with it all traffic between nodes.
 	EncryptDataPath bool
 
-	// ControlAddr is HOST:PORT, at which others reach the first manager.
+	// ControlAddr is the HOST:PORT at which other nodes reach the first manager.
 	ControlAddr string
 	// Availability of the first manager.
 	Availability clusterpb.NodeSpec_Availability
-	// InUse are the networks that its host is in: task addresses must not be
-	// taken from them.
+	// InUse lists the networks of the first manager's host. Task addresses must not be allocated from
+	// them.
 	InUse []netip.Prefix
-	// Routed are networks that its host has routes to. They are avoided as well,
-	// unless that leaves no room: a route may be much wider than what is there.
+	// Routed lists the networks that the host has routes to. They are avoided too, unless that leaves
+	// no free subnet: a route may be much wider than the network behind it.
 	Routed []netip.Prefix
 }
 
-// Founding is everything that a new cluster begins with.
+// Founding is the initial state of a new cluster.
 type Founding struct {
 	// Credentials of the first manager.
 	Credentials *mtls.Credentials
 	Cluster     *raftpb.CreateCluster
-	// Network is that of published ports.
+	// Network is the ingress network.
 	Network *raftpb.CreateNetwork
 	Node    *raftpb.PutNode
 }
 
-// New decides what a new cluster is like. Ids, keys and secrets are random.
-// What is asked for and cannot be is ErrInvalidArgument; ErrResourceExhausted
-// when the networks in use leave no room in the pool.
+// New computes the initial state of a cluster. IDs, keys and secrets are random. It returns
+// ErrInvalidArgument for an invalid request, and ErrResourceExhausted if the networks in use leave
+// no free subnet in the pool.
 func New(ctx context.Context, r Request) (*Founding, error) {
 	clusterSpec := cmp.Or(proto.CloneOf(r.Spec), new(clusterpb.ClusterSpec))
 	if err := cmp.Or(spec.ValidateCluster(clusterSpec), oidc.Validate(clusterSpec.GetOidc())); err != nil {
@@ -127,7 +126,7 @@ func ingressSpec(encrypted bool) *clusterpb.NetworkSpec {
 	return s
 }
 
-// Changes put the cluster into an empty state.
+// Changes returns the changes that create the cluster in an empty state.
 func (f *Founding) Changes() []*raftpb.Change {
 	return []*raftpb.Change{state.CreateCluster(f.Cluster), state.CreateNetwork(f.Network), state.PutNode(f.Node)}
 }
@@ -139,5 +138,5 @@ func firstUnlockKey(s *clusterpb.ClusterSpec) string {
 	return unlockkey.New()
 }
 
-// UnlockKey is that of the new cluster; empty without autolock.
+// UnlockKey returns the new cluster's unlock key, or "" without autolock.
 func (f *Founding) UnlockKey() string { return f.Cluster.GetUnlockKey() }

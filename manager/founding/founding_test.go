@@ -46,8 +46,8 @@ func TestFoundingIsWhole(t *testing.T) {
 	}
 }
 
-// TestFoundingAvoids the networks of the host and those it has routes to, but not
-// a route that covers the whole pool.
+// TestFoundingAvoids checks that bootstrap avoids the host's networks and routes, except a route
+// that covers the whole pool.
 func TestFoundingAvoids(t *testing.T) {
 	prefixes := func(list ...string) (all []netip.Prefix) {
 		for _, p := range list {
@@ -57,7 +57,7 @@ func TestFoundingAvoids(t *testing.T) {
 	}
 	tests := map[string]struct {
 		inUse, routed []netip.Prefix
-		want          string // "": refused
+		want          string // "" if rejected
 	}{
 		"nothing":               {nil, nil, "10.128.0.0/16"},
 		"a network":             {prefixes("10.128.4.0/24"), nil, "10.129.0.0/16"},
@@ -76,12 +76,13 @@ func TestFoundingAvoids(t *testing.T) {
 	}
 }
 
-// TestFoundingOfPools: published ports get more than others, and leave them room.
+// TestFoundingOfPools checks that the ingress network gets a larger subnet than other networks and
+// leaves space for them.
 func TestFoundingOfPools(t *testing.T) {
 	tests := map[string]struct {
 		pools        string
 		bits         uint32
-		want, others string // of IPv4, and where the next network is then
+		want, others string // IPv4 ingress subnet, and the next network's subnet
 	}{
 		"the default":   {"", 0, "10.128.0.0/16", "10.129.0.0/24"},
 		"a small pool":  {"10.9.0.0/16", 0, "10.9.0.0/17", "10.9.128.0/24"},

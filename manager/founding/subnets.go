@@ -22,8 +22,8 @@ func dataPathPort(n uint32) (uint32, error) {
 	return n, nil
 }
 
-// ingressSubnets cuts the network of published ports from the pools of either
-// family, beside the networks in use.
+// ingressSubnets allocates the ingress network's subnets from the pools of both address families,
+// avoiding the networks in use.
 func ingressSubnets(v4, v6 []*clusterpb.AddrPool, inUse, routed []netip.Prefix) ([]string, error) {
 	var subnets []string
 	for _, pools := range [][]*clusterpb.AddrPool{ipam.ForIngress(v4), v6} {

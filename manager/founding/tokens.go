@@ -2,7 +2,7 @@ package founding
 
 import "github.com/muster/muster/proto/jointoken"
 
-// Secrets are what nodes join with, in a cluster or in one about to be founded.
+// Secrets provides the join secrets of an existing cluster or of one being bootstrapped.
 type Secrets interface {
 	GetWorkerSecret() string
 	GetManagerSecret() string

@@ -1,5 +1,5 @@
-// Package gossipkeys gives gossip new keys from time to time, as Swarm does, so
-// that what somebody learned of one is soon worth nothing.
+// Package gossipkeys rotates the gossip keys periodically, as Swarm does, so that a leaked key soon
+// becomes useless.
 package gossipkeys
 
 import (
@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// period is how long a key encrypts.
+	// period is how long a key is used for encryption.
 	period = 12 * time.Hour
-	// hurried is how long it does while a removed node knows it. Sessions tell the others
-	// the next one in milliseconds; a node without one goes without gossip until it has.
+	// hurried replaces period while a removed node has the key. Sessions deliver the next key to the
+	// other nodes in milliseconds. A node without a session cannot gossip until it gets the key.
 	hurried = time.Second
 	// size selects AES-256.
 	size = 32
@@ -52,9 +52,9 @@ func controller(newKey func() []byte) *control.Controller {
 	}
 }
 
-// plan moves every key on by one place when their time is over. Nodes learn a
-// key one period before any of them encrypts with it, and keep it for one
-// more, so no two that have heard of the managers within a period ever differ.
+// plan rotates the keys by one position when their period has elapsed. Nodes receive a key one
+// period before any of them encrypts with it, and keep it for one period afterward. Any two nodes
+// that had contact with the managers within a period can therefore communicate.
 func plan(secrets *clusterpb.ClusterSecrets, now time.Time, newKey func() []byte) ([]*raftpb.Change, time.Duration) {
 	keys := secrets.GetGossipKeys()
 	if len(keys) == 0 {

@@ -10,7 +10,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// counter makes keys "1", "2", ….
+// counter generates the keys "1", "2", ….
 func counter() func() []byte {
 	n := byte('0')
 	return func() []byte {
@@ -43,7 +43,7 @@ func TestRotation(t *testing.T) {
 		{time.Second, "b 1 a"},
 		{period / 2, "b 1 a"},
 		{period / 2, "1 2 b"},
-		{5 * period, "2 3 1"}, // once, however long nobody led: nodes must learn of each first
+		{5 * period, "2 3 1"}, // one step, however long without a leader: nodes must receive each key first
 	} {
 		w.Now = w.Now.Add(tt.after)
 		w.Turn(c)
@@ -59,7 +59,8 @@ func TestRotation(t *testing.T) {
 	}
 }
 
-// TestRemovedNodeKnowsNoKey: all keys are new two seconds after its removal.
+// TestRemovedNodeKnowsNoKey checks that all keys are replaced within two seconds of a node's
+// removal.
 func TestRemovedNodeKnowsNoKey(t *testing.T) {
 	w := controltest.New(t)
 	c := controller(counter())
@@ -78,7 +79,7 @@ func TestRemovedNodeKnowsNoKey(t *testing.T) {
 		{999 * time.Millisecond, "1 2 b"},
 		{time.Millisecond, "2 3 1"},
 		{time.Second, "3 4 2"},
-		{time.Second, "3 4 2"}, // nobody but the nodes knows one of these
+		{time.Second, "3 4 2"}, // only current nodes have these keys
 		{period - time.Second, "4 5 3"},
 	} {
 		w.Now = w.Now.Add(tt.after)

@@ -18,14 +18,14 @@ type assessment struct {
 	state    *state.State
 	evidence judge.Evidence
 	now      time.Time
-	// leader is the manager that says that it leads, and index that of its state.
+	// leader is the manager that reports itself as the leader, and index is its state index.
 	leader string
 	index  uint64
 
 	failures, warnings []*quorumpb.Problem
 }
 
-// Assess judges a cluster by its state and by the reports on its managers.
+// Assess evaluates a cluster's health from its state and the reports on its managers.
 func Assess(st *state.State, e judge.Evidence, now time.Time) *quorumpb.GetHealthResponse {
 	a := &assessment{state: st, evidence: e, now: now}
 	ids := slices.SortedFunc(maps.Keys(e.Reports), func(x, y string) int { return cmp.Or(cmp.Compare(a.name(x), a.name(y)), cmp.Compare(x, y)) })
@@ -59,7 +59,7 @@ func (a *assessment) failf(check quorumpb.Problem_Check, nodeID, format string, 
 	a.failures = append(a.failures, &quorumpb.Problem{Check: check, NodeId: nodeID, Message: a.about(nodeID) + fmt.Sprintf(format, args...)})
 }
 
-// warnf records one that does not.
+// warnf records a problem that leaves the cluster healthy.
 func (a *assessment) warnf(check quorumpb.Problem_Check, nodeID, format string, args ...any) {
 	a.warnings = append(a.warnings, &quorumpb.Problem{Check: check, NodeId: nodeID, Message: a.about(nodeID) + fmt.Sprintf(format, args...), Warning: true})
 }

@@ -25,7 +25,7 @@ import (
 
 var now = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// scene is a healthy cluster of the managers a, which leads, b and c, and the worker w.
+// scene is a healthy cluster with the managers a (the leader), b and c, and the worker w.
 type scene struct {
 	judge.Evidence
 	cluster *raftpb.CreateCluster
@@ -76,7 +76,7 @@ func rootFor(t *testing.T, left time.Duration) []byte {
 func TestAssess(t *testing.T) {
 	const gone, closed = whypb.Cause_CAUSE_NODE_UNREACHABLE, whypb.Cause_CAUSE_DAEMON_STOPPED
 	for _, tt := range []struct {
-		first     string // how the first problem begins
+		first     string // prefix of the first problem
 		healthy   bool
 		tolerance uint32
 		change    func(*scene)

@@ -7,8 +7,8 @@ import (
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 )
 
-// checkBackups judges the schedule, if there is one. A failure that retries may still mend
-// is a warning.
+// checkBackups checks the backup schedule, if there is one. A failure that a retry may still fix is
+// a warning.
 func (a *assessment) checkBackups() {
 	const check = quorumpb.Problem_CHECK_BACKUP
 	b := a.state.Cluster().GetBackups()

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// How long before its end the root certificate is a warning, and a failure.
+	// The remaining lifetimes at which the root certificate causes a warning and a failure.
 	rootWarning, rootFailure = 180 * day, 30 * day
-	// maxNamed is how many nodes or versions one message names.
+	// maxNamed is the maximum number of nodes or versions that one message lists.
 	maxNamed = 5
 )
 
@@ -39,8 +39,8 @@ func (a *assessment) checkQuorum(h *quorumpb.GetHealthResponse, working uint32) 
 	}
 }
 
-// quorumRemedy says what to do without a quorum. A manager that was removed while it was off
-// finds none either, and a recovery there would make a second cluster.
+// quorumRemedy returns the advice for a lost quorum. A manager that was removed while it was down
+// also finds no quorum, and a recovery there would create a second cluster.
 func (a *assessment) quorumRemedy() string {
 	for _, report := range a.evidence.Reports {
 		if report.Failure.GetCause() == whypb.Cause_CAUSE_CERTIFICATE_REFUSED {
@@ -71,7 +71,7 @@ func (a *assessment) checkRoot() {
 	}
 }
 
-// checkNodes judges all nodes by the state alone: there may be thousands.
+// checkNodes checks all nodes using only the state, because there may be thousands.
 func (a *assessment) checkNodes() {
 	var unwell []string
 	versions, spare := make(map[string]bool), false

@@ -18,14 +18,15 @@ import (
 
 const (
 	day = 24 * time.Hour
-	// maxLag is in log entries. Managers answer some milliseconds apart, in which a busy
-	// leader applies hundreds.
+	// maxLag is in log entries. Managers respond a few milliseconds apart, and a busy leader applies
+	// hundreds of entries in that time.
 	maxLag = 1000
-	// maxLogBytes is four times what snapshots keep the log of a usual cluster below.
+	// maxLogBytes is four times the size below which snapshots keep a typical cluster's log.
 	maxLogBytes = 512 << 20
-	// slowDisk is where users begin to notice: a command waits for several writes.
+	// slowDisk is the write latency that users start to notice, because a command waits for several
+	// writes.
 	slowDisk = 100 * time.Millisecond
-	// certificateNotice is how long before its end a node's certificate is a problem at most.
+	// certificateNotice is the maximum time before expiry at which a node's certificate is reported.
 	certificateNotice = 7 * day
 )
 
@@ -46,7 +47,7 @@ func (a *assessment) describe(id string) *quorumpb.Manager {
 	return m
 }
 
-// works reports whether the manager would help to commit a write now.
+// works reports whether the manager could currently help commit a write.
 func (a *assessment) works(m *quorumpb.Manager) bool {
 	return m.GetVoter() && m.GetReachable() && m.GetReplica().GetDiskError() == "" && m.GetLag() <= maxLag && !a.cutOff(m)
 }
@@ -75,7 +76,7 @@ func (a *assessment) checkManager(m *quorumpb.Manager) {
 	if skew := judge.ClockFinding(report, a.evidence.Reports); skew != nil {
 		a.failf(quorumpb.Problem_CHECK_CLOCK, id, "%s: check its time synchronization", skew.GetText())
 	}
-	// A certificate is renewed with a fifth of its life left, at the latest.
+	// A certificate is renewed at the latest when a fifth of its lifetime remains.
 	notice := min(certificateNotice, spec.CertExpiry(a.state.Cluster().GetSpec())/10)
 	if end := m.GetCertificateExpiresAt().AsTime(); end.Sub(a.now) < notice {
 		a.failf(quorumpb.Problem_CHECK_CERTIFICATE, id, "its certificate is valid only until %s and has not been renewed: see its log", end.Format(time.RFC3339))
@@ -83,8 +84,8 @@ func (a *assessment) checkManager(m *quorumpb.Manager) {
 	a.checkReplica(m)
 }
 
-// remedy says what to do about a manager that does not answer. One that is locked, or has
-// halted because its state diverged, keeps its port closed like one that is stopped.
+// remedy returns the advice for a manager that does not respond. A manager that is locked, or
+// halted because its state diverged, keeps its port closed like a stopped one.
 func (a *assessment) remedy(m *quorumpb.Manager, cause whypb.Cause) string {
 	switch {
 	case cause == whypb.Cause_CAUSE_DAEMON_STOPPED && a.state.Cluster().GetSpec().GetAutolock():

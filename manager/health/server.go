@@ -1,5 +1,5 @@
-// Package health says whether the managers are well. Any manager asks all the others, so
-// it needs no leader; the judgement is a pure function of their answers.
+// Package health reports whether the managers are healthy. Any manager can query all the others, so
+// no leader is needed. The result is a pure function of their responses.
 package health
 
 import (
@@ -26,7 +26,7 @@ type Server struct {
 	Survey func(context.Context) (*state.State, judge.Evidence, error)
 }
 
-// GetHealth examines the managers and judges them.
+// GetHealth queries the managers and assesses their health.
 func (s *Server) GetHealth(ctx context.Context, _ *quorumpb.GetHealthRequest) (*quorumpb.GetHealthResponse, error) {
 	st, evidence, err := s.Survey(ctx)
 	if err != nil {
@@ -38,20 +38,20 @@ func (s *Server) GetHealth(ctx context.Context, _ *quorumpb.GetHealthRequest) (*
 	return Assess(st, evidence, time.Now()), nil
 }
 
-// Worker implements HealthService on a worker, which may not examine managers.
+// Worker implements HealthService on a worker, which is not allowed to query managers.
 type Worker struct {
 	quorumpb.UnimplementedHealthServiceServer
 
-	// Managers returns their addresses.
+	// Managers returns the managers' addresses.
 	Managers func() []string
 }
 
-// GetHealth says whom to ask instead.
+// GetHealth returns an error that lists the managers to call instead.
 func (w *Worker) GetHealth(context.Context, *quorumpb.GetHealthRequest) (*quorumpb.GetHealthResponse, error) {
 	return nil, call.ErrOnWorker(strings.Join(w.Managers(), ", "), errdefs.ErrFailedPrecondition)
 }
 
-// ReplicaOf describes a manager's copy of the log. It waits neither for raft nor for the disk.
+// ReplicaOf describes a manager's copy of the log. It does not block on raft or the disk.
 func ReplicaOf(s *raftstore.Store) *quorumpb.Replica {
 	stats := raftstore.StatsOf(s)
 	r := &quorumpb.Replica{Term: stats.Term, AppliedIndex: s.State().Index, LogBytes: uint64(stats.LogBytes), DiskLatency: durationpb.New(stats.DiskLatency)}

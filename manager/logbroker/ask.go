@@ -16,33 +16,33 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// ask is what one node was asked for, and is still to be asked for.
+// ask tracks the sent and unsent log requests for one node.
 type ask struct {
-	// node is what people call it, for warnings: also once it was removed.
+	// node is the display name for warnings. It remains available after the node is removed.
 	node string
-	// first are tasks not asked for yet, with what the client wants of the
-	// past; later those to be read from where the client's lines end: new ones
-	// from their beginning, others from where a stream broke off.
+	// first lists the tasks not yet requested, to be read with the client's history options. later
+	// lists the tasks to be read from the end of the client's lines: new tasks from their start,
+	// others from where a stream broke.
 	first, later []string
-	// pending are the answers to each message sent that no stream has begun
-	// yet, oldest first; the last one was sent at.
+	// pending holds the expected responses whose streams have not started yet, oldest first. at is
+	// when the last request was sent.
 	pending []*answer
 	at      time.Time
-	// open are those whose stream is open.
+	// open holds the responses with an open stream.
 	open []*answer
-	// warned: the client knows that the node cannot be asked.
+	// warned is set once the client has been warned that the node is unreachable.
 	warned bool
 }
 
-// answer is what a node sends, or is to send, of some of its tasks.
+// answer is a node's expected or ongoing response for some of its tasks.
 type answer struct {
 	tasks []string
 	lines *logmerge.Source
 	asked time.Time
 }
 
-// silent gives up what a node does not answer in time, and warns of it. Of whom
-// follows a stream that is open may be silent for ever.
+// silent drops the requests that a node does not respond to in time, and returns warnings for them.
+// In follow mode, an open stream may stay silent indefinitely.
 func (s *subscription) silent(a *ask, now time.Time) (warnings []string) {
 	follow := s.req.GetOptions().GetFollow()
 	if len(a.pending) > 0 && now.Sub(a.at) >= answerTimeout {
@@ -71,8 +71,8 @@ func (s *subscription) silent(a *ask, now time.Time) (warnings []string) {
 	return warnings
 }
 
-// ask sends the nodes what is waiting for them, and returns warnings about
-// those that cannot be asked or do not answer.
+// ask sends the queued requests to the nodes. It returns warnings about nodes that are unreachable
+// or do not respond.
 func (s *subscription) ask(now time.Time) (warnings []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,8 +94,8 @@ func (s *subscription) ask(now time.Time) (warnings []string) {
 	return warnings
 }
 
-// send asks a node for the tasks of a list, and returns those it could not be
-// asked for. While following they stay in the list, to be tried again.
+// send requests the logs of the listed tasks from a node, and returns the tasks if the request
+// could not be sent. In follow mode they stay in the list for a retry.
 func (s *subscription) send(nodeID string, a *ask, list *[]string, later bool, now time.Time) (missing []string) {
 	if len(*list) == 0 {
 		return nil
@@ -112,7 +112,7 @@ func (s *subscription) send(nodeID string, a *ask, list *[]string, later bool, n
 	return nil
 }
 
-// message asks a node for tasks.
+// message builds the log request for tasks.
 func (s *subscription) message(tasks []string, later bool) *dispatchpb.LogSubscription {
 	m := &dispatchpb.LogSubscription{Id: s.id, TaskIds: slices.Clone(tasks), Options: s.req.GetOptions()}
 	if later {
@@ -125,9 +125,9 @@ func (s *subscription) message(tasks []string, later bool) *dispatchpb.LogSubscr
 	return m
 }
 
-// resume returns the time from which the client lacks lines of tasks; not ok
-// when it has none of one of them: then all are read from their beginning, and
-// put drops what is known.
+// resume returns the time from which the client is missing lines of the tasks. ok is false if the
+// client has no line of one of them. All tasks are then read from the start, and put drops the
+// duplicates.
 func (s *subscription) resume(tasks []string) (since time.Time, ok bool) {
 	for i, id := range tasks {
 		at, seen := s.last[id]
@@ -141,8 +141,8 @@ func (s *subscription) resume(tasks []string) (since time.Time, ok bool) {
 	return since, len(tasks) > 0
 }
 
-// called is what people call a node. The id of one that was removed before says
-// nothing to them.
+// called returns the display name of a node. It omits the ID of a removed node, which would mean
+// nothing to users.
 func called(st *state.State, nodeID string) string {
 	n, ok := st.Node(nodeID)
 	if !ok {
@@ -158,7 +158,7 @@ func count(ids []string) string {
 	return fmt.Sprintf("%d tasks (%s)", len(ids), strings.Join(ids, ", "))
 }
 
-// close tells the nodes that nobody listens any more.
+// close notifies the nodes that the subscription has ended.
 func (s *subscription) close() {
 	s.end()
 	s.mu.Lock()

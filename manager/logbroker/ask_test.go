@@ -19,10 +19,10 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// nodes remember what they were asked; those that are away cannot be.
+// nodes records the subscription requests sent to nodes. Requests to nodes in away fail.
 type nodes struct {
 	away  map[string]bool
-	asked []string // NODE:TASKS, with the tail that was asked for and since when
+	asked []string // NODE:TASKS, with the requested tail and since
 }
 
 func (n *nodes) SubscribeLogs(nodeID string, sub *dispatchpb.LogSubscription) error {
@@ -42,15 +42,15 @@ func (n *nodes) SubscribeLogs(nodeID string, sub *dispatchpb.LogSubscription) er
 	return nil
 }
 
-// took returns what was asked since it was last called.
+// took returns the requests since its last call.
 func (n *nodes) took() string {
 	text := strings.Join(n.asked, ", ")
 	n.asked = nil
 	return text
 }
 
-// talk is a subscription to the tasks of service web, with the last 5 lines of
-// each: a and b on n1, c on n2, whose host is called two.
+// talk is a subscription to the last 5 lines of each task of service web. Tasks a and b are on n1.
+// Task c is on n2, whose hostname is two.
 type talk struct {
 	*subscription
 	*nodes
@@ -78,7 +78,7 @@ func begin(t *testing.T, follow bool, away ...string) *talk {
 	return &talk{s, n, st, time.Unix(1000, 0)}
 }
 
-// later asks again after a while, and returns the warnings.
+// later advances the clock, sends any due requests and returns the warnings.
 func (k *talk) later(d time.Duration) string {
 	k.now = k.now.Add(d)
 	return strings.Join(k.ask(k.now), "; ")
@@ -94,7 +94,7 @@ func TestEachNodeIsAskedOnceForItsTasks(t *testing.T) {
 	if w, asked := k.later(time.Second), k.took(); w != "" || asked != "" {
 		t.Errorf("a second time warned %q, asked %q", w, asked)
 	}
-	// d has got a node meanwhile: of a new task everything is wanted.
+	// d has been assigned to a node since. All logs of a new task are requested.
 	k.st = storetest.Apply(t, k.st, state.AssignTask("d", "n2", nil))
 	k.add(k.st, true)
 	if w, asked := k.later(time.Second), k.took(); w != "" || asked != "n2:d tail -1" {
@@ -119,8 +119,8 @@ func TestPodIsAskedForOnceItsNodeKnowsIt(t *testing.T) {
 	after(state.ObserveTask("e", &clusterpb.TaskStatus{State: lifecycle.Accepted}), "n1:e tail -1")
 }
 
-// TestNothingIsKept: nodes are not asked for what they do not have, and the client
-// is told once for each service.
+// TestNothingIsKept checks that no logs are requested for tasks with log driver none, and that the
+// client is warned once per service.
 func TestNothingIsKept(t *testing.T) {
 	k := begin(t, true)
 	k.later(0)
@@ -159,8 +159,8 @@ func TestNodeThatIsAwayIsWarnedOfOnce(t *testing.T) {
 	}
 }
 
-// TestWarningsNameNodes as people know them, also those that are no more: an id
-// that nothing lists any longer tells nobody anything.
+// TestWarningsNameNodes checks that warnings use hostnames, even for removed nodes. An ID that is
+// no longer listed anywhere is useless to the user.
 func TestWarningsNameNodes(t *testing.T) {
 	k := begin(t, false)
 	k.later(0)
@@ -207,11 +207,11 @@ func TestNodeThatDoesNotAnswer(t *testing.T) {
 	}
 }
 
-// A stream that broke is asked for again from where the client's lines end:
-// from the task whose lines end first, or from the beginning if one has none.
+// A broken stream is resumed after the lines that the client has received. It restarts at the
+// earliest last line of any task, or from the beginning if a task has no lines.
 func TestBrokenStreamIsResumed(t *testing.T) {
 	tests := map[string]struct {
-		lines []*logspb.LogMessage // of tasks a and b
+		lines []*logspb.LogMessage // from tasks a and b
 		want  string
 	}{
 		"both have lines": {[]*logspb.LogMessage{line("a", 30), line("b", 20)}, "n1:a+b tail -1 since 20"},
@@ -238,8 +238,7 @@ func TestBrokenStreamIsResumed(t *testing.T) {
 	}
 }
 
-// What the client asked for is never exceeded: lines before its own "since"
-// are not fetched because a stream broke.
+// Resuming a broken stream never fetches lines from before the client's own "since".
 func TestResumeDoesNotGoBehindTheClientsSince(t *testing.T) {
 	k := begin(t, true)
 	k.req.Options.Since = timestamppb.New(time.Unix(50, 0))
@@ -275,7 +274,7 @@ func TestLinesThatComeTwiceAreLeftOut(t *testing.T) {
 	}
 }
 
-// Whoever does not follow is told that a broken stream is not asked for again.
+// A client that does not follow gets a warning, because a broken stream is not resumed.
 func TestBrokenStreamOfOneThatDoesNotFollow(t *testing.T) {
 	k := begin(t, false)
 	k.later(0)

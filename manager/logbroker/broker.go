@@ -24,7 +24,7 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// Store is what the broker needs of the replicated state.
+// Store is the part of the replicated state that the broker uses.
 type Store interface {
 	State() *state.State
 	Subscribe() *raftstore.Subscription
@@ -33,11 +33,11 @@ type Store interface {
 
 // Nodes passes subscriptions to nodes; dispatcher.Server implements it.
 type Nodes interface {
-	// SubscribeLogs is Unavailable when the node is not connected.
+	// SubscribeLogs returns Unavailable if the node is not connected.
 	SubscribeLogs(nodeID string, sub *dispatchpb.LogSubscription) error
 }
 
-// Config is what a Broker needs.
+// Config configures a Broker.
 type Config struct {
 	Store Store
 	Nodes Nodes
@@ -63,7 +63,7 @@ func New(cfg Config) *Broker {
 
 // SubscribeLogs implements LogService.
 func (b *Broker) SubscribeLogs(req *controlpb.SubscribeLogsRequest, stream grpc.ServerStreamingServer[controlpb.SubscribeLogsResponse]) error {
-	// Changes are collected from before the first look at the state.
+	// Subscribe before the first read of the state, so that no change is missed.
 	changes := b.cfg.Store.Subscribe()
 	defer changes.Close()
 	if err := check(b.cfg.Store.State(), req); err != nil {
@@ -82,7 +82,7 @@ func (b *Broker) SubscribeLogs(req *controlpb.SubscribeLogsRequest, stream grpc.
 	return s.run(stream.Context(), b.cfg.Store, changes, stream.Send)
 }
 
-// check refuses names that do not exist, and a request for nothing.
+// check rejects unknown services and tasks, and a request that selects nothing.
 func check(st *state.State, req *controlpb.SubscribeLogsRequest) error {
 	if err := id.Few("services", req.GetServiceIds()); err != nil {
 		return err
@@ -109,7 +109,7 @@ func check(st *state.State, req *controlpb.SubscribeLogsRequest) error {
 	return checkTimes(req.GetOptions())
 }
 
-// checkTimes refuses times that are none, and those between which no line can be.
+// checkTimes rejects invalid timestamps and a since that is later than until.
 func checkTimes(o *logspb.LogOptions) error {
 	for _, t := range []struct {
 		name string
@@ -156,7 +156,7 @@ func (b *Broker) PublishLogs(stream grpc.ClientStreamingServer[logspb.PublishLog
 	return stream.SendAndClose(&logspb.PublishLogsResponse{})
 }
 
-// receive passes a node's messages on until it has sent all.
+// receive forwards a node's messages until the end of its stream.
 func receive(ctx context.Context, s *subscription, nodeID string, a *answer, req *logspb.PublishLogsRequest, recv func() (*logspb.PublishLogsRequest, error)) error {
 	for {
 		if err := s.put(ctx, nodeID, a, req); err != nil {

@@ -40,7 +40,7 @@ func text(messages []*logspb.LogMessage) string {
 	return strings.Join(w, " ")
 }
 
-// scene is a broker over a real store, with nodes that the test plays.
+// scene is a broker on a real store, with nodes that the test simulates.
 type scene struct {
 	t       *testing.T
 	store   *raftstore.Store
@@ -81,7 +81,7 @@ func (s *scene) sub(nodeID string) *dispatchpb.LogSubscription {
 	return s.subs[nodeID]
 }
 
-// heard returns what nodes were asked so far.
+// heard returns the requests sent to nodes so far.
 func (s *scene) heard() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -143,12 +143,12 @@ func (s *scene) client(node string) logspb.LogsServiceClient {
 	return logspb.NewLogsServiceClient(conn)
 }
 
-// reader is a client and what it was sent.
+// reader is a client that records its responses.
 type reader struct {
 	mu       sync.Mutex
 	messages []*logspb.LogMessage
 	warnings []string
-	printing []string // all that was said of it
+	printing []string // every reported set of running tasks
 	err      error
 	ended    bool
 	stop     func()
@@ -229,7 +229,7 @@ func TestReadsAllAndEnds(t *testing.T) {
 		if sub := s.sub("n1"); sub.GetOptions().GetTail() != 9 || sub.GetOptions().GetFollow() {
 			t.Errorf("asked for %v", sub)
 		}
-		one := s.publish("n1", line("a", 1), line("a", 3), line("b", 2)) // b is not n1's
+		one := s.publish("n1", line("a", 1), line("a", 3), line("b", 2)) // b is not on n1
 		two := s.publish("n2", line("b", 2), line("b", 4))
 		finish(t, one)
 		if _, _, ended, _ := r.view(); ended {
@@ -250,7 +250,7 @@ func TestWarnsOfNodesThatCannotBeAsked(t *testing.T) {
 	play(t, func(s *scene) {
 		s.setAway("n2", true)
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{ServiceIds: []string{"web"}})
-		// n1 was asked and never answers.
+		// n1 received the request and never responds.
 		time.Sleep(7 * time.Second)
 		_, warnings, ended, err := r.view()
 		want := "node n2 is not connected: logs of task b are missing; node n1 does not answer: logs of task a are missing"
@@ -263,7 +263,7 @@ func TestWarnsOfNodesThatCannotBeAsked(t *testing.T) {
 func TestFollowsNewTasks(t *testing.T) {
 	play(t, func(s *scene) {
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{ServiceIds: []string{"web"}, Options: &logspb.LogOptions{Follow: true, Tail: 1}})
-		finish(t, s.publish("n1", line("a", 1))) // a ended
+		finish(t, s.publish("n1", line("a", 1))) // a exited
 		s.task("c", "n1")
 		time.Sleep(10 * time.Millisecond)
 		if sub := s.sub("n1"); sub.GetOptions().GetTail() != -1 || strings.Join(sub.GetTaskIds(), " ") != "c" {
@@ -283,8 +283,8 @@ func TestFollowsNewTasks(t *testing.T) {
 	})
 }
 
-// TestFollowSurvivesALostNode breaks a stream in the middle: the node is asked
-// again from there, and lines that come twice are left out.
+// TestFollowSurvivesALostNode breaks a stream midway. The logs are requested again from that point,
+// and duplicate lines are dropped.
 func TestFollowSurvivesALostNode(t *testing.T) {
 	play(t, func(s *scene) {
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{TaskIds: []string{"b"}, Options: &logspb.LogOptions{Follow: true, Tail: 5}})
@@ -308,7 +308,7 @@ func TestFollowSurvivesALostNode(t *testing.T) {
 	})
 }
 
-// TestSlowClientHoldsNodesBack: what nobody takes, nodes do not send.
+// TestSlowClientHoldsNodesBack checks that a slow client applies backpressure to nodes.
 func TestSlowClientHoldsNodesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSubscription("s", &controlpb.SubscribeLogsRequest{TaskIds: []string{"a"}}, nil)
@@ -349,7 +349,7 @@ func TestRefusals(t *testing.T) {
 				t.Errorf("%s: ended %v with %v", name, ended, err)
 			}
 		}
-		// A node that nobody asked may not publish.
+		// A node that received no request may not publish.
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{TaskIds: []string{"a"}, Options: &logspb.LogOptions{Follow: true}})
 		for node, want := range map[string]func(error) bool{"n2": errdefs.IsPermissionDenied} {
 			stream, err := s.client(node).PublishLogs(s.t.Context())
@@ -370,8 +370,8 @@ func TestRefusals(t *testing.T) {
 	})
 }
 
-// A node that sent its beginning later, and much of it, loses nothing of the
-// order: nobody's lines go out before the other has a line or is at its end.
+// Order is preserved when one node starts late with a large batch. No line is sent until the other
+// node has sent a line or finished.
 func TestLinesOfNodesAreMerged(t *testing.T) {
 	play(t, func(s *scene) {
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{ServiceIds: []string{"web"}, Options: &logspb.LogOptions{Tail: -1}})
@@ -399,7 +399,7 @@ func TestLinesOfNodesAreMerged(t *testing.T) {
 	})
 }
 
-// A node that falls silent in the middle is named, and the rest is shown.
+// A node that stops sending midway is named in a warning, and the remaining lines are shown.
 func TestNodeThatFallsSilent(t *testing.T) {
 	play(t, func(s *scene) {
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{ServiceIds: []string{"web"}, Options: &logspb.LogOptions{Tail: -1}})
@@ -413,7 +413,7 @@ func TestNodeThatFallsSilent(t *testing.T) {
 	})
 }
 
-// Following ends by itself once nothing more can come.
+// Following stops automatically once no more lines can arrive.
 func TestFollowingEnds(t *testing.T) {
 	follow := &logspb.LogOptions{Follow: true, Tail: -1}
 	ofTask := &controlpb.SubscribeLogsRequest{TaskIds: []string{"a"}, Options: follow}
@@ -456,8 +456,8 @@ func TestFollowingEnds(t *testing.T) {
 	}
 }
 
-// The client knows who prints, so that it can tell of whom lines may be missing
-// when this manager is lost.
+// The client receives the set of tasks that are producing logs, so that it can report whose lines
+// may be missing if this manager is lost.
 func TestClientKnowsWhoPrints(t *testing.T) {
 	play(t, func(s *scene) {
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{ServiceIds: []string{"web"}, Options: &logspb.LogOptions{Follow: true}})

@@ -1,7 +1,6 @@
-// Package logbroker is the log broker: it brings what tasks print to whoever asks.
+// Package logbroker streams container logs from nodes to clients.
 //
-// A client subscribes at the leader. The broker asks the nodes of the tasks,
-// through their sessions, to publish; they answer with streams of their own,
-// which it merges in order of time (proto/logmerge). Nothing is stored:
-// what the client does not take in time, the nodes do not read.
+// A client subscribes at the leader. The broker sends a publish request to each task's node through
+// the node's session. The nodes respond with their own streams, which the broker merges in time
+// order (proto/logmerge). Nothing is stored: a slow client applies backpressure to the nodes.
 package logbroker

@@ -20,9 +20,8 @@ func (send sender) warn(text string) error {
 	return send(&controlpb.SubscribeLogsResponse{Warning: text})
 }
 
-// run asks nodes and sends the client what they publish, until all is read or
-// ctx is done. Each second it sends something, so that the client knows that
-// somebody is there.
+// run requests logs from the nodes and streams them to the client, until all are read or ctx is
+// done. It sends a keepalive message every second.
 func (s *subscription) run(ctx context.Context, store Store, changes *raftstore.Subscription, send sender) error {
 	defer s.close()
 	again := time.NewTicker(askPeriod)
@@ -71,8 +70,8 @@ func (s *subscription) run(ctx context.Context, store Store, changes *raftstore.
 	}
 }
 
-// pass asks the nodes and sends the client what there is. It returns how long
-// until there may be more if nothing happens, 0 when there is more at once.
+// pass sends the queued requests to the nodes and the available lines to the client. It returns the
+// time until more lines may be ready without a new event, or 0 if more are ready now.
 func (s *subscription) pass(send sender) (wait time.Duration, err error) {
 	for _, text := range s.ask(time.Now()) {
 		if err := send.warn(text); err != nil {
@@ -100,8 +99,8 @@ func (s *subscription) drain(send sender) error {
 	}
 }
 
-// over reports whether nothing more will be printed that is asked for: nobody
-// follows, the time asked for is past, or no task runs nor will.
+// over reports whether no more requested lines can be written: the client is not following, the
+// until time has passed, or no task is running or will run.
 func (s *subscription) over(st *state.State, now time.Time) bool {
 	o := s.req.GetOptions()
 	if !o.GetFollow() || o.GetUntil() != nil && now.After(o.GetUntil().AsTime()) {
@@ -120,7 +119,7 @@ func (s *subscription) over(st *state.State, now time.Time) bool {
 	return len(s.printers(st)) == 0
 }
 
-// printers are the tasks that nodes were asked for and that may still print.
+// printers returns the requested tasks that may still write logs.
 func (s *subscription) printers(st *state.State) (ids []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,7 +132,7 @@ func (s *subscription) printers(st *state.State) (ids []string) {
 	return ids
 }
 
-// printing is what the client is told of them; nil when it knows.
+// printing returns the update of printers for the client, or nil if the list is unchanged.
 func (s *subscription) printing(st *state.State) *controlpb.Printing {
 	ids := s.printers(st)
 	if slices.Equal(ids, s.told) {
@@ -148,10 +147,9 @@ func prints(st *state.State, id string) bool {
 	return ok && !lifecycle.Ended(t.GetStatus().GetState())
 }
 
-// finished reports whether all lines are there, where it is over since a time:
-// every node has answered in full. Of a task that never started there is no end
-// to be read, and of a node that is away nothing, so who follows waits for a
-// while only.
+// finished reports whether all lines have arrived, given that over has been true since the given
+// time. That is the case once every node has responded completely. A task that never started has no
+// end of log, and a disconnected node sends nothing, so follow mode waits only for a limited time.
 func (s *subscription) finished(now, since time.Time) bool {
 	s.mu.Lock()
 	left := 0

@@ -22,27 +22,26 @@ import (
 )
 
 const (
-	// window is how long a line that is followed waits for earlier ones of other
-	// nodes. It is more than what a node lets them wait, and the way here.
+	// window is how long a line waits in follow mode for earlier lines from other nodes. It exceeds a
+	// node's own delay plus the transit time.
 	window = 300 * time.Millisecond
-	// linger is how long lines are waited for once no task prints any more.
+	// linger is how long to wait for lines once no task writes logs anymore.
 	linger = 2 * time.Second
-	// askPeriod is how often nodes that could not be asked are asked again,
-	// while following.
+	// askPeriod is the retry interval for unreachable nodes in follow mode.
 	askPeriod = time.Second
-	// answerTimeout bounds the wait for a node that was asked.
+	// answerTimeout limits the wait for a node's response.
 	answerTimeout = 5 * time.Second
-	// searchTimeout bounds the wait for a node that says it is still searching.
+	// searchTimeout limits the wait for a node that reports that it is still searching.
 	searchTimeout = 2 * time.Minute
 )
 
-// subscription is one client's.
+// subscription is one client's log subscription.
 type subscription struct {
 	id    string
 	req   *controlpb.SubscribeLogsRequest
 	nodes Nodes
 	merge *logmerge.Merge
-	// told are the tasks that the client knows may still print.
+	// told is the last list of active tasks that was sent to the client.
 	told []string
 	// warnings are for the client.
 	warnings chan string
@@ -51,17 +50,17 @@ type subscription struct {
 
 	mu   sync.Mutex
 	asks map[string]*ask // by node
-	// tasks, last and known belong to each task that was asked for: where it
-	// runs and what for, the time of the last line seen, and the time up to which
-	// lines come twice because a stream broke.
+	// tasks, last and known are keyed by requested task. tasks holds its node and service, and last
+	// the time of its latest line. known holds the time up to which lines are duplicates because a
+	// stream broke.
 	tasks       map[string]origin
 	last, known map[string]time.Time
-	// unkept are the names of services that keep nothing of what some of their tasks
-	// print, and whether the client knows.
+	// unkept maps the names of services with tasks that store no logs to whether the client was
+	// warned.
 	unkept map[string]bool
 }
 
-// origin is where a task's lines come from, as the managers know it.
+// origin is the source of a task's lines, according to the cluster state.
 type origin struct{ nodeID, serviceID string }
 
 func newSubscription(id string, req *controlpb.SubscribeLogsRequest, nodes Nodes) *subscription {
@@ -78,8 +77,8 @@ func newSubscription(id string, req *controlpb.SubscribeLogsRequest, nodes Nodes
 	}
 }
 
-// open notes that a node answers and returns with which of its streams; not ok
-// when it was not asked.
+// open records that a node has opened a stream, and returns the matching pending response. ok is
+// false if the node has no pending request.
 func (s *subscription) open(nodeID string) (a *answer, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -92,13 +91,12 @@ func (s *subscription) open(nodeID string) (a *answer, ok bool) {
 	return a, true
 }
 
-// closed notes that a stream ended. One that broke is asked for again while
-// following.
+// closed records that a stream ended. In follow mode, a broken stream is requested again.
 func (s *subscription) closed(nodeID string, a *answer, whole bool) {
 	follow := s.req.GetOptions().GetFollow()
 	s.mu.Lock()
 	of := s.asks[nodeID]
-	known := slices.Contains(of.open, a) // or it was given up
+	known := slices.Contains(of.open, a) // false if it timed out
 	of.open = slices.DeleteFunc(of.open, func(o *answer) bool { return o == a })
 	if known && !whole && follow {
 		of.later, of.warned = append(of.later, a.tasks...), false
@@ -108,13 +106,13 @@ func (s *subscription) closed(nodeID string, a *answer, whole bool) {
 	}
 	s.mu.Unlock()
 	if known && !whole && !follow {
-		// Before the source ends: afterwards nobody may be reading.
+		// Warn before closing the source, because the reader may exit afterward.
 		s.warn(of.node + " was lost while it sent logs: they may be incomplete")
 	}
 	a.lines.Close()
 }
 
-// warn tells the client, if it is still there.
+// warn sends a warning to the client, unless it has disconnected.
 func (s *subscription) warn(text string) {
 	select {
 	case s.warnings <- text:
@@ -122,8 +120,8 @@ func (s *subscription) warn(text string) {
 	}
 }
 
-// put passes on what a node published; it waits for the client. A node speaks
-// only of its own tasks.
+// put forwards the lines that a node published, and blocks on a slow client. A node may publish
+// only for its own tasks.
 func (s *subscription) put(ctx context.Context, nodeID string, a *answer, req *logspb.PublishLogsRequest) error {
 	if req.GetErr() != "" {
 		s.warn(req.GetErr())
@@ -138,8 +136,8 @@ func (s *subscription) put(ctx context.Context, nodeID string, a *answer, req *l
 	return err
 }
 
-// fresh returns those of a node's lines that are of its own tasks and that the
-// client does not have.
+// fresh returns the lines that belong to the node's own tasks and that the client has not received
+// yet.
 func (s *subscription) fresh(nodeID string, messages []*logspb.LogMessage) (lines []*logspb.LogMessage) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -161,8 +159,8 @@ func (s *subscription) fresh(nodeID string, messages []*logspb.LogMessage) (line
 	return lines
 }
 
-// add takes up tasks that are asked for and run somewhere. Those found while
-// following are new: all they print is wanted.
+// add registers the requested tasks that are assigned to a node. Tasks found while following are
+// new, so their complete logs are requested.
 func (s *subscription) add(st *state.State, following bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -171,11 +169,11 @@ func (s *subscription) add(st *state.State, following bool) {
 			return
 		}
 		if !spec.KeepsLogs(t.GetSpec()) {
-			s.unkept[t.GetServiceName()] = s.unkept[t.GetServiceName()] // once known, always known
+			s.unkept[t.GetServiceName()] = s.unkept[t.GetServiceName()] // keep the warned flag
 			return
 		}
 		if pod.Several(t.GetSpec()) && t.GetStatus().GetState() < lifecycle.Accepted {
-			return // its node may not know yet which containers it has
+			return // its node may not have its container list yet
 		}
 		s.tasks[t.GetId()] = origin{t.GetNodeId(), t.GetServiceId()}
 		a := s.asks[t.GetNodeId()]

@@ -13,13 +13,13 @@ import (
 	"time"
 )
 
-// refetchAfter is how long an answer of the provider, or its failure, is used again. It is
-// short, so that a key counts soon after it is published and no longer after it is withdrawn.
+// refetchAfter is how long a provider's response or error is cached. It is short, so that
+// publishing or withdrawing a key takes effect quickly.
 const refetchAfter = 10 * time.Second
 
-// documents is an [http.RoundTripper] for the provider's configuration and keys. It gets
-// each URL at most once in refetchAfter, however many ask: go-oidc by itself would fetch
-// the keys again for every token that they do not verify.
+// documents is a caching [http.RoundTripper] for the provider's configuration and keys. It fetches
+// each URL at most once per refetchAfter, regardless of the number of callers. Without it, go-oidc
+// would refetch the keys for every token that they do not verify.
 type documents struct {
 	client *http.Client
 
@@ -63,7 +63,7 @@ func (d *documents) get(ctx context.Context, url string) *document {
 		d.byURL[url] = doc
 		go func() {
 			defer close(doc.done)
-			// A caller who hangs up must not spoil the answer for the others.
+			// One caller's cancellation must not fail the fetch for the others.
 			doc.body, doc.err = d.fetch(context.WithoutCancel(ctx), url)
 		}()
 	}

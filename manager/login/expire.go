@@ -9,7 +9,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Controller returns the controller that forgets expired logins, and users who have none left.
+// Controller returns the controller that deletes expired logins, and users who have none left.
 func Controller() *control.Controller {
 	return &control.Controller{
 		Name: "logins",
@@ -29,8 +29,8 @@ func Controller() *control.Controller {
 	}
 }
 
-// plan writes a user again as it is, and the state machine drops what is over. Unlike a
-// removal, that write has a version, so it cannot undo a login that was faster.
+// plan rewrites a user unchanged, and the state machine drops the expired logins. Unlike a removal,
+// this write is versioned, so it cannot undo a concurrent login.
 func plan(st *state.State, name string, now time.Time) ([]*raftpb.Change, time.Duration) {
 	u, _ := state.UsersOf(st).Named(name)
 	if u.GetIdentity() == nil {

@@ -1,7 +1,7 @@
-// Package login lets people log in through an OpenID Connect provider. The client gets an
-// ID token by itself; the leader verifies it, and stores a key of the client's as a
-// credential of the user that it names. From then on that is a user like any other, and the
-// provider is not asked again. The rules are in proto/oidc.
+// Package login lets users log in through an OpenID Connect provider. The client obtains an ID
+// token itself. The leader verifies the token and stores a client key as a credential of the
+// token's user. That user is then like any other, and the provider is not queried again. The rules
+// are in proto/oidc.
 package login
 
 import (
@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// maxWaiting are the logins in progress, in all and from one address.
+	// maxWaiting limits the logins in progress in total, and maxWaitingEach per address.
 	maxWaiting, maxWaitingEach = 128, 8
 	// maxFailures is how many logins from one address may fail in a failurePeriod.
 	maxFailures, failurePeriod = 30, time.Minute
@@ -51,7 +51,7 @@ func NewServer(store once.Store, dial func(ctx context.Context, addr string) (ne
 	}
 }
 
-// GetProvider tells anybody where to get an ID token.
+// GetProvider returns where to get an ID token. Any caller may call it.
 func (s *Server) GetProvider(context.Context, *oidcpb.GetProviderRequest) (*oidcpb.GetProviderResponse, error) {
 	o := s.store.State().Cluster().GetSpec().GetOidc()
 	if o == nil {
@@ -95,8 +95,8 @@ func (s *Server) login(ctx context.Context, r *oidcpb.LoginRequest) (*oidcpb.Log
 	if err != nil {
 		return nil, err
 	}
-	// Events name the user as the cause. If the settings change meanwhile, the state machine
-	// holds the login to the new ones.
+	// Events record the user as the cause. If the settings change in the meantime, the state machine
+	// checks the login against the new ones.
 	ctx = call.NewContext(ctx, call.Principal{Kind: call.Person, User: claimed.GetName(), CredentialID: credentialID, Addr: call.From(ctx).Addr})
 	return once.Write[*oidcpb.LoginResponse]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {

@@ -38,7 +38,7 @@ const alice = "oidc:alice@example.com"
 
 type claims = logintest.Claims
 
-// leader is a server with its state and its provider, in which the group dev are deployers.
+// leader is a server with its state and its provider. Members of the group dev are deployers.
 type leader struct {
 	*logintest.Provider
 	t      *testing.T
@@ -70,7 +70,7 @@ func (l *leader) loginFrom(addr, idToken string) (credentialID string, err error
 	return credentialID, err
 }
 
-// login logs in with a token that is newer than all before it.
+// login logs in with a token that is newer than all previous tokens.
 func (l *leader) login(c claims) (credentialID string) {
 	l.t.Helper()
 	time.Sleep(time.Second)
@@ -81,7 +81,8 @@ func (l *leader) login(c claims) (credentialID string) {
 	return credentialID
 }
 
-// refuses checks that a token is refused and logged for a reason, and changes nothing.
+// refuses checks that a token is rejected, that the reason is logged and that the state is
+// unchanged.
 func (l *leader) refuses(idToken, reason string) {
 	l.t.Helper()
 	l.log.Reset()
@@ -224,7 +225,7 @@ func TestSettingsApplyToExistingLogins(t *testing.T) {
 					}
 					time.Sleep(time.Minute)
 					l.has(id, tt.want)
-					if tt.want == ended { // for good
+					if tt.want == ended { // permanently
 						l.store.Commit(l.settings(func(s *clusterpb.ClusterSpec) { s.Oidc = original }))
 						l.has(id, ended)
 					}

@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	// fetchTimeout bounds a request to the provider. A login waits for two.
+	// fetchTimeout limits a request to the provider. A login makes two requests.
 	fetchTimeout = 5 * time.Second
-	// maxCause bounds what is repeated of an error that may quote the token or the provider.
+	// maxCause limits the length of a reported error, which may quote the token or the provider.
 	maxCause = 300
 )
 
@@ -30,20 +30,20 @@ type verifier struct {
 	dial https.Dial
 
 	mu        sync.Mutex
-	ca        []byte // that verified the documents
+	ca        []byte // the CA that verified documents
 	documents *documents
 }
 
-// verify returns the claims of a token whose signature, issuer, audience and expiry are
-// right. The error is an Unauthenticated, or a FailedPrecondition if the provider is at
-// fault: clients would take an Unavailable for a change of leader.
+// verify returns the claims of a token with a valid signature, issuer, audience and expiry. It
+// returns Unauthenticated, or FailedPrecondition if the provider is at fault. Clients would mistake
+// Unavailable for a leader change.
 func (v *verifier) verify(ctx context.Context, o *clusterpb.OIDC, idToken string) (oidc.Claims, error) {
 	ctx = gooidc.ClientContext(ctx, v.client(o.GetCa()))
 	provider, err := gooidc.NewProvider(ctx, o.GetIssuer())
 	if err != nil {
 		return nil, errdefs.ErrFailedPrecondition.WithMessage("the leader cannot use the identity provider: " + cause(err))
 	}
-	// Of the algorithms that the provider offers, go-oidc takes only those with a public key.
+	// Of the provider's algorithms, go-oidc accepts only the public-key ones.
 	token, err := provider.Verifier(&gooidc.Config{ClientID: o.GetClientId()}).Verify(ctx, idToken)
 	var payload json.RawMessage
 	if err == nil {

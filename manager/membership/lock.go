@@ -7,12 +7,12 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Lock keeps a node from being given a vote while it is made a worker: it would delete
-// a log that the quorum counts on. Raft's configuration and the state cannot be changed
-// by one entry.
+// Lock prevents a node from being added as a voter while it is demoted to a worker, which would
+// delete a log that the quorum depends on. It is needed because one entry cannot change both the
+// raft configuration and the state.
 type Lock chan struct{}
 
-// NewLock returns a lock that nobody holds.
+// NewLock returns an unlocked Lock.
 func NewLock() Lock { return make(Lock, 1) }
 
 // do calls f while it holds the lock.

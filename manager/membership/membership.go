@@ -1,6 +1,5 @@
-// Package membership lets nodes that have a certificate become voters, hand
-// their work over, and take their leave, and brings each node to the role that it should
-// have. It runs on the leader.
+// Package membership lets nodes with a certificate become voters, drain and leave. It also
+// reconciles each node's role with its desired role. It runs on the leader.
 package membership
 
 import (
@@ -23,18 +22,18 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Store is what membership needs of the replicated state.
+// Store is the part of the replicated state that membership uses.
 type Store interface {
 	State() *state.State
 	Propose(ctx context.Context, changes ...*raftpb.Change) error
 	AddVoter(ctx context.Context, nodeID, addr string) error
-	// Removable returns why the votes of these managers could not be taken now.
+	// Removable returns an error if these managers cannot be removed from raft now.
 	Removable(ctx context.Context, nodeIDs ...string) error
 }
 
-// Nodes removes nodes from the cluster; api.API does.
+// Nodes removes nodes from the cluster; api.API implements it.
 type Nodes interface {
-	// Forget takes a node's vote, entry and certificate from it.
+	// Forget removes a node from raft, deletes it from the state and revokes its certificate.
 	Forget(ctx context.Context, requestID string, n *clusterpb.Node) error
 }
 
@@ -46,15 +45,14 @@ type Server struct {
 	Nodes Nodes
 	// Lock is shared with the [Reconciler].
 	Lock Lock
-	// Dial connects to a port of a node, HOST:PORT, to find out whether this
-	// manager reaches it.
+	// Dial connects to HOST:PORT of a node, to check that this manager can reach it.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 }
 
 var _ memberpb.MemberServiceServer = (*Server)(nil)
 
-// joinTimeout bounds adding a voter: the new manager must be reachable, or
-// the quorum would count on one that never answers.
+// joinTimeout limits adding a voter. The new manager must be reachable, or the quorum would depend
+// on a voter that never responds.
 const joinTimeout = 40 * time.Second
 
 // AddManager makes the caller a voter.
@@ -81,7 +79,7 @@ func (s *Server) AddManager(ctx context.Context, r *memberpb.AddManagerRequest) 
 	return &memberpb.AddManagerResponse{}, nil
 }
 
-// addVoter gives the caller its vote, unless it was demoted while it waited for the lock.
+// addVoter adds the caller as a voter, unless it was demoted while it waited for the lock.
 func (s *Server) addVoter(ctx context.Context, addr string) error {
 	n, err := s.caller(ctx)
 	if err != nil {
@@ -103,10 +101,10 @@ func mayVote(n *clusterpb.Node) error {
 	return nil
 }
 
-// reachTimeout bounds connecting to a new manager.
+// reachTimeout limits connecting to a new manager.
 const reachTimeout = 5 * time.Second
 
-// reach refuses an address that this manager cannot connect to.
+// reach rejects an address that this manager cannot connect to.
 func (s *Server) reach(ctx context.Context, addr string) error {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil || host == "" {
@@ -116,15 +114,16 @@ func (s *Server) reach(ctx context.Context, addr string) error {
 	defer cancel()
 	conn, err := s.Dial(ctx, addr)
 	if err != nil {
-		// Not wrapped: a time-out would decide the kind on the wire, and the caller would only ask again.
+		// Not wrapped: a timeout would determine the error code on the wire, and the caller would just
+		// retry.
 		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
 			"the leader cannot reach the new manager at %s (%v): check --advertise-addr and the firewall", addr, err))
 	}
 	return conn.Close()
 }
 
-// Drain asks the orchestrators to move the caller's tasks and says how many
-// still run. It refuses what Leave would: a node that has to stay keeps its tasks.
+// Drain drains the calling node and returns the number of its tasks that still run. It fails
+// whenever Leave would, so that a node that must stay keeps its tasks.
 func (s *Server) Drain(ctx context.Context, _ *memberpb.DrainRequest) (*memberpb.DrainResponse, error) {
 	n, err := s.caller(ctx)
 	if err != nil {
@@ -147,18 +146,18 @@ func (s *Server) Drain(ctx context.Context, _ *memberpb.DrainRequest) (*memberpb
 	return resp, nil
 }
 
-// introduction is how long after its certificate was issued a node may say how
-// it begins: joining is bounded.
+// introduction is how long after its certificate was issued a node may set its initial
+// availability. Joining takes a limited time.
 const introduction = 5 * time.Minute
 
-// Introduce sets the availability that the caller was told to begin with. That
-// is for its beginning alone: later it is for administrators to say.
+// Introduce sets the initial availability that the caller was configured with. Later, only
+// administrators may change it.
 func (s *Server) Introduce(ctx context.Context, r *memberpb.IntroduceRequest) (*memberpb.IntroduceResponse, error) {
 	n, err := s.caller(ctx)
 	if err != nil {
 		return nil, err
 	}
-	// Created in the future: by a leader whose clock was ahead, whenever that was.
+	// Abs: a leader whose clock was ahead may have set a creation time in the future.
 	if known := s.Store.State().Time.Sub(n.GetCreatedAt().AsTime()).Abs(); known > introduction && n.GetSpec().GetAvailability() != r.GetAvailability() {
 		return nil, fmt.Errorf("node %s has been part of the cluster for a while: its availability is changed by \"muster node update\": %w",
 			n.GetId(), errdefs.ErrPermissionDenied)
@@ -180,11 +179,11 @@ func (s *Server) makeAvailable(ctx context.Context, n *clusterpb.Node, to cluste
 	}))
 }
 
-// Leave forgets the caller.
+// Leave removes the calling node from the cluster.
 func (s *Server) Leave(ctx context.Context, _ *memberpb.LeaveRequest) (*memberpb.LeaveResponse, error) {
 	n, err := s.caller(ctx)
 	if errdefs.IsNotFound(err) {
-		return &memberpb.LeaveResponse{}, nil // an earlier call got through
+		return &memberpb.LeaveResponse{}, nil // an earlier call succeeded
 	}
 	if err != nil {
 		return nil, err

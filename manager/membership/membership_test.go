@@ -21,16 +21,15 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// fakeStore applies changes without raft, and remembers voters with what was
-// known of them when they got their vote.
+// fakeStore applies changes without raft and records each voter's address at the time it was added.
 type fakeStore struct {
 	t         *testing.T
 	state     *state.State
 	proposals int
 	voters    map[string]string
-	// addVoter, when set, is asked before a voter is added.
+	// addVoter, when set, is called before a voter is added.
 	addVoter func(ctx context.Context) error
-	// removable is why no vote can be taken.
+	// removable, when set, is the reason why no voter can be removed.
 	removable error
 	// propose, when set, is the error of every proposal.
 	propose error
@@ -64,16 +63,16 @@ func (s *fakeStore) node() *clusterpb.Node {
 	return n
 }
 
-// member is a server on the leader, and what it was called with. The node "n1"
-// calls; new managers listen, unless dial says otherwise.
+// member is a server on the leader that records its calls. The caller is node "n1". New managers
+// are reachable unless Dial is overridden.
 type member struct {
 	*Server
 	store  *fakeStore
 	dialed []string
 	open   int // connections to new managers
 	forgot []string
-	asked  []string // request ids of what was forgotten
-	stays  error    // why no node can be forgotten, or nil
+	asked  []string // request IDs of the removals
+	stays  error    // error for every removal, or nil
 }
 
 // Forget implements Nodes.
@@ -85,7 +84,7 @@ func (m *member) Forget(ctx context.Context, requestID string, n *clusterpb.Node
 	return m.store.Propose(ctx, state.DeleteNode(n.GetId(), nil))
 }
 
-// by is a call of a node.
+// by returns the context of a call from a node.
 func by(t *testing.T, nodeID string) context.Context {
 	t.Helper()
 	return call.NewContext(t.Context(), call.Principal{Kind: call.Worker, NodeID: nodeID})
@@ -127,7 +126,7 @@ const (
 	manager = clusterpb.NodeRole_NODE_ROLE_MANAGER
 )
 
-// calls are all that a node may ask.
+// calls returns all calls that a node can make.
 func (m *member) calls() map[string]func(context.Context) error {
 	return map[string]func(context.Context) error{
 		"add manager": func(ctx context.Context) error {
@@ -161,7 +160,7 @@ func TestManagerThatCannotReadTheFormatGetsNoVote(t *testing.T) {
 
 func TestReachableManagerGetsItsVoteAndIsKnownByItsAddress(t *testing.T) {
 	m := serverFor(t, manager)
-	for range 2 { // one whose answer was lost is asked again
+	for range 2 { // a retry after a lost response
 		if _, err := m.AddManager(by(t, "n1"), &memberpb.AddManagerRequest{Addr: "192.0.2.9:2377"}); err != nil {
 			t.Fatal(err)
 		}
@@ -180,7 +179,7 @@ func TestReachableManagerGetsItsVoteAndIsKnownByItsAddress(t *testing.T) {
 	}
 }
 
-// A vote is given to none that cannot be counted on: the quorum would wait for it.
+// An unusable node must not become a voter, because the quorum would wait for it.
 func TestNoVoteFor(t *testing.T) {
 	refused := func(context.Context, string) (net.Conn, error) { return nil, errors.New("connection refused") }
 	tests := map[string]struct {
@@ -211,7 +210,7 @@ func TestNoVoteFor(t *testing.T) {
 	}
 }
 
-// A firewall that drops packets leaves the leader without an answer.
+// A firewall that drops packets leaves the leader without a response.
 func TestNewManagerThatDoesNotAnswerIsGivenUpSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := serverFor(t, manager)
@@ -285,7 +284,7 @@ func TestNodeThatWasOnlyRegisteredIsIntroduced(t *testing.T) {
 	}
 }
 
-// A leaving node asks until none of its tasks runs any more.
+// A leaving node polls until none of its tasks is running.
 func TestDrainCountsTheCallersTasksThatHaveNotEnded(t *testing.T) {
 	m := serverFor(t, worker)
 	for i, task := range []struct {
@@ -313,7 +312,7 @@ func TestDrainCountsTheCallersTasksThatHaveNotEnded(t *testing.T) {
 	}
 }
 
-// A leave whose answer was lost is asked again, by a node that is not known any more.
+// A leave whose response was lost is retried by a node that has already been removed.
 func TestLeaveForgetsTheCallerOnce(t *testing.T) {
 	m := serverFor(t, worker)
 	for range 2 {
@@ -337,7 +336,7 @@ func TestLeaveSaysWhyANodeHasToStay(t *testing.T) {
 	}
 }
 
-// A manager that has to stay is not drained either.
+// A manager that cannot leave is not drained either.
 func TestDrainRefusesWhatLeaveWill(t *testing.T) {
 	stays := fmt.Errorf("the quorum would be lost: %w", errdefs.ErrFailedPrecondition)
 	tests := map[string]struct {
@@ -365,8 +364,8 @@ func TestDrainRefusesWhatLeaveWill(t *testing.T) {
 	}
 }
 
-// Without a certificate of this cluster nothing is done, and nothing is said of
-// whether the node is known: only Leave of a node that is gone succeeds.
+// Without a certificate from this cluster, a call has no effect and does not reveal whether the
+// node exists. For a removed node, only Leave succeeds.
 func TestEveryCallIsTheCallersOwn(t *testing.T) {
 	tests := map[string]struct {
 		ctx    context.Context
@@ -407,8 +406,7 @@ func TestEveryCallSaysThatItIsNotCommitted(t *testing.T) {
 	}
 }
 
-// TestIntroductionIsForTheBeginning: a node that was drained does not take
-// itself back.
+// TestIntroductionIsForTheBeginning checks that a drained node cannot reactivate itself.
 func TestIntroductionIsForTheBeginning(t *testing.T) {
 	for _, later := range []time.Duration{time.Hour, -time.Hour} { // by the clock of another leader
 		testIntroductionIsOver(t, later)
@@ -423,7 +421,7 @@ func testIntroductionIsOver(t *testing.T, later time.Duration) {
 		t.Fatal(err)
 	}
 	n := m.store.node()
-	// Time goes on with the cluster's next command.
+	// The state's time advances with the next command.
 	m.store.state = storetest.ApplyAt(t, m.store.state, n.GetCreatedAt().AsTime().Add(later), state.ObserveNode(&raftpb.ObserveNode{
 		Id: "n1", Description: &clusterpb.NodeDescription{Hostname: "alpha"},
 	}))

@@ -17,11 +17,11 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// minVoters is how many voters the clean-up of dead managers leaves. Two tolerate no more
-// failures than three of which one is dead, and that one may come back.
+// minVoters is the number of voters that dead-manager cleanup leaves. Two voters tolerate no more
+// failures than three with one dead, and the dead one may return.
 const minVoters = 3
 
-// view is all that a plan depends on.
+// view holds all inputs of a plan.
 type view struct {
 	state     *state.State
 	leader    string
@@ -30,25 +30,25 @@ type view struct {
 	now       time.Time
 }
 
-// step is one thing to do about a node. Exactly one of removeVote, successors and changes is set.
+// step is one action on a node. Exactly one of removeVote, successors and changes is set.
 type step struct {
 	node   *clusterpb.Node
 	reason string
 
 	removeVote bool
-	// successors are the managers of which one is to take over the lead.
+	// successors are the candidates for a leadership transfer.
 	successors []string
 	changes    []*raftpb.Change
 }
 
-// plan returns the next step for each node that needs one. They are alternatives: once
-// one is taken, plan again. again is when to do so even if nothing changes; 0 for never.
+// plan returns the next step for each node that needs one. The steps are alternatives: after taking
+// one, plan again. again is the delay before replanning even if nothing changes, or 0 for never.
 func (v view) plan() (steps []*step, again time.Duration) {
 	if format.Of(v.state.Cluster()) < format.Second {
 		return nil, 0
 	}
 	for _, m := range v.members {
-		// A removal does not wait for the Lock, so a node may be given its vote just after.
+		// A removal does not wait for the Lock, so a node may become a voter just after it was removed.
 		if _, known := v.state.Node(m.ID); !known && m.ID != v.leader {
 			steps = append(steps, &step{node: &clusterpb.Node{Id: m.ID}, reason: "a removed node loses its vote", removeVote: true})
 		}
@@ -59,7 +59,7 @@ func (v view) plan() (steps []*step, again time.Duration) {
 		if next == nil && timeout > 0 && role.Desired(n) == role.Manager && lifecycle.Down(n) {
 			left := n.GetStatus().GetSince().AsTime().Add(timeout).Sub(v.now)
 			if left <= 0 {
-				next, left = v.cleanUp(n), timeout // the state does not show when raft loses it
+				next, left = v.cleanUp(n), timeout // the state does not show when raft loses contact
 			}
 			again = min(cmp.Or(again, left), left)
 		}
@@ -70,8 +70,8 @@ func (v view) plan() (steps []*step, again time.Duration) {
 	return steps, again
 }
 
-// towardsDesired returns the next step to the node's desired role, or nil. A vote is
-// removed before the role, and given after it, so every voter is a manager.
+// towardsDesired returns the next step toward the node's desired role, or nil. A node loses its
+// vote before the manager role and gains it after, so every voter is a manager.
 func (v view) towardsDesired(n *clusterpb.Node) *step {
 	want := role.Desired(n)
 	member := slices.ContainsFunc(v.members, func(m raftstore.Member) bool { return m.ID == n.GetId() })
@@ -80,7 +80,7 @@ func (v view) towardsDesired(n *clusterpb.Node) *step {
 		if successors := v.staying(); len(successors) > 0 {
 			return &step{node: n, reason: "the leader is demoted and hands over", successors: successors}
 		}
-		// Demotions that were accepted at the same moment, or a recovery from this manager.
+		// This follows concurrent demotions, or a recovery from this manager.
 		return write(n, "the last manager stays one", put(n, role.Manager, role.Manager))
 	case member && (want == role.Worker || n.GetRole() == role.Worker):
 		return &step{node: n, reason: "a demoted manager loses its vote", removeVote: true}
@@ -92,7 +92,7 @@ func (v view) towardsDesired(n *clusterpb.Node) *step {
 	return nil
 }
 
-// staying are the voters that are not being demoted.
+// staying returns the voters that are not being demoted.
 func (v view) staying() (ids []string) {
 	for _, m := range v.members {
 		if n, _ := v.state.Node(m.ID); m.Voter && role.Desired(n) == role.Manager {
@@ -102,8 +102,8 @@ func (v view) staying() (ids []string) {
 	return ids
 }
 
-// cleanUp returns what to do about a node that should be a manager and has been down for
-// too long, or nil.
+// cleanUp returns the step for a node that should be a manager but has been down for too long, or
+// nil.
 func (v view) cleanUp(dead *clusterpb.Node) *step {
 	if v.reachable[dead.GetId()] {
 		return nil
@@ -141,7 +141,7 @@ func write(n *clusterpb.Node, reason string, puts ...*raftpb.PutNode) *step {
 	return s
 }
 
-// put gives a node these roles.
+// put returns a write that sets a node's actual and desired roles.
 func put(n *clusterpb.Node, actual, desired clusterpb.NodeRole) *raftpb.PutNode {
 	p := &raftpb.PutNode{Id: n.GetId(), Version: n.GetVersion(), Role: actual, Spec: cmp.Or(proto.CloneOf(n.GetSpec()), &clusterpb.NodeSpec{})}
 	p.Spec.Role = desired

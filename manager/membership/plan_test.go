@@ -22,7 +22,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// viewOf makes a view of nodes written as ID:TRAIT,...; the first leads.
+// viewOf builds a view from nodes written as ID:TRAIT,...; the first node is the leader.
 func viewOf(t *testing.T, c *raftpb.CreateCluster, nodes string) view {
 	t.Helper()
 	v := view{reachable: map[string]bool{}, now: time.Unix(1e9, 0)}
@@ -62,7 +62,7 @@ func viewOf(t *testing.T, c *raftpb.CreateCluster, nodes string) view {
 	return v
 }
 
-// describe writes steps down, a node's roles as ID=ACTUAL/DESIRED.
+// describe formats steps, with a node's roles as ID=ACTUAL/DESIRED.
 func describe(steps []*step) string {
 	names := map[clusterpb.NodeRole]string{worker: "worker", manager: "manager"}
 	var words []string

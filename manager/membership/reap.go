@@ -9,13 +9,13 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// awaited is how long a worker that was given a certificate may take to connect,
-// which comes at once. There is a place for some 32,000 nodes only, and whoever
-// knows the token could take all.
+// awaited is how long a worker may take to connect after it gets its certificate; it normally
+// connects immediately. The cluster has room for only about 32,000 nodes, and anyone with the token
+// could use up all of it.
 const awaited = time.Hour
 
-// Controller returns the controller that forgets workers which never connected
-// to a leader, who leads since then. Its keys are nodes.
+// Controller returns the controller that deletes workers that never connected. since is the time at
+// which this manager became the leader. The keys are node IDs.
 func Controller(since time.Time) *control.Controller {
 	return &control.Controller{
 		Name: "awaited nodes",
@@ -36,7 +36,7 @@ func Controller(since time.Time) *control.Controller {
 			if !ok || n.GetStatus() != nil || n.GetRole() != clusterpb.NodeRole_NODE_ROLE_WORKER {
 				return nil, 0
 			}
-			from := since // nobody could connect before
+			from := since // no node could connect earlier
 			if at := n.GetCreatedAt().AsTime(); at.After(since) && !at.After(now) {
 				from = at
 			}

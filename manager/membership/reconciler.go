@@ -14,11 +14,11 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Bounds of the pause after a round in which no step could be taken.
+// Limits of the backoff after a round in which no step succeeded.
 const retryMin, retryMax = 100 * time.Millisecond, 10 * time.Second
 
-// Reconciler brings nodes to their desired roles, and cleans up dead managers. It keeps
-// nothing in memory, so the next leader goes on where this one stops.
+// Reconciler moves nodes to their desired roles and cleans up dead managers. It is stateless, so
+// the next leader resumes where this one stopped.
 type Reconciler struct {
 	Store *raftstore.Store
 	// Lock is shared with the [Server].
@@ -26,7 +26,7 @@ type Reconciler struct {
 	Log  *slog.Logger
 }
 
-// Lead reconciles until the term is over, and returns nil then.
+// Lead reconciles until the term ends, and then returns nil.
 func (r *Reconciler) Lead(term context.Context) error {
 	changed := r.Store.SubscribeTo(func(ref state.Ref) bool { return ref.Kind == state.KindNode || ref.Kind == state.KindCluster })
 	defer changed.Close()
@@ -74,8 +74,8 @@ func (r *Reconciler) reconcile(ctx context.Context) (again time.Duration, err er
 	return again, err
 }
 
-// takeOne takes the first step that succeeds: one that the quorum does not allow yet must
-// not hold up the one that would mend it.
+// takeOne takes the first step that succeeds. A step that the quorum does not allow yet must not
+// block the step that would restore the quorum.
 func (r *Reconciler) takeOne(ctx context.Context, steps []*step) error {
 	var errs []error
 	for _, s := range steps {
@@ -85,7 +85,7 @@ func (r *Reconciler) takeOne(ctx context.Context, steps []*step) error {
 			return nil
 		}
 		errs = append(errs, fmt.Errorf("node %s: %w", s.node.GetId(), err))
-		if errdefs.IsUnavailable(err) { // it may have happened, and the plan is out of date
+		if errdefs.IsUnavailable(err) { // it may have been applied, so the plan is stale
 			break
 		}
 	}

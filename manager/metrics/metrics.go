@@ -1,8 +1,8 @@
-// Package metrics exports the figures of a manager to Prometheus.
+// Package metrics exports a manager's metrics to Prometheus.
 //
-// Each manager exports those of its own raft member. Only the leader exports those of
-// the cluster: a sum over all nodes then counts nothing twice, and a manager that is
-// cut off does not report an outdated state.
+// Each manager exports the metrics of its own raft member. Only the leader exports the cluster's
+// metrics. A sum over all nodes therefore counts nothing twice, and a partitioned manager does not
+// report stale state.
 package metrics
 
 import (
@@ -13,27 +13,27 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Config is where the figures come from. All fields are required.
+// Config holds the sources of the metrics. All fields are required.
 type Config struct {
 	Store *raftstore.Store
-	// Dispatcher returns the number of sessions, and of statuses that wait.
+	// Dispatcher returns the number of sessions and of queued statuses.
 	Dispatcher func() (sessions, statuses int)
-	// Controllers returns those of the last term that this manager led.
+	// Controllers returns the controllers of this manager's last term as leader.
 	Controllers func() []*control.Controller
-	// Tally is how many tasks of a service should run, and how many have completed.
+	// Tally returns how many tasks of a service should run, and how many have completed.
 	Tally func(*state.State, *clusterpb.Service) (desired, completed uint32)
 }
 
-// Exporter exports the figures of one manager.
+// Exporter exports the metrics of one manager.
 type Exporter struct {
 	cfg      Config
 	progress *progress
 }
 
-// New returns an exporter. It counts what happens to tasks only while it is run.
+// New returns an exporter. It counts task transitions only while Run is active.
 func New(cfg Config) *Exporter { return &Exporter{cfg: cfg, progress: newProgress()} }
 
-// Collect exports the figures as they are now.
+// Collect exports the current metrics.
 func (e *Exporter) Collect(out metric.Out) {
 	leads := e.cfg.Store.IsLeader()
 	collectRaft(out, e.cfg.Store, leads)

@@ -25,7 +25,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// scrape returns what e exports, which must have these lines.
+// scrape returns the metrics that e exports and checks that they include these lines.
 func scrape(t *testing.T, e *Exporter, lines ...string) string {
 	t.Helper()
 	registry, w := prometheus.NewRegistry(), httptest.NewRecorder()

@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// collectNodes exports every state, so that none is absent instead of 0.
+// collectNodes exports every state, so that an empty state is 0 instead of absent.
 func collectNodes(out metric.Out, st *state.State) {
 	ready := out.Gauge("muster_node_ready", "Whether a node is connected and can do its work.", "node", "node_id")
 	count := make(map[string]float64)
@@ -29,7 +29,8 @@ func collectNodes(out metric.Out, st *state.State) {
 	}
 }
 
-// stateName names the state of a node. One that never connected has none, and is unknown.
+// stateName returns the name of a node state. A node that never connected has no state and is
+// "unknown".
 func stateName(s clusterpb.NodeStatus_State) string {
 	if s == 0 {
 		return "unknown"

@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Run counts what happens to tasks while this manager leads, until ctx is done.
+// Run counts task transitions while this manager is the leader, until ctx is done.
 func (e *Exporter) Run(ctx context.Context) error {
 	store := e.cfg.Store
 	sub := store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindTask || r.Kind == state.KindService })
@@ -49,12 +49,12 @@ func (e *Exporter) Run(ctx context.Context) error {
 	}
 }
 
-// progress counts the steps that tasks take.
+// progress counts task transitions.
 type progress struct {
 	scheduling, starting prometheus.Histogram
 
 	mu       sync.Mutex
-	failures map[string]failures // by the id of the service
+	failures map[string]failures // by service ID
 }
 
 type failures struct{ all, oom float64 }
@@ -70,7 +70,7 @@ func newProgress() *progress {
 	}
 }
 
-// count counts the steps from was, which is nil for a new task, to is.
+// count records the transitions from was to is. was is nil for a new task.
 func (p *progress) count(was, is *clusterpb.Task) {
 	// Two leaders' clocks may differ.
 	age := func(at *timestamppb.Timestamp) float64 {
@@ -95,7 +95,7 @@ func (p *progress) count(was, is *clusterpb.Task) {
 	p.failures[is.GetServiceId()] = f
 }
 
-// prune forgets the failures of a service if it is gone.
+// prune deletes the failure counts of a removed service.
 func (p *progress) prune(st *state.State, serviceID string) {
 	if _, exists := st.Service(serviceID); !exists {
 		p.mu.Lock()

@@ -16,18 +16,18 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Bounds of the pause before the nodes that have not been told are tried again.
+// Limits of the backoff before retrying the nodes that have not been notified.
 const retryMin, retryMax = 250 * time.Millisecond, 20 * time.Second
 
-// Announcer tells the nodes of the last recovery. Who has not been told is in the state, so
-// the next leader goes on where this one stops.
+// Announcer notifies the nodes of the last recovery. The pending nodes are stored in the state, so
+// the next leader resumes where this one stopped.
 type Announcer struct {
 	Store *raftstore.Store
 	Dial  Dial
 	Log   *slog.Logger
 }
 
-// Lead announces until every node has been told or the term is over, and returns nil then.
+// Lead announces until every node has been notified or the term ends, and then returns nil.
 func (a Announcer) Lead(term context.Context) error {
 	term = event.ByComponent(term, "recovery")
 	retry := backoff.NewExponentialBackOff()
@@ -45,7 +45,7 @@ func (a Announcer) Lead(term context.Context) error {
 	return nil
 }
 
-// round tries every pending node once. Failures are logged in the first one only.
+// round tries every pending node once. Failures are logged only in the first round.
 func (a Announcer) round(ctx context.Context, first bool) error {
 	st := a.Store.State()
 	r, nodes := st.Cluster().GetRecovery(), toTell(st)
@@ -75,8 +75,9 @@ func (a Announcer) round(ctx context.Context, first bool) error {
 	return a.Store.Propose(ctx, state.SetRecovery(next))
 }
 
-// toTell returns the pending nodes that are worth a call, at their present addresses. A
-// removed manager is, since it would go on as one, until its machine is seen to be another node.
+// toTell returns the pending nodes that still need a call, with their current addresses. It
+// includes a removed manager, which would otherwise keep acting as one, until another node is
+// connected at its address.
 func toTell(st *state.State) (nodes []*clusterpb.FormerNode) {
 	taken := make(map[string]bool)
 	for n := range st.Nodes() {
@@ -94,8 +95,8 @@ func toTell(st *state.State) (nodes []*clusterpb.FormerNode) {
 	return nodes
 }
 
-// Untold reports whether a node has not been told of the last recovery, and so may still
-// hold a log from before it.
+// Untold reports whether a node has not been notified of the last recovery, and so may still have a
+// log from before it.
 func Untold(st *state.State, nodeID string) bool {
 	return slices.ContainsFunc(st.Cluster().GetRecovery().GetPending(), func(n *clusterpb.FormerNode) bool { return n.GetId() == nodeID })
 }

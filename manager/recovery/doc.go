@@ -1,4 +1,4 @@
-// Package recovery lets a cluster go on with one manager, after the loss of its quorum or
-// from a backup. [Survey] asks the nodes that are left, [Decide] makes a plan of their
-// answers, and the leader then tells every node of the new epoch ([Announcer]). See DESIGN.md.
+// Package recovery lets a cluster continue with one manager, after the loss of its quorum or from a
+// backup. [Survey] queries the remaining nodes, [Decide] builds a plan from their responses, and
+// the leader then notifies every node of the new epoch ([Announcer]). See DESIGN.md.
 package recovery

@@ -13,29 +13,30 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// What nodes say of other nodes may be a lie. See "Whom to believe" in DESIGN.md.
+// A node's reports about other nodes may be false. See "Whom to believe" in DESIGN.md.
 
-// maxNamed bounds how many nodes of each kind, newer and removed, are taken on the word
-// of others. Nodes remember as many removals.
+// maxNamed limits how many nodes of each kind, newer and removed, are accepted from other nodes'
+// reports. Nodes store the same number of removals.
 const maxNamed = 1000
 
-// testimony has the nodes that make each claim.
+// testimony maps each claim to the nodes that report it.
 type testimony[Claim comparable] map[Claim][]*clusterpb.FormerNode
 
-// add counts a witness once, provided that its claims come in a row.
+// add counts a witness once per claim, provided that its claims are added consecutively.
 func (t testimony[Claim]) add(c Claim, witness *clusterpb.FormerNode) {
 	if said := t[c]; len(said) == 0 || said[len(said)-1] != witness {
 		t[c] = append(said, witness)
 	}
 }
 
-// ranked returns the claims, those with the most witnesses first: a liar cannot crowd them out.
+// ranked returns the claims, those with the most witnesses first, so that a malicious node cannot
+// crowd them out.
 func (t testimony[Claim]) ranked(tie func(a, b Claim) int) []Claim {
 	return slices.SortedFunc(maps.Keys(t), func(a, b Claim) int { return cmp.Or(cmp.Compare(len(t[b]), len(t[a])), tie(a, b)) })
 }
 
-// newerNodes returns the nodes that answers name and the state has never heard of, each as
-// most of them describe it.
+// newerNodes returns the nodes that appear in responses but are unknown to the state. Each has the
+// description that most responses give.
 func newerNodes(st *state.State, found []Finding) (nodes []*clusterpb.FormerNode) {
 	type claim struct {
 		id, addr, hostname string
@@ -60,8 +61,9 @@ func newerNodes(st *state.State, found []Finding) (nodes []*clusterpb.FormerNode
 	return nodes
 }
 
-// reportedRemovals weighs what nodes say of removals that the state lacks. It returns who
-// said so, by the id of the node: for those that are believed, and for the others.
+// reportedRemovals evaluates reports of node removals that are missing from the state. Both results
+// map a node ID to the reporting node: believed for the accepted reports, and doubted for the
+// others.
 func reportedRemovals(st *state.State, c Case) (believed, doubted map[string]string) {
 	said, answering, revoked := make(testimony[string]), make(map[string]bool), revokedIn(st)
 	for _, f := range c.Found {
@@ -75,7 +77,7 @@ func reportedRemovals(st *state.State, c Case) (believed, doubted map[string]str
 			}
 		}
 	}
-	// By the state, since a worker can say that it has a log.
+	// Use the role in the state, because a worker can falsely report that it has a log.
 	trusted := func(witness *clusterpb.FormerNode) bool {
 		n, _ := st.Node(witness.GetId())
 		return n.GetRole() == role.Manager && len(said[witness.GetId()]) == 0

@@ -10,7 +10,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestLiarHidesNoNewerNode: neither by a wrong address, nor among nodes that it makes up.
+// TestLiarHidesNoNewerNode checks that a lying node cannot hide a newer node by reporting a wrong
+// address or fabricated nodes.
 func TestLiarHidesNoNewerNode(t *testing.T) {
 	names := func(nodes ...*clusterpb.FormerNode) Finding {
 		return Finding{Node: &clusterpb.FormerNode{Id: id.New()}, Answer: &recoverypb.ProbeResponse{NewerNodes: nodes}}

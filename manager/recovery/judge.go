@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/raftstore"
 )
 
-// Refusal returns the refusal of a preview as an error of kind FailedPrecondition, or nil.
+// Refusal returns a preview's rejection as a FailedPrecondition error, or nil.
 func Refusal(p *recoverypb.Preview) error {
 	if p.GetRefusal() == "" {
 		return nil
@@ -28,9 +28,9 @@ func compareLogs(a, b *recoverypb.ProbeResponse) int {
 	return cmp.Or(cmp.Compare(a.GetEpoch(), b.GetEpoch()), cmp.Compare(a.GetTerm(), b.GetTerm()), cmp.Compare(a.GetIndex(), b.GetIndex()))
 }
 
-// judge finds out what is lost, and whether there is a better way than this recovery.
+// judge determines which data is lost, and whether there is a better option than this recovery.
 func (p *planner) judge() {
-	var managers []Finding // that answer, and are not outdated; the longest log first
+	var managers []Finding // responding and not outdated; longest log first
 	for _, f := range p.Found {
 		counts := p.removals[f.Node.GetId()] == "" || f.Answer.GetHasLeader()
 		if hasLog(f.Answer) && counts && f.Answer.GetEpoch() >= p.state.Cluster().GetRecovery().GetEpoch() {
@@ -65,8 +65,8 @@ func (p *planner) judgeRestore(managers []Finding) {
 	}
 }
 
-// refuser returns a node that is up and does not accept the recovering manager, or nil. It
-// will not follow that manager, and may be part of a cluster that works.
+// refuser returns a node that is up and rejects the recovering manager, or nil. That node will not
+// follow this manager, and may be part of a working cluster.
 func (p *planner) refuser() *clusterpb.FormerNode {
 	for _, f := range p.Found {
 		if errdefs.IsPermissionDenied(f.Err) && !call.IsUnknownMethod(f.Err) && p.removals[f.Node.GetId()] == "" {
@@ -93,7 +93,7 @@ func (p *planner) judgeRecover(managers []Finding) {
 		p.Longest = managers[0].Node
 	}
 	ahead := slices.ContainsFunc(p.Preview.GetNodes(), (*recoverypb.NodeReport).GetAhead)
-	// Every write was on a quorum, and the silent voters are none.
+	// Every write reached a quorum, and the unresponsive voters alone do not form one.
 	p.Preview.Complete = p.Longest == nil && !ahead && voters-answering < quorum
 
 	later := slices.IndexFunc(p.Found, func(f Finding) bool { return f.Answer.GetEpoch() > p.state.Cluster().GetRecovery().GetEpoch() })

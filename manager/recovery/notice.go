@@ -17,15 +17,15 @@ import (
 
 const noticeFile = "recovery.json"
 
-// Notice is what a node keeps of the last announcement. The zero value is none.
+// Notice is a node's record of the last announcement. The zero value means that there was none.
 type Notice struct {
 	Epoch uint64    `json:"epoch"`
 	At    time.Time `json:"at"`
-	// Managers are HOST:PORT of the managers at the time of the announcement.
+	// Managers lists the HOST:PORT of each manager at the time of the announcement.
 	Managers []string `json:"managers"`
-	// Outdated: the node's raft log is from before the epoch, and is to be discarded.
+	// Outdated is set if the node's raft log predates the epoch and must be discarded.
 	Outdated bool `json:"outdated,omitempty"`
-	// Removed: the node was a manager, and is no part of the recovered cluster.
+	// Removed is set if the node was a manager and is not part of the recovered cluster.
 	Removed bool `json:"removed,omitempty"`
 }
 
@@ -45,7 +45,7 @@ func ReadNotice(dir string) (n Notice, err error) {
 	return n, nil
 }
 
-// Save writes the notice so that a crash leaves the old one or this one.
+// Save writes the notice atomically.
 func (n Notice) Save(dir string) error {
 	data, err := json.Marshal(n)
 	if err == nil {
@@ -60,7 +60,7 @@ func (n Notice) Save(dir string) error {
 // RemoveNotice undoes [Notice.Save].
 func RemoveNotice(dir string) error { return os.RemoveAll(filepath.Join(dir, noticeFile)) }
 
-// Refusal is what a removed manager answers; nil for any other node.
+// Refusal returns the error with which a removed manager responds, or nil for any other node.
 func (n Notice) Refusal() error {
 	if !n.Removed {
 		return nil

@@ -23,39 +23,39 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Case is all that a plan depends on, beside the state.
+// Case holds all inputs of a plan other than the state.
 type Case struct {
-	// Self is the id of the manager that goes on. Addr is HOST:PORT of its control port, and
+	// Self is the ID of the recovering manager. Addr is the HOST:PORT of its control port, and
 	// DataAddr the IP address of its tunnel endpoint.
 	Self, Addr, DataAddr string
-	// Own is how far that manager has come, and Members are those of its raft group. Both
-	// are nil in a restore.
+	// Own is that manager's log position, and Members lists the members of its raft group. Both are
+	// nil in a restore.
 	Own     *recoverypb.ProbeResponse
 	Members []raftstore.Member
 	// Availability and Isolated are as in [recoverypb.RestoreOptions].
 	Availability clusterpb.NodeSpec_Availability
 	Isolated     bool
 
-	// Found is the result of a [Survey]; an isolated restore makes none.
+	// Found is the result of a [Survey]. An isolated restore runs none.
 	Found []Finding
 	Now   time.Time
 }
 
-// Plan is what a recovery does.
+// Plan describes the actions of a recovery.
 type Plan struct {
-	// Epoch is the log index at which Changes are made.
+	// Epoch is the log index at which Changes are applied.
 	Epoch   uint64
 	Changes []*raftpb.Change
-	// Preview lacks the lost events, which Longest has.
+	// Preview does not include the lost events; Longest has them.
 	Preview *recoverypb.Preview
-	// Longest is the manager with the longest log, if that is longer than what is kept.
+	// Longest is the manager with the longest log, if that is longer than the kept log.
 	Longest *clusterpb.FormerNode
 	// Kept is the index of the last log entry that is kept.
 	Kept uint64
 }
 
-// Decide plans the recovery of a state. It is pure. The error is FailedPrecondition if no
-// recovery can go on from that state, even by force.
+// Decide plans the recovery of a state. It is pure. It returns FailedPrecondition if the state
+// cannot be recovered, even by force.
 func Decide(st *state.State, c Case) (*Plan, error) {
 	if _, known := st.Node(c.Self); c.Own != nil && !known {
 		return nil, fmt.Errorf("this manager has not received the cluster's state, or was removed from it: recover another one, or restore a backup: %w",
@@ -87,7 +87,7 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 	return &p.Plan, nil
 }
 
-// Changes is [Decide] as [raftstore.Recovery] needs it.
+// Changes adapts [Decide] for [raftstore.Recovery].
 func (c Case) Changes(st *state.State) (epoch uint64, changes []*raftpb.Change, err error) {
 	p, err := Decide(st, c)
 	if err != nil {
@@ -101,24 +101,25 @@ type planner struct {
 	Plan
 
 	state *state.State
-	// removals say why nodes do not stay, by id, and doubts who says in vain that one was removed.
+	// removals maps a node ID to the reason for its removal. doubts maps it to the node whose report
+	// of its removal was not accepted.
 	removals, doubts map[string]string
 }
 
 func (p *planner) add(changes ...*raftpb.Change) { p.Plan.Changes = append(p.Plan.Changes, changes...) }
 
 const (
-	// maxIndex leaves room for every epoch and entry to come.
+	// maxIndex leaves room for all future epochs and entries.
 	maxIndex = 1 << 62
-	// unseen is how many entries there may be beyond the highest that any node tells of.
+	// unseen is the number of entries that may exist beyond the highest index that any node reports.
 	unseen = 1_000_000
-	// credible is how far an index that a node tells may be ahead of the clock.
+	// credible is how far a reported index may be ahead of the clock.
 	credible = 365 * 24 * time.Hour
 )
 
-// epochAfter returns an index above all that were used. The clock in microseconds is one,
-// even of nodes that do not answer. What nodes tell counts in case that clock was ahead at
-// an earlier recovery.
+// epochAfter returns an index above all that were ever used. The clock in microseconds is such an
+// index, even for nodes that do not respond. Reported indexes are also considered, in case the
+// clock was ahead at an earlier recovery.
 func epochAfter(kept uint64, found []Finding, now time.Time) uint64 {
 	micros := func(t time.Time) uint64 { return uint64(max(t.UnixMicro(), 0)) }
 	highest := kept
@@ -130,15 +131,15 @@ func epochAfter(kept uint64, found []Finding, now time.Time) uint64 {
 	return max(micros(now), highest+unseen)
 }
 
-// removalsOf returns why nodes do not stay, by id; some may be unknown to the state. doubts
-// are as in [recoverypb.NodeReport].
+// removalsOf returns the reason for each node's removal, by ID. Some nodes may be unknown to the
+// state. doubts is as in [recoverypb.NodeReport].
 func removalsOf(st *state.State, c Case) (removals, doubts map[string]string) {
 	removals, doubts = reportedRemovals(st, c)
 	for nodeID, witness := range removals {
 		removals[nodeID] = witness + " knows that it was removed"
 	}
 	for _, f := range c.Found {
-		// The address of a node that the state lacks is only another node's word.
+		// The address of a node that is not in the state is only another node's unverified report.
 		if _, known := st.Node(f.Node.GetId()); known && replaces(st, c, f) {
 			removals[f.Node.GetId()] = "this machine has its address"
 			delete(doubts, f.Node.GetId())
@@ -152,7 +153,7 @@ func removalsOf(st *state.State, c Case) (removals, doubts map[string]string) {
 	return removals, doubts
 }
 
-// replaces reports whether the recovering machine has taken the place of a node.
+// replaces reports whether the recovering host has taken the place of a node.
 func replaces(st *state.State, c Case, f Finding) bool {
 	n, _ := st.Node(f.Node.GetId())
 	return f.Answer == nil && (f.Node.GetAddr() == c.Addr || n.GetDescription().GetDataAddr() == c.DataAddr)
@@ -160,18 +161,18 @@ func replaces(st *state.State, c Case, f Finding) bool {
 
 func nameOf(n *clusterpb.FormerNode) string { return cmp.Or(n.GetHostname(), n.GetId()) }
 
-// explain says why a node gave no answer. A manager that is locked keeps its port closed,
-// and unlocking it may make the recovery needless.
+// explain returns why a node did not respond. A locked manager keeps its port closed, and unlocking
+// it may make the recovery unnecessary.
 func (p *planner) explain(f Finding) string {
 	why := text.Clean(f.Err.Error(), maxErr)
-	closed := strings.HasSuffix(why, syscall.ECONNREFUSED.Error()) // gRPC hands over only the text
+	closed := strings.HasSuffix(why, syscall.ECONNREFUSED.Error()) // gRPC provides only the text
 	if closed && f.Node.GetManager() && p.state.Cluster().GetSpec().GetAutolock() {
 		why += `; if it is locked, run "muster swarm unlock" there first`
 	}
 	return why
 }
 
-// planNodes leaves Self the only manager, and returns the nodes that have to be told.
+// planNodes makes Self the only manager, and returns the nodes that have to be notified.
 func (p *planner) planNodes() (pending []*clusterpb.FormerNode) {
 	p.add(p.self())
 	findings := p.findings()
@@ -189,11 +190,11 @@ func (p *planner) planNodes() (pending []*clusterpb.FormerNode) {
 			report.Added = true
 			p.add(newWorker(node.GetId()))
 		case report.GetDoubt() != "" && (n.GetRole() == role.Manager || role.Desired(n) == role.Manager):
-			p.add(demote(n, role.Worker)...) // a promotion would hand it every secret
+			p.add(demote(n, role.Worker)...) // a promotion would give it every secret
 		case n.GetRole() == role.Manager:
 			p.add(demote(n, role.Desired(n))...)
 		}
-		// A manager is told even if it is removed, so that it stops.
+		// A manager is notified even if it is removed, so that it stops.
 		if !p.Isolated && node.GetAddr() != "" && !replaces(p.state, p.Case, f) && (report.GetRemoval() == "" || node.GetManager()) {
 			pending = append(pending, node)
 		}
@@ -216,7 +217,7 @@ func (p *planner) nodesWhere(matches func(nodeID string) bool) []*clusterpb.Node
 	return slices.DeleteFunc(slices.Collect(p.state.Nodes()), func(n *clusterpb.Node) bool { return !matches(n.GetId()) })
 }
 
-// warnOfVolumes adds to the preview the volumes on nodes that do not answer or are removed.
+// warnOfVolumes adds to the preview the volumes on nodes that do not respond or are removed.
 func (p *planner) warnOfVolumes() {
 	if p.Isolated {
 		return
@@ -228,7 +229,7 @@ func (p *planner) warnOfVolumes() {
 	p.Preview.VolumeWarnings = state.RemovalWarnings(p.state, p.nodesWhere(func(nodeID string) bool { return absent[nodeID] })...)
 }
 
-// maxErr bounds why a node gave no answer, in bytes.
+// maxErr is the maximum length of a node's error message, in bytes.
 const maxErr = 500
 
 func trueFirst(a, b bool) int {
@@ -241,8 +242,8 @@ func trueFirst(a, b bool) int {
 	return 1
 }
 
-// findings has one for every other node, also for those that the survey did not know of.
-// Nodes that answered come first: they are told first, and wait for no timeout.
+// findings returns a finding for every other node, including nodes that the survey did not cover.
+// Nodes that responded come first, so that they are notified without waiting for a timeout.
 func (p *planner) findings() []Finding {
 	findings, found, revoked := []Finding(nil), make(map[string]bool), revokedIn(p.state)
 	for _, f := range p.Found {
@@ -285,8 +286,8 @@ func newWorker(nodeID string) *raftpb.Change {
 	return state.PutNode(&raftpb.PutNode{Id: nodeID, Spec: new(clusterpb.NodeSpec), Role: role.Worker})
 }
 
-// demote makes a manager a worker with that desired role. manager/membership promotes
-// it again, but not before it has said that it runs no manager any more.
+// demote makes a manager a worker with the given desired role. manager/membership promotes it
+// again, but only after it has reported that it no longer runs a manager.
 func demote(n *clusterpb.Node, desired clusterpb.NodeRole) []*raftpb.Change {
 	spec, description := specOf(n), cmp.Or(proto.CloneOf(n.GetDescription()), new(clusterpb.NodeDescription))
 	spec.Role, description.RunsManager = desired, true
@@ -296,7 +297,7 @@ func demote(n *clusterpb.Node, desired clusterpb.NodeRole) []*raftpb.Change {
 	}
 }
 
-// maxServices bounds how many services a preview counts unknown tasks of.
+// maxServices limits the number of services for which a preview counts unknown tasks.
 const maxServices = 1000
 
 func unknownTasks(st *state.State, found []Finding) map[string]uint32 {

@@ -24,10 +24,10 @@ import (
 
 type answer = recoverypb.ProbeResponse
 
-// idOf makes a name as long as an id.
+// idOf pads a name to the length of an ID.
 func idOf(name string) string { return strings.Repeat("0", 25-len(name)) + name }
 
-// cluster has the managers m1 to m5 and the worker w1, in the first state format.
+// cluster returns a state with the managers m1 to m5 and the worker w1, in the first state format.
 func cluster(t testing.TB) *state.State {
 	t.Helper()
 	changes := []*raftpb.Change{state.CreateCluster(&raftpb.CreateCluster{Id: "c1"})}
@@ -46,7 +46,8 @@ func found(name string, a *answer) recovery.Finding {
 	return recovery.Finding{Node: &clusterpb.FormerNode{Id: idOf(name), Hostname: name, Addr: name + ":2377", Manager: name[0] == 'm'}, Answer: a}
 }
 
-// restore is the case of a new machine, and recovering that of m1, one of so many voters.
+// restore returns the case of a new host. recovering returns the case of m1 as one of the given
+// number of voters.
 func restore(findings ...recovery.Finding) recovery.Case {
 	return recovery.Case{Self: idOf("new"), Addr: "new:2377", DataAddr: "new", Found: findings, Now: storetest.Start().Add(time.Hour)}
 }
@@ -122,7 +123,7 @@ func TestEpoch(t *testing.T) {
 	for told, want := range map[uint64]uint64{
 		500:            clock,
 		clock + 7:      clock + 1_000_007, // the clock of an earlier recovery was ahead
-		math.MaxUint64: clock,             // a lie
+		math.MaxUint64: clock,             // a false report
 	} {
 		if p, err := recovery.Decide(cluster(t), restore(found("w1", &answer{Index: told}))); err != nil || p.Epoch != want {
 			t.Errorf("a node tells %d: %+v, %v, want epoch %d", told, p, err, want)
@@ -144,7 +145,7 @@ func TestRecoveredState(t *testing.T) {
 	var got []string
 	for n := range st.Nodes() {
 		got = append(got, strings.TrimLeft(n.GetId(), "0")+":"+n.GetRole().String()[10:11]+role.Desired(n).String()[10:11])
-		// Or it would be promoted again before it has discarded its log.
+		// Otherwise it would be promoted again before it has discarded its log.
 		if role.Desired(n) != n.GetRole() && !n.GetDescription().GetRunsManager() {
 			t.Errorf("%s is said to run no manager", n.GetId())
 		}
@@ -208,7 +209,8 @@ func TestWhoseWordRemoves(t *testing.T) {
 	}
 }
 
-// TestIsolatedCopyTakesNoBackups: its retention would delete those of the original.
+// TestIsolatedCopyTakesNoBackups checks that an isolated copy has no backup schedule. Its retention
+// would delete the original's backups.
 func TestIsolatedCopyTakesNoBackups(t *testing.T) {
 	st := storetest.Apply(t, cluster(t), state.PutBackupSpec(&clusterpb.BackupSpec{Schedule: "@daily", Destination: "/backups", Keep: 1}))
 	c := restore()
@@ -222,8 +224,8 @@ func TestIsolatedCopyTakesNoBackups(t *testing.T) {
 	}
 }
 
-// FuzzRestore restores whatever a backup with a right checksum may hold, beside a node that
-// answers anything. What is restored has to be readable at the next start.
+// FuzzRestore restores an arbitrary backup with a valid checksum, with a node that sends arbitrary
+// responses. The restored state must be readable at the next start.
 func FuzzRestore(f *testing.F) {
 	f.Add(storetest.Snapshot(f, cluster(f)), uint64(500), idOf("m2"), false)
 	f.Add(storetest.Snapshot(f, cluster(f)), uint64(math.MaxUint64), "", true)

@@ -19,30 +19,29 @@ import (
 )
 
 const (
-	// callTimeout bounds a call to a node: a machine that is gone does not refuse.
+	// callTimeout limits a call to a node, because a dead host does not refuse connections.
 	callTimeout = 2 * time.Second
-	// eventsTimeout bounds a manager's reading of its log.
+	// eventsTimeout limits the time that a manager takes to read its log.
 	eventsTimeout = 15 * time.Second
-	// atOnce is how many nodes are called at a time.
+	// atOnce is the number of nodes that are called concurrently.
 	atOnce = 256
 	// MaxEvents is how many lost events a preview shows.
 	MaxEvents = 20
 )
 
-// Dial opens a connection to the control port of the node of an id. It must not wait for
-// it to be up.
+// Dial opens a connection to a node's control port. It must not block until the connection is up.
 type Dial func(id, addr string) (*grpc.ClientConn, error)
 
-// Finding is what a node answered.
+// Finding is the result of probing a node.
 type Finding struct {
 	Node *clusterpb.FormerNode
-	// Answer is nil if it gave none; Err says why.
+	// Answer is nil if the node did not respond; Err is the reason.
 	Answer *recoverypb.ProbeResponse
 	Err    error
 }
 
-// Survey probes the nodes of a state but self, and then those that they know and the state
-// does not. Its findings are in that order.
+// Survey probes all nodes in the state except self, and then the nodes that they report but the
+// state does not contain. The findings are in that order.
 func Survey(ctx context.Context, st *state.State, self string, dial Dial) []Finding {
 	request := &recoverypb.ProbeRequest{LastNodeIndex: st.Cluster().GetLastNodeIndex()}
 	probe := func(nodes []*clusterpb.FormerNode) []Finding {
@@ -64,7 +63,7 @@ func Survey(ctx context.Context, st *state.State, self string, dial Dial) []Find
 	return append(found, probe(newerNodes(st, found))...)
 }
 
-// othersOf returns the nodes of a state but self.
+// othersOf returns the nodes of a state except self.
 func othersOf(st *state.State, self string) (nodes []*clusterpb.FormerNode) {
 	for n := range st.Nodes() {
 		if d := n.GetDescription(); n.GetId() != self {
@@ -74,7 +73,7 @@ func othersOf(st *state.State, self string) (nodes []*clusterpb.FormerNode) {
 	return nodes
 }
 
-// addrOf is that of a node's control port, if it ever said.
+// addrOf returns the address of a node's control port, if the node ever reported one.
 func addrOf(n *clusterpb.Node) string {
 	if addr := n.GetDescription().GetControlAddr(); addr != "" {
 		return addr
@@ -82,7 +81,7 @@ func addrOf(n *clusterpb.Node) string {
 	return n.GetRaftAddr()
 }
 
-// maxName bounds the name of a node or a service that a node tells, in bytes.
+// maxName is the maximum length of a node or service name that a node reports, in bytes.
 const maxName = 255
 
 func revokedIn(st *state.State) map[string]bool {
@@ -103,7 +102,7 @@ func LostEvents(ctx context.Context, dial Dial, manager *clusterpb.FormerNode, a
 	return events, err
 }
 
-// callAll makes a call to each node, and returns the errors in the same order.
+// callAll calls each node, and returns the errors in the same order.
 func callAll(ctx context.Context, dial Dial, nodes []*clusterpb.FormerNode, call func(context.Context, int, recoverypb.SurvivorServiceClient) error) []error {
 	errs := make([]error, len(nodes))
 	var g errgroup.Group
@@ -114,7 +113,7 @@ func callAll(ctx context.Context, dial Dial, nodes []*clusterpb.FormerNode, call
 			return nil
 		})
 	}
-	_ = g.Wait() // none fails
+	_ = g.Wait() // no goroutine returns an error
 	return errs
 }
 

@@ -60,7 +60,7 @@ func newDeployment(t *testing.T, loaded bool) *deployment {
 	return d
 }
 
-// ServeHTTP answers HEAD requests only, like a registry whose pull quota is used up.
+// ServeHTTP serves only HEAD requests, like a registry whose pull quota is used up.
 func (d *deployment) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Authorization") != "" {
 		d.sawLogin.Store(true)
@@ -108,7 +108,8 @@ func (d *deployment) deploy(s *clusterpb.ServiceSpec, plan, _ bool) (warnings []
 	return r.GetPlan().GetWarnings(), err
 }
 
-// expect checks the digest that tasks run for d.image, and a part of the error or only warning.
+// expect checks the digest that tasks run for d.image, and part of the error or of the only
+// warning.
 func (d *deployment) expect(warnings []string, err error, wantDigest, wantWarning, wantErr string) {
 	d.t.Helper()
 	svc, _ := d.store.State().ServiceByName("web")

@@ -16,9 +16,8 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// CheckLogin tries a login at the registry that it names, by default Docker Hub.
-// Unauthenticated means that the registry refused it, Unavailable that it could not be
-// asked.
+// CheckLogin verifies a login against its registry, by default Docker Hub. Unauthenticated means
+// that the registry rejected the login, Unavailable that the registry could not be queried.
 func (r *Resolver) CheckLogin(ctx context.Context, auth string) error {
 	login, err := credential.Parse(auth)
 	if err != nil {
@@ -49,7 +48,7 @@ func (r *Resolver) CheckLogin(ctx context.Context, auth string) error {
 	}
 }
 
-// logIn asks for the root of a registry's API, and once more if that is challenged.
+// logIn requests the root of a registry's API and retries once after an authentication challenge.
 func logIn(ctx context.Context, host docker.RegistryHost) error {
 	for challenged := false; ; challenged = true {
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, host.Scheme+"://"+host.Host+host.Path+"/", nil)

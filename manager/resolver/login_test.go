@@ -13,7 +13,7 @@ import (
 )
 
 func TestCheckLogin(t *testing.T) {
-	// registry returns the address of one that challenges so.
+	// registry starts a registry that challenges with scheme and returns its address.
 	registry := func(scheme string) string {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			_, password, _ := r.BasicAuth()

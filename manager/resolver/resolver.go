@@ -1,6 +1,5 @@
-// Package resolver finds out which content an image reference stands for:
-// what nodes were given by hand goes first, then the registry, then what
-// nodes still hold of it.
+// Package resolver resolves an image reference to a digest. Manually loaded images take precedence,
+// then the registry, then copies that nodes still store.
 package resolver
 
 import (
@@ -32,11 +31,11 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// DefaultTimeout bounds asking a registry.
+// DefaultTimeout is the default timeout of a registry lookup.
 const DefaultTimeout = 10 * time.Second
 
-// maxManifest is the largest manifest read; the distribution specification
-// lets registries refuse more than 4 MiB.
+// maxManifest is the largest manifest read. The distribution specification lets registries reject
+// more than 4 MiB.
 const maxManifest = 4 << 20
 
 // Resolver implements service.FallbackImages of the API.
@@ -44,9 +43,9 @@ type Resolver struct {
 	// HostsDir holds a directory with a hosts.toml for each registry that has
 	// mirrors or settings of its own (containerd's format).
 	HostsDir string
-	// Timeout bounds asking a registry; DefaultTimeout when 0.
+	// Timeout limits a registry lookup. 0 means DefaultTimeout.
 	Timeout time.Duration
-	// Log is told of the claims of workers that were ignored; may be nil.
+	// Log receives a warning when an image name that a worker reports is ignored. It may be nil.
 	Log *slog.Logger
 
 	claims repeat.Filter
@@ -78,7 +77,7 @@ func (r *Resolver) LookUp(ctx context.Context, s *state.State, name, auth string
 	return found, err
 }
 
-// logClaims names the workers that say they were given other content under the name.
+// logClaims logs the workers that report a different manually loaded image under the name.
 func (r *Resolver) logClaims(ctx context.Context, s *state.State, name, pinned string) {
 	for n := range s.Nodes() {
 		for _, i := range n.GetImages() {
@@ -123,7 +122,7 @@ func (r *Resolver) resolve(ctx context.Context, s *state.State, name string, ref
 	return content{}, fmt.Errorf("image %q: no node holds it and %s, %s: %w", name, refusal.Error(), image.LoadRemedy, kindOf(refusal))
 }
 
-// content is what is known of the image that a name stands for.
+// content describes the image that a name resolves to.
 type content struct {
 	digest    string
 	platforms []*clusterpb.Platform
@@ -136,8 +135,7 @@ func heldContent(i *clusterpb.NodeImage) content {
 	return content{digest: i.GetDigest(), volumes: i.GetVolumes()}
 }
 
-// holders are the images that managers hold under a name, and a worker that says it
-// holds one.
+// holders records the images that managers store under a name, and a worker that reports one.
 type holders struct {
 	loaded, pulled *clusterpb.NodeImage
 	worker         string
@@ -145,10 +143,9 @@ type holders struct {
 	copies map[string]bool
 }
 
-// holding looks at what managers hold: what a name stands for is run by all
-// nodes, so no worker decides it, which may be anybody's by now. Where they
-// differ about the name, the one that was named last counts; the digest decides
-// a tie, so that every manager says the same.
+// holding collects the images that managers store under a name. Every node runs the resolved image,
+// so a worker, which may be compromised, must not choose it. If managers disagree, the most recent
+// tag wins. The digest breaks ties, so that every manager returns the same result.
 func holding(s *state.State, name string) (h holders) {
 	h.copies = make(map[string]bool)
 	for n := range s.Nodes() {
@@ -161,8 +158,8 @@ func holding(s *state.State, name string) (h holders) {
 			case n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER:
 				h.worker = n.GetDescription().GetHostname()
 			case image.Given(i):
-				h.loaded = later(h.loaded, i) // what was said holds, also when that manager is lost
-			case i.GetLoaded(): // a copy of what some node, a worker even, was given
+				h.loaded = later(h.loaded, i) // stays valid even if that manager is lost
+			case i.GetLoaded(): // a copy of an image loaded on any node, possibly a worker
 			case !lifecycle.Down(n):
 				h.pulled = later(h.pulled, i)
 			}
@@ -171,14 +168,14 @@ func holding(s *state.State, name string) (h holders) {
 	return h
 }
 
-// inUse returns which of the copies the name stands for in services, if any. So
-// a name outlives the manager that its image was loaded on, and still no worker says
-// what it means. Services that differ about it decide nothing.
+// inUse returns the copy that services have resolved the name to, if any. A name thus outlives the
+// manager that its image was loaded on, without trusting a worker. If services disagree, inUse
+// returns nothing.
 func inUse(s *state.State, name string, copies map[string]bool) (used content) {
 	for svc := range s.Services() {
 		for _, i := range svc.GetImages() {
 			if asked, err := image.Parse(i.GetImage()); err != nil || asked.Name() != name || asked.IsPinned() {
-				continue // beside a digest, anybody can write any tag
+				continue // a tag next to a digest is not verified
 			}
 			_, pinned, _ := strings.Cut(i.GetPinned(), "@")
 			if used.digest != "" && used.digest != pinned || !copies[pinned] {
@@ -222,7 +219,7 @@ func kindOf(refusal *image.Refusal) error {
 	return errdefs.ErrFailedPrecondition
 }
 
-// ask asks the registry.
+// ask queries the registry.
 func (r *Resolver) ask(ctx context.Context, ref image.Ref, auth string) (content, error) {
 	timeout := r.Timeout
 	if timeout == 0 {
@@ -252,7 +249,8 @@ func (r *Resolver) resolver(ctx context.Context, ref image.Ref, auth string) (re
 	return docker.NewResolver(docker.ResolverOptions{Hosts: r.hosts(ctx, ref, login)}), nil
 }
 
-// hosts says where the registry of ref and its mirrors answer, and who is shown the login.
+// hosts returns the endpoints of ref's registry and its mirrors, and selects which of them receive
+// the login.
 func (r *Resolver) hosts(ctx context.Context, ref image.Ref, login credential.Login) docker.RegistryHosts {
 	options := config.HostOptions{
 		Credentials: func(host string) (user, secret string, err error) {
@@ -264,8 +262,8 @@ func (r *Resolver) hosts(ctx context.Context, ref image.Ref, login credential.Lo
 	return config.ConfigureHosts(ctx, options)
 }
 
-// readContent finds out for which platforms a name has images, and which volumes the
-// first one for Linux declares. What is not known is left out, and its node finds out.
+// readContent reads the platforms of an image and the volumes that its first Linux variant
+// declares. Unavailable details are omitted and left for the node to determine.
 func readContent(ctx context.Context, resolver remotes.Resolver, name string, desc ocispec.Descriptor) (content, error) {
 	c := content{digest: desc.Digest.String()}
 	fetcher, err := resolver.Fetcher(ctx, name)
@@ -295,8 +293,8 @@ func readContent(ctx context.Context, resolver remotes.Resolver, name string, de
 	return c, nil
 }
 
-// configOf returns what a single image says of itself, or nothing. Whatever keeps it
-// from being read concerns the node that is to run it.
+// configOf returns the config of a single-platform image, or the zero value. Read errors are left
+// to the node that runs the image.
 func configOf(ctx context.Context, fetcher remotes.Fetcher, desc ocispec.Descriptor) (single ocispec.Image) {
 	var manifest ocispec.Manifest
 	if !images.IsManifestType(desc.MediaType) || read(ctx, fetcher, desc, &manifest) != nil || read(ctx, fetcher, manifest.Config, &single) != nil {

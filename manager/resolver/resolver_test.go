@@ -29,7 +29,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// serve serves a registry that wants user:secret, and returns its host.
+// serve starts a registry that requires user:secret and returns its host.
 func serve(t *testing.T) string {
 	t.Helper()
 	images := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
@@ -49,7 +49,7 @@ func serve(t *testing.T) string {
 	return u.Host
 }
 
-// push gives the registry an image of its own and returns its digest.
+// push pushes a random image to the registry and returns its digest.
 func push(t *testing.T, ref string) v1.Hash {
 	t.Helper()
 	image, err := random.Image(100, 1)
@@ -77,7 +77,7 @@ func write(t *testing.T, ref string, image v1.Image) v1.Hash {
 
 func login(text string) string { return base64.URLEncoding.EncodeToString([]byte(text)) }
 
-// holds is a state in which a manager holds an image.
+// holds returns a state in which a manager has an image.
 func holds(t *testing.T, image string, digest v1.Hash, loaded bool) *state.State {
 	t.Helper()
 	return holdsAs(t, clusterpb.NodeRole_NODE_ROLE_MANAGER, image, digest, loaded)
@@ -101,7 +101,7 @@ func TestResolve(t *testing.T) {
 	loaded := v1.Hash{Algorithm: "sha256", Hex: strings.Repeat("1", 64)}
 	nothing := storetest.State(t)
 	right := login(`{"username": "user", "password": "secret"}`)
-	// usedAs is a state in which a worker alone holds the image, and services have pinned it.
+	// usedAs returns a state in which only a worker has the image, and services have pinned it.
 	usedAs := func(digests ...v1.Hash) *state.State {
 		s := holdsAs(t, clusterpb.NodeRole_NODE_ROLE_WORKER, image, loaded, true)
 		for i, digest := range digests {
@@ -119,7 +119,7 @@ func TestResolve(t *testing.T) {
 	tests := map[string]struct {
 		state       *state.State
 		image, auth string
-		want        string // the digest, or of the error a part
+		want        string // the digest, or part of the error
 		kind        func(error) bool
 	}{
 		"from the registry":          {nothing, image, right, here.String(), nil},
@@ -160,8 +160,8 @@ func TestResolve(t *testing.T) {
 	}
 }
 
-// TestPlatformOfASingleImage: managers know what machines an image without an
-// index is for, as far as it says so.
+// TestPlatformOfASingleImage checks that managers resolve the platform of an image without an
+// index, if the image specifies one.
 func TestPlatformOfASingleImage(t *testing.T) {
 	host := serve(t)
 	for architecture, want := range map[string]string{"arm64": "linux/arm64", "": ""} {
@@ -185,7 +185,7 @@ func TestPlatformOfASingleImage(t *testing.T) {
 	}
 }
 
-// TestRegistryThatSaysNothing is not waited for longer than said.
+// TestRegistryThatSaysNothing checks that a request to an unresponsive registry times out.
 func TestRegistryThatSaysNothing(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
 	defer s.Close()

@@ -17,11 +17,11 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// BenchmarkPlan is SwarmKit's benchmark: from tasks without a node to an
-// assignment for each. Its figures, for comparison, on 2 vCPU: 1,000 nodes and
-// 100,000 tasks 19.6 s; 5,000 and 100,000 with a constraint 78 s. There the
-// time includes the store; "apply" measures ours with it. "preferences" has all that
-// a placement may ask for: it may take three times as long as the plain one.
+// BenchmarkPlan is SwarmKit's benchmark, which assigns a node to every pending task. For
+// comparison, SwarmKit on 2 vCPU takes 19.6 s for 1,000 nodes and 100,000 tasks, and 78 s for 5,000
+// nodes and 100,000 tasks with a constraint. Its times include the store; "apply" measures ours
+// with the store. "preferences" uses every placement option and may take three times as long as the
+// plain case.
 func BenchmarkPlan(b *testing.B) {
 	preferences := &clusterpb.Placement{
 		Constraints: []string{"node.labels.group!=2"},
@@ -59,8 +59,8 @@ func BenchmarkPlan(b *testing.B) {
 	}
 }
 
-// BenchmarkPreempt has 5,000 nodes that are full with 100,000 tasks, and 10,000
-// tasks of a higher priority that need one victim each.
+// BenchmarkPreempt fills 5,000 nodes with 100,000 tasks and adds 10,000 higher-priority tasks that
+// need one victim each.
 func BenchmarkPreempt(b *testing.B) {
 	const nodes, low, high = 5000, 100_000, 10_000
 	changes := []*raftpb.Change{
@@ -99,7 +99,7 @@ func populate(b *testing.B, nodes, services, tasks int, placement *clusterpb.Pla
 			changes = append(changes, state.PutService(&raftpb.PutService{Id: name, Spec: &clusterpb.ServiceSpec{Name: name}}))
 		}
 	}
-	for i := range min(nodes, 32254) { // as many as a cluster can have
+	for i := range min(nodes, 32254) { // the maximum cluster size
 		labels := map[string]string{"group": fmt.Sprint(i % 3), "zone": fmt.Sprint(i % 5), "rack": fmt.Sprint(i % 500)}
 		var taints []string
 		if i%10 == 0 && len(placement.GetTolerations()) > 0 {

@@ -12,8 +12,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// exempt is the budget of a service that is never preempted: not even a task that
-// costs nothing is within it.
+// exempt is the budget of a service that is never preempted. Even a task with zero cost exceeds it.
 const exempt = -1
 
 // cost is how many more replicas are unavailable without the task.
@@ -34,8 +33,9 @@ func (p *preemption) budget(service string) int {
 	return left
 }
 
-// budgetLeft counts every replica that should serve and does not, whatever the
-// cause: the budget is about what the service's clients are left with.
+// budgetLeft returns the remaining preemption budget of a service. Every replica that should be
+// serving and is not counts against it, regardless of the cause, because the budget protects
+// availability for clients.
 func budgetLeft(s *state.State, service string) int {
 	svc, _ := s.Service(service)
 	budget, limited := spec.PreemptionBudget(svc.GetSpec())
@@ -71,8 +71,8 @@ func (p *preemption) affordable(tasks []*clusterpb.Task) (within []*clusterpb.Ta
 	return within
 }
 
-// protected names a budget without which a task of the group could preempt on a
-// node, or returns "".
+// protected returns a message naming the budget that prevents a task of the group from preempting
+// on a node, or "".
 func (p *preemption) protected(g *group, h *host) string {
 	victims, _ := inTheWay(g, h, p.candidatesOn(h, g.priority-1))
 	within := p.affordable(victims)
@@ -84,8 +84,8 @@ func (p *preemption) protected(g *group, h *host) string {
 	return ""
 }
 
-// restoresBudget reports whether the task, by serving, may let another one of its
-// service be preempted.
+// restoresBudget reports whether the task is serving and may therefore allow another task of its
+// service to be preempted.
 func restoresBudget(s *state.State, t *clusterpb.Task) bool {
 	if !lifecycle.Serving(t) {
 		return false

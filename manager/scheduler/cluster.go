@@ -14,19 +14,19 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// failureWindow is how long a failure speaks against a node, and failureLimit
-// how many it takes: Swarm's figures. Failures are counted in the history that
-// the reaper leaves, so a shorter history lowers the limit.
+// A node is deprioritized after failureLimit failures within failureWindow. The values are Swarm's.
+// Failures are counted in the task history that the reaper retains, so a shorter history lowers the
+// limit.
 const (
 	failureWindow = 5 * time.Minute
 	failureLimit  = 5
 )
 
-// cluster is what placements are decided on. It is made anew for each pass.
+// cluster is the snapshot that placement decisions use. It is rebuilt for each pass.
 type cluster struct {
 	hosts        []*host
 	byID         map[string]*host
-	copies       map[string]map[*host]int // wanted tasks by service, of those that matter to a group
+	copies       map[string]map[*host]int // wanted tasks by service, for services relevant to a group
 	failureLimit int
 	delayed      []*clusterpb.Task // wanted, but not to be placed yet
 	task         func(id string) (*clusterpb.Task, bool)
@@ -36,7 +36,7 @@ type cluster struct {
 	scopes       claims.Gate
 }
 
-// host is a node and what its tasks hold.
+// host is a node with the resource accounting of its tasks.
 type host struct {
 	node   *clusterpb.Node
 	taints []constraint.Taint
@@ -44,12 +44,12 @@ type host struct {
 	memory int64            // not reserved
 	stock  resource.Stock   // not reserved
 	tasks  int              // wanted
-	ports  map[port.Key]int // how many hold each: tasks, two only while one waits for the other, and the cluster itself
-	// stopping are the tasks that are asked to stop and still hold what they reserve.
+	ports  map[port.Key]int // users per port, including the cluster; two tasks only while one waits for the other
+	// stopping are the tasks that are being stopped and still hold their reservations.
 	stopping []*clusterpb.Task
 }
 
-// survey looks at every node and task once.
+// survey builds the snapshot in one pass over all nodes and tasks.
 func survey(s *state.State, groups []*group, now time.Time) *cluster {
 	c := &cluster{
 		byID: make(map[string]*host), copies: make(map[string]map[*host]int), task: s.Task, service: s.Service, volume: s.Volume, failureLimit: failureLimit,
@@ -94,7 +94,8 @@ func survey(s *state.State, groups []*group, now time.Time) *cluster {
 	return c
 }
 
-// copiesOf returns where the tasks of a service are, to be counted. Groups share it.
+// copiesOf returns the per-node task counts of a service, creating the map if needed. Groups share
+// it.
 func (c *cluster) copiesOf(service string) map[*host]int {
 	if c.copies[service] == nil {
 		c.copies[service] = make(map[*host]int)
@@ -102,7 +103,7 @@ func (c *cluster) copiesOf(service string) map[*host]int {
 	return c.copies[service]
 }
 
-// count adds a task to what its node and the groups of its service know.
+// count adds a task to the accounting of its node and of its service's groups.
 func (c *cluster) count(t *clusterpb.Task, h *host, groups []*group, now time.Time) {
 	observed := t.GetStatus().GetState()
 	if !lifecycle.Ended(observed) {
@@ -128,7 +129,7 @@ func (c *cluster) count(t *clusterpb.Task, h *host, groups []*group, now time.Ti
 	}
 }
 
-// hold takes what the task reserves for as long as it may be running.
+// hold applies the task's reservations, which last as long as the task may be running.
 func (h *host) hold(t *clusterpb.Task) {
 	h.cpus -= pod.Reservations(t.GetSpec()).GetNanoCpus()
 	h.memory -= pod.Reservations(t.GetSpec()).GetMemoryBytes()
@@ -140,8 +141,7 @@ func (h *host) hold(t *clusterpb.Task) {
 	}
 }
 
-// take is hold for a task that is placed here now. It returns the generic resources
-// that the task gets.
+// take is hold for a newly placed task. It returns the generic resources assigned to the task.
 func (h *host) take(t *clusterpb.Task) []*clusterpb.GenericResource {
 	got := h.stock.Pick(pod.Reservations(t.GetSpec()).GetGeneric())
 	h.hold(t)
@@ -162,7 +162,7 @@ func (h *host) release(t *clusterpb.Task) {
 	}
 }
 
-// without releases what the tasks hold until restore is called.
+// without releases the tasks' reservations until restore is called.
 func (h *host) without(tasks []*clusterpb.Task) (restore func()) {
 	for _, t := range tasks {
 		h.release(t)

@@ -184,8 +184,8 @@ func supersededOn(s *state.State, t *clusterpb.Task) (nodeIDs []string) {
 	return nodeIDs
 }
 
-// currentData: the node has no superseded copy, which the task would mount instead of an
-// empty volume.
+// currentData rejects a node with a superseded copy, which the task would mount instead of an empty
+// volume.
 func currentData(g *group, h *host) reason {
 	if slices.Contains(g.superseded, h.node.GetId()) {
 		return staleCopy

@@ -39,7 +39,7 @@ func unblocked(s *state.State, groups []*group, now time.Time) (ready []*group, 
 	return ready, changes, again
 }
 
-// mayUnblock reports whether the task's progress may be what other services wait for.
+// mayUnblock reports whether the task's progress may satisfy a dependency of another service.
 func mayUnblock(s *state.State, t *clusterpb.Task) bool {
 	return t.GetStatus().GetState() >= lifecycle.Starting && len(s.Dependents(t.GetServiceName())) > 0
 }

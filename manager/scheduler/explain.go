@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// explain says why no node can take a task of the group; refused counts nodes by
-// their reasons.
+// explain returns the reason why no node can take a task of the group. refused counts the rejected
+// nodes by reason.
 func (g *group) explain(refused map[reason]int) string {
 	if g.broken != nil {
 		return g.broken.Error()
@@ -32,7 +32,7 @@ func (g *group) explain(refused map[reason]int) string {
 	return "no suitable node (" + strings.Join(parts, "; ") + ")"
 }
 
-// oldest is when the first task of the group was created.
+// oldest returns the creation time of the group's oldest task.
 func oldest(g *group) time.Time {
 	first := g.tasks[0].GetCreatedAt().AsTime()
 	for _, t := range g.tasks[1:] {

@@ -8,7 +8,7 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// reason is why a node cannot take a task, as a text with the nodes for %s.
+// reason is a format string for why a node cannot take a task. %s is replaced by the nodes.
 type reason string
 
 const (
@@ -26,26 +26,27 @@ const (
 	badCondition reason = "constraints that cannot be read on %s"
 )
 
-// filter tells why a node cannot take a task of the group, or "".
+// filter returns the reason why a node cannot take a task of the group, or "".
 type filter func(g *group, h *host) reason
 
-// filters returns all of them, in Swarm's order.
+// filters returns all filters, in Swarm's order.
 func filters() []filter {
 	return []filter{ready, cpu, memory, generic, constraints, taints, platform, hasDevices, topology, currentData, hostPorts, maxPerNode}
 }
 
-// refuses runs all filters; the first that refuses counts.
+// refuses runs all filters and returns the first rejection.
 func (g *group) refuses(h *host) reason { return g.first(h, filters()...) }
 
-// lacks runs the filters whose answer changes as tasks are placed.
+// lacks runs the filters whose result changes as tasks are placed.
 func (g *group) lacks(h *host) reason { return g.first(h, cpu, memory, generic, hostPorts, maxPerNode) }
 
-// mismatches runs the others.
+// mismatches runs the filters that lacks does not run.
 func (g *group) mismatches(h *host) reason {
 	return g.first(h, ready, suitable)
 }
 
-// suitable: the node is of the kind that the task needs, whatever state it is in.
+// suitable checks that the node meets the task's static requirements, regardless of the node's
+// state.
 func suitable(g *group, h *host) reason {
 	return g.first(h, constraints, taints, platform, hasDevices, topology, currentData)
 }
@@ -59,7 +60,7 @@ func (g *group) first(h *host, filters ...filter) reason {
 	return ""
 }
 
-// ready: the node is connected and takes new tasks.
+// ready checks that the node is connected and accepts new tasks.
 func ready(_ *group, h *host) reason {
 	if !lifecycle.TakesTasks(h.node) {
 		return notReady
@@ -67,7 +68,7 @@ func ready(_ *group, h *host) reason {
 	return ""
 }
 
-// cpu: the cores that the task reserves are free.
+// cpu checks that the task's CPU reservation fits.
 func cpu(g *group, h *host) reason {
 	if want := pod.Reservations(g.spec).GetNanoCpus(); want > 0 && want > h.cpus {
 		return noCPU
@@ -75,7 +76,7 @@ func cpu(g *group, h *host) reason {
 	return ""
 }
 
-// memory: what the task reserves is free.
+// memory checks that the task's memory reservation fits.
 func memory(g *group, h *host) reason {
 	if want := pod.Reservations(g.spec).GetMemoryBytes(); want > 0 && want > h.memory {
 		return noMemory
@@ -83,7 +84,7 @@ func memory(g *group, h *host) reason {
 	return ""
 }
 
-// generic: the generic resources that the task reserves are free.
+// generic checks that the task's generic resource reservations fit.
 func generic(g *group, h *host) reason {
 	if lacks := h.stock.Lacks(pod.Reservations(g.spec).GetGeneric()); len(lacks) > 0 {
 		return lacking(lacks[0].GetKind())
@@ -91,11 +92,11 @@ func generic(g *group, h *host) reason {
 	return ""
 }
 
-// lacking is the reason that there is too little of a generic resource. Its kind has
-// no character that a format would mind (proto/resource).
+// lacking returns the reason for an insufficient generic resource. A kind cannot contain format
+// directives (see proto/resource).
 func lacking(kind string) reason { return reason("insufficient " + kind + " on %s") }
 
-// constraints: all of them hold.
+// constraints checks that the node satisfies all placement constraints.
 func constraints(g *group, h *host) reason {
 	if g.broken != nil {
 		return badCondition
@@ -106,7 +107,7 @@ func constraints(g *group, h *host) reason {
 	return ""
 }
 
-// taints: the service tolerates all that the node has.
+// taints checks that the service tolerates all of the node's taints.
 func taints(g *group, h *host) reason {
 	if len(constraint.Repelling(h.taints, g.tolerated)) > 0 {
 		return tainted
@@ -114,7 +115,7 @@ func taints(g *group, h *host) reason {
 	return ""
 }
 
-// platform: the images exist for the node.
+// platform checks that the images exist for the node's platform.
 func platform(g *group, h *host) reason {
 	if !slot.RunsOn(g.images, h.node) {
 		return badPlatform
@@ -122,7 +123,7 @@ func platform(g *group, h *host) reason {
 	return ""
 }
 
-// hasDevices: the node has those that the task names.
+// hasDevices checks that the node has the devices that the task requests.
 func hasDevices(g *group, h *host) reason {
 	if len(device.Missing(g.spec, h.node)) > 0 {
 		return noDevice
@@ -130,7 +131,7 @@ func hasDevices(g *group, h *host) reason {
 	return ""
 }
 
-// hostPorts: no task there has a port that this one binds on the node.
+// hostPorts checks that the task's host ports are free on the node.
 func hostPorts(g *group, h *host) reason {
 	for _, p := range g.ports {
 		if h.ports[p] > 0 {
@@ -140,7 +141,7 @@ func hostPorts(g *group, h *host) reason {
 	return ""
 }
 
-// maxPerNode: the service's cap on copies.
+// maxPerNode enforces the service's maximum number of replicas per node.
 func maxPerNode(g *group, h *host) reason {
 	if g.maxPerNode > 0 && g.copies[h] >= g.maxPerNode {
 		return tooMany

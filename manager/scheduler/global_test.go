@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestTasksOfAGlobalService have their node from the start: it takes them, or each
-// says for itself why not.
+// TestTasksOfAGlobalService covers tasks that are bound to a node from the start. Each is either
+// assigned to its node or reports its own reason for pending.
 func TestTasksOfAGlobalService(t *testing.T) {
 	w := controltest.New(t)
 	addNodes(t, w, "a,mem=10 b,mem=10 c,mem=10,pause d,mem=10")

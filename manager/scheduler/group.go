@@ -13,7 +13,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// group is the waiting tasks of one service and spec_version: all alike.
+// group contains the pending tasks of one service and spec_version. They are equivalent for
+// scheduling.
 type group struct {
 	service  string
 	version  uint64
@@ -24,14 +25,14 @@ type group struct {
 	images      []*clusterpb.ResolvedImage
 	ports       []port.Key
 	constraints []constraint.Constraint
-	broken      error // why the constraints cannot be read
+	broken      error // parse error of the constraints
 	tolerated   []constraint.Toleration
 	affinities  []affinity
 	maxPerNode  int                 // 0 is no limit
 	volumes     []*clusterpb.Volume // those with a topology
 	superseded  []string            // IDs of the nodes with a superseded copy of a volume
 
-	copies   map[*host]int // wanted tasks of the service, shared by its groups; of survey
+	copies   map[*host]int // wanted tasks of the service, shared by its groups; set by survey
 	failures map[*host]int // recent failures of this spec
 
 	tree *branch
@@ -39,20 +40,20 @@ type group struct {
 	refused map[reason]int
 	// unplaced are the tasks that no node took.
 	unplaced []*unplaced
-	// unsettled: a reason was not written since another was only just now.
+	// unsettled is set if writing a reason was deferred because the previous one is too recent.
 	unsettled bool
 }
 
-// unplaced is a task that no node takes as things are.
+// unplaced is a task that currently fits on no node.
 type unplaced struct {
 	task *clusterpb.Task
 	only *host // the node that it is bound to, if any
 	why  string
-	// nominated: room that is being freed is kept for it.
+	// nominated is set if capacity that is being freed is reserved for the task.
 	nominated bool
 }
 
-// affinity is one to nodes, or to those that have tasks of a service.
+// affinity is a node affinity or an affinity to the tasks of a service.
 type affinity struct {
 	constraint.Affinity
 
@@ -102,13 +103,13 @@ func waiting(s *state.State) []*group {
 	return groups
 }
 
-// priorityOf is the present priority of the task's service.
+// priorityOf returns the current priority of the task's service.
 func priorityOf(s *state.State, t *clusterpb.Task) int32 {
 	svc, _ := s.Service(t.GetServiceId())
 	return svc.GetSpec().GetPriority()
 }
 
-// byPriority cuts ordered groups into runs of the same priority.
+// byPriority splits ordered groups into runs of the same priority.
 func byPriority(groups []*group) (levels [][]*group) {
 	for i, g := range groups {
 		if i == 0 || g.priority != groups[i-1].priority {
@@ -133,14 +134,15 @@ func newGroup(t *clusterpb.Task) *group {
 	}
 	g.constraints, g.broken = constraint.ParseAll(t.GetSpec().GetPlacement().GetConstraints())
 	for _, text := range t.GetSpec().GetPlacement().GetAffinities() {
-		if a, err := constraint.ParseAffinity(text); err == nil { // one that cannot be read is no reason to wait
+		if a, err := constraint.ParseAffinity(text); err == nil { // an invalid affinity does not block scheduling
 			g.affinities = append(g.affinities, affinity{Affinity: a})
 		}
 	}
 	return g
 }
 
-// pull is how many tasks of the service the affinities are worth that a node meets.
+// pull returns the total weight of the affinities that a node satisfies, measured in tasks of the
+// service.
 func (g *group) pull(h *host) (sum int) {
 	for _, a := range g.affinities {
 		if a.metBy(h) {
@@ -153,9 +155,8 @@ func (g *group) pull(h *host) (sum int) {
 	return sum
 }
 
-// choose returns the node for the task: the best one, or nil when there is none.
-// A task of a global service has its node from the start, which may not take it
-// for the reason returned.
+// choose returns the best node for the task, or nil if there is none. A task of a global service is
+// bound to its node from the start. If that node cannot take it, waits is the reason.
 func (g *group) choose(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 	if h, waits = g.destination(t, c); h != nil || waits != "" {
 		return h, waits
@@ -169,7 +170,7 @@ func (g *group) choose(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 		}
 		return g.pick(t, c), ""
 	}
-	why := notReady // without a node, its slot is about to go
+	why := notReady // the node is gone, so the slot is about to be removed
 	if h = c.byID[t.GetSlotNodeId()]; h != nil {
 		why = g.refuses(h)
 	}
@@ -190,15 +191,15 @@ func (g *group) judge(c *cluster) {
 	})
 }
 
-// pick returns the best node for the task, or nil. What a node cannot take it
-// will not take later in this pass, for what is free only shrinks.
+// pick returns the best node for the task, or nil. A rejected node stays rejected for the rest of
+// the pass, because free capacity only shrinks.
 func (g *group) pick(t *clusterpb.Task, c *cluster) *host {
 	for {
 		s := g.tree.best()
 		if s == nil {
 			return g.inherit(t, c)
 		}
-		// Other groups took from this node since it was judged.
+		// Other groups may have used this node's capacity since it was filtered.
 		why := g.lacks(s.host)
 		if why == "" {
 			return s.host
@@ -208,9 +209,9 @@ func (g *group) pick(t *clusterpb.Task, c *cluster) *host {
 	}
 }
 
-// inherit places a held task on its predecessor's node when there is room
-// nowhere else: it is not started before the other has stopped, so it may
-// count on what that one holds. One that has ended holds nothing any more.
+// inherit places a held task on its predecessor's node when no other node has capacity. The task
+// does not start until the predecessor has stopped, so it can reuse the predecessor's reservations.
+// A predecessor that has exited has none.
 func (g *group) inherit(t *clusterpb.Task, c *cluster) *host {
 	if !t.GetHold() {
 		return nil
@@ -226,13 +227,13 @@ func (g *group) inherit(t *clusterpb.Task, c *cluster) *host {
 	h.release(old)
 	if g.lacks(h) == "" {
 		h.stopping = slices.DeleteFunc(h.stopping, func(s *clusterpb.Task) bool { return s == old })
-		return h // and what old holds is t's from now on
+		return h // t takes over the reservations of old
 	}
 	h.hold(old)
 	return nil
 }
 
-// placed tells that the node last picked got a task.
+// placed records that the most recently picked node received a task.
 func (g *group) placed(h *host) {
 	g.copies[h]++
 	if g.tree != nil {

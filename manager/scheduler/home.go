@@ -12,10 +12,10 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// home returns the node that has the volumes of a task, nil when none has, or why it
-// has to wait. Volumes that several tasks of a service share are on each node's disk
-// anew, and those of a file server are everywhere: they bind no task to a node, unless
-// their scope says so.
+// home returns the node that has a task's volumes, nil if no node has them, or the reason why the
+// task must wait. Volumes shared by several tasks of a service exist separately on each node, and
+// volumes on a file server are available everywhere. Neither binds a task to a node unless its
+// scope requires it.
 func (c *cluster) home(t *clusterpb.Task) (at *host, why string) {
 	if why := c.scopes.Blocked(t); why != "" {
 		return nil, why
@@ -93,8 +93,8 @@ func (c *cluster) holders(name string) string {
 
 func hostname(h *host) string { return lifecycle.NodeName(h.node) }
 
-// atHome returns the node where a task's volumes are, nil when it can be any, or why it
-// waits for that.
+// atHome returns the node with a task's volumes, or nil if the task can run anywhere. waits is the
+// reason why the task must wait.
 func (g *group) atHome(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 	if h, waits = c.home(t); h != nil {
 		waits = g.comesHome(t, h, c)
@@ -102,8 +102,9 @@ func (g *group) atHome(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 	return h, waits
 }
 
-// comesHome tells why a task cannot be placed where its volumes are, or "". What its
-// predecessor holds there it may count on, as it waits for its end.
+// comesHome returns the reason why a task cannot be placed on the node with its volumes, or "". The
+// task can reuse its predecessor's reservations there, because it waits for the predecessor to
+// exit.
 func (g *group) comesHome(t *clusterpb.Task, h *host, c *cluster) string {
 	why := g.refuses(h)
 	if why == "" || why != notReady && g.mismatches(h) == "" && g.inherit(t, c) == h {
@@ -119,7 +120,8 @@ func (g *group) whereabouts(t *clusterpb.Task, h *host) string {
 	return fmt.Sprintf("its volume %s is on node %s", strings.Join(g.volumesOn(t, h), ", "), hostname(h))
 }
 
-// volumesOn returns those volumes of a task that a node has; all if it has yet to make them.
+// volumesOn returns the task's volumes that exist on a node, or all of them if none exists there
+// yet.
 func (g *group) volumesOn(t *clusterpb.Task, h *host) []string {
 	all := spec.VolumesOf(t, nil)
 	if held := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return volume.On(h.node, name) == nil }); len(held) > 0 {

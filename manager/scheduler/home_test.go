@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// mounting is a task spec with volumes.
+// mounting returns a task spec that mounts the named volumes.
 func mounting(names ...string) *clusterpb.TaskSpec {
 	c := &clusterpb.ContainerSpec{Image: "x"}
 	for _, name := range names {
@@ -24,14 +24,15 @@ func mounting(names ...string) *clusterpb.TaskSpec {
 	return &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{c}}
 }
 
-// TestTasksComeHome: a task goes to the copy of its volume that was written to, or waits.
+// TestTasksComeHome checks that a task is placed on the node with the written copy of its volume,
+// or stays pending.
 func TestTasksComeHome(t *testing.T) {
 	tests := map[string]struct {
 		nodes    string
-		kept     string // NODE:VOLUME… in the order of their use; NODE:VOLUME:ro was only read
+		kept     string // NODE:VOLUME… in order of use; NODE:VOLUME:ro was only read
 		replicas uint32
 		spec     *clusterpb.TaskSpec
-		want     string // nodes of the slots, or why the first waits
+		want     string // the slots' nodes, or why the first is pending
 	}{
 		"a new volume":                     {"a b", "", 1, mounting("data"), "a"},
 		"on another node":                  {"a b", "b:data", 1, mounting("data"), "b"},

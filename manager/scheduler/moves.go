@@ -13,9 +13,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Moves returns, in order, up to limit moves that even out a replicated service.
-// Each takes a serving task to a node that placement would strictly prefer, so
-// they come to an end and none is undone by a later one.
+// Moves returns, in order, up to limit moves that rebalance a replicated service. Each moves a
+// serving task to a node that placement strictly prefers, so the sequence terminates and no move
+// undoes an earlier one.
 func Moves(s *state.State, svc *clusterpb.Service, limit int, now time.Time) (moves []*controlpb.PlannedMove) {
 	b := newBalance(s, svc, now)
 	for len(moves) < limit {
@@ -33,7 +33,7 @@ func Moves(s *state.State, svc *clusterpb.Service, limit int, now time.Time) (mo
 type balance struct {
 	group   *group
 	sites   []*site
-	domains []*domain // each before those within it, so the cluster first
+	domains []*domain // parents before children, so the cluster is first
 }
 
 // domain is the cluster, or the nodes that share values of spread labels: a zone,
@@ -41,14 +41,14 @@ type balance struct {
 type domain struct {
 	copies int
 	within map[string]*domain
-	// heaviest has a task to give, lightest room to take one.
+	// heaviest has a movable task, and lightest has capacity for one.
 	heaviest, lightest *site
 }
 
-// site is a node as a rebalance sees it.
+// site is a node's state during a rebalance.
 type site struct {
 	seat
-	domains []*domain         // that it is in, the widest first
+	domains []*domain         // enclosing domains, widest first
 	movable []*clusterpb.Task // by slot
 	open    bool              // it can take a task
 }
@@ -69,9 +69,9 @@ func newBalance(s *state.State, svc *clusterpb.Service, now time.Time) *balance 
 	return b
 }
 
-// movable returns the tasks that serve alone in their slots, by node. Those stay
-// that are bound to a volume or its topology or on a paused node, and the only one
-// that serves if it would have to stop first.
+// movable returns, by node, the serving tasks that are alone in their slots. It excludes tasks
+// bound to a volume or its topology, tasks on a paused node, and the only serving task if it would
+// have to stop first.
 func (c *cluster) movable(svc *clusterpb.Service, slots []slot.Slot) map[*host][]*clusterpb.Task {
 	slots = slices.DeleteFunc(slots, func(s slot.Slot) bool { return s.Serving() == nil })
 	if len(slots) == 1 && !slot.Overlaps(svc) {
@@ -91,7 +91,7 @@ func (c *cluster) movable(svc *clusterpb.Service, slots []slot.Slot) map[*host][
 	return tasks
 }
 
-// domainsOf returns the domains that a node is in, and makes those that are new.
+// domainsOf returns the domains that a node is in, creating them as needed.
 func (b *balance) domainsOf(h *host) []*domain {
 	path := []*domain{b.domains[0]}
 	for i, key := range b.group.spec.GetPlacement().GetSpread() {
@@ -116,8 +116,8 @@ func (s *site) compare(o *site, taken int) int {
 	return cmp.Or(cmp.Compare(s.copies-s.pull-taken, o.copies-o.pull), cmp.Compare(s.host.tasks-taken, o.host.tasks))
 }
 
-// next returns the nodes of the next move, or nil. A node with more than the
-// service's maximum gives first, whatever the loads are.
+// next returns the source and destination of the next move, or nil. A node above the service's
+// per-node maximum is chosen as the source first, regardless of load.
 func (b *balance) next() (from, to *site) {
 	b.weigh()
 	if to = b.domains[0].lightest; to == nil {
@@ -154,8 +154,8 @@ func (b *balance) weigh() {
 	}
 }
 
-// move counts a task of one node for another, and returns it. What it reserves
-// stays taken on both, for the next move does not wait until it has stopped.
+// move accounts for moving a task between two nodes and returns the task. Its reservations stay in
+// place on both, because the next move does not wait for it to stop.
 func (b *balance) move(from, to *site) *clusterpb.Task {
 	t := from.movable[0]
 	from.movable = from.movable[1:]
@@ -176,9 +176,9 @@ func (b *balance) count(s *site, copies int) {
 	s.open = !s.failing && b.group.refuses(s.host) == ""
 }
 
-// destination returns the node that a rebalance chose for the task, or why it has
-// to wait: a move preempts nothing. It returns neither if the task may go anywhere,
-// as it may when the slot has no other.
+// destination returns the node that a rebalance chose for the task, or the reason why the task must
+// wait: a move never preempts. It returns neither if the task may run anywhere, which includes the
+// case that its slot has no other task.
 func (g *group) destination(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 	if t.GetMoveTo() == "" {
 		return nil, ""

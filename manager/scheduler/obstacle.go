@@ -12,19 +12,18 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Obstacle is what keeps a task from being placed.
+// Obstacle describes why a task cannot be placed.
 type Obstacle struct {
 	// Cause is NOT_PLACED if a node could take the task.
 	Cause whypb.Cause
-	// Text is the reason where it is not about the choice of a node; else empty.
+	// Text is the reason if it is unrelated to node selection, and empty otherwise.
 	Text string
-	// Nodes are those in question with all that is against them. The one that comes
-	// closest to taking the task is the first.
+	// Nodes are the candidate nodes with all their rejection reasons. The closest match is first.
 	Nodes []*controlpb.NodeVerdict
 }
 
-// ObstacleOf tells why a task has no node. The cause is that of the node which comes
-// closest: if 99 nodes lack a label and the one that has it lacks memory, it is memory.
+// ObstacleOf explains why a task has no node. The cause comes from the closest matching node: if 99
+// nodes are missing a label and the node that has it is short of memory, the cause is memory.
 func ObstacleOf(s *state.State, t *clusterpb.Task, now time.Time) Obstacle {
 	svc, _ := s.Service(t.GetServiceId())
 	if why := dependency.Unmet(svc.GetSpec(), s); why != "" && dependency.Gates(t, s.Task) {
@@ -59,8 +58,8 @@ func ObstacleOf(s *state.State, t *clusterpb.Task, now time.Time) Obstacle {
 	return o
 }
 
-// distance ranks how far a node is from taking a task of the group, and names the
-// cause. A node that only has to come back is closer than one that is full.
+// distance ranks how far a node is from accepting a task of the group, and returns the cause. A
+// node that is only unavailable ranks closer than a full node.
 func distance(g *group, h *host) (int, whypb.Cause) {
 	switch lacks := g.lacks(h); {
 	case suitable(g, h) != "":

@@ -8,7 +8,8 @@ import (
 	whypb "github.com/muster/muster/proto/why/v1"
 )
 
-// TestObstacleOf: the cause is that of the node which comes closest, b in each case.
+// TestObstacleOf checks that the cause comes from the node that is closest to fitting, which is b
+// in each case.
 func TestObstacleOf(t *testing.T) {
 	spec := reserve(10, 0)
 	spec.Placement = &clusterpb.Placement{Constraints: []string{"node.labels.zone!=x"}}

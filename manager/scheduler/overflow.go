@@ -11,10 +11,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// overflow gives the group's tasks that come from a drained node a second chance,
-// with a maximum per node that is higher by one. Otherwise a service with a replica
-// on every node would keep each of them from being drained. Package rebalance moves
-// them on when there is room again.
+// overflow retries the group's tasks that come from a drained node, with the per-node maximum
+// raised by one. Otherwise a service with a replica on every node would block every drain. Package
+// rebalance moves these tasks when capacity is available again.
 func (c *cluster) overflow(s *state.State, g *group, free *allocator.Pass, now time.Time) []*raftpb.Change {
 	if len(g.unplaced) == 0 || g.refused[tooMany] == 0 || sharesNode(g.spec) {
 		return nil
@@ -41,8 +40,8 @@ func (c *cluster) overflow(s *state.State, g *group, free *allocator.Pass, now t
 	return changes
 }
 
-// sharesNode reports whether two tasks on one node would use the same files, devices
-// or namespaces. The maximum is then what keeps them out of each other's way.
+// sharesNode reports whether two tasks on one node would use the same files, devices or namespaces.
+// In that case the per-node maximum prevents conflicts between them.
 func sharesNode(t *clusterpb.TaskSpec) bool {
 	written := func(m *clusterpb.Mount) bool {
 		return !m.GetReadOnly() && (m.GetBind() != nil || m.GetVolume().GetVolume().GetName() != "")

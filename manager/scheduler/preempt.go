@@ -13,19 +13,19 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// nobody is a ceiling below every priority: it admits no victim, so only room that
-// is being freed anyway counts.
+// nobody is a ceiling below every priority. It allows no victims, so only capacity that is already
+// being freed counts.
 const nobody = math.MinInt32
 
-// preemption makes room for tasks by stopping tasks of a lower priority. It is
-// made anew for each pass, and looks at a node's tasks only when it has to.
+// preemption frees capacity by stopping tasks of a lower priority. It is recreated for each pass
+// and reads a node's tasks lazily.
 type preemption struct {
 	state   *state.State
 	cluster *cluster
-	// priorities are those that services have, the lowest first.
+	// priorities are the service priorities in use, lowest first.
 	priorities []int32
 	candidates map[*host][]candidate
-	budgets    map[string]int // what is left of them, by service
+	budgets    map[string]int // remaining budget by service
 }
 
 func newPreemption(s *state.State, c *cluster) *preemption {
@@ -39,9 +39,9 @@ func newPreemption(s *state.State, c *cluster) *preemption {
 	}
 }
 
-// holdForRetries keeps the room of rejected tasks above a priority while their
-// replacements wait out the restart delay. Otherwise a service with a wrong image
-// would let its victims back in and preempt them again at every attempt.
+// holdForRetries keeps the capacity of rejected tasks above a priority reserved while their
+// replacements wait for the restart delay. Otherwise a service with a bad image would let its
+// victims restart and preempt them again on every attempt.
 func (p *preemption) holdForRetries(priority int32) {
 	c := p.cluster
 	c.delayed = slices.DeleteFunc(c.delayed, func(t *clusterpb.Task) bool {
@@ -56,9 +56,8 @@ func (p *preemption) holdForRetries(priority int32) {
 	})
 }
 
-// makeRoom nominates nodes for the unplaced tasks of groups with one priority, and
-// returns the changes that stop their victims. The tasks are placed by a later
-// pass, when the room is free.
+// makeRoom nominates nodes for the unplaced tasks of groups with one priority, and returns the
+// changes that stop their victims. A later pass places the tasks once the capacity is free.
 func (p *preemption) makeRoom(level []*group, free *allocator.Pass) (changes []*raftpb.Change) {
 	lower, _ := slices.BinarySearch(p.priorities, level[0].priority)
 	if lower == 0 {
@@ -86,10 +85,10 @@ func (p *preemption) makeRoom(level []*group, free *allocator.Pass) (changes []*
 	return changes
 }
 
-// renew nominates the nodes again on which victims of earlier passes are stopping.
-// It comes first, so that no task counts on room that was made for another.
+// renew nominates again the nodes where victims of earlier passes are stopping. It runs first, so
+// that no task uses capacity that was freed for another.
 func (p *preemption) renew(level []*group) {
-	made := make(map[string]*host) // by the task that it is for
+	made := make(map[string]*host) // by ID of the preempting task
 	for _, h := range p.cluster.hosts {
 		for _, t := range h.stopping {
 			made[t.GetPreemptedBy()] = h
@@ -104,13 +103,13 @@ func (p *preemption) renew(level []*group) {
 	}
 }
 
-// anywhere makes room for tasks that may go to any node. Victims of one priority
-// are used up in the whole cluster before those of the next; among the nodes that
-// have some, the usual order of placement decides.
+// anywhere preempts for tasks that may run on any node. Victims of one priority are exhausted
+// cluster-wide before the next priority is considered. Among nodes with victims, the normal
+// placement order applies.
 func (p *preemption) anywhere(g *group, tasks []*unplaced, ceilings []int32, free *allocator.Pass) (changes []*raftpb.Change) {
 	hosts := p.cluster.hosts
 	if !slices.ContainsFunc(hosts, func(h *host) bool { return p.fits(g, h, g.priority-1) }) {
-		ceilings = nil // a task that fits nowhere costs one look at the nodes, not one per priority
+		ceilings = nil // an unschedulable task costs one scan of the nodes, not one per priority
 	}
 	for _, ceiling := range ceilings {
 		fits := func(h *host) bool { return p.fits(g, h, ceiling) }
@@ -126,11 +125,12 @@ func (p *preemption) anywhere(g *group, tasks []*unplaced, ceilings []int32, fre
 	return changes
 }
 
-// preempt stops what is in the way of a task on a node where it fits that way.
+// preempt stops the tasks that block a task on a node. The task must fit there once they have
+// stopped.
 func (p *preemption) preempt(g *group, u *unplaced, h *host, free *allocator.Pass) (changes []*raftpb.Change) {
 	victims, _ := p.victims(g, h, g.priority-1)
 	if len(victims) > 0 {
-		// A task without an address could not use the room, and its victims would return.
+		// A task without an address could not use the capacity, and its victims would be rescheduled.
 		if _, err := free.Attach(u.task); err != nil {
 			u.why = err.Error()
 			return nil
@@ -145,16 +145,16 @@ func (p *preemption) preempt(g *group, u *unplaced, h *host, free *allocator.Pas
 	return changes
 }
 
-// nominate keeps room on a node for the task, for the rest of the pass.
+// nominate reserves capacity on a node for the task for the rest of the pass.
 func (u *unplaced) nominate(g *group, h *host) {
-	defer h.without(h.stopping)() // it is to get their named resources
+	defer h.without(h.stopping)() // the task will receive their named resources
 	h.take(u.task)
 	g.placed(h)
 	u.nominated, u.why = true, "waiting for tasks to stop on node "+hostname(h)
 }
 
-// blameBudget adds to the reason of tasks that a budget keeps them off one of the
-// nodes, if that is so.
+// blameBudget extends the tasks' pending reason if a preemption budget keeps them off one of the
+// nodes.
 func (p *preemption) blameBudget(g *group, hosts []*host, tasks ...*unplaced) {
 	for _, h := range hosts {
 		if why := p.protected(g, h); why != "" {

@@ -48,7 +48,7 @@ func TestVictims(t *testing.T) {
 	onB.Placement = &clusterpb.Placement{Constraints: []string{"node.id==b"}}
 	tests := map[string]struct {
 		services []tenant // on the nodes a and b, with 4 units of memory each
-		budget   *uint32  // of low
+		budget   *uint32  // preemption budget of low
 		want     string
 	}{
 		"none while there is room":   {services: []tenant{{"low", 0, "1@a", mem(4)}, {"high", 1, "1", mem(4)}}},
@@ -84,12 +84,12 @@ func TestVictims(t *testing.T) {
 	}
 }
 
-// orchestrate lets managers do all that they can without a worker.
+// orchestrate runs the controllers until they are idle, without any worker.
 func orchestrate(w *controltest.World) {
 	w.Settle(fill.Controller(w.ID), restart.Controller(), Controller())
 }
 
-// converge lets managers and perfect workers do all that they can.
+// converge runs the controllers and perfect workers until they are idle.
 func converge(w *controltest.World) {
 	for range 5 {
 		orchestrate(w)
@@ -101,8 +101,8 @@ func converge(w *controltest.World) {
 	}
 }
 
-// TestRoomGoesToThePreemptor, not to the victim's replacement, and stays with it
-// while its tasks are rejected.
+// TestRoomGoesToThePreemptor checks that the freed capacity goes to the preemptor, not to the
+// victim's replacement. The preemptor keeps it while its tasks are rejected.
 func TestRoomGoesToThePreemptor(t *testing.T) {
 	memory := func(s *clusterpb.ServiceSpec) { s.Task.Reservations = reserve(4, 0).GetReservations() }
 	for name, needs := range map[string]func(*clusterpb.ServiceSpec){
@@ -137,7 +137,8 @@ func TestRoomGoesToThePreemptor(t *testing.T) {
 	}
 }
 
-// TestBudgetReturns when a victim's replacement serves elsewhere.
+// TestBudgetReturns checks that the budget is restored when a victim's replacement serves
+// elsewhere.
 func TestBudgetReturns(t *testing.T) {
 	w := controltest.New(t)
 	addNodes(t, w, "a,mem=4")
@@ -182,7 +183,8 @@ func TestNoVictimForATaskWithoutAnAddress(t *testing.T) {
 	}
 }
 
-// TestBudgetCountsWhatClientsReach, which is not all that is said to run.
+// TestBudgetCountsWhatClientsReach checks that the budget counts only tasks that clients can reach,
+// not all tasks recorded as running.
 func TestBudgetCountsWhatClientsReach(t *testing.T) {
 	w := controltest.New(t)
 	addNodes(t, w, "a b")

@@ -18,8 +18,8 @@ import (
 // everything is the scheduler's only key: placements depend on each other.
 const everything = "tasks"
 
-// settle is the least time between two reasons written for one task. Reasons
-// count nodes, which come and go.
+// settle is the minimum interval between two writes of a task's pending reason. Reasons include
+// node counts, which fluctuate.
 const settle = 5 * time.Second
 
 // Controller returns the scheduler.
@@ -35,9 +35,9 @@ func Controller() *control.Controller {
 	}
 }
 
-// keysOf wakes the scheduler when tasks wait and the change may matter to
-// them: a new task, one that gave back what it held or restored a preemption
-// budget or may meet a dependency, a service or a node.
+// keysOf triggers the scheduler when tasks are pending and the change may affect them. That covers
+// a service, a node, a new task, and a task that released its reservations, restored a preemption
+// budget or may satisfy a dependency.
 func keysOf(s *state.State, ref state.Ref) []string {
 	if ref.Kind == state.KindTask {
 		t, ok := s.Task(ref.ID)
@@ -78,8 +78,8 @@ func plan(s *state.State, addresses *allocator.Allocator, now time.Time) (change
 	return changes, again
 }
 
-// place gives each task of a group a node, and has addresses given to it. Tasks
-// that no node takes are left in g.unplaced.
+// place assigns a node and allocates addresses for each task of a group. Tasks that fit on no node
+// are left in g.unplaced.
 func (c *cluster) place(g *group, free *allocator.Pass, now time.Time) (changes []*raftpb.Change) {
 	for _, t := range g.tasks {
 		h, waits := g.atHome(t, c)
@@ -87,7 +87,7 @@ func (c *cluster) place(g *group, free *allocator.Pass, now time.Time) (changes 
 			h, waits = g.choose(t, c)
 		}
 		switch {
-		case h == nil && waits != "": // for something else than room
+		case h == nil && waits != "": // not waiting for capacity
 			changes = append(changes, g.postpone(t, waits, now)...)
 			continue
 		case h == nil || waits != "":
@@ -116,8 +116,8 @@ func (c *cluster) place(g *group, free *allocator.Pass, now time.Time) (changes 
 	return changes
 }
 
-// postpone writes why a task waits, unless it says so already or said something
-// else only just now.
+// postpone records why a task is pending, unless the reason is unchanged or the previous one was
+// written too recently.
 func (g *group) postpone(t *clusterpb.Task, reason string, now time.Time) []*raftpb.Change {
 	status := t.GetStatus()
 	if status.GetState() == lifecycle.Pending {

@@ -18,9 +18,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// addNodes reads nodes as "ID[,key=value…]": mem and cpu in units, zone and
-// rack as labels, arch, control as port, gpu as an amount or, one for each, as
-// names, taint, and state down, drain or pause.
+// addNodes reads nodes as "ID[,key=value…]". The keys are mem and cpu (in units), zone and rack
+// (labels), arch, control (a port), gpu (an amount, or repeated with one name each), taint, and the
+// states down, drain and pause.
 func addNodes(t *testing.T, w *controltest.World, text string) {
 	t.Helper()
 	for f := range strings.FieldsSeq(text) {
@@ -75,7 +75,7 @@ func addTasks(t *testing.T, w *controltest.World, service, text string, spec *cl
 	addLike(t, w, service, text, &clusterpb.Task{Spec: spec, Ports: ports})
 }
 
-// addLike is addTasks for tasks with the spec, images and ports of another.
+// addLike is like addTasks, but copies the spec, images and ports from another task.
 func addLike(t *testing.T, w *controltest.World, service, text string, like *clusterpb.Task) {
 	t.Helper()
 	slot := uint32(0)
@@ -100,7 +100,8 @@ func addLike(t *testing.T, w *controltest.World, service, text string, like *clu
 	}
 }
 
-// placement tells how many tasks of a service each node has and why others wait.
+// placement returns the number of a service's tasks on each node, and the reasons why the others
+// are pending.
 func placement(w *controltest.World, service string) string {
 	counts := make(map[string]int)
 	for t := range w.State.TasksOf(service) {
@@ -124,7 +125,7 @@ func reserve(memory, cpus int64) *clusterpb.TaskSpec {
 	return &clusterpb.TaskSpec{Reservations: &clusterpb.Resources{MemoryBytes: memory, NanoCpus: cpus}}
 }
 
-// existsFor is an image that exists for one platform.
+// existsFor returns an image that is available for one platform.
 func existsFor(p *clusterpb.Platform) []*clusterpb.ResolvedImage {
 	return []*clusterpb.ResolvedImage{{Image: "web", Platforms: []*clusterpb.Platform{p}}}
 }
@@ -247,7 +248,7 @@ func TestPlacement(t *testing.T) {
 			if got := placement(w, "web"); got != tt.want {
 				t.Errorf("placed %s, want %s", got, tt.want)
 			}
-			// What a pass leaves behind needs no further pass.
+			// A second pass must change nothing.
 			if w.Turn(Controller()) {
 				t.Errorf("a second pass changed something: %s", placement(w, "web"))
 			}
@@ -277,7 +278,8 @@ func TestFailingNodeComesLast(t *testing.T) {
 	}
 }
 
-// TestReturningNodeIsAsGoodAsAny has a node come back whose tasks ended with it.
+// TestReturningNodeIsAsGoodAsAny checks that a returning node is not penalized for tasks that
+// failed when it went down.
 func TestReturningNodeIsAsGoodAsAny(t *testing.T) {
 	w := controltest.New(t)
 	addNodes(t, w, "a b")
@@ -342,7 +344,8 @@ func TestHeldTaskMayHaveWhatItsPredecessorHolds(t *testing.T) {
 	}
 }
 
-// TestHeldTaskOfOneThatEnded: what a predecessor gave back may be another's.
+// TestHeldTaskOfOneThatEnded checks that resources released by a predecessor may go to another
+// task.
 func TestHeldTaskOfOneThatEnded(t *testing.T) {
 	for name, tt := range map[string]struct {
 		spec *clusterpb.TaskSpec
@@ -370,9 +373,9 @@ func TestHeldTaskOfOneThatEnded(t *testing.T) {
 	}
 }
 
-// TestGenericResourcesAreTheTasksOwn: no two have one by the same name, and what
-// one gave back is another's. One that waits for its predecessor to stop has what
-// that one holds.
+// TestGenericResourcesAreTheTasksOwn checks that no two tasks get the same named resource and that
+// a released resource can be reassigned. A task that waits for its predecessor to stop inherits the
+// predecessor's resources.
 func TestGenericResourcesAreTheTasksOwn(t *testing.T) {
 	w := controltest.New(t)
 	addNodes(t, w, "a,gpu=u1,gpu=u2")
@@ -411,7 +414,8 @@ func TestGenericResourcesAreTheTasksOwn(t *testing.T) {
 	check("next:u1 three:u2")
 }
 
-// TestAffinityOfOnePass: what is placed first in a pass counts for what follows.
+// TestAffinityOfOnePass checks that tasks placed earlier in a pass count toward the affinities of
+// later ones.
 func TestAffinityOfOnePass(t *testing.T) {
 	w := controltest.New(t)
 	addNodes(t, w, "a b c")
@@ -439,7 +443,7 @@ func TestAddresses(t *testing.T) {
 		t.Errorf("addresses (-want +got):\n%s", diff)
 	}
 
-	// One that came free is left alone while there are others.
+	// A released address is not reused while others are available.
 	first := slices.Collect(w.State.TasksOf("web"))[0]
 	w.Apply(state.SetDesired(first.GetId(), lifecycle.Shutdown, ""))
 	w.Observe(first, lifecycle.Shutdown)

@@ -9,11 +9,11 @@ import (
 	"github.com/muster/muster/proto/constraint"
 )
 
-// seat is a node as one group sees it.
+// seat is a candidate node for one group.
 type seat struct {
 	host    *host
 	copies  int
-	pull    int // copies that affinities outweigh
+	pull    int // affinity weight, subtracted from copies
 	failing bool
 }
 
@@ -21,9 +21,8 @@ func (c *cluster) seat(g *group, h *host) *seat {
 	return &seat{host: h, copies: g.copies[h], pull: g.pull(h), failing: g.failures[h] >= c.failureLimit}
 }
 
-// standing is what seats of one branch are ordered by, the least first and what
-// counts most first: Swarm's order, where affinities outweigh copies. verdict.go has
-// the words for it.
+// standing returns the sort key of a seat within its branch, most significant field first. Lower is
+// better. This is Swarm's order, with affinities offsetting copies. verdict.go renders it as text.
 func (s *seat) standing() [3]int {
 	failing := 0
 	if s.failing {
@@ -32,14 +31,13 @@ func (s *seat) standing() [3]int {
 	return [...]int{failing, s.copies - s.pull, s.host.tasks}
 }
 
-// before compares by standing. The id settles the rest, so that all leaders would
-// choose alike.
+// before compares by standing. The node ID breaks ties, so that every leader makes the same choice.
 func (s *seat) before(o *seat) bool { //nolint:unused // by pile, which the linter does not see
 	own, other := s.standing(), o.standing()
 	return cmp.Or(slices.Compare(own[:], other[:]), cmp.Compare(s.host.node.GetId(), o.host.node.GetId())) < 0
 }
 
-// pile is a heap, the best on top.
+// pile is a heap with the best element on top.
 type pile[T interface{ before(other T) bool }] []T
 
 func (p pile[T]) Len() int           { return len(p) }
@@ -53,19 +51,19 @@ func (p *pile[T]) Pop() any {
 	return last
 }
 
-// branch is a part of the nodes that share the values of the preferences so
-// far: it holds branches for the values of the next one, or seats at the end.
-// Nodes that lack a label form a branch of their own.
+// branch groups the nodes that share the values of the preferences so far. An inner branch has a
+// child for each value of the next preference, and a leaf has seats. Nodes without the label form
+// their own branch.
 type branch struct {
 	value    string
-	copies   int // tasks of the service on all nodes below, those without a seat too
+	copies   int // tasks of the service on all nodes below, including those without a seat
 	inner    bool
 	byValue  map[string]*branch
-	children pile[*branch] // those that may have seats left
+	children pile[*branch] // children that may have seats left
 	seats    pile[*seat]
 }
 
-// arrange returns the tree in which the nodes that are admitted have a seat.
+// arrange builds the preference tree, with a seat for each admitted node.
 func (c *cluster) arrange(g *group, admit func(*host) bool) *branch {
 	keys := g.spec.GetPlacement().GetSpread()
 	tree := newBranch("", len(keys) > 0)
@@ -93,8 +91,7 @@ func (b *branch) before(o *branch) bool { //nolint:unused // likewise
 	return cmp.Or(cmp.Compare(b.copies, o.copies), cmp.Compare(b.value, o.value)) < 0
 }
 
-// add counts the copies on a node under the values that it has for keys, and puts
-// its seat there unless it has none.
+// add counts a node's copies under its values for keys, and adds its seat if it has one.
 func (b *branch) add(h *host, copies int, s *seat, keys []string) {
 	b.copies += copies
 	if !b.inner {
@@ -112,7 +109,7 @@ func (b *branch) add(h *host, copies int, s *seat, keys []string) {
 	child.add(h, copies, s, keys[1:])
 }
 
-// settle arranges what was added.
+// settle initializes the heaps after all nodes are added.
 func (b *branch) settle() {
 	for _, child := range b.byValue {
 		child.settle()
@@ -122,8 +119,8 @@ func (b *branch) settle() {
 	heap.Init(&b.seats)
 }
 
-// best returns the seat whose turn it is, or nil when none is left: that of the
-// branch with the fewest copies at each preference, among those with seats left.
+// best returns the next seat, or nil if none is left. At each preference level it takes the branch
+// with the fewest copies that still has seats.
 func (b *branch) best() *seat {
 	if !b.inner {
 		if len(b.seats) == 0 {
@@ -135,13 +132,13 @@ func (b *branch) best() *seat {
 		if s := b.children[0].best(); s != nil {
 			return s
 		}
-		heap.Pop(&b.children) // no seat comes back
+		heap.Pop(&b.children) // seats are never added back
 	}
 	return nil
 }
 
-// next returns the best node that is still admitted, or nil. Better ones lose
-// their seats.
+// next returns the best node that is still admitted, or nil. It drops better nodes that are no
+// longer admitted.
 func (b *branch) next(admit func(*host) bool) *host {
 	for s := b.best(); s != nil; s = b.best() {
 		if admit(s.host) {
@@ -152,23 +149,24 @@ func (b *branch) next(admit func(*host) bool) *host {
 	return nil
 }
 
-// drop takes the best seat away, which there must be.
+// drop removes the best seat, which must exist.
 func (b *branch) drop() {
-	b.best() // leaves the way to it on top
+	b.best() // leaves its path on top of the heaps
 	for b.inner {
 		b = b.children[0]
 	}
 	heap.Pop(&b.seats)
 }
 
-// placed tells that a task went to h, the best seat unless it was inherited.
+// placed records that a task was placed on h, which is the best seat unless the task inherited the
+// node.
 func (b *branch) placed(h *host) {
 	if s := b.best(); s != nil && s.host == h {
 		b.take()
 	}
 }
 
-// take counts a task in the best seat and the branches that lead to it.
+// take counts a task in the best seat and its parent branches.
 func (b *branch) take() {
 	b.copies++
 	if !b.inner {

@@ -21,9 +21,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Explain judges every node for one more task of a service as it is now: those with
-// tasks of it come first, then those that could take one, in their order, then the
-// others. It runs what places tasks, and has only the words of its own.
+// Explain evaluates every node for one more task of a service's current spec. Nodes that run its
+// tasks come first, then eligible nodes in placement order, then the rest. It runs the real
+// placement code and only adds the wording.
 func Explain(s *state.State, svc *clusterpb.Service, now time.Time) []*controlpb.NodeVerdict {
 	next := slot.Current(svc).Task("", slot.Slot{}, now)
 	g := newGroup(next)
@@ -74,14 +74,14 @@ func Explain(s *state.State, svc *clusterpb.Service, now time.Time) []*controlpb
 	slices.SortStableFunc(list, func(a, b *controlpb.NodeVerdict) int {
 		return cmp.Or(
 			-cmp.Compare(min(1, len(a.GetTasks())), min(1, len(b.GetTasks()))),
-			cmp.Compare(a.GetPlace()-1, b.GetPlace()-1), // without a place: the last
+			cmp.Compare(a.GetPlace()-1, b.GetPlace()-1), // unranked nodes sort last
 			cmp.Compare(a.GetHostname(), b.GetHostname()),
 		)
 	})
 	return list
 }
 
-// objections are what each filter has against a node.
+// objections returns the rejection reason of every filter that a node fails.
 func (g *group) objections(h *host) (list []string) {
 	for _, refuses := range filters() {
 		if why := refuses(g, h); why != "" {
@@ -91,7 +91,7 @@ func (g *group) objections(h *host) (list []string) {
 	return list
 }
 
-// prospects say what preemption could do about a node that has no room.
+// prospects describes what preemption could achieve on a node without capacity.
 func (p *preemption) prospects(g *group, h *host) []string {
 	if g.mismatches(h) != "" || g.lacks(h) == "" {
 		return nil
@@ -109,7 +109,7 @@ func (p *preemption) prospects(g *group, h *host) []string {
 	return nil
 }
 
-// words say of one node what a reason says of many, with the figures.
+// words renders a reason for a single node, with the actual numbers.
 func (g *group) words(why reason, h *host) string {
 	want := pod.Reservations(g.spec)
 	switch why {
@@ -155,7 +155,7 @@ func each[T any](list []T, say func(T) string) string {
 	return strings.Join(texts, "; ")
 }
 
-// unready says why a node takes no new tasks.
+// unready describes why a node accepts no new tasks.
 func unready(n *clusterpb.Node) string {
 	switch n.GetSpec().GetAvailability() {
 	case clusterpb.NodeSpec_AVAILABILITY_DRAIN:
@@ -171,7 +171,7 @@ func unready(n *clusterpb.Node) string {
 	return text
 }
 
-// unmet names the constraints that do not hold, and what the node has instead.
+// unmet lists the unsatisfied constraints with the node's actual values.
 func unmet(list []constraint.Constraint, n *clusterpb.Node) string {
 	list = slices.DeleteFunc(slices.Clone(list), func(c constraint.Constraint) bool { return c.Match(n) })
 	return each(list, func(c constraint.Constraint) string {
@@ -179,7 +179,7 @@ func unmet(list []constraint.Constraint, n *clusterpb.Node) string {
 	})
 }
 
-// compare says what puts a seat after the first one.
+// compare describes why a seat ranks below the first one.
 func (g *group) compare(s, first *seat) string {
 	if s == first {
 		return "takes the next task"

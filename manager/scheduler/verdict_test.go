@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// explained is what is told of web, a node a line: "NODE TASKS PLACE: WHY".
+// explained returns the result of Explain for web, one line per node: "NODE TASKS PLACE: WHY".
 func explained(w *controltest.World) (lines []string) {
 	for _, v := range Explain(w.State, w.Service("web"), w.Now) {
 		lines = append(lines, fmt.Sprintf("%s %d %d: %s", v.GetHostname(), len(v.GetTasks()), v.GetPlace(), strings.Join(v.GetWhy(), "; ")))
@@ -88,8 +88,8 @@ func TestExplain(t *testing.T) {
 	}
 }
 
-// TestWhatIsExplainedHappens: the node that is said to take the next task gets it,
-// again and again until none can.
+// TestWhatIsExplainedHappens checks that the node ranked first by Explain gets the next task, until
+// no node fits.
 func TestWhatIsExplainedHappens(t *testing.T) {
 	w := controltest.New(t)
 	addNodes(t, w, "a,zone=x,mem=40 b,zone=x,mem=20 c,zone=y,mem=30 d,mem=10 e,down")

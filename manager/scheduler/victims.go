@@ -14,9 +14,9 @@ type candidate struct {
 	priority int32
 }
 
-// candidatesOn returns the tasks on a node with a priority up to ceiling, in the
-// order in which they are given up: the lowest priority first, then those that do
-// not serve, then the newest, which have the least work to lose.
+// candidatesOn returns the tasks on a node with a priority up to ceiling, in eviction order: lowest
+// priority first, then tasks that are not serving, then the newest, which have the least work to
+// lose.
 func (p *preemption) candidatesOn(h *host, ceiling int32) (tasks []*clusterpb.Task) {
 	all, known := p.candidates[h]
 	if !known {
@@ -38,22 +38,22 @@ func (p *preemption) candidatesOn(h *host, ceiling int32) (tasks []*clusterpb.Ta
 	return tasks
 }
 
-// victims returns the tasks, with a priority up to ceiling and within their
-// budgets, that must stop for a task of the group to fit on a node. There are none
-// if those that are stopping already free enough; ok is false if nothing does.
+// victims returns the tasks that must stop for a task of the group to fit on a node. It considers
+// tasks with a priority up to ceiling and within their budgets. The list is empty if the tasks
+// already stopping free enough. ok is false if no choice does.
 func (p *preemption) victims(g *group, h *host, ceiling int32) (victims []*clusterpb.Task, ok bool) {
 	return inTheWay(g, h, p.affordable(p.candidatesOn(h, ceiling)))
 }
 
-// fits reports whether preemption up to a priority makes room on a node.
+// fits reports whether preemption up to a priority frees enough capacity on a node.
 func (p *preemption) fits(g *group, h *host, ceiling int32) bool {
 	_, ok := p.victims(g, h, ceiling)
 	return ok
 }
 
-// inTheWay returns which of the tasks must go for a task of the group to fit. As
-// kube-scheduler does, it takes them all away and puts back each one that leaves
-// room, the last first.
+// inTheWay returns which of the tasks must stop for a task of the group to fit. Like
+// kube-scheduler, it removes them all and then, in reverse order, restores each task that leaves
+// enough capacity.
 func inTheWay(g *group, h *host, tasks []*clusterpb.Task) (victims []*clusterpb.Task, ok bool) {
 	defer h.without(h.stopping)()
 	restore := h.without(tasks)

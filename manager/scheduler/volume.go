@@ -16,12 +16,12 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// preferenceWeight is the pull of each step in a volume's preferred topologies. It is more
-// than any affinity has: a volume stays where it is first made.
+// preferenceWeight is the weight of each rank in a volume's preferred topologies. It exceeds any
+// affinity, because a volume stays where it is first created.
 const preferenceWeight = 1_000_000
 
-// withTopology returns those volumes of a task that say where they may or should be, and
-// their names as one text. Tasks are alike only if these are the same.
+// withTopology returns the task's volumes that have a required or preferred topology, and their
+// names joined as a key. Only tasks with the same key can be grouped.
 func withTopology(s *state.State, t *clusterpb.Task) (list []*clusterpb.Volume, key string) {
 	var names []string
 	for _, name := range spec.VolumesOf(t, nil) {
@@ -32,7 +32,7 @@ func withTopology(s *state.State, t *clusterpb.Task) (list []*clusterpb.Volume, 
 	return list, strings.Join(names, " ")
 }
 
-// topology: the node is where the task's volumes can be used.
+// topology checks that the task's volumes are accessible from the node.
 func topology(g *group, h *host) reason {
 	for _, v := range g.volumes {
 		if !volume.Accessible(v, h.node) {
@@ -48,8 +48,8 @@ type volumeUse struct {
 	host *host
 }
 
-// volumeUses says which tasks have each volume, those placed in this pass included. The
-// others are looked for on the first question, which most passes never ask.
+// volumeUses indexes tasks by volume, including those placed in this pass. The index is built on
+// first use, because most passes never need it.
 type volumeUses struct {
 	state  *state.State
 	hosts  map[string]*host
@@ -95,16 +95,16 @@ func (u *volumeUses) lastBy(serviceID, name string) *clusterpb.Task {
 	return last[name]
 }
 
-// handsOver reports whether next inherits a volume on a node's disk from the task: there it
-// does not start before that has ended. A file server's volume has to be free first, or
-// next could start elsewhere while the task runs on, cut off from the managers.
+// handsOver reports whether next inherits a node-local volume from the task. On that node, next
+// does not start until the task has exited. A volume on a file server must be free first. Otherwise
+// next could start elsewhere while the task keeps running, partitioned from the managers.
 func (u volumeUse) handsOver(name string, next *clusterpb.Task) bool {
 	held := volume.On(u.host.node, name)
 	return next.GetHold() && next.GetPredecessor() == u.task.GetId() && held != nil && !volume.IsExternal(held.GetSpec())
 }
 
-// denial returns why a task cannot have a volume on any node now, or "". on is the node of
-// a global task, else nil.
+// denial returns the reason why a task currently cannot use a volume on any node, or "". on is the
+// node of a global task, else nil.
 func (c *cluster) denial(t *clusterpb.Task, on *clusterpb.Node, v *clusterpb.Volume) string {
 	name, sharing := v.GetId(), v.GetPolicy().GetSharing()
 	if v.GetRemoved() {

@@ -9,9 +9,9 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// unstoppedWriter returns why a task with writable storage cannot go to a node yet, or "".
-// A worker delays it only for tasks that were asked to stop, and the orchestrator may not
-// have asked the tasks of a removed service yet.
+// unstoppedWriter returns the reason why a task with writable storage cannot be placed on a node
+// yet, or "". A worker delays such a task only for tasks that are being stopped, and the
+// orchestrator may not have begun to stop the tasks of a removed service.
 func (c *cluster) unstoppedWriter(t *clusterpb.Task, h *host) string {
 	if !writesStorage(t) {
 		return ""

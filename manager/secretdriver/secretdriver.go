@@ -1,5 +1,5 @@
-// Package secretdriver gets secrets that are kept outside the cluster, from plugins
-// that speak Docker's secret provider protocol: JSON over HTTP on a unix socket
+// Package secretdriver fetches externally stored secrets from plugins that implement Docker's
+// secret provider protocol: JSON over HTTP on a unix socket
 // (github.com/docker/go-plugins-helpers/secrets).
 package secretdriver
 
@@ -26,16 +26,15 @@ import (
 )
 
 const (
-	// maxError bounds what is passed on of a plugin's error, in bytes.
+	// maxError limits the length of a forwarded plugin error, in bytes.
 	maxError = 512
-	// maxCalls and maxCallsOfNode bound the calls under way, so that no node can keep
-	// the plugins from answering for others.
+	// maxCalls and maxCallsOfNode limit concurrent calls, so that one node cannot starve the others.
 	maxCalls, maxCallsOfNode = 64, 8
-	// startPatience is how long a plugin that restarts may be away.
+	// startPatience is how long to retry connecting to a restarting plugin.
 	startPatience = 5 * time.Second
 )
 
-// Drivers are the plugins of this machine.
+// Drivers are the secret plugins on this host.
 type Drivers struct {
 	dir   string
 	calls *quota.Quota
@@ -44,7 +43,7 @@ type Drivers struct {
 // In returns the drivers that listen in a directory, each on NAME.sock.
 func In(dir string) Drivers { return Drivers{dir, quota.New(maxCalls, maxCallsOfNode)} }
 
-// request tells a plugin which secret is wanted, and for whom.
+// request identifies the requested secret and its consumer.
 type request struct {
 	SecretName                              string
 	SecretLabels                            map[string]string
@@ -60,9 +59,8 @@ type response struct {
 	Err   string
 }
 
-// Get asks the secret's driver for the content that a task of a service is to have.
-// Any failure of the driver is FailedPrecondition, which rejects the task;
-// Unavailable means that too many calls are under way.
+// Get requests a secret's value for a task from the secret's driver. Any driver failure is
+// FailedPrecondition, which rejects the task. Unavailable means that too many calls are in flight.
 func (d Drivers) Get(ctx context.Context, secret *clusterpb.FileSpec, svc *clusterpb.Service, t *clusterpb.Task) ([]byte, error) {
 	release, ok := d.calls.Take(t.GetNodeId())
 	if !ok {
@@ -107,11 +105,11 @@ func ask(ctx context.Context, socket string, r request) ([]byte, error) {
 	return read(resp)
 }
 
-// read never quotes the body, which may hold the secret.
+// read decodes a plugin response. Errors never quote the body, which may contain the secret.
 func read(resp *http.Response) ([]byte, error) {
 	most := file.MaxSize(file.Secret)
 	var r response
-	err := json.NewDecoder(io.LimitReader(resp.Body, 2*int64(most))).Decode(&r) // base64 takes a third more
+	err := json.NewDecoder(io.LimitReader(resp.Body, 2*int64(most))).Decode(&r) // base64 adds a third
 	switch {
 	case r.Err != "":
 		return nil, errors.New(r.Err)

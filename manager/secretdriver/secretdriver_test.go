@@ -32,7 +32,7 @@ func TestNodeHasItsShareOfCalls(t *testing.T) {
 	})
 }
 
-// A real plugin is asked in integration/nodes/stories.
+// integration/nodes/stories tests against a real plugin.
 func TestAnswers(t *testing.T) {
 	const unusable = "its answer is not JSON with a Value of 1 byte to 500 KiB"
 	for _, tt := range []struct {

@@ -1,6 +1,6 @@
-// Package stacks finishes what a prune or the removal of a stack began: it removes
-// networks, files and volumes once the tasks that had them have stopped. What is left to
-// do is in the stack's record, so a new leader goes on with it.
+// Package stacks completes a stack prune or removal. It removes networks, secrets, configs and
+// volumes once the tasks that used them have stopped. The pending work is stored in the stack's
+// record, so a new leader resumes it.
 package stacks
 
 import (
@@ -28,8 +28,8 @@ func Controller() *control.Controller {
 	}
 }
 
-// keysOf: an object that is gone may have been the last of any stack. Other changes only
-// concern the stacks that wait for something, which are usually none.
+// keysOf returns all stacks for a deleted object, which may have been the last one of any stack.
+// Other changes only affect stacks with pending removals, and usually there are none.
 func keysOf(s *state.State, ref state.Ref) []string {
 	exists := true
 	switch ref.Kind {

@@ -19,16 +19,16 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// askTimeout bounds asking one manager, which starts its installed program to answer.
+// askTimeout limits the query to one manager, which runs its installed binary to respond.
 const askTimeout = 20 * time.Second
 
-// Store is what the server needs of the replicated state.
+// Store is the part of the replicated store that the server uses.
 type Store interface {
 	State() *state.State
 	Propose(ctx context.Context, changes ...*raftpb.Change) error
 }
 
-// Ask returns what a node says about its program.
+// Ask queries a node for information about its binary.
 type Ask func(context.Context, *clusterpb.Node) (*upgradepb.GetProgramResponse, error)
 
 // AskOver returns an Ask that calls the node's control port.
@@ -53,8 +53,8 @@ type Server struct {
 	Ask   Ask
 }
 
-// FinalizeUpgrade asks the managers themselves: one that is down may have been downgraded
-// since it last described itself.
+// FinalizeUpgrade raises the state format after querying each manager directly. A manager that is
+// down may have been downgraded since it last reported its description.
 func (s *Server) FinalizeUpgrade(ctx context.Context, r *upgradepb.FinalizeUpgradeRequest) (*upgradepb.FinalizeUpgradeResponse, error) {
 	st := s.Store.State()
 	resp := &upgradepb.FinalizeUpgradeResponse{OldFormat: format.Of(st.Cluster()), NewFormat: format.Newest}
@@ -78,8 +78,8 @@ func (s *Server) FinalizeUpgrade(ctx context.Context, r *upgradepb.FinalizeUpgra
 	return resp, s.Store.Propose(ctx, state.RaiseFormat(format.Newest, readers))
 }
 
-// checkReader says why a manager that answered so would not read the newest format, now
-// or after its next restart. The text continues a sentence about it.
+// checkReader returns an error if a manager's response shows that it cannot read the newest format,
+// now or after its next restart. The text continues a sentence about the manager.
 func checkReader(p *upgradepb.GetProgramResponse, err error) error {
 	switch {
 	case err != nil && !call.IsUnknownMethod(err):

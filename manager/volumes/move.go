@@ -10,7 +10,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// move is one that is under way, with what its next phase depends on.
+// move is a volume move in progress, with the state that its next phase depends on.
 type move struct {
 	*clusterpb.VolumeMove
 
@@ -26,8 +26,8 @@ func newMove(s *state.State, volumes []*clusterpb.Volume, tasks func() map[strin
 	return m
 }
 
-// failure returns why the move is given up, or "". Once the target may have installed its
-// copy, going back would leave two volumes unless the target is gone for good.
+// failure returns the reason to abort the move, or "". Once the target may have installed its copy,
+// a rollback would leave two volumes unless the target is permanently gone.
 func (m move) failure(now time.Time) string {
 	switch left, bounded := m.downtimeLeft(now); {
 	case m.target == nil:
@@ -53,13 +53,13 @@ func (m move) failure(now time.Time) string {
 	return ""
 }
 
-// downtimeLeft returns how much longer tasks may be stopped, in the phases that bound it.
+// downtimeLeft returns how much longer tasks may stay stopped, in the phases that limit downtime.
 func (m move) downtimeLeft(now time.Time) (left time.Duration, bounded bool) {
 	deadline := m.GetStoppedAt().AsTime().Add(m.GetMaxDowntime().AsDuration())
 	return deadline.Sub(now), volume.Frozen(m.VolumeMove) && volume.Reversible(m.VolumeMove)
 }
 
-// waitsFor reports whether the work of the present phase is still to be done for a volume.
+// waitsFor reports whether the current phase is unfinished for a volume.
 func (m move) waitsFor(v *clusterpb.Volume) bool {
 	unfinished := volume.Transfer(v, m.target).GetFinished() < m.GetPhase()
 	switch m.GetPhase() {

@@ -1,6 +1,6 @@
-// Package volumes takes moves of volumes from phase to phase, and stops the tasks whose
-// volume is moved, drained or superseded. Their successors are made as for any task that was
-// stopped, and wait in the scheduler until the volume is available. See DESIGN.md.
+// Package volumes advances volume moves through their phases and stops tasks whose volume is moved,
+// drained or superseded. Their replacements are created as for any stopped task and wait in the
+// scheduler until the volume is available. See DESIGN.md.
 package volumes
 
 import (
@@ -33,7 +33,7 @@ func Controller() *control.Controller {
 	}
 }
 
-// keysOf leaves out tasks without volumes, which is most of what changes.
+// keysOf ignores tasks without volumes, which account for most changes.
 func keysOf(s *state.State, ref state.Ref) []string {
 	if ref.Kind == state.KindTask {
 		t, ok := s.Task(ref.ID)

@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// holds is a node's report: volumes by name, and transfers of the move "m".
+// holds returns a node's volume report: the named volumes and the transfers of move "m".
 func holds(node, names string, transfers map[string]*clusterpb.VolumeTransfer) *raftpb.Change {
 	list := new(raftpb.NodeVolumes)
 	for name := range strings.FieldsSeq(names) {
@@ -26,7 +26,7 @@ func holds(node, names string, transfers map[string]*clusterpb.VolumeTransfer) *
 	return state.ObserveNode(&raftpb.ObserveNode{Id: node, Volumes: list})
 }
 
-// TestPhases: what becomes of a move of x and y from a to b.
+// TestPhases checks the phase transitions of a move of volumes x and y from node a to node b.
 func TestPhases(t *testing.T) {
 	type (
 		phase = clusterpb.VolumeMove_Phase

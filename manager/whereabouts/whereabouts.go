@@ -1,7 +1,7 @@
-// Package whereabouts finds out at which addresses nodes are. Tasks call the machine of
-// another node by the tunnel to it, so one that merely says that it has an address would
-// get what is for somebody else. The leader looks instead: it connects to the node's
-// control port at that address, where the node has to show its certificate.
+// Package whereabouts verifies node addresses. Tasks reach another node's host through the tunnel
+// to that node, so a node that falsely claims an address would receive traffic meant for another
+// host. The leader therefore connects to the node's control port at each address, where the node
+// must present its certificate.
 package whereabouts
 
 import (
@@ -24,50 +24,50 @@ import (
 )
 
 const (
-	// timeout bounds how long a node may take to answer at an address.
+	// timeout limits how long a node may take to respond at an address.
 	timeout = 3 * time.Second
-	// period is how often the leader looks again: an address may be another
-	// machine's by now, though the node goes on to name it.
+	// period is the interval between verifications. An address may have moved to another host while
+	// the node still reports it.
 	period = 10 * time.Minute
-	// minRetry is how soon it does where a node was not found at all that it names;
-	// the pauses double up to period.
+	// minRetry is the initial backoff when a reported address could not be verified. It doubles up to
+	// period.
 	minRetry = time.Second
-	// atOnce is how many nodes are looked for at a time.
+	// atOnce is the number of nodes verified concurrently.
 	atOnce = 16
 )
 
-// Store is what this needs of the replicated store.
+// Store is the part of the replicated store that this package uses.
 type Store interface {
 	State() *state.State
 	SubscribeTo(match func(state.Ref) bool) *raftstore.Subscription
 	Propose(ctx context.Context, changes ...*raftpb.Change) error
 }
 
-// Config is what Run needs. All fields are required.
+// Config configures Run. All fields are required.
 type Config struct {
 	Store Store
-	// Node opens a connection to the control port of the node of an id. It must not
-	// wait for it to be up.
+	// Node opens a connection to the control port of the node with the given ID. It must not wait for
+	// the connection to be established.
 	Node func(id, addr string) (*grpc.ClientConn, error)
 	Log  *slog.Logger
 }
 
-// visit is what is known of a node since it was looked for.
+// visit is the verification state of a node.
 type visit struct {
-	named    []string // where it said it was
+	named    []string // addresses that the node reported
 	instance string   // of its daemon
 	going    bool
 	pause    time.Duration
 	next     time.Time
 }
 
-// found is what came of a visit.
+// found is the result of a verification.
 type found struct {
 	id    string
 	addrs []string
 }
 
-// Run looks for the nodes until ctx is done, which is how leadership ends.
+// Run verifies node addresses until ctx is done, which happens when leadership is lost.
 func Run(ctx context.Context, cfg Config) error {
 	sub := cfg.Store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindNode })
 	defer sub.Close()
@@ -96,8 +96,8 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 }
 
-// next returns the nodes to visit now, and how long until there may be more. It notes
-// that they are visited.
+// next returns the nodes to verify now and the delay until more may be due. It marks the returned
+// nodes as in progress.
 func next(st *state.State, visits map[string]*visit, now time.Time) (due []*clusterpb.Node, wait time.Duration) {
 	busy := 0
 	for id, v := range visits {
@@ -134,7 +134,7 @@ func next(st *state.State, visits map[string]*visit, now time.Time) (due []*clus
 	return due, wait
 }
 
-// Named returns the addresses at which a node says it is, in order.
+// Named returns the addresses that a node reports, sorted.
 func Named(d *clusterpb.NodeDescription) (addrs []string) {
 	for _, text := range append([]string{d.GetDataAddr()}, d.GetAddresses()...) {
 		if a, err := netip.ParseAddr(text); err == nil {
@@ -145,7 +145,7 @@ func Named(d *clusterpb.NodeDescription) (addrs []string) {
 	return slices.Compact(addrs)
 }
 
-// visit returns at which of the addresses that the node names it is.
+// visit returns the reported addresses at which the node is reachable.
 func (c Config) visit(ctx context.Context, n *clusterpb.Node) (at []string) {
 	_, port, err := net.SplitHostPort(n.GetDescription().GetControlAddr())
 	if err != nil {
@@ -168,7 +168,7 @@ func (c Config) visit(ctx context.Context, n *clusterpb.Node) (at []string) {
 	return at
 }
 
-// answers reports whether the node of that id does.
+// answers reports whether the node with that ID accepts a connection at addr.
 func (c Config) answers(ctx context.Context, id, addr string) bool {
 	conn, err := c.Node(id, addr)
 	if err != nil {
@@ -187,7 +187,7 @@ func (c Config) answers(ctx context.Context, id, addr string) bool {
 	}
 }
 
-// note writes down where a node was found, and when to look again.
+// note stores a node's verified addresses and schedules the next verification.
 func (c Config) note(ctx context.Context, v *visit, f found) {
 	v.going = false
 	v.pause = min(max(2*v.pause, minRetry), period)

@@ -21,7 +21,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// machines are which node answers at which control port, and with its own certificate.
+// machines records which node serves each control address with its own certificate.
 type machines struct {
 	*controltest.Store
 
@@ -29,7 +29,7 @@ type machines struct {
 	at   sync.Map // address → id of the node
 }
 
-// run looks for nodes in a bubble, with the nodes n1 and n2.
+// run runs address verification in a synctest bubble with nodes n1 and n2.
 func run(t *testing.T, at map[string]string, f func(*machines)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -53,7 +53,7 @@ func run(t *testing.T, at map[string]string, f func(*machines)) {
 	})
 }
 
-// node connects to an address where only a node of that id is let in.
+// node connects to addr. The connection fails unless the node there has the given ID.
 func (m *machines) node(id, addr string) (*grpc.ClientConn, error) {
 	return grpc.NewClient("passthrough:"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
@@ -87,8 +87,8 @@ func (m *machines) expect(t *testing.T, id string, want ...string) {
 	}
 }
 
-// TestNodeIsWhereItAnswers: a node that says it has the address of another, or of a
-// machine outside, does not have it.
+// TestNodeIsWhereItAnswers checks that a node cannot claim the address of another node or of an
+// external host.
 func TestNodeIsWhereItAnswers(t *testing.T) {
 	run(t, map[string]string{"192.0.2.1:2377": "n1", "[2001:db8::1]:2377": "n1", "192.0.2.2:2377": "n2"}, func(m *machines) {
 		m.says(t, "n1", "192.0.2.1", "2001:db8::1", "192.0.2.2", "203.0.113.9")
@@ -97,7 +97,7 @@ func TestNodeIsWhereItAnswers(t *testing.T) {
 		m.expect(t, "n1", "192.0.2.1", "2001:db8::1")
 		m.expect(t, "n2", "192.0.2.2")
 
-		// An address moves, as keepalived does it.
+		// An address moves, as with keepalived.
 		m.at.Store("192.0.2.100:2377", "n2")
 		m.says(t, "n2", "192.0.2.2", "192.0.2.100")
 		synctest.Wait()
@@ -105,7 +105,8 @@ func TestNodeIsWhereItAnswers(t *testing.T) {
 	})
 }
 
-// TestNodeIsLookedForAgain: soon where it was not found, and in the end where it was.
+// TestNodeIsLookedForAgain checks that a failed address is retried soon and a verified address is
+// eventually rechecked.
 func TestNodeIsLookedForAgain(t *testing.T) {
 	run(t, map[string]string{}, func(m *machines) {
 		m.says(t, "n1", "192.0.2.1")
@@ -114,7 +115,7 @@ func TestNodeIsLookedForAgain(t *testing.T) {
 		m.at.Store("192.0.2.1:2377", "n1")
 		time.Sleep(minRetry)
 		m.expect(t, "n1", "192.0.2.1")
-		m.at.Delete("192.0.2.1:2377") // another machine's by now, though the node goes on to say so
+		m.at.Delete("192.0.2.1:2377") // reassigned, but the node still reports it
 		time.Sleep(period + timeout)
 		m.expect(t, "n1")
 	})

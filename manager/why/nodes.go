@@ -20,26 +20,26 @@ import (
 )
 
 const (
-	// reachTimeout bounds connecting to a node.
+	// reachTimeout limits connecting to a node.
 	reachTimeout = 3 * time.Second
-	// examineTimeout bounds the call, which the node itself ends after 10 s.
+	// examineTimeout limits the call. The node applies its own timeout of 10 s.
 	examineTimeout = 12 * time.Second
 )
 
-// Nodes is how this node asks itself and others.
+// Nodes queries the local node and remote nodes.
 type Nodes struct {
 	// Self is the id of this node, and Local examines it.
 	Self  string
 	Local whypb.ExamineServiceServer
 	// Client prepares a connection to the control port of a node.
 	Client func(nodeID, addr string) (*grpc.ClientConn, error)
-	// Dial opens a bare connection to HOST:PORT.
+	// Dial opens a raw connection to HOST:PORT.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
-	// Credentials returns this node's.
+	// Credentials returns this node's credentials.
 	Credentials func() *mtls.Credentials
 }
 
-// ask has a node examine itself.
+// ask requests a self-diagnosis from a node.
 func (n Nodes) ask(ctx context.Context, nodeID, addr string, question *whypb.ExamineRequest) judge.Report {
 	if nodeID != n.Self {
 		if failure := n.reach(ctx, mtls.Peer{NodeID: nodeID}, addr); failure != nil {
@@ -68,8 +68,8 @@ func (n Nodes) examine(ctx context.Context, nodeID, addr string, question *whypb
 	return whypb.NewExamineServiceClient(conn).Examine(ctx, question)
 }
 
-// reach connects to a control port by hand and returns why that fails, or nil. gRPC
-// reports all these failures alike, as text.
+// reach connects to a control port without gRPC and returns the cause of a failure, or nil. gRPC
+// reports all these failures only as text.
 func (n Nodes) reach(ctx context.Context, peer mtls.Peer, addr string) *whypb.Finding {
 	if addr == "" {
 		return findingf(whypb.Cause_CAUSE_NODE_UNREACHABLE, "it has joined, but never connected")
@@ -86,7 +86,7 @@ func (n Nodes) reach(ctx context.Context, peer mtls.Peer, addr string) *whypb.Fi
 	return explain(addr, shown, err, time.Now())
 }
 
-// handshake also returns the certificate that the peer showed, if it came to that.
+// handshake performs a TLS handshake and returns the peer's certificate, if it presented one.
 func (n Nodes) handshake(ctx context.Context, peer mtls.Peer, addr string) (shown *x509.Certificate, err error) {
 	conn, err := n.Dial(ctx, addr)
 	if err != nil {
@@ -95,8 +95,8 @@ func (n Nodes) handshake(ctx context.Context, peer mtls.Peer, addr string) (show
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	secure := tls.Client(conn, mtls.ClientTLS(n.Credentials, peer, listen.ProtocolGRPC))
-	// In TLS 1.3 only the first read shows whether the peer took our certificate. An
-	// HTTP/2 server sends its settings unasked.
+	// In TLS 1.3 only the first read shows whether the peer accepted our certificate. An HTTP/2
+	// server sends its settings without waiting for a request.
 	_, err = secure.Read(make([]byte, 1))
 	if chain := secure.ConnectionState().PeerCertificates; len(chain) > 0 {
 		shown = chain[0]

@@ -1,5 +1,5 @@
-// Package why answers why a service, a task or a node does not work. It gathers the
-// evidence, each wait bounded, and leaves the conclusion to package judge.
+// Package why diagnoses why a service, task or node does not work. It gathers the evidence, with a
+// timeout on every wait, and package judge determines the cause.
 package why
 
 import (
@@ -19,17 +19,17 @@ import (
 )
 
 const (
-	// self names the node that answers.
+	// self is the alias for the node that serves the request.
 	self = "self"
-	// electionTimeout is how long managers may be without a leader before that is
-	// the answer. An election takes about a second.
+	// electionTimeout is how long to wait for a leader before reporting that there is none. An
+	// election takes about a second.
 	electionTimeout = 4 * time.Second
-	// leaderTimeout bounds one call to the leader, which may just have died.
+	// leaderTimeout limits one call to the leader, which may just have died.
 	leaderTimeout = 2 * time.Second
 	pollPeriod    = 50 * time.Millisecond
 )
 
-// Manager answers on a manager, whether it leads or not.
+// Manager serves WhyService on a manager, leader or not.
 type Manager struct {
 	whypb.UnimplementedWhyServiceServer
 
@@ -37,14 +37,14 @@ type Manager struct {
 	Nodes Nodes
 }
 
-// Why examines the nodes that matter and names the cause.
+// Why examines the relevant nodes and returns the cause.
 func (m *Manager) Why(ctx context.Context, r *whypb.WhyRequest) (*whypb.WhyResponse, error) {
 	st, e, err := m.begin(ctx)
 	if err != nil {
 		return nil, err
 	}
 	c, err := m.open(st, r)
-	if errdefs.IsNotFound(err) && e.Leader == "" { // it may well exist
+	if errdefs.IsNotFound(err) && e.Leader == "" { // the object may still exist
 		c, err = judge.Cluster(st, time.Now()), nil
 	}
 	if err != nil {
@@ -73,7 +73,7 @@ func (m *Manager) Survey(ctx context.Context) (*state.State, judge.Evidence, err
 	return st, e, ctx.Err()
 }
 
-// begin returns what this manager knows without examining anybody.
+// begin returns this manager's state and evidence, before any node is examined.
 func (m *Manager) begin(ctx context.Context) (*state.State, judge.Evidence, error) {
 	m.catchUp(ctx)
 	e := judge.Evidence{Self: m.Nodes.Self}
@@ -87,7 +87,7 @@ func (m *Manager) begin(ctx context.Context) (*state.State, judge.Evidence, erro
 	return st, e, err
 }
 
-// askAll asks nodes, by id, all at once.
+// askAll queries the nodes, keyed by ID, concurrently.
 func (m *Manager) askAll(ctx context.Context, st *state.State, questions map[string]*whypb.ExamineRequest) map[string]judge.Report {
 	reports := make(map[string]judge.Report)
 	var (
@@ -106,9 +106,9 @@ func (m *Manager) askAll(ctx context.Context, st *state.State, questions map[str
 	return reports
 }
 
-// catchUp waits for a leader, and until this manager has applied all that the leader
-// had, so that the answer includes what the user has just done. It gives up silently:
-// an answer from an old state is better than none.
+// catchUp waits until there is a leader and this manager has applied the leader's index, so that
+// the response reflects the user's latest change. It gives up silently, because a response from
+// stale state is better than none.
 func (m *Manager) catchUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, electionTimeout)
 	defer cancel()
@@ -129,8 +129,8 @@ func (m *Manager) catchUp(ctx context.Context) {
 	}
 }
 
-// state is what this manager knows. One that was started without a quorum has applied
-// nothing of its log, and goes by its disk.
+// state returns this manager's state. A manager that started without a quorum has not applied its
+// log, so the state is read from disk.
 func (m *Manager) state() (*state.State, error) {
 	if st := m.Store.State(); st.Cluster() != nil {
 		return st, nil
@@ -138,7 +138,7 @@ func (m *Manager) state() (*state.State, error) {
 	return raftstore.Recorded(m.Store)
 }
 
-// addrOf returns the control address of a node. Raft knows those of managers best.
+// addrOf returns the control address of a node. For managers it prefers the raft member address.
 func (m *Manager) addrOf(st *state.State, nodeID string) string {
 	for _, member := range m.Store.Members() {
 		if member.ID == nodeID {

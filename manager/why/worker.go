@@ -14,19 +14,19 @@ import (
 	whypb "github.com/muster/muster/proto/why/v1"
 )
 
-// Worker answers on a node that has no state, about that node. It is for whoever has
-// logged in to a node that the managers do not reach.
+// Worker serves WhyService on a node without cluster state and diagnoses only that node. It is for
+// a user logged in to a node that the managers cannot reach.
 type Worker struct {
 	whypb.UnimplementedWhyServiceServer
 
-	// Name is the node's.
+	// Name is the node's name.
 	Name  string
 	Nodes Nodes
 	// Managers returns the control addresses of the managers.
 	Managers func() []string
 }
 
-// Why examines this node and its connections to the managers. Any other question is a
+// Why examines this node and its connections to the managers. Any other request fails with
 // FailedPrecondition.
 func (w *Worker) Why(ctx context.Context, r *whypb.WhyRequest) (*whypb.WhyResponse, error) {
 	addrs := w.Managers()

@@ -1,3 +1,3 @@
-// Package ipam chooses subnets for networks and, of a network, addresses: pure
-// arithmetic on prefixes.
+// Package ipam chooses subnets for networks and addresses within a network. It is pure arithmetic
+// on prefixes.
 package ipam

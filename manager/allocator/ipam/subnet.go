@@ -11,13 +11,12 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// FreeSubnet returns the first free subnet of the pools, which are tried in
-// their order: the lowest that overlaps neither taken, the subnets of the
-// cluster's networks, nor avoid, what its machines use by themselves.
+// FreeSubnet tries the pools in order and returns the lowest subnet that overlaps neither taken,
+// the subnets of the cluster's networks, nor avoid, the host networks of its nodes.
 //
-// Errors: errdefs.ErrInvalidArgument for a pool that no subnet of its length fits
-// into, errdefs.ErrResourceExhausted when nothing is free; that one names the
-// pools and how much is in the way.
+// It returns errdefs.ErrInvalidArgument if a pool cannot hold a subnet of its configured length. It
+// returns errdefs.ErrResourceExhausted if no subnet is free; that error names the pools and counts
+// the conflicting prefixes.
 func FreeSubnet(pools []*clusterpb.AddrPool, taken, avoid []netip.Prefix) (netip.Prefix, error) {
 	used := slices.Concat(taken, avoid)
 	var all []netip.Prefix
@@ -37,12 +36,11 @@ func FreeSubnet(pools []*clusterpb.AddrPool, taken, avoid []netip.Prefix) (netip
 		describe(pools), countWithin(all, taken), countWithin(all, avoid), errdefs.ErrResourceExhausted)
 }
 
-// ingressBits is the size of the network of published ports: 65,533 tasks.
+// ingressBits is the prefix length of the ingress network, enough for 65,533 tasks.
 const ingressBits = 16
 
-// ForIngress returns the pools, of IPv4, with the size that the network of published
-// ports has in each. Every task is in it, so it is larger than others, but leaves them
-// half of the pool.
+// ForIngress returns the IPv4 pools, each with the subnet size for the ingress network. Every task
+// is in that network, so it is larger than other networks, but it leaves them half of the pool.
 func ForIngress(pools []*clusterpb.AddrPool) (sized []*clusterpb.AddrPool) {
 	for _, p := range pools {
 		bits := uint32(ingressBits)
@@ -54,18 +52,18 @@ func ForIngress(pools []*clusterpb.AddrPool) (sized []*clusterpb.AddrPool) {
 	return sized
 }
 
-// cut returns the lowest subnet of pool that overlaps none of used, or the zero
-// Prefix. used is sorted by its first addresses, so one look at each is enough.
+// cut returns the lowest subnet of pool that overlaps none of used, or the zero Prefix. used is
+// sorted by first address, so one pass is enough.
 func cut(pool netip.Prefix, bits int, used []netip.Prefix) netip.Prefix {
 	candidate := netip.PrefixFrom(pool.Addr(), bits)
 	for _, u := range used {
 		if !u.Overlaps(candidate) {
 			if candidate.Addr().Less(u.Addr()) {
-				break // and so are all that follow
+				break // all remaining prefixes are higher too
 			}
 			continue
 		}
-		// Go on behind whichever of the two ends later.
+		// Continue after whichever of the two ends later.
 		behind := candidate
 		if u.Bits() < candidate.Bits() {
 			behind = u
@@ -79,7 +77,7 @@ func cut(pool netip.Prefix, bits int, used []netip.Prefix) netip.Prefix {
 	return candidate
 }
 
-// within returns those that overlap pool, by their first addresses.
+// within returns the prefixes that overlap pool, sorted by first address.
 func within(pool netip.Prefix, list []netip.Prefix) (in []netip.Prefix) {
 	for _, p := range list {
 		if p.Overlaps(pool) {
@@ -90,7 +88,7 @@ func within(pool netip.Prefix, list []netip.Prefix) (in []netip.Prefix) {
 	return in
 }
 
-// countWithin says how many of list overlap one of the pools.
+// countWithin returns how many prefixes in list overlap one of the pools.
 func countWithin(pools, list []netip.Prefix) (n int) {
 	for _, p := range list {
 		if slices.ContainsFunc(pools, p.Overlaps) {

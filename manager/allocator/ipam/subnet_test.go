@@ -26,7 +26,7 @@ func pools(bits uint32, list string) (all []*clusterpb.AddrPool) {
 	return all
 }
 
-// offset returns the n-th address behind an IPv4 address.
+// offset returns the nth address after an IPv4 address.
 func offset(base netip.Addr, n uint32) netip.Addr {
 	b := base.As4()
 	binary.BigEndian.PutUint32(b[:], binary.BigEndian.Uint32(b[:])+n)
@@ -71,7 +71,7 @@ func TestFreeSubnet(t *testing.T) {
 	}
 }
 
-// Subnets are cut until none is left, and none of them overlaps what was there.
+// Subnets are allocated until the pool is exhausted, and none overlaps an existing one.
 func TestFreeSubnetProperty(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		pool := prefixes("10.1.0.0/20")[0]
@@ -103,7 +103,7 @@ func TestFreeSubnetProperty(t *testing.T) {
 	})
 }
 
-// BenchmarkFreeSubnet is the last of 30,000 networks.
+// BenchmarkFreeSubnet measures allocating a subnet after 30,000 are taken.
 func BenchmarkFreeSubnet(b *testing.B) {
 	var taken []netip.Prefix
 	for n := range uint32(30_000) {

@@ -7,18 +7,17 @@ import (
 	"github.com/muster/muster/proto/network"
 )
 
-// Walk finds the free hosts of a network: upwards from the one given last, and
-// from the lowest again at the end, each once. So an address rests for long after
-// it became free.
+// Walk iterates over the free hosts of a network, each once. It goes upward from the last assigned
+// host and wraps around to the lowest, so a freed address is not reused for a long time.
 type Walk struct {
 	hosts network.Hosts
 	used  func(netip.Addr) bool
-	at    uint32       // the number looked at last
-	left  uint32       // how many were not looked at
+	at    uint32       // last host number checked
+	left  uint32       // number of hosts not yet checked
 	found []netip.Addr // not taken yet
 }
 
-// NewWalk begins behind last, or with the lowest when that is no host's address.
+// NewWalk starts after last, or at the lowest host if last is not a host address.
 func NewWalk(hosts network.Hosts, last netip.Addr, used func(netip.Addr) bool) *Walk {
 	w := &Walk{hosts: hosts, used: used, at: hosts.Last}
 	if hosts.Last >= network.FirstHost {
@@ -30,8 +29,8 @@ func NewWalk(hosts network.Hosts, last netip.Addr, used func(netip.Addr) bool) *
 	return w
 }
 
-// Next returns the addresses of the next free host, IPv4 then IPv6, and the same
-// again until they are taken; none when there is no free host.
+// Next returns the addresses of the next free host, IPv4 then IPv6, or nil if there is none. It
+// returns the same addresses until Take is called.
 func (w *Walk) Next() []netip.Addr {
 	for ; w.found == nil && w.left > 0; w.left-- {
 		if w.at++; w.at > w.hosts.Last {
@@ -44,7 +43,7 @@ func (w *Walk) Next() []netip.Addr {
 	return w.found
 }
 
-// Take returns what Next does, and goes on from there.
+// Take returns the same addresses as Next and advances past them.
 func (w *Walk) Take() []netip.Addr {
 	addrs := w.Next()
 	w.found = nil

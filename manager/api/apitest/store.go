@@ -1,5 +1,5 @@
-// Package apitest is the replicated state for tests of the API: the state
-// machine alone, beside another writer who may be faster.
+// Package apitest provides the replicated state for API tests: only the state machine, plus a
+// simulated concurrent writer that can win races.
 package apitest
 
 import (
@@ -21,17 +21,17 @@ type Store struct {
 	// Races are changes that another writer commits before the next proposals,
 	// one before each.
 	Races []func(*state.State) *raftpb.Change
-	// Lost are errors that the next proposals return though they are applied,
-	// as when a leader is lost before it has answered.
+	// Lost holds errors that the next proposals return even though they are applied, as when a leader
+	// is lost before it responds.
 	Lost []error
-	// Proposals counts what was proposed.
+	// Proposals counts the proposals.
 	Proposals int
 
 	t     testing.TB
 	state *state.State
 }
 
-// New returns a store that holds what the changes make.
+// New returns a store with the changes applied.
 func New(t testing.TB, changes ...*raftpb.Change) *Store {
 	t.Helper()
 	s := &Store{t: t, state: state.NewState()}
@@ -39,10 +39,10 @@ func New(t testing.TB, changes ...*raftpb.Change) *Store {
 	return s
 }
 
-// State returns the state as it is now.
+// State returns the current state.
 func (s *Store) State() *state.State { return s.state }
 
-// Subscribe is not for this store.
+// Subscribe is not supported and panics.
 func (s *Store) Subscribe() *raftstore.Subscription { panic("apitest: no subscriptions") }
 
 // ProposeRequest applies changes as one command.
@@ -68,7 +68,7 @@ func (s *Store) apply(r state.Request, changes ...*raftpb.Change) (string, error
 	return out.ObjectID, out.Err
 }
 
-// Commit applies changes of nobody's request, one command each.
+// Commit applies changes without a request ID, one command each.
 func (s *Store) Commit(changes ...*raftpb.Change) {
 	s.t.Helper()
 	for _, c := range changes {

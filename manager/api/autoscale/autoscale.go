@@ -1,5 +1,5 @@
-// Package autoscale answers what users ask about the autoscaling of services, and
-// nodes that hold a connection to a service without replicas.
+// Package autoscale handles user requests about service autoscaling, and wake requests from nodes
+// that hold a connection to a service without replicas.
 package autoscale
 
 import (
@@ -28,7 +28,7 @@ type Server struct {
 	autoscalepb.UnimplementedAutoscaleServiceServer
 
 	Store once.Store
-	// Status returns the autoscaler's last look at a service, or nil.
+	// Status returns the autoscaler's latest evaluation of a service, or nil.
 	Status func(*clusterpb.Service) *autoscalepb.Status
 }
 
@@ -61,7 +61,7 @@ func setPolicy(st *state.State, r *autoscalepb.SetAutoscaleRequest) (*raftpb.Cha
 	return state.AutoscaleService(svc, p, autoscale.Clamp(p, spec.Replicas(svc.GetSpec())), reason), autoscale.Validate(p, svc.GetSpec())
 }
 
-// warnings tells what the user may not expect of the service as it is now.
+// warnings describes behavior of the service in its current state that the user may not expect.
 func warnings(svc *clusterpb.Service) []string {
 	switch s, on := svc.GetSpec(), autoscale.Policy(svc) != nil; {
 	case on && svc.GetPausedToZero():
@@ -72,7 +72,7 @@ func warnings(svc *clusterpb.Service) []string {
 	return nil
 }
 
-// GetAutoscale returns a service with what was measured of it last.
+// GetAutoscale returns a service with its latest measurements.
 func (s *Server) GetAutoscale(_ context.Context, r *autoscalepb.GetAutoscaleRequest) (*autoscalepb.GetAutoscaleResponse, error) {
 	svc, err := lookup.Service(s.Store.State(), r.GetService())
 	if err != nil {
@@ -81,8 +81,8 @@ func (s *Server) GetAutoscale(_ context.Context, r *autoscalepb.GetAutoscaleRequ
 	return &autoscalepb.GetAutoscaleResponse{Service: credential.Redact(svc), Status: s.Status(svc)}, nil
 }
 
-// WakeServices gives one replica to each of the services that is asleep. That is all a
-// worker can do by it, and no more than any client of the service can.
+// WakeServices scales each listed service that is asleep to one replica. A worker can do nothing
+// else with this call, and any client of the service can do the same.
 func (s *Server) WakeServices(ctx context.Context, r *autoscalepb.WakeServicesRequest) (*autoscalepb.WakeServicesResponse, error) {
 	nodeID, err := call.Node(ctx)
 	if err != nil {
@@ -98,8 +98,8 @@ func (s *Server) WakeServices(ctx context.Context, r *autoscalepb.WakeServicesRe
 		if !autoscale.Asleep(svc) {
 			continue
 		}
-		// It needs no request id: a repetition finds the service awake. After a conflict
-		// either another node was faster, or this one asks again.
+		// No request ID is needed, because a retry finds the service awake. After a conflict, either
+		// another node won the race or this node retries.
 		_, err := s.Store.ProposeRequest(ctx, state.Request{}, state.AutoscaleService(svc, autoscale.Policy(svc), 1, reason))
 		if err != nil && !errdefs.IsConflict(err) && !errdefs.IsNotFound(err) {
 			return nil, err

@@ -1,4 +1,4 @@
-// Package backup answers requests for a backup of the cluster, and for its schedule.
+// Package backup handles requests for cluster backups and the backup schedule.
 package backup
 
 import (
@@ -23,9 +23,9 @@ type Taker struct {
 	Log               *slog.Logger
 }
 
-// send streams an archive. A state never changes, so writes go on meanwhile.
+// send streams an archive. A state is immutable, so writes can continue meanwhile.
 func (t Taker) send(out grpc.ServerStreamingServer[backuppb.Chunk], st *state.State, stale bool) error {
-	// Logged beforehand: the keys come first, so half of a backup gives them away too.
+	// Log before sending: the keys come first, so even a partial backup discloses them.
 	t.Log.Info("sending a backup", "to", call.From(out.Context()).String(), "index", st.Index, "stale", stale)
 	return chunk.Send(func(data []byte) error { return out.Send(&backuppb.Chunk{Data: data}) }, func(w io.Writer) error {
 		return backup.Write(w, st, backup.Origin{Time: time.Now(), Hostname: t.Hostname, MusterVersion: t.Version, Stale: stale})
@@ -49,13 +49,13 @@ func (s *Server) CreateBackup(_ *backuppb.CreateBackupRequest, out backuppb.Back
 type StaleServer struct {
 	backuppb.UnimplementedStaleBackupServiceServer
 
-	// Recorded returns the state that this node's disk holds.
+	// Recorded returns the state stored on this node's disk.
 	Recorded func(context.Context) (*state.State, error)
 	Taker    Taker
 }
 
-// CreateStaleBackup goes by the disk: a manager that has started without a quorum has
-// applied nothing of its log, and a follower may not know yet that its last entries were
+// CreateStaleBackup reads the state from disk. A manager that started without a quorum has applied
+// none of its log, and a follower may not have been notified yet that its last entries were
 // acknowledged.
 func (s *StaleServer) CreateStaleBackup(_ *backuppb.CreateStaleBackupRequest, out backuppb.StaleBackupService_CreateStaleBackupServer) error {
 	st, err := s.Recorded(out.Context())

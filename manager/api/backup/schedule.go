@@ -18,7 +18,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// SetBackupSchedule replaces or removes the schedule. Removing none is NotFound.
+// SetBackupSchedule replaces or removes the schedule. Removing a schedule that does not exist
+// returns NotFound.
 func (s *Server) SetBackupSchedule(ctx context.Context, r *backuppb.SetBackupScheduleRequest) (*backuppb.SetBackupScheduleResponse, error) {
 	return once.Write[*backuppb.SetBackupScheduleResponse]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {

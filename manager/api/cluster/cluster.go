@@ -1,4 +1,4 @@
-// Package cluster answers what users ask of the cluster as a whole.
+// Package cluster handles user requests about the cluster as a whole.
 package cluster
 
 import (
@@ -17,9 +17,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Members is what the cluster's calls need of the raft membership.
+// Members is the part of the raft membership that the cluster calls need.
 type Members interface {
-	// Leader returns the node that leads and its raft address, empty when none does.
+	// Leader returns the leader's node ID and raft address, or empty strings if there is no leader.
 	Leader() (nodeID, addr string)
 }
 
@@ -29,7 +29,7 @@ type Server struct {
 
 	Store   once.Store
 	Members Members
-	// ExternalCA is how external certificate authorities are reached.
+	// ExternalCA is the client for external certificate authorities.
 	ExternalCA ca.Client
 	// Node opens a connection to the control port of a node.
 	Node func(id, addr string) (*grpc.ClientConn, error)
@@ -37,7 +37,7 @@ type Server struct {
 
 var _ controlpb.ClusterServiceServer = (*Server)(nil)
 
-// GetCluster returns the cluster; its secrets are another object.
+// GetCluster returns the cluster. Its secrets are a separate object.
 func (s *Server) GetCluster(context.Context, *controlpb.GetClusterRequest) (*controlpb.GetClusterResponse, error) {
 	return &controlpb.GetClusterResponse{Cluster: s.Store.State().Cluster()}, nil
 }

@@ -32,7 +32,7 @@ type leader struct{}
 
 func (leader) Leader() (string, string) { return "m1", "192.0.2.1:2377" }
 
-// serve has a cluster with tokens.
+// serve returns a store and a server for a cluster with join tokens.
 func serve(t *testing.T) (*apitest.Store, *cluster.Server) {
 	t.Helper()
 	root, key, err := ca.NewRoot("c1")
@@ -46,12 +46,12 @@ func serve(t *testing.T) (*apitest.Store, *cluster.Server) {
 	return store, &cluster.Server{Store: store, Members: leader{}}
 }
 
-// limit is a spec that can be told from others.
+// limit returns a spec that is identifiable by its task history limit.
 func limit(n int32) *clusterpb.ClusterSpec { return &clusterpb.ClusterSpec{TaskHistoryLimit: &n} }
 
 func TestUpdateCluster(t *testing.T) {
 	tests := map[string]struct {
-		version int // against the current one; 99 is none
+		version int // relative to the current version; 99 for none
 		spec    *clusterpb.ClusterSpec
 		kind    func(error) bool
 	}{
@@ -83,8 +83,8 @@ func TestUpdateCluster(t *testing.T) {
 	}
 }
 
-// TestUpdateClusterIsRaced: whoever names no version writes over what another
-// wrote just now, and whoever does is told.
+// TestUpdateClusterIsRaced checks that an update without a version overwrites a concurrent write,
+// and that an update with a version gets a conflict.
 func TestUpdateClusterIsRaced(t *testing.T) {
 	for name, pinned := range map[string]bool{"any version": false, "the version seen": true} {
 		store, server := serve(t)

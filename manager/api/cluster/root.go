@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// RotateRootCA begins to replace the root certificate.
+// RotateRootCA starts a rotation of the root certificate.
 func (s *Server) RotateRootCA(ctx context.Context, r *controlpb.RotateRootCARequest) (*controlpb.RotateRootCAResponse, error) {
 	written, err := once.Write[*clusterpb.Cluster]{
 		Pinned: r.GetVersion() != 0,

@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// GetJoinToken returns the token with which a node joins in a role.
+// GetJoinToken returns the join token for a role.
 func (s *Server) GetJoinToken(_ context.Context, r *controlpb.GetJoinTokenRequest) (*controlpb.GetJoinTokenResponse, error) {
 	token, err := tokenOf(s.Store.State(), r.GetRole())
 	if err != nil {
@@ -24,8 +24,7 @@ func (s *Server) GetJoinToken(_ context.Context, r *controlpb.GetJoinTokenReques
 	return &controlpb.GetJoinTokenResponse{Token: token, Addr: addr}, nil
 }
 
-// RotateJoinToken makes the tokens of a role that were given out before
-// worthless for new nodes.
+// RotateJoinToken replaces a role's join token, so that new nodes cannot join with earlier tokens.
 func (s *Server) RotateJoinToken(ctx context.Context, r *controlpb.RotateJoinTokenRequest) (*controlpb.RotateJoinTokenResponse, error) {
 	token, err := once.Write[string]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {

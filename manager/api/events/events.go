@@ -1,5 +1,5 @@
-// Package events streams the journal to those who follow it, and records what nodes
-// report about their tasks.
+// Package events streams the journal to watching clients, and records the events that nodes report
+// about their tasks.
 package events
 
 import (
@@ -8,7 +8,7 @@ import (
 	"github.com/muster/muster/raftstore/journal"
 )
 
-// Store is what the calls need of the replicated store.
+// Store is the part of the replicated store that these calls need.
 type Store interface {
 	once.Store
 	IsLeader() bool

@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/proto/event"
 )
 
-// What one node may report. Each report is a log entry on every manager, so it counts
-// as minCost notes at least.
+// The rate limit for one node's reports. Each report is a log entry on every manager, so it counts
+// as at least minCost events.
 const (
 	notesPerSecond = 20
 	notesAtOnce    = 5 * event.MaxNotes
@@ -31,7 +31,7 @@ func (l *limits) allow(nodeID string, notes int) bool {
 		l.byNode = make(map[string]*rate.Limiter)
 	}
 	if l.byNode[nodeID] == nil {
-		// A full bucket is as good as none.
+		// A full bucket is equivalent to no bucket.
 		maps.DeleteFunc(l.byNode, func(_ string, b *rate.Limiter) bool { return b.Tokens() >= notesAtOnce })
 		l.byNode[nodeID] = rate.NewLimiter(notesPerSecond, notesAtOnce)
 	}

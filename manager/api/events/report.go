@@ -17,9 +17,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// ReportEvents records the notes of a node about its own tasks and the calls that it took.
-// It counts all others as dropped and does not refuse them, which would lose the rest of
-// the report.
+// ReportEvents records a node's events about its own tasks and the calls that it handled. It counts
+// all other events as dropped instead of returning an error, which would lose the rest of the
+// report.
 func (s *Server) ReportEvents(ctx context.Context, r *eventspb.ReportEventsRequest) (*eventspb.ReportEventsResponse, error) {
 	nodeID, err := call.Node(ctx)
 	if err != nil {
@@ -30,7 +30,7 @@ func (s *Server) ReportEvents(ctx context.Context, r *eventspb.ReportEventsReque
 	}
 	bucket := nodeID
 	if len(r.GetNotes()) > 0 && r.GetNotes()[0].GetType() == event.Audit {
-		bucket += "/audit" // so that neither kind holds up the other
+		bucket += "/audit" // so that neither kind delays the other
 	}
 	if !s.limits.allow(bucket, len(r.GetNotes())) {
 		return nil, fmt.Errorf("node %s reports more than %d events a second: %w", nodeID, notesPerSecond, errdefs.ErrResourceExhausted)
@@ -42,13 +42,13 @@ func (s *Server) ReportEvents(ctx context.Context, r *eventspb.ReportEventsReque
 	return &eventspb.ReportEventsResponse{}, nil
 }
 
-// mayHaltFor reports whether an action is a reason for which that node's daemon halts.
+// mayHaltFor reports whether an action is a valid reason for that node's daemon to halt.
 func mayHaltFor(n *clusterpb.Node, action string) bool {
 	return action == event.Copied || action == event.Diverged && n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER
 }
 
-// admit returns the changes for a report. It copies what a node may say and no more:
-// a node cannot speak as a part of the leader.
+// admit returns the changes for a report. It copies only the fields that a node may set, so a node
+// cannot impersonate a component of the leader.
 func admit(st *state.State, nodeID string, r *eventspb.ReportEventsRequest) (changes []*raftpb.Change) {
 	node, _ := st.Node(nodeID)
 	dropped := uint64(r.GetDropped())
@@ -72,7 +72,7 @@ func admit(st *state.State, nodeID string, r *eventspb.ReportEventsRequest) (cha
 			Type: event.Task, Id: n.GetId(), Action: n.GetAction(), Reason: n.GetReason(), Attributes: n.GetAttributes(),
 			Origin: &eventspb.Origin{User: n.GetOrigin().GetUser(), NodeId: n.GetOrigin().GetNodeId()},
 		}
-		if !exists { // deleted while the note was on its way: the node stands in for it
+		if !exists { // the task was deleted meanwhile: attribute the event to the node
 			note.Type, note.Id, note.Reason = event.Node, nodeID, "in task "+id.Short(n.GetId())+", which is gone"
 		}
 		event.BoundNote(note)

@@ -16,16 +16,16 @@ import (
 	"github.com/muster/muster/raftstore/journal"
 )
 
-// MaxAge is how long events are shown. The journal itself drops none for its age: one
+// MaxAge is how long events are shown. The journal itself does not drop events by age, because one
 // leader with a wrong clock would erase it on all managers.
 const MaxAge = 7 * 24 * time.Hour
 
-// leadPeriod is how often an idle stream checks that this manager still leads. One that
-// is cut off from the others would otherwise look like a cluster where nothing happens.
+// leadPeriod is how often an idle stream checks that this manager is still the leader. A
+// partitioned manager would otherwise look like an idle cluster.
 const leadPeriod = time.Second
 
-// WatchEvents streams events. A follower is only a cursor into the journal: nothing is
-// queued for it, and one that falls too far behind is told of the gap.
+// WatchEvents streams events. A watcher is only a cursor into the journal. Nothing is queued for
+// it, and a watcher that falls too far behind is notified of the gap.
 func (s *Server) WatchEvents(r *eventspb.WatchEventsRequest, stream eventspb.EventService_WatchEventsServer) error {
 	w, err := s.newWatch(stream.Context(), r, stream.Send)
 	if err != nil {
@@ -65,7 +65,8 @@ type watch struct {
 
 func (s *Server) newWatch(ctx context.Context, r *eventspb.WatchEventsRequest, send func(*eventspb.WatchEventsResponse) error) (*watch, error) {
 	caller := call.From(ctx)
-	// A worker must say that it wants its own, so that nobody takes them for the cluster's.
+	// A worker must filter for its own events explicitly, so that they are not mistaken for the whole
+	// cluster's.
 	if own := event.Node + "=" + caller.NodeID; caller.Kind == call.Worker && !slices.Contains(r.GetFilters(), own) {
 		return nil, fmt.Errorf("a worker may follow only its own events, with the filter %s: %w", own, errdefs.ErrPermissionDenied)
 	}
@@ -107,7 +108,7 @@ func checkRange(r *eventspb.WatchEventsRequest, lastIndex uint64) error {
 
 func (w *watch) view() journal.View { return w.journal.View().Since(time.Now().Add(-MaxAge)) }
 
-// timeLeft is how much longer new events are wanted.
+// timeLeft returns how much longer to wait for new events.
 func (w *watch) timeLeft() time.Duration {
 	switch {
 	case w.request.GetNoFollow():
@@ -130,12 +131,12 @@ func (w *watch) match(e *eventspb.Event) bool {
 	return !w.tooEarly(e.GetTime()) && (until == nil || !e.GetTime().AsTime().After(until.AsTime())) && w.filter.Match(e)
 }
 
-// maxSkipped is how many events may fail to match before the client gets the cursor
-// alone. With an old cursor it would be told of a gap when it resumes.
+// maxSkipped is how many nonmatching events may be skipped before the client is sent only the
+// cursor. With an old cursor, it would get a gap notice when it resumes.
 const maxSkipped = 1000
 
-// catchUp sends the events that there are now. It takes a new view for each response,
-// so that a client that does not read keeps no more than one response in memory.
+// catchUp sends the events that are currently available. It takes a new view for each response, so
+// that a client that does not read keeps at most one response in memory.
 func (w *watch) catchUp() error {
 	for last := w.journal.View().Last(); event.Before(w.cursor, last); {
 		events, gap, err := w.view().After(w.cursor)

@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// reader is a client that takes a response only when the test does.
+// reader is a client that receives a response only when the test reads it.
 type reader struct {
 	eventspb.EventService_WatchEventsServer
 	ctx       context.Context
@@ -49,7 +49,7 @@ func TestSlowFollowerHoldsUpNobodyAndIsToldOfItsGap(t *testing.T) {
 		}
 		slow, fast, at := follow(nil), follow(nil), time.Now().Add(-events.MaxAge)
 		for index := uint64(1); index <= 3; index++ {
-			time.Sleep(time.Second) // each event is about to expire, and now the one before has
+			time.Sleep(time.Second) // each event is about to expire; the previous one just did
 			at = at.Add(time.Second)
 			s.Journal.Append(&eventspb.Event{Position: &eventspb.Position{Index: index, Number: 1}, Time: timestamppb.New(at)})
 			expect("fast", <-fast, 0, index)

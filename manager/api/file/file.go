@@ -1,5 +1,5 @@
-// Package file answers what users ask of secrets and configs. What is in a
-// secret is never part of an answer.
+// Package file implements the API for secrets and configs. Responses never include the content of a
+// secret.
 package file
 
 import (
@@ -71,8 +71,8 @@ func (s *Server) CreateFile(ctx context.Context, r *controlpb.CreateFileRequest)
 	return &controlpb.CreateFileResponse{File: f}, nil
 }
 
-// UpdateFile gives a secret or config another content, and the services that have
-// it; or other labels.
+// UpdateFile replaces the content of a secret or config and updates the services that use it, or
+// replaces its labels.
 func (s *Server) UpdateFile(ctx context.Context, r *controlpb.UpdateFileRequest) (*controlpb.UpdateFileResponse, error) {
 	f, err := s.write(ctx, r.GetKind(), func(st *state.State) (*raftpb.PutFile, error) {
 		f, err := lookup.File(st, r.GetKind(), r.GetFile())
@@ -97,7 +97,7 @@ func (s *Server) UpdateFile(ctx context.Context, r *controlpb.UpdateFileRequest)
 	return &controlpb.UpdateFileResponse{File: f}, nil
 }
 
-// write makes a write of a file of the kind, which is the answer.
+// write stores a secret or config of the given kind and returns it.
 func (s *Server) write(
 	ctx context.Context, kind clusterpb.FileKind, decide func(*state.State) (*raftpb.PutFile, error),
 ) (*controlpb.FileView, error) {
@@ -116,7 +116,7 @@ func (s *Server) write(
 	}.Do(ctx, s.Store)
 }
 
-// RemoveFile removes a secret or config that nobody uses.
+// RemoveFile removes an unused secret or config.
 func (s *Server) RemoveFile(ctx context.Context, r *controlpb.RemoveFileRequest) (*controlpb.RemoveFileResponse, error) {
 	removed, err := once.Write[string]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {

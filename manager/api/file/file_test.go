@@ -29,7 +29,7 @@ func serve(t *testing.T) (*apitest.Store, *file.Server) {
 	return s, &file.Server{Store: s}
 }
 
-// TestContentIsOfConfigsAlone: an answer never has what is in a secret.
+// TestContentIsOfConfigsAlone checks that a response never contains a secret's content.
 func TestContentIsOfConfigsAlone(t *testing.T) {
 	_, server := serve(t)
 	for kind, want := range map[clusterpb.FileKind]string{secret: "", config: "a=1"} {
@@ -55,13 +55,13 @@ func TestContentIsOfConfigsAlone(t *testing.T) {
 
 func TestWrites(t *testing.T) {
 	store, server := serve(t)
-	// Another writer is faster: the update is made of what that left.
+	// Another writer wins the race, so the update is applied on top of its change.
 	store.Races = append(store.Races, func(st *state.State) *raftpb.Change {
 		f, _ := st.File("f1")
 		return state.PutFile(&raftpb.PutFile{Id: "f1", Version: f.GetVersion(), Spec: f.GetSpec(), Content: []byte("theirs")})
 	})
 	ctx, update := apitest.Request(t, "r1"), &controlpb.UpdateFileRequest{Kind: secret, File: "key", Content: []byte("ours")}
-	for range 2 { // repeated, it changes nothing
+	for range 2 { // the retry changes nothing
 		r, err := server.UpdateFile(ctx, update)
 		if err != nil || r.GetFile().GetFile().GetRevisions()[0].GetNumber() != 3 {
 			t.Fatalf("%v, %v, want revision 3", r, err)
@@ -78,7 +78,7 @@ func TestWrites(t *testing.T) {
 	}
 }
 
-// TestRefused: nothing of a content is in the text of a refusal.
+// TestRefused checks that error messages never include the content.
 func TestRefused(t *testing.T) {
 	_, server := serve(t)
 	large := []byte("s3cret" + strings.Repeat("x", 500<<10))

@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// usersOf returns who has which revisions of a secret or config: services for
-// their new tasks, and tasks that have not ended.
+// usersOf returns the users of each revision of a secret or config: services, for their new tasks,
+// and tasks that have not exited.
 func usersOf(st *state.State, fileID string) (list []*controlpb.FileUser) {
 	type key struct {
 		service  string
@@ -40,8 +40,7 @@ func usersOf(st *state.State, fileID string) (list []*controlpb.FileUser) {
 	return list
 }
 
-// checkUsers refuses another content of a file whose templates cannot be filled
-// in for a service that has it.
+// checkUsers rejects new content whose templates cannot be expanded for a service that uses f.
 func checkUsers(st *state.State, f *clusterpb.File, content []byte) error {
 	for svc := range st.ServicesWith(f.GetId()) {
 		err := spec.ValidateFileTemplates(svc.GetSpec(), func(ref *clusterpb.FileReference) ([]byte, bool) {

@@ -1,5 +1,4 @@
-// Package lookup finds the object that a user names: by its id, by its name,
-// or by a prefix of its id that no other shares.
+// Package lookup finds an object by ID, name or unique ID prefix.
 package lookup
 
 import (
@@ -19,21 +18,21 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Service finds a service. Errors are NotFound, or InvalidArgument when
-// several are meant; so for the other kinds.
+// Service finds a service. Like the other lookups, it returns NotFound if nothing matches and
+// InvalidArgument if ref is ambiguous.
 func Service(s *state.State, ref string) (*clusterpb.Service, error) {
 	return find("service", ref, s.Services(), (*clusterpb.Service).GetId,
 		func(o *clusterpb.Service) string { return o.GetSpec().GetName() })
 }
 
-// Node finds a node; its name is that of its host.
+// Node finds a node. A node's name is its hostname.
 func Node(s *state.State, ref string) (*clusterpb.Node, error) {
 	return find("node", ref, s.Nodes(), (*clusterpb.Node).GetId,
 		func(o *clusterpb.Node) string { return o.GetDescription().GetHostname() })
 }
 
-// Networks yields every network that was not removed, ordered by id, also those that
-// are no object of the cluster but there on every node.
+// Networks yields every network that was not removed, ordered by ID. It includes the predefined
+// networks, which exist on every node but are not cluster objects.
 func Networks(s *state.State) iter.Seq[*clusterpb.Network] {
 	all := slices.DeleteFunc(slices.AppendSeq(network.Predefined(), s.Networks()), (*clusterpb.Network).GetRemoved)
 	slices.SortFunc(all, func(a, b *clusterpb.Network) int { return cmp.Compare(a.GetId(), b.GetId()) })
@@ -52,7 +51,7 @@ func File(s *state.State, kind clusterpb.FileKind, ref string) (*clusterpb.File,
 		func(o *clusterpb.File) string { return o.GetSpec().GetName() })
 }
 
-// Task finds a task. SERVICE.SLOT stands for the newest task of that slot.
+// Task finds a task. SERVICE.SLOT resolves to the newest task of that slot.
 func Task(s *state.State, ref string) (*clusterpb.Task, error) {
 	if t, ok := s.Task(ref); ok {
 		return t, nil
@@ -65,7 +64,7 @@ func Task(s *state.State, ref string) (*clusterpb.Task, error) {
 	return find("task", ref, s.Tasks(), (*clusterpb.Task).GetId, pod.Name)
 }
 
-// Tasks returns all tasks that TASK or SERVICE[.SLOT] may stand for.
+// Tasks returns all tasks that match TASK or SERVICE[.SLOT].
 func Tasks(s *state.State, ref string) []*clusterpb.Task {
 	return pod.Named(s.Tasks(), ref, func(nodeID string) string {
 		n, _ := s.Node(nodeID)

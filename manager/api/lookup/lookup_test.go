@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// cluster has services whose ids and names get in each other's way.
+// cluster returns a state with services whose IDs and names overlap.
 func cluster(t *testing.T) *state.State {
 	t.Helper()
 	var changes []*raftpb.Change
@@ -59,7 +59,7 @@ func TestFind(t *testing.T) {
 	tests := map[string]struct {
 		find func(*state.State, string) (string, error)
 		ref  string
-		want string // an id, or of the refusal a part
+		want string // an ID, or part of the error
 		kind func(error) bool
 	}{
 		"by id":                      {services, "abc1", "abc1", nil},

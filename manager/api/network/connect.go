@@ -20,7 +20,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// ConnectTask lets a running task into a network.
+// ConnectTask connects a running task to a network.
 func (s *Server) ConnectTask(ctx context.Context, r *controlpb.ConnectTaskRequest) (*controlpb.ConnectTaskResponse, error) {
 	return new(controlpb.ConnectTaskResponse), s.connect(ctx, func(st *state.State) (*raftpb.Change, error) {
 		t, n, err := ends(st, r.GetTask(), r.GetNetwork())
@@ -40,8 +40,8 @@ func (s *Server) ConnectTask(ctx context.Context, r *controlpb.ConnectTaskReques
 	})
 }
 
-// reachedOtherwise refuses a network with addresses by which the task's node reaches
-// other machines: with a task in it they would be lost.
+// reachedOtherwise rejects a network that overlaps a host network of the task's node. With a task
+// in that network, the node could no longer reach those hosts.
 func reachedOtherwise(st *state.State, t *clusterpb.Task, n *clusterpb.Network) error {
 	node, _ := st.Node(t.GetNodeId())
 	for _, subnet := range n.GetSubnets() {
@@ -54,7 +54,7 @@ func reachedOtherwise(st *state.State, t *clusterpb.Task, n *clusterpb.Network) 
 	return nil
 }
 
-// DisconnectTask takes a running task out of a network.
+// DisconnectTask disconnects a running task from a network.
 func (s *Server) DisconnectTask(ctx context.Context, r *controlpb.DisconnectTaskRequest) (*controlpb.DisconnectTaskResponse, error) {
 	return new(controlpb.DisconnectTaskResponse), s.connect(ctx, func(st *state.State) (*raftpb.Change, error) {
 		t, n, err := ends(st, r.GetTask(), r.GetNetwork())
@@ -80,7 +80,7 @@ func (s *Server) connect(ctx context.Context, decide func(*state.State) (*raftpb
 	return err
 }
 
-// ends finds a task and a network that users name.
+// ends looks up the task and the network of a request.
 func ends(st *state.State, task, networkName string) (*clusterpb.Task, *clusterpb.Network, error) {
 	n, err := lookup.Network(st, networkName)
 	if err != nil {

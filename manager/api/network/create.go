@@ -21,8 +21,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// CreateNetwork stores a new network. Subnets that nobody asked for are chosen,
-// and chosen again when another network got them first.
+// CreateNetwork stores a new network. It allocates the subnets that the request omits, and
+// allocates again if another network takes them first.
 func (s *Server) CreateNetwork(ctx context.Context, r *controlpb.CreateNetworkRequest) (*controlpb.CreateNetworkResponse, error) {
 	n, err := once.Write[*clusterpb.Network]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {
@@ -56,7 +56,7 @@ func Creation(st *state.State, want *clusterpb.NetworkSpec) (*raftpb.CreateNetwo
 	return &raftpb.CreateNetwork{Id: n.GetId(), Spec: want, Subnets: n.GetSubnets()}, holdsAll(st, n)
 }
 
-// carried refuses packets that are too large for a node.
+// carried rejects an MTU that is too large for any node.
 func carried(st *state.State, n *clusterpb.NetworkSpec) error {
 	mtu := network.MTU(n.GetOptions())
 	ports, _ := st.Network(network.Ingress)
@@ -75,8 +75,8 @@ func carried(st *state.State, n *clusterpb.NetworkSpec) error {
 	return nil
 }
 
-// holdsAll refuses a network of published ports without room for the tasks that there
-// are: each gets an address there once it is replaced.
+// holdsAll rejects an ingress network that is too small for the existing tasks. Each task gets an
+// address in it when it is replaced.
 func holdsAll(st *state.State, n *clusterpb.Network) error {
 	tasks, room := 0, network.HostsOf(n).Len()
 	if n.GetId() == network.Ingress {
@@ -91,8 +91,8 @@ func holdsAll(st *state.State, n *clusterpb.Network) error {
 	return nil
 }
 
-// subnetsFor returns the subnets of a new network, IPv4 then IPv6: those asked
-// for, else free ones of the cluster's pools.
+// subnetsFor returns the subnets of a new network, IPv4 first. It uses the requested subnets, or
+// else free subnets from the cluster's pools.
 func subnetsFor(st *state.State, next *clusterpb.Network) (subnets []string, err error) {
 	u, n := usesOf(st, next.GetId()), next.GetSpec()
 	v4, v6 := spec.AddrPools(st.Cluster())
@@ -120,7 +120,7 @@ func subnetsFor(st *state.State, next *clusterpb.Network) (subnets []string, err
 	return subnets, nil
 }
 
-// asked returns the subnet of a family that was asked for, if one was.
+// asked returns the requested subnet of an address family, if any.
 func asked(n *clusterpb.NetworkSpec, is4 bool) netip.Prefix {
 	for _, s := range n.GetSubnets() {
 		if p, err := netip.ParsePrefix(s.GetSubnet()); err == nil && p.Addr().Is4() == is4 {
@@ -130,7 +130,7 @@ func asked(n *clusterpb.NetworkSpec, is4 bool) netip.Prefix {
 	return netip.Prefix{}
 }
 
-// uses are the prefixes that are in use, each with who uses it.
+// uses lists the prefixes in use, each with its owner.
 type uses struct{ ofNetworks, ofMachines []use }
 
 type use struct {
@@ -138,8 +138,8 @@ type use struct {
 	by     string
 }
 
-// usesOf returns them but for those of the network that is to be made: that of
-// published ports goes on in its own.
+// usesOf returns the prefixes in use, except for those of the network being created. A re-created
+// ingress network may keep its subnets.
 func usesOf(st *state.State, but string) (u uses) {
 	for n := range st.Networks() {
 		for _, text := range network.Subnets(n) {
@@ -154,7 +154,7 @@ func usesOf(st *state.State, but string) (u uses) {
 	return u
 }
 
-// left says why somebody has the subnet although nobody finds such a network.
+// left explains why a subnet is still in use although no listed network has it.
 func left(n *clusterpb.Network, subnet string) string {
 	switch {
 	case !slices.Contains(n.GetSubnets(), subnet):
@@ -172,8 +172,7 @@ func usedBy(n *clusterpb.Node) (list []use) {
 	return list
 }
 
-// around returns the networks that a machine is in, and its addresses that are in
-// none of them.
+// around returns the host networks of a node, plus its addresses outside of those networks.
 func around(d *clusterpb.NodeDescription) (list []netip.Prefix) {
 	for _, text := range d.GetNetworks() {
 		if p, err := netip.ParsePrefix(text); err == nil {
@@ -199,8 +198,8 @@ func prefixes(list []use) (all []netip.Prefix) {
 	return all
 }
 
-// check refuses a subnet of which somebody has a part: tasks could not reach one
-// of the two.
+// check rejects a subnet that overlaps a prefix in use, because tasks could reach only one of the
+// two.
 func (u uses) check(subnet netip.Prefix) error {
 	for _, list := range [][]use{u.ofNetworks, u.ofMachines} {
 		for _, other := range list {

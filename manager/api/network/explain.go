@@ -13,25 +13,25 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// trail is what was found out about a connection. What to say of it follows from
-// nothing else.
+// trail holds the results of a connection trace. The report is derived from it alone.
 type trail struct {
-	// task connects, of a service, on a node. It is in networks, of which none leads
-	// outside where internal is set, and one to all ports of its node with hostAccess.
+	// task, service and node identify the source, and networks lists its networks. internal is set if
+	// none of them has external access. hostAccess is set if one allows access to all ports of the
+	// node.
 	task, service, node  string
 	networks             []string
 	internal, hostAccess bool
 	to                   port.Destination
-	// unanswered says why its name could not be looked up. known is the service that
-	// has a name which is not found, nil if none has.
+	// unanswered is the reason the DNS lookup failed. If the name was not found, known is the service
+	// with that name, or nil.
 	unanswered string
 	known      *acquaintance
 	stops      []stop
-	// far are the other nodes on the way; findings what is wrong on it.
+	// far lists the other nodes on the route, and findings the problems found on it.
 	far, findings []string
 }
 
-// stop is an address that was called, and why there was no connection.
+// stop is an address that was dialed, with the reason if the connection failed.
 type stop struct {
 	place
 
@@ -50,7 +50,7 @@ func newTrail(st *state.State, from *clusterpb.Task, to port.Destination) *trail
 	return t
 }
 
-// steps tells what was found out, in the order of the way.
+// steps returns the trace results in route order.
 func (t *trail) steps() (lines []string) {
 	say := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	switch {
@@ -91,7 +91,7 @@ func (t *trail) steps() (lines []string) {
 	return lines
 }
 
-// String says what is at an address.
+// String describes the owner of the address.
 func (p place) String() string {
 	switch p.kind {
 	case itself:
@@ -111,7 +111,7 @@ func (p place) String() string {
 	return "outside of the cluster"
 }
 
-// answers reports whether the task listens for others.
+// answers reports whether the task listens on a non-loopback address.
 func (e end) answers() bool {
 	return slices.ContainsFunc(e.listens, func(a string) bool { return !isLoopback(a) })
 }
@@ -121,7 +121,7 @@ func isLoopback(text string) bool {
 	return err == nil && a.IsLoopback()
 }
 
-// condition says whether a task listens.
+// condition describes whether the task listens on the port.
 func (e end) condition(to port.Key) string {
 	to.Number = e.port
 	switch {
@@ -135,10 +135,10 @@ func (e end) condition(to port.Key) string {
 	return fmt.Sprintf("listens on port %s", to)
 }
 
-// fault says what is to blame, empty if all that may answer does.
+// fault returns the cause of the failure, or "" if every backend accepts connections.
 func (t *trail) fault() string {
 	switch {
-	case t.unanswered != "" && t.known == nil: // else it would not have to ask others
+	case t.unanswered != "" && t.known == nil: // a service name would not be forwarded
 		return fmt.Sprintf("%s cannot look up %s: %s", t.task, t.to.Host, t.unanswered)
 	case len(t.stops) == 0:
 		return t.stranger()
@@ -153,7 +153,7 @@ func (t *trail) fault() string {
 	}
 	for _, s := range t.stops {
 		for _, e := range s.ends {
-			// A connection that was made is better evidence, if it can have gone nowhere else.
+			// A successful connection is better evidence if this is the only backend.
 			if s.failure == "" && len(s.ends) == 1 || e.answers() || s.kind == itself && len(e.listens) > 0 {
 				continue
 			}
@@ -175,7 +175,7 @@ func (t *trail) fault() string {
 	return ""
 }
 
-// wall says what of the cluster's own keeps a task from an address, or is not there.
+// wall returns the cluster rule or missing object that keeps the task from reaching an address.
 func (t *trail) wall(s stop) string {
 	switch s.kind {
 	case service, task:
@@ -208,7 +208,7 @@ func (t *trail) wall(s stop) string {
 	return ""
 }
 
-// idle says that nobody of a service answers.
+// idle explains why no task of a service accepts connections.
 func idle(name string, p place) string {
 	if len(p.idle) == 0 {
 		return fmt.Sprintf("service %s has no task: \"muster service ps %s\" tells what became of them", name, name)
@@ -216,7 +216,7 @@ func idle(name string, p place) string {
 	return fmt.Sprintf("no task of service %s takes connections: %s", name, p.idle[0])
 }
 
-// stranger says why a name is not found.
+// stranger explains why a name does not resolve.
 func (t *trail) stranger() string {
 	k := t.known
 	if k == nil {

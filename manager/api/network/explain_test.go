@@ -9,7 +9,7 @@ import (
 	"github.com/muster/muster/proto/port"
 )
 
-// trailTo is a trail of web.1 on node one, which is in network front.
+// trailTo returns a trail from web.1, which runs on node one and is in network front.
 func trailTo(t *testing.T, to string, stops ...stop) *trail {
 	t.Helper()
 	d, err := port.ParseDestination(to)
@@ -21,7 +21,7 @@ func trailTo(t *testing.T, to string, stops ...stop) *trail {
 
 const refused = "connection refused"
 
-// TestExplain has a trail for each thing that can be to blame.
+// TestExplain has a trail for each possible cause of failure.
 func TestExplain(t *testing.T) {
 	addr, everywhere := netip.MustParseAddr("10.9.0.254"), []string{"0.0.0.0"}
 	db := func(listens ...string) end { return end{task: "db.1", node: "two", port: 6379, listens: listens} }
@@ -34,7 +34,7 @@ func TestExplain(t *testing.T) {
 		stops  []stop
 		change func(*trail)
 		step   string // one of the steps
-		fault  string // a part of it; empty for none
+		fault  string // part of the fault; empty for none
 	}{
 		"it answers": {"db:6379", []stop{at("", shared(db(everywhere...)))}, nil, "10.9.0.254:6379/tcp: connected", ""},
 		"packets come through": {

@@ -1,4 +1,4 @@
-// Package network answers what users ask of networks.
+// Package network implements the API for networks.
 package network
 
 import (
@@ -31,7 +31,7 @@ type Server struct {
 
 var _ controlpb.NetworkServiceServer = (*Server)(nil)
 
-// ListNetworks returns every network with how much it is used, a page at a time.
+// ListNetworks returns every network with its usage counts, a page at a time.
 func (s *Server) ListNetworks(_ context.Context, r *controlpb.ListNetworksRequest) (*controlpb.ListNetworksResponse, error) {
 	p, err := page.Of("networks", r)
 	if err != nil {
@@ -55,7 +55,7 @@ func (s *Server) ListNetworks(_ context.Context, r *controlpb.ListNetworksReques
 	return resp, nil
 }
 
-// GetNetwork returns a network and who uses it.
+// GetNetwork returns a network and its users.
 func (s *Server) GetNetwork(_ context.Context, r *controlpb.GetNetworkRequest) (*controlpb.GetNetworkResponse, error) {
 	st := s.Store.State()
 	n, err := lookup.Network(st, r.GetNetwork())
@@ -65,7 +65,7 @@ func (s *Server) GetNetwork(_ context.Context, r *controlpb.GetNetworkRequest) (
 	return &controlpb.GetNetworkResponse{Network: n, Users: usersOf(st, n)}, nil
 }
 
-// usersOf returns the services that name the network or have tasks in it.
+// usersOf returns the services that reference the network or have tasks in it.
 func usersOf(st *state.State, n *clusterpb.Network) []*controlpb.NetworkUser {
 	users := make(map[string]*controlpb.NetworkUser)
 	for svc := range st.ServicesIn(n.GetSpec().GetName()) {
@@ -97,7 +97,7 @@ func usersOf(st *state.State, n *clusterpb.Network) []*controlpb.NetworkUser {
 	return list
 }
 
-// RemoveNetwork removes a network that nobody uses.
+// RemoveNetwork removes an unused network.
 func (s *Server) RemoveNetwork(ctx context.Context, r *controlpb.RemoveNetworkRequest) (*controlpb.RemoveNetworkResponse, error) {
 	id, err := once.Write[string]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {

@@ -20,7 +20,8 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// serve has the network front, in which web has two tasks, and db had one.
+// serve returns a store and a server with the network front. In it, web has two tasks and db had
+// one.
 func serve(t *testing.T) (*apitest.Store, *network.Server) {
 	t.Helper()
 	changes := []*raftpb.Change{
@@ -61,7 +62,7 @@ func TestCreateNetwork(t *testing.T) {
 	asked := func(prefix string) []*clusterpb.SubnetSpec { return []*clusterpb.SubnetSpec{{Subnet: prefix}} }
 	tests := map[string]struct {
 		spec *clusterpb.NetworkSpec
-		race bool // another takes the first free subnet
+		race bool // another writer takes the first free subnet
 		want string
 		kind func(error) bool
 	}{
@@ -172,7 +173,8 @@ func TestRemoveNetwork(t *testing.T) {
 	}
 }
 
-// TestConnectTask: a task enters and leaves by itself what its service does not name.
+// TestConnectTask checks that a single task can join and leave a network that is not in its
+// service's spec.
 func TestConnectTask(t *testing.T) {
 	store, server := serve(t)
 	store.Commit(state.CreateNetwork(&raftpb.CreateNetwork{Id: "x2", Spec: &clusterpb.NetworkSpec{Name: "side", Attachable: true}, Subnets: []string{"10.3.0.0/24"}}),
@@ -215,7 +217,8 @@ func TestConnectTask(t *testing.T) {
 	}
 }
 
-// TestDisconnectedFromInside: a task that is to have no way out gets none by leaving.
+// TestDisconnectedFromInside checks that a task cannot gain external access by leaving an internal
+// network.
 func TestDisconnectedFromInside(t *testing.T) {
 	store, server := serve(t)
 	store.Commit(

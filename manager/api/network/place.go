@@ -20,49 +20,49 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// kind is what an address is, by what managers know.
+// kind classifies an address according to the cluster state.
 type kind int
 
 const (
-	outside   kind = iota // of the cluster
-	itself                // the task that connects
-	service               // the virtual address of one
-	task                  // that of another task
-	nobody                // one of a network that is nobody's
+	outside   kind = iota // outside the cluster
+	itself                // the source task
+	service               // a service's VIP
+	task                  // another task's address
+	nobody                // an unassigned address in a network
 	published             // a node, at a port that a service publishes
 	machine               // a node, at any other port
 )
 
-// place is what is at an address that a task calls.
+// place describes the owner of an address that a task dials.
 type place struct {
 	kind kind
-	// name is that of the service, of the task or of the node.
+	// name is the name of the service, task or node.
 	name string
-	// network is that of the address. shared says that the task that connects is in it.
+	// network contains the address. shared is set if the source task is attached to it.
 	network string
 	shared  bool
-	// own says that the node is that of the task that connects.
+	// own is set if the source task runs on this node.
 	own bool
 	// by is the service that publishes the port.
 	by string
-	// closed says that the service there lets others call, but not this task.
+	// closed is the message for a service whose allow list excludes the source task.
 	closed string
-	// ends are the tasks that may answer; idle says of others why they do not.
+	// ends lists the possible backends. idle explains why other tasks accept no connections.
 	ends []end
 	idle []string
 }
 
-// end is a task at the far end of a connection.
+// end is a task at the destination of a connection.
 type end struct {
 	task, node     string
 	taskID, nodeID string
 	port           uint32
-	// listens are the addresses on which it does; silent says why that is not known.
+	// listens holds the task's listening addresses; silent is the error if they are unknown.
 	listens []string
 	silent  string
 }
 
-// placeOf finds out what is at an address.
+// placeOf identifies the owner of an address.
 func placeOf(st *state.State, from *clusterpb.Task, addr netip.Addr, to port.Key) place {
 	if addr.IsLoopback() || slices.Contains(network.Addresses(from.GetAttachments()), addr.String()) {
 		return place{kind: itself, name: pod.ShortName(from), ends: []end{endOf(st, from, to.Number)}}
@@ -80,7 +80,7 @@ func placeOf(st *state.State, from *clusterpb.Task, addr netip.Addr, to port.Key
 	return place{kind: outside}
 }
 
-// placeIn finds out what is at an address of a network.
+// placeIn identifies the owner of an address in a cluster network.
 func placeIn(st *state.State, n *clusterpb.Network, from *clusterpb.Task, addr netip.Addr, to port.Key) place {
 	p := place{kind: nobody, network: n.GetSpec().GetName()}
 	p.shared = n.GetId() != network.Ingress && network.In(from.GetAttachments(), n.GetId()) != nil
@@ -107,7 +107,8 @@ func placeIn(st *state.State, n *clusterpb.Network, from *clusterpb.Task, addr n
 	return p
 }
 
-// closed tells whether a service lets a task call it in a network; empty if it does.
+// closed returns why a service rejects connections from a task in a network, or "" if it allows
+// them.
 func closed(svc *clusterpb.Service, n *clusterpb.Network, from *clusterpb.Task, to port.Key) string {
 	name, by := svc.GetSpec().GetName(), from.GetServiceName()
 	if spec.Admits(svc.GetSpec(), n.GetSpec(), by, network.In(from.GetAttachments(), n.GetId()).GetAddresses(), to) {
@@ -116,7 +117,7 @@ func closed(svc *clusterpb.Service, n *clusterpb.Network, from *clusterpb.Task, 
 	return fmt.Sprintf("service %s does not let %s call port %s: allow it with \"muster service update --allow-from-add %s %s\"", name, by, to, by, name)
 }
 
-// placeOn finds out what is at a port of a node.
+// placeOn identifies the owner of a port on a node.
 func placeOn(st *state.State, n *clusterpb.Node, from *clusterpb.Task, to port.Key) place {
 	p := place{kind: machine, name: hostOf(st, n.GetId()), own: n.GetId() == from.GetNodeId()}
 	target := func(ports []*clusterpb.Port, host bool) uint32 {
@@ -147,8 +148,8 @@ func placeOn(st *state.State, n *clusterpb.Node, from *clusterpb.Task, to port.K
 	return p
 }
 
-// lead notes which tasks of a service may answer, and why others do not. at
-// returns the port on which a task should listen, 0 for one that is not meant.
+// lead records which tasks of a service can accept connections, and why the others cannot. at
+// returns the port on which a task should listen, or 0 if the task is not a backend.
 func (p *place) lead(st *state.State, svc *clusterpb.Service, at func(*clusterpb.Task) uint32) {
 	for _, t := range bySlot(st.TasksOf(svc.GetId())) {
 		n, _ := st.Node(t.GetNodeId())
@@ -164,7 +165,7 @@ func (p *place) lead(st *state.State, svc *clusterpb.Service, at func(*clusterpb
 	}
 }
 
-// idleness says why a task that should run takes no connections.
+// idleness explains why a task that should be running accepts no connections.
 func idleness(t *clusterpb.Task, n *clusterpb.Node) string {
 	s := t.GetStatus()
 	switch {
@@ -194,20 +195,20 @@ func endOf(st *state.State, t *clusterpb.Task, to uint32) end {
 	return end{task: pod.ShortName(t), node: hostOf(st, t.GetNodeId()), taskID: t.GetId(), nodeID: t.GetNodeId(), port: to}
 }
 
-// hostOf is what people call a node.
+// hostOf returns the display name of a node.
 func hostOf(st *state.State, nodeID string) string {
 	n, _ := st.Node(nodeID)
 	return cmp.Or(n.GetDescription().GetHostname(), id.Short(nodeID))
 }
 
-// acquaintance is a service whose name a task does not know.
+// acquaintance is a service whose name a task cannot resolve.
 type acquaintance struct {
 	name     string
 	networks []string
 	place    // its tasks
 }
 
-// acquaintanceOf returns the service that a name would be of; nil for none.
+// acquaintanceOf returns the service that a DNS name refers to, or nil.
 func acquaintanceOf(st *state.State, name string) *acquaintance {
 	base := strings.TrimPrefix(strings.ToLower(name), "tasks.")
 	if first, rest, ok := strings.Cut(base, "."); ok { // SLOT.NAME or NAME.SLOT

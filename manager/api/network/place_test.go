@@ -17,8 +17,8 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// cluster has web and db in network front, db publishes a port and its second task
-// does not run yet.
+// cluster returns a state with web and db in network front. db publishes a port, and its second
+// task is not running yet.
 func cluster(t *testing.T) *state.State {
 	t.Helper()
 	changes := []*raftpb.Change{
@@ -117,7 +117,7 @@ func TestCallerOf(t *testing.T) {
 	}
 }
 
-// TestClosed: what a service does not let a task call.
+// TestClosed covers destinations that a service's network policy denies to a task.
 func TestClosed(t *testing.T) {
 	st := cluster(t)
 	db, _ := st.Service("s2")

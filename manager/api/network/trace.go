@@ -25,14 +25,13 @@ import (
 )
 
 const (
-	// traceTimeout bounds how long a trace may take: each of its parts ends by itself.
+	// traceTimeout limits the duration of a trace. Each step also has its own limit.
 	traceTimeout = 40 * time.Second
-	// traced is how many addresses of a name are called, and how many tasks are
-	// looked at behind each.
+	// traced is the maximum number of addresses dialed per name, and of tasks checked per address.
 	traced = 8
 )
 
-// TraceConnection finds out what becomes of a connection that a task makes.
+// TraceConnection traces a connection from a task to a destination.
 func (s *Server) TraceConnection(ctx context.Context, r *controlpb.TraceConnectionRequest) (*controlpb.TraceConnectionResponse, error) {
 	to, err := port.ParseDestination(r.GetTo())
 	if err != nil {
@@ -51,13 +50,13 @@ func (s *Server) TraceConnection(ctx context.Context, r *controlpb.TraceConnecti
 	nodes := &askedNodes{state: st, connect: s.Node, conns: make(map[string]*grpc.ClientConn)}
 	defer nodes.close()
 	t, err := follow(ctx, st, nodes, from, to)
-	if err != nil { // not as it is: who hears "unavailable" of the leader asks again
+	if err != nil { // not wrapped: clients retry on Unavailable
 		return nil, fmt.Errorf("node %s, where %s runs, does not answer: %s: %w", hostOf(st, from.GetNodeId()), pod.ShortName(from), err.Error(), errdefs.ErrFailedPrecondition)
 	}
 	return &controlpb.TraceConnectionResponse{Steps: t.steps(), Fault: t.fault()}, nil
 }
 
-// callerOf finds the task that connects: of a service the first one that runs.
+// callerOf finds the source task. For a service, it returns the first running task.
 func callerOf(st *state.State, ref string) (first *clusterpb.Task, err error) {
 	svc, err := lookup.Service(st, ref)
 	if errdefs.IsNotFound(err) {
@@ -88,7 +87,7 @@ func isUp(t *clusterpb.Task) bool {
 	return t.GetStatus().GetState() == lifecycle.Starting || t.GetStatus().GetState() == lifecycle.Running
 }
 
-// askedNodes are the nodes that a trace asks.
+// askedNodes holds the connections to the nodes that a trace queries.
 type askedNodes struct {
 	state   *state.State
 	connect func(id, addr string) (*grpc.ClientConn, error)
@@ -121,8 +120,8 @@ func (a *askedNodes) close() {
 	}
 }
 
-// follow asks the nodes on the way of a connection. The error is that the one it
-// begins at does not answer.
+// follow queries the nodes on the route of a connection. It returns an error if the source node
+// does not respond.
 func follow(ctx context.Context, st *state.State, nodes *askedNodes, from *clusterpb.Task, to port.Destination) (*trail, error) {
 	t := newTrail(st, from, to)
 	source, err := nodes.at(from.GetNodeId())
@@ -144,7 +143,7 @@ func follow(ctx context.Context, st *state.State, nodes *askedNodes, from *clust
 		return t, nil
 	}
 	var asking sync.WaitGroup
-	var far []string // the other nodes on the way
+	var far []string // the other nodes on the route
 	for i := range t.stops {
 		s := &t.stops[i]
 		asking.Go(func() {
@@ -173,8 +172,8 @@ func follow(ctx context.Context, st *state.State, nodes *askedNodes, from *clust
 	return t, nil
 }
 
-// lookUp asks for a name as the task's programs do: its hosts file, its resolver,
-// and that again with each of its search domains.
+// lookUp resolves a name as the task's processes do: first the hosts file, then the resolver, then
+// the resolver with each search domain.
 func lookUp(ctx context.Context, node nodepb.TraceServiceClient, t *clusterpb.Task, host string) (r *nodepb.LookUpNameResponse, err error) {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return &nodepb.LookUpNameResponse{Addresses: []string{host}}, nil
@@ -193,7 +192,7 @@ func lookUp(ctx context.Context, node nodepb.TraceServiceClient, t *clusterpb.Ta
 	return r, nil
 }
 
-// try returns why the task gets no connection; empty if it does.
+// try dials from the task and returns the reason for failure, or "" on success.
 func try(ctx context.Context, node nodepb.TraceServiceClient, from *clusterpb.Task, to netip.AddrPort, p clusterpb.Port_Protocol) string {
 	r, err := node.TryConnection(ctx, &nodepb.TryConnectionRequest{TaskId: from.GetId(), Address: to.String(), Protocol: p})
 	if err != nil {
@@ -202,7 +201,7 @@ func try(ctx context.Context, node nodepb.TraceServiceClient, from *clusterpb.Ta
 	return r.GetFailure()
 }
 
-// ask finds out where the task at an end listens.
+// ask queries the addresses on which the destination task listens.
 func (e *end) ask(ctx context.Context, nodes *askedNodes, p clusterpb.Port_Protocol) {
 	node, err := nodes.at(e.nodeID)
 	if err == nil {
@@ -215,7 +214,7 @@ func (e *end) ask(ctx context.Context, nodes *askedNodes, p clusterpb.Port_Proto
 	}
 }
 
-// checkWays returns what a node finds wrong on the way to others.
+// checkWays returns the problems that a node finds on its routes to other nodes.
 func checkWays(ctx context.Context, nodes *askedNodes, nodeID string, others []string) []string {
 	node, err := nodes.at(nodeID)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// held is a store that holds a state and takes nothing.
+// held is a read-only store with a fixed state.
 type held struct {
 	once.Store
 
@@ -24,8 +24,8 @@ type held struct {
 
 func (h held) State() *state.State { return h.state }
 
-// TestTraceFromANodeThatDoesNotAnswer: that is told, and nobody takes the leader for
-// the one who does not.
+// TestTraceFromANodeThatDoesNotAnswer checks that the error names the unresponsive node and cannot
+// be mistaken for an unavailable leader.
 func TestTraceFromANodeThatDoesNotAnswer(t *testing.T) {
 	s := &Server{Store: held{state: cluster(t)}, Node: func(string, string) (*grpc.ClientConn, error) {
 		return nil, errdefs.ErrUnavailable.WithMessage("connection refused")
@@ -36,7 +36,7 @@ func TestTraceFromANodeThatDoesNotAnswer(t *testing.T) {
 	}
 }
 
-// TestTraceFromTheNodesOwnNetwork: there is nothing to ask.
+// TestTraceFromTheNodesOwnNetwork checks that a trace from a task in the host network is rejected.
 func TestTraceFromTheNodesOwnNetwork(t *testing.T) {
 	agent := &clusterpb.Task{Id: "t9", ServiceName: "agent", Slot: 1, Desired: lifecycle.Running, Spec: &clusterpb.TaskSpec{Networks: storetest.Networks("host")}}
 	st := storetest.Apply(t, cluster(t), state.CreateTask(agent), state.AssignTask("t9", "n1", nil), state.ObserveTask("t9", &clusterpb.TaskStatus{State: lifecycle.Running}))

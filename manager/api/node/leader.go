@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// electionTimeout bounds the wait for the successor, whose election takes a few writes to disk.
+	// electionTimeout limits the wait for the new leader, whose election takes a few disk writes.
 	electionTimeout = 2 * time.Second
 	electionPoll    = 2 * time.Millisecond
 )
@@ -30,7 +30,7 @@ type LeaderServer struct {
 	Store *raftstore.Store
 }
 
-// TransferLeadership hands the lead over, unless the request is met already.
+// TransferLeadership transfers leadership, unless the current leader already satisfies the request.
 func (s *LeaderServer) TransferLeadership(ctx context.Context, r *quorumpb.TransferLeadershipRequest) (*quorumpb.TransferLeadershipResponse, error) {
 	st, leader := s.Store.State(), s.Store.ID()
 	wanted, err := candidates(st, r)
@@ -49,7 +49,8 @@ func (s *LeaderServer) TransferLeadership(ctx context.Context, r *quorumpb.Trans
 	return &quorumpb.TransferLeadershipResponse{LeaderId: leader, Hostname: n.GetDescription().GetHostname()}, nil
 }
 
-// candidates returns the ids of the managers whose lead would meet the request; at least one.
+// candidates returns the IDs of the managers that would satisfy the request as leader. On success
+// there is at least one.
 func candidates(st *state.State, r *quorumpb.TransferLeadershipRequest) (ids []string, err error) {
 	if (r.GetTo() == "") == (r.GetFrom() == "") {
 		return nil, fmt.Errorf("name either the node to transfer the lead to, or the one to take it from: %w", errdefs.ErrInvalidArgument)
@@ -78,7 +79,7 @@ func candidates(st *state.State, r *quorumpb.TransferLeadershipRequest) (ids []s
 
 func mayLead(n *clusterpb.Node) bool { return role.Votes(n) && role.Desired(n) == role.Manager }
 
-// awaitLeader waits until this manager follows one of those wanted.
+// awaitLeader waits until this manager follows a leader in wanted.
 func (s *LeaderServer) awaitLeader(ctx context.Context, wanted []string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, electionTimeout)
 	defer cancel()

@@ -1,4 +1,4 @@
-// Package node answers what users ask of the nodes.
+// Package node implements the API for nodes.
 package node
 
 import (
@@ -15,16 +15,16 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Members is what the nodes' calls need of the raft membership.
+// Members is the part of raft membership that the node API uses.
 type Members interface {
-	// Leader returns the node that leads and its raft address, empty when none does.
+	// Leader returns the leader's node ID and raft address, or empty strings if there is no leader.
 	Leader() (nodeID, addr string)
-	// Reachable tells for each voter whether the leader reaches it; nil on a
-	// follower, which does not know.
+	// Reachable reports for each voter whether the leader can reach it. It returns nil on a follower,
+	// which lacks this information.
 	Reachable() map[string]bool
-	// Removable returns why the quorum cannot do without these managers, or nil.
+	// Removable returns an error if removing these managers would lose the quorum.
 	Removable(ctx context.Context, nodeIDs ...string) error
-	// RemoveMember takes a voter out; it refuses to lose the quorum.
+	// RemoveMember removes a voter, unless that would lose the quorum.
 	RemoveMember(ctx context.Context, nodeID string) error
 }
 
@@ -34,7 +34,7 @@ type Server struct {
 
 	Store   once.Store
 	Members Members
-	// Gossip tells what membership gossip says of each node, by node id.
+	// Gossip returns the gossip membership status of each node, by node ID.
 	Gossip func() map[string]string
 }
 
@@ -60,7 +60,7 @@ func (s *Server) GetNode(_ context.Context, r *controlpb.GetNodeRequest) (*contr
 	return &controlpb.GetNodeResponse{Node: s.viewer()(n)}, nil
 }
 
-// viewer returns a function that adds to a node what is not in the state.
+// viewer returns a function that adds to a node the information that the state does not store.
 func (s *Server) viewer() func(*clusterpb.Node) *controlpb.NodeView {
 	leader, _ := s.Members.Leader()
 	reachable, gossip := s.Members.Reachable(), s.Gossip()
@@ -76,7 +76,7 @@ func (s *Server) viewer() func(*clusterpb.Node) *controlpb.NodeView {
 	}
 }
 
-// UpdateNode replaces a node's spec. A change of role is only begun: see package membership.
+// UpdateNode replaces a node's spec. It only starts a role change; see package membership.
 func (s *Server) UpdateNode(ctx context.Context, r *controlpb.UpdateNodeRequest) (*controlpb.UpdateNodeResponse, error) {
 	written, err := once.Write[*clusterpb.Node]{
 		Pinned: r.GetVersion() != 0,

@@ -31,7 +31,7 @@ const (
 	down    = clusterpb.NodeStatus_STATE_DOWN
 )
 
-// members are the voters m1, which leads, and m2, which does not answer.
+// members is a fake raft membership with two voters: the leader m1 and the unreachable m2.
 type members struct {
 	removed []string
 	checked []string
@@ -57,7 +57,7 @@ func (m *members) RemoveMember(_ context.Context, id string) error {
 	return nil
 }
 
-// serve has managers m1 and m2 (down), and workers w1 and w2 (down).
+// serve returns a server with managers m1 and m2 (down), and workers w1 and w2 (down).
 func serve(t *testing.T) (*apitest.Store, *members, *node.Server) {
 	t.Helper()
 	changes := []*raftpb.Change{state.CreateCluster(&raftpb.CreateCluster{Id: "c1", Format: format.Newest, Spec: &clusterpb.ClusterSpec{}})}
@@ -101,7 +101,7 @@ func TestViews(t *testing.T) {
 	}
 }
 
-// TestPagesOfNodes: nodes come a page at a time.
+// TestPagesOfNodes checks that the node list is paginated.
 func TestPagesOfNodes(t *testing.T) {
 	_, _, server := serve(t)
 	var pages []string
@@ -184,9 +184,9 @@ func TestRemoveNode(t *testing.T) {
 	tests := map[string]struct {
 		ref     string
 		force   bool
-		refuse  error  // of the raft membership
+		refuse  error  // error from the raft membership
 		refused string // "" when removed
-		vote    bool   // it had one
+		vote    bool   // the node was a voter
 	}{
 		"down worker":              {ref: "host-w2"},
 		"ready worker":             {ref: "w1", refused: `node host-w1 is connected: run "muster swarm leave" on it, or remove it with --force`},
@@ -225,7 +225,7 @@ func TestRemoveNode(t *testing.T) {
 	}
 }
 
-// revoked holds a removed node's certificate against the time it could be valid.
+// revoked checks that a removed node's certificate is revoked for as long as it could be valid.
 func revoked(t *testing.T, st *state.State, id string) {
 	t.Helper()
 	for _, r := range st.Cluster().GetRemovedNodes() {
@@ -239,8 +239,8 @@ func revoked(t *testing.T, st *state.State, id string) {
 	t.Errorf("the certificate of %s is not revoked", id)
 }
 
-// TestRemovedWithItsVoteGone: a removal that lost its vote and then the leader
-// goes on when it is asked for again.
+// TestRemovedWithItsVoteGone checks that a retry completes a removal that was interrupted by a
+// leader change after the raft member was removed.
 func TestRemovedWithItsVoteGone(t *testing.T) {
 	store, m, server := serve(t)
 	m.removed = []string{"m2"}
@@ -266,8 +266,8 @@ func TestForget(t *testing.T) {
 	}
 }
 
-// TestRevokedForAsLongAsACertificateMayLive: one that was issued before the
-// expiry was lowered outlives what is set now.
+// TestRevokedForAsLongAsACertificateMayLive covers a certificate that was issued before the expiry
+// was lowered, and so outlives the current setting.
 func TestRevokedForAsLongAsACertificateMayLive(t *testing.T) {
 	st := storetest.State(t,
 		state.CreateCluster(&raftpb.CreateCluster{Id: "c", Spec: &clusterpb.ClusterSpec{CertExpiry: durationpb.New(90 * 24 * time.Hour)}}),
@@ -295,7 +295,7 @@ func TestUpdateRole(t *testing.T) {
 	if n, err := update("m2", clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED); err != nil || n.GetSpec().GetRole() != worker {
 		t.Errorf("a spec without a role: %v, %v", n, err)
 	}
-	// Docker's clients always send the role, also to a cluster whose format cannot hold it.
+	// Docker's clients always send the role, even to a cluster whose state format cannot store it.
 	if n, err := update("w1", worker); err != nil || n.GetSpec().GetRole() != clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED {
 		t.Errorf("the role that it has: %v, %v", n, err)
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// RemoveNode forgets a node and revokes its certificate.
+// RemoveNode deletes a node and revokes its certificate.
 func (s *Server) RemoveNode(ctx context.Context, r *controlpb.RemoveNodeRequest) (*controlpb.RemoveNodeResponse, error) {
 	var warnings []string
 	nodeID, err := once.Write[string]{
@@ -42,7 +42,7 @@ func (s *Server) RemoveNode(ctx context.Context, r *controlpb.RemoveNodeRequest)
 	return &controlpb.RemoveNodeResponse{Id: nodeID, Warnings: warnings}, nil
 }
 
-// removable refuses to remove a node that the cluster would miss.
+// removable rejects the removal of a node that the cluster still relies on.
 func removable(n *clusterpb.Node, leads, force bool) error {
 	name := n.GetDescription().GetHostname()
 	switch {
@@ -56,7 +56,7 @@ func removable(n *clusterpb.Node, leads, force bool) error {
 	return nil
 }
 
-// Forget takes a node's vote, entry and certificate from it.
+// Forget removes a node from raft, deletes it from the state and revokes its certificate.
 func (s *Server) Forget(ctx context.Context, requestID string, n *clusterpb.Node) error {
 	st := s.Store.State()
 	change := state.ForgetNode(st, n.GetId(), time.Now())
@@ -67,7 +67,7 @@ func (s *Server) Forget(ctx context.Context, requestID string, n *clusterpb.Node
 	return err
 }
 
-// prepareRemoval takes a node's vote, and pauses its volumes if the state format requires it.
+// prepareRemoval removes a node from raft, and pauses its volumes if the state format requires it.
 func (s *Server) prepareRemoval(ctx context.Context, st *state.State, remove *raftpb.Change) error {
 	if err := s.takeVote(ctx, st, remove); err != nil {
 		return err
@@ -81,10 +81,9 @@ func (s *Server) prepareRemoval(ctx context.Context, st *state.State, remove *ra
 	return err
 }
 
-// takeVote takes its vote from a node that is to be removed. It comes first: a
-// manager that the state does not know any more could not be removed again, if
-// the vote were refused or the leader lost in between. It may be repeated: a node
-// that is no longer a voter stays none.
+// takeVote removes a node from raft before it is deleted from the state. In the opposite order, the
+// removal could not be retried if raft rejected it or the leader failed in between. takeVote is
+// idempotent.
 func (s *Server) takeVote(ctx context.Context, st *state.State, remove *raftpb.Change) error {
 	n, _ := st.Node(remove.GetDeleteNode().GetId())
 	if n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER {

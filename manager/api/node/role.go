@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// withRole returns the spec to store for the one that was asked for. A spec that names no
-// role, or the present one, leaves the role alone.
+// withRole returns the spec to store for the requested spec. An unset or unchanged role leaves the
+// stored role as it is.
 func withRole(c *clusterpb.Cluster, n *clusterpb.Node, asked *clusterpb.NodeSpec) (*clusterpb.NodeSpec, error) {
 	if want := role.Desired(n); cmp.Or(asked.GetRole(), want) == want {
 		next := cmp.Or(proto.CloneOf(asked), &clusterpb.NodeSpec{})
@@ -30,8 +30,8 @@ func withRole(c *clusterpb.Cluster, n *clusterpb.Node, asked *clusterpb.NodeSpec
 	return asked, format.Require(c, format.Second, "changing the role of a node")
 }
 
-// checkDemotion refuses a demotion that, together with those under way, would leave no
-// quorum. The store checks again when it removes the vote.
+// checkDemotion rejects a demotion that, together with those in progress, would lose the quorum.
+// The store checks again when it removes the voter.
 func (s *Server) checkDemotion(ctx context.Context, st *state.State, change *raftpb.Change) error {
 	put := change.GetPutNode()
 	if n, _ := st.Node(put.GetId()); put.GetSpec().GetRole() != role.Worker || role.Desired(n) == role.Worker {

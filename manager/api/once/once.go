@@ -1,6 +1,5 @@
-// Package once applies a user's write once, however often it is sent: the only
-// place that knows what a repeated request is answered, and what becomes of a
-// write that another one has overtaken.
+// Package once makes API writes idempotent. It is the only package that determines the response to
+// a repeated request and handles a write that lost a race.
 package once
 
 import (
@@ -17,44 +16,40 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Store is what a write needs of the replicated state.
+// Store is the part of the replicated state that a write uses.
 type Store interface {
 	State() *state.State
 	ProposeRequest(ctx context.Context, r state.Request, changes ...*raftpb.Change) (objectID string, err error)
 }
 
-// maxConflicts bounds how often a write is decided again.
+// maxConflicts limits how often a write is retried after a conflict.
 const maxConflicts = 10
 
-// Write is one call that writes, as its handler decides it. T is what it is
-// answered with.
+// Write describes one mutating call, as defined by its handler. T is the result type.
 type Write[T any] struct {
-	// Pinned says that the user named the version to change. When another write
-	// was faster, the conflict is the answer then; otherwise the write is decided
-	// again on what is there now.
+	// Pinned is set if the user specified the version to change. A conflict with a concurrent write
+	// is then returned to the caller. Otherwise Decide runs again on the current state.
 	Pinned bool
-	// Decide returns the change to make of a state. Its error is the answer; it
-	// is not kept, so a repetition is decided anew. Without a change nothing is
-	// written, and Answer gets an empty id.
+	// Decide computes the change for a state. Its error is returned but not stored, so a repeated
+	// request runs Decide again. If the change is nil, nothing is written and Answer gets an empty
+	// ID.
 	Decide func(*state.State) (*raftpb.Change, error)
-	// Before does what must be done outside of the state before a change that was
-	// decided may be made of it; nil when that is nothing. It is done again by each
-	// attempt and repetition, until the change is made. Its error is the answer.
+	// Before, if not nil, performs side effects outside of the state that must precede the change. It
+	// runs again for each attempt and repeated request until the change is applied. Its error is
+	// returned to the caller.
 	Before func(ctx context.Context, s *state.State, change *raftpb.Change) error
-	// Answer looks up what was written, by the id of the object that the first
-	// change touched. It is asked for a repetition too, perhaps long afterwards.
+	// Answer looks up the result by the ID of the object that the first change touched. It is also
+	// called for a repeated request, possibly much later.
 	Answer func(s *state.State, objectID string) (T, error)
 }
 
-// Do makes the write of the request that ctx serves, or gives a repetition the
-// answer of the first one: the object, or the very refusal of the state machine.
-// After an error of kind Unavailable it is not known what happened. A request id
-// that came with another method, caller or content is refused as InvalidArgument:
-// that answer would be none to this call.
+// Do performs the write for the request in ctx. A repeated request gets the original result: the
+// object, or the same error from the state machine. After an Unavailable error, the outcome is
+// unknown. A request ID reused with a different method, caller or content is rejected with
+// InvalidArgument, because the stored result does not apply to this call.
 //
-// Each attempt has an id that follows from the request's, so that a request
-// that is repeated because its answer was lost goes on after the attempts that
-// were overtaken.
+// Each attempt has an ID derived from the request ID. A request that is repeated after a lost
+// response therefore resumes after the attempts that lost a race.
 func (w Write[T]) Do(ctx context.Context, store Store) (answer T, err error) {
 	request := state.Request{ID: call.RequestID(ctx), Of: call.RequestOf(ctx)}
 	for n := 0; ; n++ {
@@ -75,8 +70,8 @@ func attemptOf(request state.Request, n int) state.Request {
 	return request
 }
 
-// attempt makes the write, unless one of that id was made; conflict tells that
-// it was refused because another one was faster.
+// attempt performs the write, unless a write with the same ID was already applied. conflict reports
+// whether it lost a race with another write.
 func (w Write[T]) attempt(ctx context.Context, store Store, r state.Request) (objectID string, conflict bool, err error) {
 	s := store.State()
 	if done, ok := s.Applied(r.ID); ok {
@@ -109,8 +104,8 @@ func DryRun(ctx context.Context, s *state.State, decide func(*state.State) (*raf
 	return raftstore.DryRun(s, change)
 }
 
-// decideChecked returns the change of a write if the caller may make it, and if it exposes
-// no object to another team's service. The latter applies to root too.
+// decideChecked returns the change of a write if the caller is authorized for it and it exposes no
+// object to another team's service. The latter applies to root too.
 func decideChecked(ctx context.Context, s *state.State, decide func(*state.State) (*raftpb.Change, error)) (*raftpb.Change, error) {
 	change, err := decide(s)
 	if err != nil || change == nil {
@@ -124,7 +119,7 @@ func decideChecked(ctx context.Context, s *state.State, decide func(*state.State
 	return change, claims.Check(s, change)
 }
 
-// Check refuses a change that was decided on a state.
+// Check validates a change against the state from which it was computed.
 type Check func(*state.State, *raftpb.Change) error
 
 type checkKey struct{}
@@ -134,12 +129,11 @@ func WithCheck(ctx context.Context, check Check) context.Context {
 	return context.WithValue(ctx, checkKey{}, check)
 }
 
-// ID answers a write with the id of what it touched; for removals.
+// ID is an Answer function that returns the ID of the affected object. Removals use it.
 func ID(_ *state.State, objectID string) (string, error) { return objectID, nil }
 
-// CheckVersion refuses a write that was made from another version of an object
-// than the current one; 0 is any. what names the object as people do:
-// "service web".
+// CheckVersion rejects a write that is not based on the current version of an object. A seen of 0
+// matches any version. what is the display name of the object, such as "service web".
 func CheckVersion(what string, current, seen uint64) error {
 	if seen == 0 || seen == current {
 		return nil

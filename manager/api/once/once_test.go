@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// labelled puts a node back with one label more.
+// labelled returns a change that adds a label to the node.
 func labelled(st *state.State, label string) *raftpb.Change {
 	n, _ := st.Node("n1")
 	spec := proto.CloneOf(n.GetSpec())
@@ -40,8 +40,8 @@ func newStore(t *testing.T, races int) *apitest.Store {
 	return s
 }
 
-// write adds a label, counts how often it was decided, and is answered with
-// the number of labels.
+// write returns a Write that adds a label, counts its Decide calls and responds with the number of
+// labels.
 func write(pinned bool, decided *int) once.Write[int] {
 	return once.Write[int]{
 		Pinned: pinned,
@@ -63,7 +63,7 @@ func TestOvertaken(t *testing.T) {
 	tests := map[string]struct {
 		races  int
 		pinned bool
-		want   int // labels; 0 when refused
+		want   int // labels; 0 when rejected
 		tries  int
 	}{
 		"alone":                   {0, false, 1, 1},
@@ -85,7 +85,8 @@ func TestOvertaken(t *testing.T) {
 	}
 }
 
-// TestRepeatedSuccess is answered with the object, and changes nothing.
+// TestRepeatedSuccess checks that a retry of a successful request returns the object and changes
+// nothing.
 func TestRepeatedSuccess(t *testing.T) {
 	for _, races := range []int{0, 1, 5} {
 		t.Run(fmt.Sprintf("after %d races", races), func(t *testing.T) {
@@ -107,8 +108,8 @@ func TestRepeatedSuccess(t *testing.T) {
 	}
 }
 
-// TestLostAnswer: who repeats a request because its answer was lost is told
-// what became of it, wherever among the attempts that was.
+// TestLostAnswer checks that a retry after a lost response returns the original result, whichever
+// attempt produced it.
 func TestLostAnswer(t *testing.T) {
 	for _, races := range []int{0, 3} {
 		s, decided := newStore(t, races), 0
@@ -124,7 +125,7 @@ func TestLostAnswer(t *testing.T) {
 	}
 }
 
-// lost lets n refusals through and loses the answer after.
+// lost returns n conflicts followed by a lost response.
 func lost(n int) (errs []error) {
 	for range n {
 		errs = append(errs, fmt.Errorf("overtaken: %w", errdefs.ErrConflict))
@@ -132,13 +133,14 @@ func lost(n int) (errs []error) {
 	return append(errs, fmt.Errorf("no leader: %w", errdefs.ErrUnavailable))
 }
 
-// TestRepeatedRefusal is the refusal, with its kind and text.
+// TestRepeatedRefusal checks that a retry of a rejected request returns the same error kind and
+// text.
 func TestRepeatedRefusal(t *testing.T) {
 	create := func(name string) once.Write[string] {
 		return once.Write[string]{
 			Decide: func(*state.State) (*raftpb.Change, error) {
 				spec := &clusterpb.ServiceSpec{Name: name, Task: &clusterpb.TaskSpec{}}
-				return state.PutService(&raftpb.PutService{Id: "s-" + name, Spec: spec, Version: 7}), nil // of none
+				return state.PutService(&raftpb.PutService{Id: "s-" + name, Spec: spec, Version: 7}), nil // a version of a nonexistent service
 			},
 			Answer: once.ID,
 		}
@@ -154,7 +156,7 @@ func TestRepeatedRefusal(t *testing.T) {
 			ctx := apitest.Request(t, name)
 			_, first := w.Do(ctx, s)
 			proposals := s.Proposals
-			s.Commit(another(1)(s.State())) // the state goes on
+			s.Commit(another(1)(s.State())) // the state advances
 			_, again := w.Do(ctx, s)
 			if first == nil || again == nil || first.Error() != again.Error() || s.Proposals != proposals {
 				t.Fatalf("first %v, then %v", first, again)
@@ -166,14 +168,15 @@ func TestRepeatedRefusal(t *testing.T) {
 	}
 }
 
-// TestRefusedByTheHandler: nothing is proposed, nothing is kept.
+// TestRefusedByTheHandler checks that nothing is proposed or stored when the handler rejects a
+// request.
 func TestRefusedByTheHandler(t *testing.T) {
 	s, why := newStore(t, 0), errors.New("no")
 	w := once.Write[string]{Decide: func(*state.State) (*raftpb.Change, error) { return nil, why }, Answer: once.ID}
 	if _, err := w.Do(apitest.Request(t, "r1"), s); !errors.Is(err, why) || s.Proposals != 0 {
 		t.Errorf("got %v after %d proposals", err, s.Proposals)
 	}
-	// A handler's conflict is no race: it would say the same again.
+	// A conflict from the handler is not a race, so a retry would return the same error.
 	calls := 0
 	w.Decide = func(*state.State) (*raftpb.Change, error) { calls++; return nil, errdefs.ErrConflict }
 	if _, err := w.Do(t.Context(), s); !errdefs.IsConflict(err) || calls != 1 {
@@ -181,7 +184,7 @@ func TestRefusedByTheHandler(t *testing.T) {
 	}
 }
 
-// TestWithoutAnID each call is a request of its own.
+// TestWithoutAnID checks that each call without a request ID is a separate request.
 func TestWithoutAnID(t *testing.T) {
 	s, decided := newStore(t, 0), 0
 	for range 2 {
@@ -204,8 +207,8 @@ func TestCheckVersion(t *testing.T) {
 	}
 }
 
-// TestBefore: what is done before is done for what was decided and is not made
-// yet, and what fails then is the answer.
+// TestBefore checks that Before runs for each change that is decided but not yet committed, and
+// that its error is returned to the caller.
 func TestBefore(t *testing.T) {
 	s, decided, done := newStore(t, 1), 0, 0
 	var fails error
@@ -222,7 +225,7 @@ func TestBefore(t *testing.T) {
 		t.Errorf("it failed: %v, %d proposals", err, s.Proposals)
 	}
 	fails = nil
-	for range 2 { // the second is a repetition
+	for range 2 { // the second is a retry
 		if _, err := w.Do(apitest.Request(t, "r1"), s); err != nil {
 			t.Fatal(err)
 		}

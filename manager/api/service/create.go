@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// CreateService stores a new service; its tasks follow.
+// CreateService stores a new service. Its tasks are created asynchronously.
 func (s *Server) CreateService(ctx context.Context, r *controlpb.CreateServiceRequest) (*controlpb.CreateServiceResponse, error) {
 	var unresolved []string
 	svc, err := s.write(ctx, true, func(st *state.State) (*raftpb.Change, error) {
@@ -20,7 +20,7 @@ func (s *Server) CreateService(ctx context.Context, r *controlpb.CreateServiceRe
 		if err := Settle(st, nil, want); err != nil {
 			return nil, err
 		}
-		// Before registries are asked about a service that is refused anyhow.
+		// Check the name first, to avoid querying registries for a service that will be rejected.
 		next := id.New()
 		if err := st.CheckServiceName(r.GetSpec().GetName(), next); err != nil {
 			return nil, err

@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// checkDependencies refuses to wait for the completion of what is not a job. Cycles
-// are refused by the state machine, where no other write can come between.
+// checkDependencies rejects a "completed" dependency on a service that is not a job. The state
+// machine rejects cycles, because no other write can interleave there.
 func checkDependencies(st *state.State, s *clusterpb.ServiceSpec) error {
 	for _, d := range s.GetDependsOn() {
 		if other, ok := st.ServiceByName(d.GetService()); ok && d.GetCondition() == dependency.Completed && !spec.IsJob(other.GetSpec()) {
@@ -34,7 +34,7 @@ func dependencyWarnings(st *state.State, s *clusterpb.ServiceSpec) (warnings []s
 	return append(warnings, dependency.Warnings(s, st)...)
 }
 
-// StrandedDependents warns of the services that depend on one which is removed.
+// StrandedDependents returns a warning for each service that depends on a removed service.
 func StrandedDependents(st *state.State, removed string) (warnings []string) {
 	for _, svc := range st.Dependents(removed) {
 		warnings = append(warnings, missingDependency(svc.GetSpec().GetName(), removed))

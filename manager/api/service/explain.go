@@ -14,10 +14,10 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// maxVerdicts bounds an answer about nodes.
+// maxVerdicts limits the number of nodes in a response.
 const maxVerdicts = 10_000
 
-// ExplainService tells where tasks of a service are and could be, and why.
+// ExplainService reports where a service's tasks are placed, where they could be placed, and why.
 func (s *Server) ExplainService(_ context.Context, r *controlpb.ExplainServiceRequest) (*controlpb.ExplainServiceResponse, error) {
 	st := s.Store.State()
 	svc, err := lookup.Service(st, r.GetService())
@@ -42,8 +42,8 @@ func (s *Server) ExplainService(_ context.Context, r *controlpb.ExplainServiceRe
 	return resp, nil
 }
 
-// waiting tells of a service's tasks without a node, by slot. Tens of thousands may
-// wait for the same.
+// waiting lists a service's unassigned tasks in slot order, grouped by reason. Tens of thousands of
+// tasks can share one reason.
 func waiting(st *state.State, serviceID string) (list []*controlpb.WaitingTask) {
 	var tasks []*clusterpb.Task
 	for t := range st.UnassignedTasks() {

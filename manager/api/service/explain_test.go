@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestExplainTellsOfManyThatWait: those that wait for the same are one line, and the
-// order is that of their slots.
+// TestExplainTellsOfManyThatWait checks that tasks that are pending for the same reason share one
+// line, in slot order.
 func TestExplainTellsOfManyThatWait(t *testing.T) {
 	s := newStore(t, web())
 	for i, why := range []string{"no room", "no room", "", "no room"} {

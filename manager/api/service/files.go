@@ -11,11 +11,11 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// checkFiles refuses secrets and configs that are not there, or whose templates
-// cannot be filled in for the service. have are the revisions that it has already.
+// checkFiles rejects secrets and configs that do not exist, or whose templates cannot be expanded
+// for the service. have lists the revisions that the service already uses.
 //
-// They go by their whole names alone: what a wrong name is the beginning of an id
-// of must not be given to a container.
+// Only full names match. A wrong name that happens to be an ID prefix must not expose that object
+// to a container.
 func checkFiles(st *state.State, have []*clusterpb.ResolvedFile, next *clusterpb.ServiceSpec) error {
 	for _, c := range next.GetTask().GetContainers() {
 		for _, ref := range c.GetFiles() {

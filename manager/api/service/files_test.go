@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestSecretsGoByTheirNames: a container is given no secret because its id begins
-// like a name that is wrong.
+// TestSecretsGoByTheirNames checks that a wrong name does not resolve to a secret whose ID starts
+// with it.
 func TestSecretsGoByTheirNames(t *testing.T) {
 	for name, found := range map[string]bool{"key": true, "db": false, "db1": false} {
 		s := newStore(t, web())

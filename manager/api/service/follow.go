@@ -20,9 +20,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// FollowService sends a service, its tasks and the slots of its rollout now, then
-// what changes of them, and once every node routes to the tasks, until it is
-// removed. Changes that come faster than they can be sent are seen as one.
+// FollowService streams a service, its tasks and its rollout slots until the service is removed. It
+// sends the current state, then each change, and a message once every node routes to the tasks.
+// Changes that arrive faster than they can be sent are coalesced.
 func (s *Server) FollowService(r *controlpb.FollowServiceRequest, stream grpc.ServerStreamingServer[controlpb.FollowServiceResponse]) error {
 	sub := s.Store.Subscribe()
 	defer sub.Close()
@@ -48,22 +48,22 @@ func (s *Server) FollowService(r *controlpb.FollowServiceRequest, stream grpc.Se
 	}
 }
 
-// following is what one client follows.
+// following is the state of one FollowService stream.
 type following struct {
 	server *Server
 	id     string
 	sub    *raftstore.Subscription
 	stream grpc.ServerStreamingServer[controlpb.FollowServiceResponse]
-	// at is the index of the state in which what was sent came about.
+	// at is the state index of the latest change that was sent.
 	at uint64
-	// rollout is the one that was sent.
+	// rollout is the last rollout status sent.
 	rollout *clusterpb.UpdateStatus
-	// message is what is sent next.
+	// message is the next message to send.
 	message *controlpb.FollowServiceResponse
 	size    page.Size
 }
 
-// all are the ids of the service's tasks.
+// all returns the IDs of the service's tasks.
 func all(st *state.State, serviceID string) map[string]struct{} {
 	ids := make(map[string]struct{})
 	for t := range st.TasksOf(serviceID) {
@@ -72,9 +72,8 @@ func all(st *state.State, serviceID string) map[string]struct{} {
 	return ids
 }
 
-// tell sends the service, those of its tasks that have changed and the slots of
-// its rollout that have, in as many messages as that takes. It reports whether
-// all nodes route to the tasks.
+// tell sends the service, its changed tasks and its changed rollout slots, in as many messages as
+// needed. It reports whether all nodes route to the tasks.
 func (f *following) tell(st *state.State, changed map[string]struct{}) (routed bool, err error) {
 	svc, _ := st.Service(f.id)
 	slots, dropped := rollout.Changes(f.rollout, svc.GetUpdate())
@@ -124,7 +123,7 @@ func stopping(st *state.State, svc *clusterpb.Service) (count uint32) {
 	return count
 }
 
-// sendFull sends the message if nothing more fits it.
+// sendFull sends the message if it is full.
 func (f *following) sendFull() error {
 	if !f.size.Full() {
 		return nil
@@ -135,8 +134,8 @@ func (f *following) sendFull() error {
 	return f.stream.Send(full)
 }
 
-// followed is a service without what is long and was told already, or is not
-// asked for: the progress of its rollout, and its history.
+// followed returns a service without its large fields: the rollout progress, which was already
+// sent, and the history, which is not requested.
 func followed(svc *clusterpb.Service) *clusterpb.Service {
 	view := without(svc, "history")
 	if svc.GetUpdate() != nil {
@@ -145,7 +144,7 @@ func followed(svc *clusterpb.Service) *clusterpb.Service {
 	return credential.Redact(view)
 }
 
-// without returns m without a field; what else is in it is shared with m.
+// without returns a shallow copy of m without the given field.
 func without[M proto.Message](m M, field protoreflect.Name) M {
 	rest := m.ProtoReflect().New()
 	m.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
@@ -157,8 +156,8 @@ func without[M proto.Message](m M, field protoreflect.Name) M {
 	return rest.Interface().(M) //nolint:forcetypeassert // it is made by m
 }
 
-// wait waits until there is something to tell, and returns the tasks that have
-// changed. It reports whether the client has gone.
+// wait blocks until there is an update to send, and returns the changed tasks. gone reports whether
+// the client has disconnected.
 func (f *following) wait(routed bool) (changed map[string]struct{}, gone bool) {
 	for {
 		mark, risen := f.server.LowWaterMark()
@@ -180,9 +179,9 @@ func (f *following) wait(routed bool) (changed map[string]struct{}, gone bool) {
 	}
 }
 
-// concerned returns the tasks of the service among refs, and whether they or
-// the service itself are among them, or a node, which may be one more for a global
-// service, or one less for a paused service to wait for.
+// concerned returns the service's tasks among refs. news reports whether refs include the service,
+// one of its tasks, or a relevant node. A node change can add a node to a global service, or remove
+// a node that a paused service waits for.
 func (f *following) concerned(st *state.State, refs map[state.Ref]struct{}) (tasks map[string]struct{}, news bool) {
 	svc, _ := st.Service(f.id)
 	tasks = make(map[string]struct{})

@@ -22,7 +22,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// follower receives what FollowService sends.
+// follower receives the responses of FollowService.
 type follower struct {
 	grpc.ServerStream
 	ctx  context.Context
@@ -31,7 +31,7 @@ type follower struct {
 
 func (f *follower) Context() context.Context { return f.ctx }
 
-// Send takes what there is room for, also of a client that went away.
+// Send succeeds whenever the channel has capacity, even after the client has disconnected.
 func (f *follower) Send(r *controlpb.FollowServiceResponse) error {
 	select {
 	case f.sent <- r:
@@ -46,7 +46,7 @@ func (f *follower) Send(r *controlpb.FollowServiceResponse) error {
 	}
 }
 
-// TestFollowService sends what concerns the service, until it is gone.
+// TestFollowService checks that a service's changes are streamed until it is removed.
 func TestFollowService(t *testing.T) {
 	store := storetest.New(t)
 	commit := func(c *raftpb.Change) {
@@ -65,7 +65,7 @@ func TestFollowService(t *testing.T) {
 	if first.GetService().GetId() != "s1" || len(first.GetTasks()) != 0 {
 		t.Errorf("first %v", first)
 	}
-	commit(state.DeleteService("s2")) // is nothing to web
+	commit(state.DeleteService("s2")) // irrelevant to web
 	commit(state.CreateTask(&clusterpb.Task{Id: "t1", ServiceId: "s1", Slot: 1, Desired: lifecycle.Running, Spec: private().GetTask()}))
 	second := <-f.sent
 	if len(second.GetTasks()) != 1 {
@@ -82,7 +82,7 @@ func TestFollowService(t *testing.T) {
 	hides(t, first, second, last)
 }
 
-// marks is the low-water mark of nodes.
+// marks is a fake of the nodes' low-water mark.
 type marks struct {
 	mu    sync.Mutex
 	mark  uint64
@@ -102,8 +102,8 @@ func (m *marks) rise(to uint64) {
 	m.mark, m.risen = to, make(chan struct{})
 }
 
-// TestFollowServiceTellsWhenNodesRoute: what is sent is sent again once the
-// kernels of all nodes hold it, and only then.
+// TestFollowServiceTellsWhenNodesRoute checks that an update is sent again once all nodes have
+// programmed it in their kernels, and not before.
 func TestFollowServiceTellsWhenNodesRoute(t *testing.T) {
 	store := storetest.New(t)
 	commit := func(c *raftpb.Change) uint64 {
@@ -131,9 +131,9 @@ func TestFollowServiceTellsWhenNodesRoute(t *testing.T) {
 	expect("once nodes hold it", 0, true)
 	started := commit(state.CreateTask(&clusterpb.Task{Id: "t1", ServiceId: "s1", Slot: 1, Desired: lifecycle.Running, Spec: web().GetTask()}))
 	expect("with a task", 1, false)
-	nodes.rise(started - 1) // says nothing of the task
+	nodes.rise(started - 1) // does not cover the task
 	nodes.rise(started)
-	expect("once nodes hold that", 0, true) // it has not changed
+	expect("once nodes hold that", 0, true) // the task is unchanged
 	commit(state.DeleteService("s1"))
 	<-f.sent
 	if err := <-ended; err != nil {
@@ -141,8 +141,8 @@ func TestFollowServiceTellsWhenNodesRoute(t *testing.T) {
 	}
 }
 
-// TestFollowManyTasks: all of them are told of in messages of a bounded size,
-// then each change alone.
+// TestFollowManyTasks checks that all tasks are first sent in messages of limited size, and that
+// later messages contain only the changes.
 func TestFollowManyTasks(t *testing.T) {
 	const most = 65_533
 	store := storetest.New(t)
@@ -186,8 +186,8 @@ func TestFollowManyTasks(t *testing.T) {
 	}
 }
 
-// TestFollowRolloutOfManySlots: what a step of a rollout costs who follows it
-// grows with the step, not with the service.
+// TestFollowRolloutOfManySlots checks that the cost of a rollout step to a follower grows with the
+// step, not with the service.
 func TestFollowRolloutOfManySlots(t *testing.T) {
 	const most = 65_533
 	store := storetest.New(t)
@@ -204,7 +204,7 @@ func TestFollowRolloutOfManySlots(t *testing.T) {
 	next := web()
 	next.Task.Containers[0].Image = "nginx:2"
 	commit(state.PutService(&raftpb.PutService{Id: "s1", Version: made.GetVersion(), Spec: next}))
-	// step records how far slots are, which the state has, beside others.
+	// step merges the progress of these slots into the stored progress.
 	step := func(slots ...*clusterpb.SlotUpdate) {
 		t.Helper()
 		svc, _ := store.State().Service("s1")
@@ -238,7 +238,7 @@ func TestFollowRolloutOfManySlots(t *testing.T) {
 	if len(svc.GetHistory()) == 0 || len(svc.GetUpdate().GetProgress()) != most {
 		t.Error("what is not told is lost to the state")
 	}
-	commit(state.PutService(&raftpb.PutService{Id: "s1", Version: svc.GetVersion(), Spec: long})) // a rollout that begins anew
+	commit(state.PutService(&raftpb.PutService{Id: "s1", Version: svc.GetVersion(), Spec: long})) // starts a new rollout
 	if r := <-f.sent; len(r.GetDropped()) != most || len(r.GetProgress()) != 0 {
 		t.Fatalf("of the next rollout it tells %d slots, and that %d are no more", len(r.GetProgress()), len(r.GetDropped()))
 	}

@@ -16,11 +16,11 @@ import (
 
 const (
 	maxPlatforms = 256
-	// maxPlatform bounds OS/ARCHITECTURE, in bytes.
+	// maxPlatform is the maximum length of OS/ARCHITECTURE, in bytes.
 	maxPlatform = 64
 )
 
-// imageOptions is what the requests that create and update a service say about images.
+// imageOptions holds the image options of create and update requests.
 type imageOptions interface {
 	GetResolve() controlpb.ResolveImages
 	GetAllowUnresolved() bool
@@ -28,8 +28,8 @@ type imageOptions interface {
 	GetKeepImageVolumes() bool
 }
 
-// imagesFor resolves the images of next as a request asks; old is nil for a new service.
-// It sets unresolved to the warnings about failed lookups.
+// imagesFor resolves the images of next according to o; old is nil for a new service. It sets
+// unresolved to the warnings about failed lookups.
 func (s *Server) imagesFor(
 	ctx context.Context, st *state.State, old *clusterpb.Service, next *clusterpb.ServiceSpec, o imageOptions, unresolved *[]string,
 ) ([]*clusterpb.ResolvedImage, error) {

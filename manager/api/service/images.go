@@ -12,15 +12,14 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Images finds out which content an image reference stands for.
+// Images resolves an image reference to a digest.
 type Images interface {
 	Resolve(ctx context.Context, s *state.State, ref, auth string) (*clusterpb.ResolvedImage, error)
 }
 
-// Resolve finds out which content the images of next stand for, so that every
-// replica runs the same however late it starts. old is the service before, nil
-// for a new one; what is not asked about stays as it is known there. An image
-// that names its digest needs no asking.
+// Resolve resolves the images of next to digests, so that every replica runs the same image no
+// matter when it starts. old is the current service, or nil for a new one. Images that are not
+// looked up keep their resolution from old. A reference with a digest needs no lookup.
 func Resolve(
 	ctx context.Context, images Images, st *state.State, old *clusterpb.Service, next *clusterpb.ServiceSpec, which controlpb.ResolveImages,
 ) (resolved []*clusterpb.ResolvedImage, err error) {
@@ -58,7 +57,7 @@ func imagesWithLogins(s *clusterpb.ServiceSpec) iter.Seq2[string, string] {
 	}
 }
 
-// asks reports whether the image is one of those to be asked about.
+// asks reports whether the image must be looked up.
 func asks(which controlpb.ResolveImages, old *clusterpb.Service, name string) bool {
 	switch which {
 	case controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS:

@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// tags are images whose content is theirs as of the last time they were pushed.
+// tags is a fake registry that resolves every image to its most recent push.
 type tags struct{ push string }
 
 // Resolve implements service.Images.
@@ -30,7 +30,7 @@ func TestResolveImages(t *testing.T) {
 	tests := map[string]struct {
 		create, update controlpb.ResolveImages
 		image          string // after the update; nginx:1 before
-		want           string // what nodes fetch
+		want           string // the reference that nodes pull
 	}{
 		"the default asks for a new one":           {image: "nginx:2", want: "nginx:2@second"},
 		"and keeps what it knows":                  {image: "nginx:1", want: "nginx:1@first"},

@@ -16,15 +16,14 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// ListServices returns the services that match with how many of their tasks run, a
-// page at a time.
+// ListServices returns the matching services with their running task counts, a page at a time.
 func (s *Server) ListServices(_ context.Context, r *controlpb.ListServicesRequest) (*controlpb.ListServicesResponse, error) {
 	p, err := page.Of("services", r)
 	if err := cmp.Or(err, id.Few("ids", r.GetIdPrefixes()), id.Few("names", r.GetNamePrefixes()), id.Few("labels", r.GetLabels())); err != nil {
 		return nil, err
 	}
 	st := s.Store.State()
-	// The time tells apart clusters that are at the same index.
+	// The time distinguishes clusters that are at the same index.
 	resp := &controlpb.ListServicesResponse{StateEtag: fmt.Sprintf("%x-%x", st.Index, st.Time.UnixNano())}
 	resp.Services, resp.NextPageToken = page.Cut(p, matching(st, r), (*clusterpb.Service).GetId, func(svc *clusterpb.Service) *controlpb.ServiceView {
 		if r.GetShortHistory() {

@@ -53,7 +53,7 @@ func NewPorts(before, svc *clusterpb.Service) (ports []NewPort) {
 	return ports
 }
 
-// ListenerCheck finds the processes on the nodes whose traffic new ports take. The zero
+// ListenerCheck finds host processes whose traffic a newly published port would intercept. The zero
 // value finds none.
 type ListenerCheck struct {
 	// Node opens a connection to the control port of a node.

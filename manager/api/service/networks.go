@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// nameNetworks has the spec name its networks by their names, wherever a user gave
-// an id. What is no network is NotFound, with what there is.
+// nameNetworks replaces the network IDs in a spec with network names. For an unknown network it
+// returns a NotFound error that lists the existing networks.
 func nameNetworks(st *state.State, next *clusterpb.ServiceSpec) error {
 	for _, a := range next.GetTask().GetNetworks() {
 		n, err := lookup.Network(st, a.GetNetwork())
@@ -30,7 +30,7 @@ func nameNetworks(st *state.State, next *clusterpb.ServiceSpec) error {
 	return nil
 }
 
-// networksOf names the first networks that a service can be in.
+// networksOf lists the first few networks that a service can attach to.
 func networksOf(st *state.State) string {
 	const most = 5
 	var names []string

@@ -12,12 +12,12 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// TestNetworksAreNamed: a spec holds the names of its networks, however they were
-// given.
+// TestNetworksAreNamed checks that a spec stores network names, however the networks were
+// specified.
 func TestNetworksAreNamed(t *testing.T) {
 	tests := map[string]struct {
 		given []string
-		want  string // the names, or a part of the refusal
+		want  string // the names, or part of the error
 		kind  func(error) bool
 	}{
 		"by name":                 {[]string{"front", "back"}, "front back", nil},

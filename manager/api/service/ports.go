@@ -7,8 +7,8 @@ import (
 	"github.com/muster/muster/proto/port"
 )
 
-// hostPortWarnings tells what cannot be had with a port of the nodes
-// themselves: two tasks of one slot would need it at the same time.
+// hostPortWarnings warns about settings that conflict with a fixed host port, because two tasks of
+// one slot would need the port at the same time.
 func hostPortWarnings(s *clusterpb.ServiceSpec) (warnings []string) {
 	warn := func(k port.Key, consequence string) {
 		warnings = append(warnings, fmt.Sprintf("port %s is published with mode=host, which two tasks on a node cannot share: %s", k, consequence))

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// emptyCopyWarnings warns of read-only replicas that get an empty copy of a volume which is
-// written on one node, unless that was so before. svc may be the reader or the writer.
+// emptyCopyWarnings warns about read-only replicas that get an empty copy of a volume written on a
+// single node, unless this was already the case. svc may be the reader or the writer.
 func emptyCopyWarnings(st *state.State, before, svc *clusterpb.Service) (warnings []string) {
 	const remedy = "constrain them to that node, or use a file server or a volume with scope single"
 	for _, name := range spreadReads(st, svc) {
@@ -64,8 +64,8 @@ func pinsToNode(constraint string) bool {
 	return equal && slices.Contains([]string{"node.hostname", "node.id"}, strings.TrimSpace(key))
 }
 
-// localVolumes returns the volumes on nodes' disks that the first task of a service mounts in
-// a matching way.
+// localVolumes returns the node-local volumes of a service's first task for which matches returns
+// true.
 func localVolumes(st *state.State, svc *clusterpb.Service, matches func(writes, follows bool) bool) []string {
 	t := &clusterpb.Task{ServiceId: svc.GetId(), ServiceName: svc.GetSpec().GetName(), ServiceLabels: svc.GetSpec().GetLabels(), Spec: svc.GetSpec().GetTask(), Slot: 1}
 	return slices.DeleteFunc(spec.VolumesOf(t, nil), func(name string) bool {

@@ -12,10 +12,11 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// maxMoves bounds one rebalance, and with it the time that planning takes.
+// maxMoves limits the size of one rebalance, and thus the planning time.
 const maxMoves = 1000
 
-// RebalanceService begins to move tasks to less loaded nodes, or tells which would move.
+// RebalanceService starts moving tasks to less loaded nodes. In a dry run it only reports the
+// moves.
 func (s *Server) RebalanceService(ctx context.Context, r *controlpb.RebalanceServiceRequest) (*controlpb.RebalanceServiceResponse, error) {
 	var planned *controlpb.RebalanceServiceResponse
 	decide := func(st *state.State) (_ *raftpb.Change, err error) {

@@ -30,7 +30,7 @@ func (s *Server) ControlRollout(ctx context.Context, r *controlpb.ControlRollout
 	return &controlpb.ControlRolloutResponse{Service: svc}, nil
 }
 
-// restart replaces all tasks by others of the same spec.
+// restart replaces all tasks without changing the spec.
 func (s *Server) restart(ctx context.Context, ref string) (*clusterpb.Service, error) {
 	return s.edit(ctx, ref, 0, func(svc *clusterpb.Service, next *raftpb.PutService) error {
 		next.Restarts = rollout.NextRestart(svc)
@@ -38,7 +38,7 @@ func (s *Server) restart(ctx context.Context, ref string) (*clusterpb.Service, e
 	})
 }
 
-// steer changes where a rollout stands, or whether the service is paused to zero.
+// steer changes the state of a rollout, or whether the service is paused to zero.
 func (s *Server) steer(ctx context.Context, ref string, action controlpb.ControlRolloutRequest_Action) (*clusterpb.Service, error) {
 	return s.write(ctx, false, func(st *state.State) (*raftpb.Change, error) {
 		svc, err := find(st, ref, 0)

@@ -21,7 +21,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// store holds service s1, which is called web.
+// store contains service s1, named web.
 type store struct {
 	*apitest.Store
 
@@ -33,8 +33,7 @@ func newStore(t *testing.T, spec *clusterpb.ServiceSpec) *store {
 	return &store{apitest.New(t, state.PutService(&raftpb.PutService{Id: "s1", Spec: spec})), t}
 }
 
-// serve is the API on a store, without orchestrators to foretell anything and
-// without nodes that would be behind.
+// serve returns the API on a store, with no orchestrator previews and no lagging nodes.
 func serve(s service.Store) *service.Server {
 	return &service.Server{
 		Store:   s,
@@ -51,7 +50,7 @@ func (s *store) service() *clusterpb.Service {
 	return svc
 }
 
-// rollout puts an update where a test needs it.
+// rollout starts an update and sets its status to u.
 func (s *store) rollout(u *clusterpb.UpdateStatus) {
 	s.t.Helper()
 	svc := proto.CloneOf(s.service())
@@ -67,7 +66,7 @@ func web() *clusterpb.ServiceSpec {
 	}
 }
 
-// progresses is what the updater commits all the time.
+// progresses returns the kind of progress change that the updater commits continuously.
 func progresses(st *state.State) *raftpb.Change {
 	svc, _ := st.Service("s1")
 	u := proto.CloneOf(svc.GetUpdate())
@@ -75,7 +74,7 @@ func progresses(st *state.State) *raftpb.Change {
 	return state.SetUpdateStatus(svc, u)
 }
 
-// scales is what another user does.
+// scales returns a scale-up by another user.
 func scales(st *state.State) *raftpb.Change {
 	svc, _ := st.Service("s1")
 	svc = proto.CloneOf(svc)
@@ -83,7 +82,7 @@ func scales(st *state.State) *raftpb.Change {
 	return storetest.PutService(svc)
 }
 
-// The states of a rollout, and the actions, under short names.
+// Short names for the rollout states and actions.
 const (
 	updating         = clusterpb.UpdateStatus_STATE_UPDATING
 	paused           = clusterpb.UpdateStatus_STATE_PAUSED
@@ -123,7 +122,7 @@ func TestControlRollout(t *testing.T) {
 		"no action":                  {state: updating, refused: "rollout action"},
 	}
 	for name, tt := range tests {
-		// However often the updater moves on in between, up to a bound.
+		// The result is the same however often the updater races with the request, up to a limit.
 		for _, races := range []int{0, 1, 5} {
 			t.Run(fmt.Sprintf("%s after %d races", name, races), func(t *testing.T) {
 				spec := web()
@@ -133,7 +132,7 @@ func TestControlRollout(t *testing.T) {
 				for range races {
 					race := progresses
 					if tt.action == restartByRollout {
-						race = scales // progress does not disturb who edits the spec
+						race = scales // progress does not conflict with a spec edit
 					}
 					s.Races = append(s.Races, race)
 				}
@@ -159,8 +158,8 @@ func TestControlRollout(t *testing.T) {
 	}
 }
 
-// TestOvertakenByAnUpdate: the rollout that was to be paused is no more, the
-// next one is.
+// TestOvertakenByAnUpdate checks that a pause that loses a race with an update applies to the new
+// rollout.
 func TestOvertakenByAnUpdate(t *testing.T) {
 	s := newStore(t, web())
 	s.rollout(&clusterpb.UpdateStatus{State: updating})
@@ -171,7 +170,7 @@ func TestOvertakenByAnUpdate(t *testing.T) {
 		return storetest.PutService(svc)
 	})
 	ctx := apitest.Request(t, "r1")
-	for range 2 { // repeated, it is answered alike
+	for range 2 { // the retry gets the same response
 		r, err := serve(s).ControlRollout(ctx, &controlpb.ControlRolloutRequest{Service: "web", Action: pauseRollout})
 		if err != nil || r.GetService().GetUpdate().GetState() != paused || s.service().GetUpdate().GetState() != paused {
 			t.Errorf("the rollout is %s, answered %v, %v", s.service().GetUpdate().GetState(), r.GetService().GetUpdate(), err)
@@ -179,7 +178,7 @@ func TestOvertakenByAnUpdate(t *testing.T) {
 	}
 }
 
-// TestRaceWithoutEnd is given up, and said.
+// TestRaceWithoutEnd checks that a request that keeps losing races gives up and returns a conflict.
 func TestRaceWithoutEnd(t *testing.T) {
 	s := newStore(t, web())
 	s.rollout(&clusterpb.UpdateStatus{State: updating})
@@ -193,8 +192,8 @@ func TestRaceWithoutEnd(t *testing.T) {
 	}
 }
 
-// TestRollbackRaces: a spec that was named is put back whoever was faster, but
-// nobody goes back from a version that he has not seen.
+// TestRollbackRaces checks that a rollback to a named spec succeeds despite a concurrent write,
+// unless the request specifies a version that is now stale.
 func TestRollbackRaces(t *testing.T) {
 	for name, version := range map[string]bool{"any version": false, "the version seen": true} {
 		t.Run(name, func(t *testing.T) {
@@ -214,12 +213,12 @@ func TestRollbackRaces(t *testing.T) {
 	}
 }
 
-// TestRollbackTarget is the last spec that was rolled out whole, or the one
-// named; nothing twice in a row.
+// TestRollbackTarget checks that the target is the last fully rolled out spec or the named one. An
+// implicit rollback right after an automatic one is rejected.
 func TestRollbackTarget(t *testing.T) {
 	tests := map[string]struct {
 		auto    bool // the update was rolled back by the cluster
-		updated bool // there was one
+		updated bool // there was an update
 		to      uint64
 		image   string
 		refused string
@@ -258,8 +257,8 @@ func TestRollbackTarget(t *testing.T) {
 	}
 }
 
-// TestResumeGivesTimeAnew: what was begun has all of its progress deadline
-// before it, what failed is tried again, and what is done stays so.
+// TestResumeGivesTimeAnew checks that on resume, slots in progress get their full progress deadline
+// again, failed slots are retried and finished slots stay finished.
 func TestResumeGivesTimeAnew(t *testing.T) {
 	long := timestamppb.New(time.Now().Add(-time.Hour))
 	s := newStore(t, web())

@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// RunService runs a job now or, while a run is under way, as its overlap policy says.
+// RunService runs a job now. If a run is in progress, the job's overlap policy applies.
 func (s *Server) RunService(ctx context.Context, r *controlpb.RunServiceRequest) (*controlpb.RunServiceResponse, error) {
 	request := call.RequestID(ctx)
 	svc, err := s.write(ctx, false, func(st *state.State) (*raftpb.Change, error) {
@@ -38,7 +38,7 @@ func (s *Server) RunService(ctx context.Context, r *controlpb.RunServiceRequest)
 	return nil, fmt.Errorf("job %s was run, but that run is no longer in its history: %w", svc.GetSpec().GetName(), errdefs.ErrNotFound)
 }
 
-// submit returns the change that begins or queues a run.
+// submit returns the change that starts or queues a run.
 func submit(svc *clusterpb.Service, run *clusterpb.JobRun, now time.Time) (*raftpb.Change, error) {
 	if err := spec.ValidateRun(svc.GetSpec(), run.GetArgs()); err != nil {
 		return nil, err

@@ -1,5 +1,5 @@
-// Package service answers what users ask of services: it checks what they ask,
-// decides on one change, and tells what became of it.
+// Package service implements the API for services. It validates a request, computes one change and
+// returns the result.
 package service
 
 import (
@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Store is what the services' calls need of the replicated state.
+// Store is the part of the replicated state that the service API uses.
 type Store interface {
 	once.Store
 	Subscribe() *raftstore.Subscription
@@ -31,24 +31,23 @@ type Server struct {
 	Images Images
 	// Listeners checks newly published ports against the processes on the nodes.
 	Listeners ListenerCheck
-	// Preview returns what the orchestrators would do to each slot of svc if it
-	// were next.
+	// Preview returns the orchestrators' planned action for each slot if svc were updated to next.
 	Preview func(st *state.State, svc, next *clusterpb.Service) []*controlpb.PlannedSlot
-	// Explain judges every node for one more task of svc, the most interesting first.
+	// Explain evaluates every node for one more task of svc, most relevant node first.
 	Explain func(st *state.State, svc *clusterpb.Service, now time.Time) []*controlpb.NodeVerdict
-	// Moves returns up to limit moves of tasks that even out svc.
+	// Moves returns up to limit task moves that rebalance svc.
 	Moves func(st *state.State, svc *clusterpb.Service, limit int, now time.Time) []*controlpb.PlannedMove
-	// Tally returns how many tasks of a service should run as things are, and how many
-	// have completed in the present run of a job.
+	// Tally returns the number of tasks that should currently run, and the number completed in the
+	// current run of a job.
 	Tally func(st *state.State, svc *clusterpb.Service) (desired, completed uint32)
-	// LowWaterMark returns the lowest index of the state that the kernels of all
-	// live nodes hold, and what is closed when it rises.
+	// LowWaterMark returns the lowest state index that all live nodes have programmed in their
+	// kernels, and a channel that is closed when it rises.
 	LowWaterMark func() (mark uint64, risen <-chan struct{})
 }
 
 var _ controlpb.ServiceServiceServer = (*Server)(nil)
 
-// View returns a service as it is shown, with the counts of its tasks.
+// View returns a service for display, with its task counts.
 func (s *Server) View(st *state.State, svc *clusterpb.Service) *controlpb.ServiceView {
 	v := &controlpb.ServiceView{Service: credential.Redact(svc)}
 	v.Desired, v.Completed = s.Tally(st, svc)
@@ -70,7 +69,7 @@ func (s *Server) GetService(_ context.Context, r *controlpb.GetServiceRequest) (
 	return &controlpb.GetServiceResponse{Service: svc}, nil
 }
 
-// RemoveService deletes the service; its tasks stop in their own time.
+// RemoveService deletes the service. Its tasks stop asynchronously.
 func (s *Server) RemoveService(ctx context.Context, r *controlpb.RemoveServiceRequest) (*controlpb.RemoveServiceResponse, error) {
 	var stranded []string
 	id, err := once.Write[string]{
@@ -90,12 +89,12 @@ func (s *Server) RemoveService(ctx context.Context, r *controlpb.RemoveServiceRe
 	return &controlpb.RemoveServiceResponse{Id: id, Warnings: stranded}, nil
 }
 
-// write makes a write that is answered with the service.
+// write performs a write and returns the resulting service.
 func (s *Server) write(ctx context.Context, pinned bool, decide func(*state.State) (*raftpb.Change, error)) (*clusterpb.Service, error) {
 	return once.Write[*clusterpb.Service]{Pinned: pinned, Decide: decide, Answer: shown}.Do(ctx, s.Store)
 }
 
-// shown is a service without what only nodes may see.
+// shown looks up a service and redacts the credentials that only nodes may see.
 func shown(st *state.State, ref string) (*clusterpb.Service, error) {
 	svc, err := lookup.Service(st, ref)
 	if err != nil {

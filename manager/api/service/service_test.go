@@ -18,25 +18,24 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// secret is a credential that no answer may show.
+// secret is a credential that must not appear in any response.
 const secret = "s3cret"
 
-// private is web with a credential.
+// private returns the web spec with a credential.
 func private() *clusterpb.ServiceSpec {
 	spec := web()
 	pod.Main(spec.GetTask()).RegistryAuth = secret
 	return spec
 }
 
-// called is web under another name.
+// called returns the private spec with another name.
 func called(name string) *clusterpb.ServiceSpec {
 	spec := private()
 	spec.Name = name
 	return spec
 }
 
-// refused fails unless err is of a kind, says what it should, and is what the
-// repeated request was answered too.
+// refused fails unless err has the given kind and text, and the retry returned the same error.
 func refused(t *testing.T, err, again error, kind func(error) bool, want string) {
 	t.Helper()
 	if err == nil || !kind(err) || !strings.Contains(err.Error(), want) {
@@ -47,7 +46,7 @@ func refused(t *testing.T, err, again error, kind func(error) bool, want string)
 	}
 }
 
-// hides fails when an answer shows the credential.
+// hides fails if a response contains the credential.
 func hides(t *testing.T, answers ...proto.Message) {
 	t.Helper()
 	for _, a := range answers {
@@ -94,7 +93,7 @@ func TestCreateService(t *testing.T) {
 }
 
 func TestUpdateService(t *testing.T) {
-	changed := web() // as a reader of it would send it back: without the credential
+	changed := web() // as a client would send it back: without the credential
 	changed.Labels = map[string]string{"a": "b"}
 	invalid := web()
 	invalid.GetTask().Containers = nil
@@ -149,8 +148,8 @@ func TestUpdateService(t *testing.T) {
 	}
 }
 
-// TestForcedUpdate: whoever writes the spec does not undo a restart, and who
-// forces an update restarts though nothing else changed.
+// TestForcedUpdate checks that a forced update restarts tasks even if nothing else changed, and
+// that writing the spec again does not undo the restart.
 func TestForcedUpdate(t *testing.T) {
 	s := newStore(t, web())
 	before := s.service()
@@ -178,7 +177,7 @@ func TestForcedUpdate(t *testing.T) {
 	}
 }
 
-// TestPlanChangesNothing, and tells what the orchestrators would do.
+// TestPlanChangesNothing checks that a plan reports the orchestrators' actions and writes nothing.
 func TestPlanChangesNothing(t *testing.T) {
 	s := newStore(t, private())
 	server := serve(s)
@@ -238,7 +237,7 @@ func TestScaleService(t *testing.T) {
 func TestRemoveService(t *testing.T) {
 	s := newStore(t, private())
 	ctx := apitest.Request(t, "r1")
-	for range 2 { // the second time there is no such service any more
+	for range 2 { // the service is gone on the retry
 		r, err := serve(s).RemoveService(ctx, &controlpb.RemoveServiceRequest{Service: "web"})
 		if err != nil || r.GetId() != "s1" || s.service() != nil {
 			t.Errorf("removed %v, %v; left %v", r, err, s.service())
@@ -250,7 +249,7 @@ func TestRemoveService(t *testing.T) {
 	}
 }
 
-// TestReaders see services without their credentials, of now and of before.
+// TestReaders checks that reads omit credentials from both the current spec and the history.
 func TestReaders(t *testing.T) {
 	s := newStore(t, private())
 	next := private()
@@ -278,7 +277,7 @@ func TestReaders(t *testing.T) {
 	}
 }
 
-// TestPagesOfServices: services come a page at a time.
+// TestPagesOfServices checks that the service list is paginated.
 func TestPagesOfServices(t *testing.T) {
 	s := newStore(t, private())
 	s.Commit(state.PutService(&raftpb.PutService{Id: "s2", Spec: called("other")}))
@@ -295,15 +294,15 @@ func TestPagesOfServices(t *testing.T) {
 	}
 }
 
-// unresolved asks for a service whose image is taken as it is written.
+// unresolved returns a create request that skips image resolution.
 func unresolved(spec *clusterpb.ServiceSpec) *controlpb.CreateServiceRequest {
 	return &controlpb.CreateServiceRequest{Spec: spec, Resolve: controlpb.ResolveImages_RESOLVE_IMAGES_NEVER}
 }
 
 var _ service.Store = (*apitest.Store)(nil)
 
-// TestPlanOfPorts: a plan knows the ports that the update would give, and is
-// refused where the update would be.
+// TestPlanOfPorts checks that a plan includes the ports that the update would allocate, and is
+// rejected whenever the update would be.
 func TestPlanOfPorts(t *testing.T) {
 	s := newStore(t, web())
 	other := web()

@@ -21,11 +21,11 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// UpdateService replaces a service's spec; tasks that differ are rolled. As a
-// plan it tells what that would do, and does nothing.
+// UpdateService replaces a service's spec and rolls the tasks that differ. In a dry run it only
+// returns the plan.
 func (s *Server) UpdateService(ctx context.Context, r *controlpb.UpdateServiceRequest) (*controlpb.UpdateServiceResponse, error) {
 	resp := &controlpb.UpdateServiceResponse{Warnings: append(warnings(r.GetSpec()), dependencyWarnings(s.Store.State(), r.GetSpec())...)}
-	before, _ := lookup.Service(s.Store.State(), r.GetService()) // the write says if there is none
+	before, _ := lookup.Service(s.Store.State(), r.GetService()) // the write reports a missing service
 	var (
 		unresolved []string
 		err        error
@@ -60,7 +60,7 @@ func (s *Server) plan(ctx context.Context, ref string, decide func(*state.State)
 	return credential.Redact(next), s.Preview(st, svc, next), nil
 }
 
-// next is what an update puts in the place of svc.
+// next returns the current service and the update that replaces it.
 func (s *Server) next(
 	ctx context.Context, st *state.State, r *controlpb.UpdateServiceRequest, unresolved *[]string,
 ) (svc *clusterpb.Service, put *raftpb.PutService, err error) {
@@ -87,8 +87,8 @@ func (s *Server) next(
 	return svc, put, nil
 }
 
-// Settle has the spec that a user gave name its networks as the cluster does, and
-// refuses it if it could never run. svc is the service before, nil for a new one.
+// Settle normalizes the network references in a user's spec, and rejects a spec that could never
+// run. svc is the current service, or nil for a new one.
 func Settle(st *state.State, svc *clusterpb.Service, want *clusterpb.ServiceSpec) error {
 	if err := nameNetworks(st, want); err != nil {
 		return err
@@ -108,8 +108,8 @@ func Settle(st *state.State, svc *clusterpb.Service, want *clusterpb.ServiceSpec
 	return spec.ValidateChange(svc.GetSpec(), want)
 }
 
-// KeepCredentials gives next those credentials of old that it lacks and that are for the
-// same images and the same receiver of logs.
+// KeepCredentials copies missing credentials from old to next if they are for the same images or
+// the same log destination.
 func KeepCredentials(next, old *clusterpb.ServiceSpec) {
 	credential.Keep(next, old)
 	logdriver.KeepCredentials(next.GetTask().GetLog(), old.GetTask().GetLog())
@@ -124,7 +124,7 @@ func find(st *state.State, ref string, seen uint64) (*clusterpb.Service, error) 
 	return svc, once.CheckVersion("service "+svc.GetSpec().GetName(), svc.GetVersion(), seen)
 }
 
-// ScaleService sets how many replicas a service has and touches nothing else.
+// ScaleService sets a service's replica count and changes nothing else.
 func (s *Server) ScaleService(ctx context.Context, r *controlpb.ScaleServiceRequest) (*controlpb.ScaleServiceResponse, error) {
 	svc, err := s.edit(ctx, r.GetService(), 0, func(svc *clusterpb.Service, next *raftpb.PutService) error {
 		if err := autoscale.CheckScale(svc); err != nil {
@@ -139,8 +139,8 @@ func (s *Server) ScaleService(ctx context.Context, r *controlpb.ScaleServiceRequ
 	return &controlpb.ScaleServiceResponse{Service: svc}, nil
 }
 
-// RollbackService puts an earlier spec back, by default the last one of other
-// tasks that was rolled out whole.
+// RollbackService restores an earlier spec. The default is the latest fully rolled out spec whose
+// tasks differ from the current ones.
 func (s *Server) RollbackService(ctx context.Context, r *controlpb.RollbackServiceRequest) (*controlpb.RollbackServiceResponse, error) {
 	var to uint64
 	svc, err := s.edit(ctx, r.GetService(), r.GetVersion(), func(svc *clusterpb.Service, next *raftpb.PutService) error {
@@ -159,8 +159,8 @@ func (s *Server) RollbackService(ctx context.Context, r *controlpb.RollbackServi
 	return &controlpb.RollbackServiceResponse{Service: svc, To: to}, nil
 }
 
-// edit changes a service at the version the user has seen; 0 is whatever is
-// current. change is given a copy of the spec in next.
+// edit changes a service at the version that the user has seen; 0 means the current version. change
+// receives a copy of the spec in next.
 func (s *Server) edit(
 	ctx context.Context, ref string, seen uint64, change func(svc *clusterpb.Service, next *raftpb.PutService) error,
 ) (*clusterpb.Service, error) {

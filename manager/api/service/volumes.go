@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// keepImageVolumes adds to a spec a mount of a named volume, one for each slot, wherever an
-// image declares a volume that would go with its task.
+// keepImageVolumes adds a per-slot named volume to a spec for each image volume that would
+// otherwise be deleted with its task.
 func keepImageVolumes(want *clusterpb.ServiceSpec, images []*clusterpb.ResolvedImage) error {
 	declared := false
 	for _, c := range want.GetTask().GetContainers() {
@@ -39,13 +39,15 @@ func keepImageVolumes(want *clusterpb.ServiceSpec, images []*clusterpb.ResolvedI
 
 var notInName = regexp.MustCompile(`[^a-zA-Z0-9]`)
 
-// keptName is the same each time a service is created. The hash tells apart paths that end alike.
+// keptName returns a volume name that is the same each time the service is created. The hash
+// distinguishes paths with the same base name.
 func keptName(service, container, at string) string {
 	hash := sha256.Sum256(fmt.Appendf(nil, "%s %s %s", service, container, at))
 	return fmt.Sprintf("%s-%.32s-%x-{{.Task.Slot}}", service, notInName.ReplaceAllString(path.Base(at), "_"), hash[:3])
 }
 
-// volumeWarnings tells of volumes of images that go with their tasks, unless that was so before.
+// volumeWarnings warns about image volumes that are deleted with their tasks, unless this was
+// already the case.
 func volumeWarnings(before, svc *clusterpb.Service) (warnings []string) {
 	for _, at := range spec.AnonymousVolumes(svc) {
 		if !slices.Contains(spec.AnonymousVolumes(before), at) {

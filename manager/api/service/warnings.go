@@ -11,13 +11,13 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Warnings are what a user should know of a service that was written and is in st.
-// before is what it was, nil if it is new.
+// Warnings returns the warnings for a service that was written to st. before is its previous
+// version, or nil if it is new.
 func Warnings(st *state.State, before, svc *clusterpb.Service) []string {
 	return slices.Concat(warnings(svc.GetSpec()), volumeWarnings(before, svc), emptyCopyWarnings(st, before, svc), dependencyWarnings(st, svc.GetSpec()), aliasWarnings(st, before, svc))
 }
 
-// warnings are what a user should know of a spec that is taken all the same.
+// warnings returns the warnings for a spec that is accepted nevertheless.
 func warnings(s *clusterpb.ServiceSpec) []string {
 	all := slices.Concat(hostPortWarnings(s), secondWriterWarnings(s))
 	for _, c := range s.GetTask().GetContainers() {
@@ -31,9 +31,9 @@ func warnings(s *clusterpb.ServiceSpec) []string {
 	return all
 }
 
-// monitorWarnings tells that a health check needs longer to call a task
-// unhealthy than a rollout watches it. What an image's own check says is not
-// known here. A start period does not count: a task runs once it is healthy.
+// monitorWarnings warns if a health check needs longer to mark a task unhealthy than the rollout's
+// monitor period. The image's own health check is not available here. The start period does not
+// count, because a task is running only once it is healthy.
 func monitorWarnings(s *clusterpb.ServiceSpec, h *clusterpb.HealthCheck) (warnings []string) {
 	if !spec.Checks(h) {
 		return nil

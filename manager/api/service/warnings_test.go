@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// TestMonitorWarnings: who watches a rollout for less than its health check
-// needs is told, when the service is made and when it is changed.
+// TestMonitorWarnings checks that create and update warn if the monitor period is shorter than the
+// health check needs.
 func TestMonitorWarnings(t *testing.T) {
 	seconds := func(n int) *durationpb.Duration { return durationpb.New(time.Duration(n) * time.Second) }
 	long := &clusterpb.UpdateConfig{Monitor: seconds(90)}

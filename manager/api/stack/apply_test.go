@@ -178,7 +178,7 @@ func TestAutomaticRollbackIsNoDrift(t *testing.T) {
 	f := deployed(t)
 	mainOf(f.web).Image, f.set.Files[1].Content = "bad", []byte("two")
 	f.apply("change conf [content], change web [task.image] [config conf]")
-	mainOf(f.db).Image = "v2" // another revision while web still rolls
+	mainOf(f.db).Image = "v2" // another revision during web's rollout
 	f.apply("change db [task.image]")
 	for range stack.MaxRevisions {
 		f.fail("web")
@@ -187,7 +187,7 @@ func TestAutomaticRollbackIsNoDrift(t *testing.T) {
 	f.fail("web")
 	f.rollback(0, "to 1: change conf [content], change db [task.image], change web [config conf]")
 
-	// A rollout that the stack did not begin hides nothing.
+	// A rollout that the stack did not start does not hide drift.
 	for _, tag := range []string{"hotfix", "bad"} {
 		f.store.Commit(f.edit("db", func(s *serviceSpec) { mainOf(s).Image = tag }))
 		svc := f.service("db")
@@ -264,9 +264,9 @@ func TestCredentials(t *testing.T) {
 
 	mainOf(f.web).RegistryAuth = ""
 	equal(t, "unchanged without the login", f.apply("").GetUnchanged(), true)
-	mainOf(f.web).Image = "v2" // of the same registry
+	mainOf(f.web).Image = "v2" // from the same registry
 	f.apply("change web [task.image]")
-	// An image that is kept may be of another registry, which must not get the login.
+	// A kept image may come from another registry, which must not receive the login.
 	f.store.Commit(f.edit("web", func(s *serviceSpec) { mainOf(s).Image, mainOf(s).RegistryAuth = "other", "" }))
 	mainOf(f.web).RegistryAuth = login
 	f.apply("change web drift:task.image", keep, always)
@@ -315,7 +315,7 @@ func TestBasedOnAPlan(t *testing.T) {
 	f.refuse(errdefs.IsConflict, `service "web" is at version 3, not 2`, approved)
 }
 
-// BenchmarkApplyUnchanged is the managers' work for 20 services, 5 networks and 10 configs.
+// BenchmarkApplyUnchanged measures the managers' work for 20 services, 5 networks and 10 configs.
 func BenchmarkApplyUnchanged(b *testing.B) {
 	f := newFixture(b)
 	for i := range 18 {

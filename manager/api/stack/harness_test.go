@@ -33,7 +33,8 @@ type (
 	serviceSpec = clusterpb.ServiceSpec
 )
 
-// registry resolves every tag to the digest of its present version. It has no image "missing".
+// registry resolves every tag to the digest of its current version. The image "missing" does not
+// exist.
 type registry struct {
 	version int
 	delay   time.Duration
@@ -49,7 +50,7 @@ func (r *registry) Resolve(_ context.Context, _ *state.State, ref, _ string) (*c
 	return &clusterpb.ResolvedImage{Image: ref, Pinned: fmt.Sprintf("%s@sha256:%062x%02x", ref, ref, r.version)}, nil
 }
 
-// fixture is a server, and the declaration of the stack "shop" that a test edits.
+// fixture is a server and a declaration of the stack "shop" for tests to edit.
 type fixture struct {
 	*Server
 	t        testing.TB
@@ -79,7 +80,7 @@ func newFixture(t testing.TB) *fixture {
 	return f
 }
 
-// deployed is a fixture with its first revision.
+// deployed returns a fixture with its first revision applied.
 func deployed(t *testing.T) *fixture {
 	t.Helper()
 	f := newFixture(t)
@@ -136,8 +137,8 @@ func (f *fixture) try(options ...func(*request)) (*controlpb.StackPlan, error) {
 	return resp.GetPlan(), err
 }
 
-// apply plans, applies, and applies again. The first two must report want, and only the
-// second may write: one entry.
+// apply plans, applies, and applies again. The first two must report want. Only the second may
+// write, and only one log entry.
 func (f *fixture) apply(want string, options ...func(*request)) *controlpb.StackPlan {
 	f.t.Helper()
 	index := f.store.State().Index
@@ -159,7 +160,7 @@ func (f *fixture) apply(want string, options ...func(*request)) *controlpb.Stack
 	return done
 }
 
-// refuse expects the same refusal of a plan and of a write, and no proposal.
+// refuse expects the plan and the write to fail with the same error, without a proposal.
 func (f *fixture) refuse(is func(error) bool, want string, options ...func(*request)) {
 	f.t.Helper()
 	proposals := f.store.Proposals
@@ -178,7 +179,7 @@ func (f *fixture) rollback(to uint64, want string) {
 	}
 }
 
-// summary lists what does not stay as it is, with the names of the fields.
+// summary lists the changed and drifted objects, with their field names.
 func summary(p *controlpb.StackPlan) string {
 	var parts []string
 	for _, o := range p.GetObjects() {
@@ -201,7 +202,7 @@ func (f *fixture) service(name string) *clusterpb.Service {
 	return svc
 }
 
-// edit returns the change that somebody makes by hand; it creates the service if need be.
+// edit returns a manual change to a service. It creates the service if necessary.
 func (f *fixture) edit(name string, change func(*serviceSpec)) *raftpb.Change {
 	svc := f.service(name)
 	s := proto.CloneOf(cmp.Or(svc.GetSpec(), newSpec(name)))
@@ -215,14 +216,14 @@ func (f *fixture) fail(name string) {
 	f.store.Commit(state.RollBack(svc.GetId(), svc.GetSpecVersion(), rollout.Begin(true, "", time.Now()), rollout.Retreat(svc)))
 }
 
-// secret returns the secret "key" and its present content.
+// secret returns the secret "key" and its current content.
 func (f *fixture) secret() (*clusterpb.File, string) {
 	key, _ := f.store.State().FileByName(file.Secret, "key")
 	content, _ := f.store.State().FileContent(key.GetId(), file.Present(key).GetNumber())
 	return key, string(content)
 }
 
-// sweep does the controller's work, and expects these kinds of objects to be left.
+// sweep does the controller's work and checks which kinds of objects remain.
 func (f *fixture) sweep(want string) {
 	f.t.Helper()
 	f.store.Commit(state.SweepStack("shop"))

@@ -1,5 +1,5 @@
-// Package stack answers what users ask of stacks: sets of objects that are declared and
-// written together. Package plan decides on the changes. See DESIGN.md.
+// Package stack implements the API for stacks: sets of objects that are declared and written
+// together. Package plan computes the changes. See DESIGN.md.
 package stack
 
 import (
@@ -32,9 +32,9 @@ type Server struct {
 	Images service.Images
 	// Listeners checks newly published ports against the processes on the nodes.
 	Listeners service.ListenerCheck
-	// Preview returns what the orchestrators would do to each slot of svc if it were next.
+	// Preview returns the orchestrators' planned action for each slot if svc were updated to next.
 	Preview func(st *state.State, svc, next *clusterpb.Service) []*controlpb.PlannedSlot
-	// View returns a service as it is shown.
+	// View returns a service for display.
 	View func(st *state.State, svc *clusterpb.Service) *controlpb.ServiceView
 }
 
@@ -81,8 +81,8 @@ func (s *Server) GetStack(_ context.Context, r *controlpb.GetStackRequest) (*con
 	return resp, nil
 }
 
-// find returns the record of a stack. For one that is only services with its label, it makes
-// up a record at version 0.
+// find returns the record of a stack. For a stack that consists only of services with its label, it
+// synthesizes a record at version 0.
 func find(st *state.State, name string) (*clusterpb.Stack, error) {
 	if record, ok := state.Stack(st, name); ok {
 		return record, nil
@@ -96,8 +96,8 @@ func find(st *state.State, name string) (*clusterpb.Stack, error) {
 	return &clusterpb.Stack{Id: name, CreatedAt: first.GetCreatedAt(), UpdatedAt: last.GetUpdatedAt()}, nil
 }
 
-// view shows a stack with that many of its newest revisions. It picks their fields one by
-// one, since their objects hold credentials.
+// view returns a stack for display with the given number of its newest revisions. It copies their
+// fields individually, because their objects contain credentials.
 func view(record *clusterpb.Stack, revisions int, services []*controlpb.ServiceView) *controlpb.StackView {
 	v := &controlpb.StackView{Services: uint32(len(services)), Stack: &clusterpb.Stack{
 		Id: record.GetId(), Version: record.GetVersion(), CreatedAt: record.GetCreatedAt(), UpdatedAt: record.GetUpdatedAt(),
@@ -118,7 +118,7 @@ func view(record *clusterpb.Stack, revisions int, services []*controlpb.ServiceV
 	return v
 }
 
-// views shows services without their history.
+// views returns services for display, without their history.
 func (s *Server) views(st *state.State, services []*clusterpb.Service) (all []*controlpb.ServiceView) {
 	for _, svc := range services {
 		svc = proto.CloneOf(svc)

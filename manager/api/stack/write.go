@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Apply makes a stack what is declared. As a plan it tells what that would do, and does nothing.
+// Apply updates a stack to match its declaration. In a dry run it only returns the plan.
 func (s *Server) Apply(ctx context.Context, r *controlpb.ApplyRequest) (*controlpb.ApplyResponse, error) {
 	images := plan.CacheImages(s.Images)
 	report, err := s.write(ctx, r.GetStack(), r.GetPlan(), func(st *state.State) (*plan.Plan, error) {
@@ -29,7 +29,7 @@ func (s *Server) Apply(ctx context.Context, r *controlpb.ApplyRequest) (*control
 
 // RollbackStack applies an earlier revision again.
 func (s *Server) RollbackStack(ctx context.Context, r *controlpb.RollbackStackRequest) (*controlpb.RollbackStackResponse, error) {
-	var to *clusterpb.StackRevision // stays nil in a repetition
+	var to *clusterpb.StackRevision // stays nil for a repeated request
 	report, err := s.write(ctx, r.GetStack(), r.GetPlan(), func(st *state.State) (*plan.Plan, error) {
 		record, err := find(st, r.GetStack())
 		if err != nil {
@@ -63,7 +63,7 @@ func (s *Server) RestartStack(ctx context.Context, r *controlpb.RestartStackRequ
 	}.Do(ctx, s.Store)
 }
 
-// RemoveStack removes a stack, or what an earlier removal has left of it.
+// RemoveStack removes a stack, or the objects left over from an earlier removal.
 func (s *Server) RemoveStack(ctx context.Context, r *controlpb.RemoveStackRequest) (*controlpb.RemoveStackResponse, error) {
 	resp := &controlpb.RemoveStackResponse{}
 	return once.Write[*controlpb.RemoveStackResponse]{
@@ -79,9 +79,9 @@ func (s *Server) RemoveStack(ctx context.Context, r *controlpb.RemoveStackReques
 	}.Do(ctx, s.Store)
 }
 
-// write makes a plan and, unless only that is asked for, carries it out once.
+// write builds a plan and, unless onlyPlan is set, applies it idempotently.
 func (s *Server) write(ctx context.Context, name string, onlyPlan bool, decide func(*state.State) (*plan.Plan, error)) (*controlpb.StackPlan, error) {
-	p := &plan.Plan{Report: &controlpb.StackPlan{}} // stays empty in a repetition
+	p := &plan.Plan{Report: &controlpb.StackPlan{}} // stays empty for a repeated request
 	var ports []service.NewPort
 	change := func(st *state.State) (_ *raftpb.Change, err error) {
 		if p, err = decide(st); err != nil {
@@ -122,7 +122,7 @@ func newPorts(st *state.State, p *plan.Plan, name string) (ports []service.NewPo
 	return ports
 }
 
-// preview returns the report of a plan that is not carried out, with what it would do to slots.
+// preview returns the report of a dry run, including the effect on each slot.
 func (s *Server) preview(st *state.State, p *plan.Plan) *controlpb.StackPlan {
 	for _, o := range p.Report.GetObjects() {
 		switch {
@@ -137,8 +137,8 @@ func (s *Server) preview(st *state.State, p *plan.Plan) *controlpb.StackPlan {
 	return p.Report
 }
 
-// addOutcome completes a report from the revision that was written. That may have been done
-// by an earlier attempt of the request, with other ids.
+// addOutcome completes a report from the stored revision. An earlier attempt of the request may
+// have written that revision, with different IDs.
 func addOutcome(report *controlpb.StackPlan, record *clusterpb.Stack) {
 	written, previous := stack.Revision(record, report.GetRevision()), stack.Revision(record, report.GetRevision()-1)
 	planned := make(map[string]*controlpb.PlannedObject)

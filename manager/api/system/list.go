@@ -20,14 +20,15 @@ import (
 )
 
 const (
-	// nodesAtOnce is how many nodes measure at the same time.
+	// nodesAtOnce is the number of nodes that measure disk usage concurrently.
 	nodesAtOnce = 16
-	// maxItems bounds one response, and maxItemsOfNode what one node may list of a kind.
+	// maxItems limits the items per response. maxItemsOfNode limits the items of one kind that a node
+	// may list.
 	maxItems       = 100
 	maxItemsOfNode = 100_000
 )
 
-// ListItems streams the items of all nodes. A node that does not answer is a warning.
+// ListItems streams the items of all nodes. A node that does not respond produces a warning.
 func (s *Server) ListItems(r *systempb.ListItemsRequest, stream systempb.SystemService_ListItemsServer) error {
 	st := s.Store.State()
 	l := &listing{needs: needsOf(st, s.NamedImages(st)), kinds: kindsOf(r), stream: stream}
@@ -54,7 +55,7 @@ func (s *Server) ListItems(r *systempb.ListItemsRequest, stream systempb.SystemS
 	return g.Wait()
 }
 
-// kindsOf returns the kinds that r asks for, each once.
+// kindsOf returns the kinds that r requests, without duplicates.
 func kindsOf(r *systempb.ListItemsRequest) (kinds []systempb.Kind) {
 	for k := systempb.Kind_KIND_IMAGE; k <= systempb.Kind_KIND_NETWORK; k++ {
 		if len(r.GetKinds()) == 0 || slices.Contains(r.GetKinds(), k) {
@@ -64,7 +65,7 @@ func kindsOf(r *systempb.ListItemsRequest) (kinds []systempb.Kind) {
 	return kinds
 }
 
-// unplaced returns what is on no node's disk: networks, and volumes not yet used.
+// unplaced returns the items that are not on any node's disk: networks, and volumes not yet used.
 func unplaced(st *state.State) (items []*systempb.Item) {
 	for n := range st.Networks() {
 		if n.GetId() != network.Ingress {
@@ -84,11 +85,11 @@ type listing struct {
 	needs *needs
 	kinds []systempb.Kind
 
-	mu     sync.Mutex // a stream takes one sender at a time
+	mu     sync.Mutex // a stream allows one sender at a time
 	stream systempb.SystemService_ListItemsServer
 }
 
-// measure asks a node for each kind, also after one has failed.
+// measure queries a node for each kind, and continues after a failure.
 func (l *listing) measure(n *clusterpb.Node) func(context.Context, systempb.DiskServiceClient) error {
 	return func(ctx context.Context, disk systempb.DiskServiceClient) (first error) {
 		for _, kind := range l.kinds {

@@ -17,8 +17,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// needs says which images, volumes and networks of one state must stay. Nothing else
-// is ever pruned.
+// needs records the images, volumes and networks of one state that must be kept. No other kind of
+// item is ever pruned.
 type needs struct {
 	state                     *state.State
 	images, volumes, networks map[string]bool // by id
@@ -88,7 +88,8 @@ func (n *needs) hasTasks(networkID string) bool {
 	return false
 }
 
-// complete adds to an item of a node, or of none, what only the state knows.
+// complete fills in the fields of an item that only the cluster state has. node is nil for an item
+// that is not on a node.
 func (n *needs) complete(item *systempb.Item, node *clusterpb.Node) {
 	item.NodeId, item.NodeName = node.GetId(), lifecycle.NodeName(node)
 	container, _, ownVolume := strings.Cut(item.GetId(), "/")
@@ -97,7 +98,7 @@ func (n *needs) complete(item *systempb.Item, node *clusterpb.Node) {
 		if t, ok := n.state.Task(pod.TaskID(container)); ok {
 			item.Names, item.CreatedAt, item.Active = []string{pod.ShortName(t)}, t.GetCreatedAt(), !lifecycle.Ended(t.GetStatus().GetState())
 		}
-		item.Unused = false // it goes with its task
+		item.Unused = false // it is removed with its task
 		return
 	case kind == systempb.Kind_KIND_VOLUME:
 		recorded, _ := n.state.Volume(item.GetId())

@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// PruneItem removes an item that is unused now, whatever it was when it was listed.
+// PruneItem removes an item if it is unused now, regardless of its status when it was listed.
 func (s *Server) PruneItem(ctx context.Context, r *systempb.PruneItemRequest) (*systempb.PruneItemResponse, error) {
 	var err error
 	switch r.GetKind() {
@@ -53,8 +53,8 @@ func (s *Server) checkUnused(st *state.State, r *systempb.PruneItemRequest) erro
 	return nil
 }
 
-// pruneObject proposes a removal. The state machine refuses it if a spec has named the
-// object in the meantime.
+// pruneObject proposes a removal. The state machine rejects it if a spec has referenced the object
+// in the meantime.
 func (s *Server) pruneObject(ctx context.Context, r *systempb.PruneItemRequest, removal *raftpb.Change) error {
 	_, err := once.Write[string]{
 		Decide: func(st *state.State) (*raftpb.Change, error) { return removal, s.checkUnused(st, r) },
@@ -83,8 +83,8 @@ func (s *Server) pruneImage(ctx context.Context, r *systempb.PruneItemRequest) e
 	return nil
 }
 
-// holders returns the connected nodes that have an image. Those on which it was loaded
-// come first: as long as they have it, a copy that is removed is fetched again.
+// holders returns the connected nodes that have an image. The nodes on which it was loaded come
+// first, because a removed copy is fetched again as long as they have it.
 func holders(st *state.State, digest string) []*clusterpb.Node {
 	var originals, copies []*clusterpb.Node
 	for n := range st.Nodes() {

@@ -16,7 +16,8 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// TestPruneJudgesAgain: what a client has listed as unused may be needed by now.
+// TestPruneJudgesAgain checks that prune rechecks each object, because an object that a client
+// listed as unused may be in use by now.
 func TestPruneJudgesAgain(t *testing.T) {
 	holder := func(name string, s clusterpb.NodeStatus_State, images ...*clusterpb.NodeImage) []*raftpb.Change {
 		return []*raftpb.Change{

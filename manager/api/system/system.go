@@ -1,5 +1,5 @@
-// Package system lists what the cluster keeps on its nodes, and removes what no service
-// needs now or after a rollback.
+// Package system lists the items that the cluster stores on its nodes, and prunes those that no
+// service needs now or after a rollback.
 package system
 
 import (
@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// nodeTimeout bounds a call to one node, which may have to walk large volumes.
+// nodeTimeout limits a call to one node, which may have to walk large volumes.
 const nodeTimeout = 2 * time.Minute
 
 // Server implements SystemService.
@@ -26,13 +26,13 @@ type Server struct {
 	Store once.Store
 	// Node opens a connection to the control port of a node.
 	Node func(id, addr string) (*grpc.ClientConn, error)
-	// NamedImages returns the digests of the images that specs, their histories or tasks name.
+	// NamedImages returns the digests of the images that specs, their histories or tasks reference.
 	NamedImages func(*state.State) map[string]bool
 }
 
 var _ systempb.SystemServiceServer = (*Server)(nil)
 
-// ask makes calls to the DiskService of a node. Its error names the node.
+// ask calls the DiskService of a node. The returned error includes the node's name.
 func (s *Server) ask(ctx context.Context, n *clusterpb.Node, calls func(context.Context, systempb.DiskServiceClient) error) error {
 	if !lifecycle.Connected(n) {
 		return fmt.Errorf("node %s is not connected", lifecycle.NodeName(n))

@@ -8,8 +8,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// TestMergeTakesWhatIsAskedFor: the first page of the tasks of very many owners
-// costs a page, and not a page of each.
+// TestMergeTakesWhatIsAskedFor checks that the first page of tasks across many owners costs one
+// page, not one page per owner.
 func TestMergeTakesWhatIsAskedFor(t *testing.T) {
 	const owners, each, page = 1000, 20, 1001
 	var names []string

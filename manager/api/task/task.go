@@ -1,4 +1,4 @@
-// Package task answers what users ask of tasks.
+// Package task implements the API for tasks.
 package task
 
 import (
@@ -24,7 +24,7 @@ type Server struct {
 	controlpb.UnimplementedTaskServiceServer
 
 	Store once.Store
-	// OutOfDate returns what tells whether a rollout of svc would replace a task.
+	// OutOfDate returns a predicate that reports whether a rollout of svc would replace a task.
 	OutOfDate func(st *state.State, svc *clusterpb.Service) func(*clusterpb.Task) bool
 }
 
@@ -45,7 +45,7 @@ func (s *Server) ListTasks(_ context.Context, r *controlpb.ListTasksRequest) (*c
 	return resp, nil
 }
 
-// filter returns what applies the filters of r that no index serves.
+// filter returns a predicate for the filters of r that no index covers.
 func (s *Server) filter(st *state.State, r *controlpb.ListTasksRequest) func(*clusterpb.Task) bool {
 	desired := slices.Sorted(slices.Values(r.GetDesired()))
 	outOfDate := make(map[*clusterpb.Service]func(*clusterpb.Task) bool)
@@ -70,7 +70,7 @@ func (s *Server) filter(st *state.State, r *controlpb.ListTasksRequest) func(*cl
 	}
 }
 
-// tasksOf yields the tasks that r asks for which come after an id, ordered by id.
+// tasksOf yields the tasks that r selects, ordered by ID and starting after the given ID.
 func tasksOf(st *state.State, r *controlpb.ListTasksRequest, after string) iter.Seq[*clusterpb.Task] {
 	services, nodes := distinct(r.GetServiceIds()), distinct(r.GetNodeIds())
 	switch {
@@ -87,7 +87,7 @@ func tasksOf(st *state.State, r *controlpb.ListTasksRequest, after string) iter.
 	return st.TasksAfter(after, "", "")
 }
 
-// distinct are the ids that may name something, each once, in order.
+// distinct returns the non-empty IDs, sorted and without duplicates.
 func distinct(ids []string) []string {
 	named := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return id == "" })
 	slices.Sort(named)
@@ -112,8 +112,7 @@ func where(keep func(*clusterpb.Task) bool, tasks iter.Seq[*clusterpb.Task]) ite
 	}
 }
 
-// merge yields the tasks of several owners, ordered by id. It takes one of each
-// more than what is asked of it.
+// merge yields the tasks of several owners, ordered by ID. It reads one task ahead for each owner.
 func merge(owners []string, of func(owner string) iter.Seq[*clusterpb.Task]) iter.Seq[*clusterpb.Task] {
 	return func(yield func(*clusterpb.Task) bool) {
 		var next heads
@@ -145,7 +144,7 @@ type head struct {
 	pull func() (*clusterpb.Task, bool)
 }
 
-// heads is a heap of them: the first has the lowest id.
+// heads is a min-heap ordered by task ID.
 type heads []head
 
 func (h *heads) Len() int           { return len(*h) }

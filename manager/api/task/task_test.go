@@ -21,7 +21,7 @@ import (
 
 const secret = "s3cret"
 
-// serve has tasks web1 on n1, web2 on n2 and db1 on n1.
+// serve returns a server with tasks web1 on n1, web2 on n2 and db1 on n1.
 func serve(t *testing.T) (*apitest.Store, *task.Server) {
 	t.Helper()
 	spec := &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Image: "nginx", RegistryAuth: secret}}}
@@ -80,7 +80,7 @@ func TestListTasks(t *testing.T) {
 	}
 }
 
-// TestListTasksOfVeryMany: a request names a bounded number of services or nodes.
+// TestListTasksOfVeryMany checks the limit on the number of services or nodes in a request.
 func TestListTasksOfVeryMany(t *testing.T) {
 	_, server := serve(t)
 	for _, r := range []*controlpb.ListTasksRequest{{ServiceIds: make([]string, 1001)}, {NodeIds: make([]string, 1001)}} {
@@ -90,9 +90,8 @@ func TestListTasksOfVeryMany(t *testing.T) {
 	}
 }
 
-// TestListManyTasks: the most slots that a service may have, beside others,
-// come a page at a time, each task once and in order, and no page is too large
-// for a message.
+// TestListManyTasks pages through as many tasks as a service may have slots, plus some others. Each
+// task must appear once and in order, and no page may exceed the message size limit.
 func TestListManyTasks(t *testing.T) {
 	const most = 65_533
 	store, server := serve(t)

@@ -19,7 +19,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// AddCredential lets a key that the client made authenticate as a user.
+// AddCredential registers a client-generated key as a credential of a user.
 func (s *Server) AddCredential(ctx context.Context, r *accesspb.AddCredentialRequest) (*accesspb.AddCredentialResponse, error) {
 	ttl := access.DefaultTTL
 	if r.GetTtl() != nil {
@@ -44,7 +44,7 @@ func (s *Server) AddCredential(ctx context.Context, r *accesspb.AddCredentialReq
 	}.Do(ctx, s.Store)
 }
 
-// RevokeCredential removes a credential. Only admins find those of others.
+// RevokeCredential removes a credential. Only admins can find other users' credentials.
 func (s *Server) RevokeCredential(ctx context.Context, r *accesspb.RevokeCredentialRequest) (*accesspb.RevokeCredentialResponse, error) {
 	return &accesspb.RevokeCredentialResponse{}, s.write(ctx, func(st *state.State) (*raftpb.Change, error) {
 		among := state.UsersOf(st).All()

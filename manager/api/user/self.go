@@ -24,7 +24,7 @@ func (s *Server) WhoAmI(ctx context.Context, _ *accesspb.WhoAmIRequest) (*access
 	return &accesspb.WhoAmIResponse{User: u, Credential: access.Credential(u, p.CredentialID)}, access.CheckCredential(u, p.CredentialID, time.Now())
 }
 
-// CheckAccess tells whether a user has a permission.
+// CheckAccess reports whether a user has a permission.
 func (s *Server) CheckAccess(ctx context.Context, r *accesspb.CheckAccessRequest) (*accesspb.CheckAccessResponse, error) {
 	p, err := access.ParsePermission(r.GetVerb(), r.GetKind())
 	if err != nil {
@@ -50,7 +50,7 @@ func (s *Server) CheckAccess(ctx context.Context, r *accesspb.CheckAccessRequest
 	return &accesspb.CheckAccessResponse{Allowed: err == nil}, err
 }
 
-// caller returns the user who makes the call. Root on a manager counts as an admin.
+// caller returns the calling user. Root on a manager counts as an admin.
 func caller(ctx context.Context, st *state.State) *clusterpb.User {
 	p := call.From(ctx)
 	if p.Kind&(call.Local|call.Manager) != 0 {

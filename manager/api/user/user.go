@@ -1,4 +1,4 @@
-// Package user answers what is asked about users, their roles and their credentials.
+// Package user implements the API for users, their roles and their credentials.
 package user
 
 import (
@@ -89,7 +89,7 @@ func (s *Server) write(ctx context.Context, decide func(*state.State) (*raftpb.C
 	return err
 }
 
-// grant adds the grants that u lacks, and validates it.
+// grant adds the missing grants to u and validates u.
 func grant(u *clusterpb.User, grants []*clusterpb.Grant) error {
 	for _, g := range grants {
 		if !access.HasGrant(u.GetGrants(), g) {

@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// BackupVolume passes on the archive that the volume's node writes.
+// BackupVolume relays the archive that the volume's node writes.
 func (s *Server) BackupVolume(r *controlpb.BackupVolumeRequest, out controlpb.VolumeService_BackupVolumeServer) error {
 	st := s.Store.State()
 	v, err := find(st, r.GetName())
@@ -45,9 +45,9 @@ func (s *Server) BackupVolume(r *controlpb.BackupVolumeRequest, out controlpb.Vo
 	})
 }
 
-// nodeOf returns the node on which a volume is read or written: the one that ref names, or
-// else the only one that has its data. Where any node has its data, it must be one that has
-// the volume.
+// nodeOf returns the node on which to read or write a volume: the node named by ref, or else the
+// only node that has the volume's data. If any node has the data, the chosen node must have the
+// volume.
 func nodeOf(st *state.State, v *controlpb.VolumeView, ref string) (*clusterpb.Node, error) {
 	if err := checkCopyable(v); err != nil {
 		return nil, err
@@ -82,8 +82,8 @@ func isCurrent(v *controlpb.VolumeView, h *controlpb.VolumeHolder) bool {
 	return volume.HasData(h.GetVolume()) && !volume.Superseded(v.GetVolume(), h.GetNodeId())
 }
 
-// checkIdle refuses a volume that a task has on a node, or that a writer is creating on any.
-// alternative ends the remedy.
+// checkIdle rejects a volume that a task uses on node n, or that a writer is creating on any node.
+// alternative is appended to the remedy in the error.
 func checkIdle(st *state.State, name string, n *clusterpb.Node, alternative string) error {
 	for _, t := range state.VolumeTasks(st)[name] {
 		on, _ := st.Node(t.GetNodeId())

@@ -60,8 +60,8 @@ func chooseNode(st *state.State, name, ref string) (*raftpb.Change, error) {
 	return state.ChooseVolumeCopy(name, n.GetId()), nil
 }
 
-// checkUnused rejects giving up data that a task is working with. The missing node may have
-// returned since the user looked.
+// checkUnused rejects discarding data that a task is using. The missing node may have returned
+// since the user last checked.
 func checkUnused(st *state.State, name string) error {
 	v, _ := st.Volume(name)
 	for _, t := range state.VolumeTasks(st)[name] {

@@ -25,10 +25,10 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// maxMoved is how many volumes one move can have.
+// maxMoved is the maximum number of volumes in one move.
 const maxMoved = 128
 
-// MoveVolumes begins a move, unless a service could not run after it.
+// MoveVolumes starts a move, unless a service could not run after it.
 func (s *Server) MoveVolumes(ctx context.Context, r *controlpb.MoveVolumesRequest) (*controlpb.MoveVolumesResponse, error) {
 	names := slices.Compact(slices.Sorted(slices.Values(r.GetNames())))
 	if len(names) == 0 || len(names) > maxMoved {
@@ -55,14 +55,14 @@ func (s *Server) MoveVolumes(ctx context.Context, r *controlpb.MoveVolumesReques
 	}.Do(ctx, s.Store)
 }
 
-// move is one that a user asks for.
+// move is a requested volume move.
 type move struct {
 	state          *state.State
 	names          []string
 	source, target *clusterpb.Node
 }
 
-// newMove finds the two nodes, and refuses volumes that cannot go from one to the other.
+// newMove finds the source and target nodes, and rejects volumes that cannot be moved between them.
 func newMove(st *state.State, names []string, to string) (*move, error) {
 	target, err := lookup.Node(st, to)
 	if err != nil {
@@ -108,7 +108,7 @@ func (m *move) checkHolder(v *controlpb.VolumeView) error {
 	return nil
 }
 
-// checkServices refuses a move that a task could not follow.
+// checkServices rejects a move that a task could not follow.
 func (s *Server) checkServices(m *move) error {
 	for svc := range m.state.Services() {
 		concerned := false
@@ -131,7 +131,7 @@ func (s *Server) checkServices(m *move) error {
 	return nil
 }
 
-// checkRestarts refuses to stop a task whose successor would have to wait on any node.
+// checkRestarts rejects stopping a task whose replacement could not start on any node.
 func (m *move) checkRestarts() error {
 	for t := range m.state.TasksOn(m.source.GetId()) {
 		names := spec.VolumesOf(t, m.source)
@@ -153,8 +153,8 @@ func (m *move) checkRestarts() error {
 
 func (m *move) has(name string) bool { return slices.Contains(m.names, name) }
 
-// checkTask refuses to move a volume that does not take the task along, or to leave one
-// behind that holds it back.
+// checkTask rejects a move if the task would not follow a moved volume, or if a volume that is left
+// behind pins the task to the source node.
 func (m *move) checkTask(svc *clusterpb.Service, t *clusterpb.Task) error {
 	for _, name := range spec.VolumesOf(t, m.source) {
 		v, _ := m.state.Volume(name)
@@ -172,7 +172,7 @@ func (m *move) checkTask(svc *clusterpb.Service, t *clusterpb.Task) error {
 	return nil
 }
 
-// CancelVolumeMove leaves the volumes of a move on its source.
+// CancelVolumeMove cancels a move. The volumes stay on the source node.
 func (s *Server) CancelVolumeMove(ctx context.Context, r *controlpb.CancelVolumeMoveRequest) (*controlpb.CancelVolumeMoveResponse, error) {
 	_, err := once.Write[string]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {

@@ -20,15 +20,14 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// A node has reportTimeout to report a volume that it has restored; the state is looked
-// at every reportPeriod.
+// A node has reportTimeout to report a restored volume. The state is polled every reportPeriod.
 const (
 	reportTimeout = 30 * time.Second
 	reportPeriod  = 20 * time.Millisecond
 )
 
-// RestoreVolume passes an archive on to a node. The node keeps it only if the stream is
-// closed in order, which it is not when the caller or this manager fails.
+// RestoreVolume relays an archive to a node. The node keeps it only if the stream is closed
+// cleanly, which does not happen if the caller or this manager fails.
 func (s *Server) RestoreVolume(in controlpb.VolumeService_RestoreVolumeServer) error {
 	r, err := in.Recv()
 	if err != nil {
@@ -47,10 +46,10 @@ func (s *Server) RestoreVolume(in controlpb.VolumeService_RestoreVolumeServer) e
 		if err = out.Send(&nodepb.ImportVolumeRequest{Volume: v, Replace: r.GetReplace()}); err == nil {
 			err = chunk.Copy(func(data []byte) error { return out.Send(&nodepb.ImportVolumeRequest{Data: data}) }, chunk.Receive(in.Recv))
 		}
-		if err == nil { // which may have taken hours
+		if err == nil { // the copy may have taken hours
 			_, _, err = restoreTarget(s.Store.State(), r)
 		}
-		if err == nil || errors.Is(err, io.EOF) { // EOF: the node has answered early
+		if err == nil || errors.Is(err, io.EOF) { // EOF: the node responded early
 			_, err = out.CloseAndRecv()
 		}
 		return err
@@ -79,7 +78,8 @@ func (s *Server) supersedeMissing(ctx context.Context, nodeID, name string) erro
 	return nil
 }
 
-// restoreTarget returns how the volume is made and on which node, if it may be restored.
+// restoreTarget returns the volume's definition and the target node, or an error if the volume may
+// not be restored.
 func restoreTarget(st *state.State, r *controlpb.RestoreVolumeRequest) (*clusterpb.Volume, *clusterpb.Node, error) {
 	if len(r.GetData()) > 0 {
 		return nil, nil, fmt.Errorf("the first message of a restore has data: send the archive in those that follow: %w", errdefs.ErrInvalidArgument)
@@ -100,8 +100,8 @@ func restoreTarget(st *state.State, r *controlpb.RestoreVolumeRequest) (*cluster
 	return v.GetVolume(), n, cmp.Or(checkIdle(st, name, n, ""), checkTopology(v.GetVolume(), n))
 }
 
-// awaitReport waits until the cluster knows that a node has a volume: a service that is
-// created before would start somewhere else, with an empty one.
+// awaitReport waits until the node's volume appears in the cluster state. A service created earlier
+// would start on another node, with an empty volume.
 func (s *Server) awaitReport(ctx context.Context, nodeID, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()

@@ -19,7 +19,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// view returns a volume as it is shown, but for its users; nil when there is none.
+// view returns a volume for display, without its users. It returns nil if the volume does not
+// exist.
 func view(st *state.State, name string) *controlpb.VolumeView {
 	v := &controlpb.VolumeView{}
 	for _, n := range state.VolumeHolders(st, name) {
@@ -59,8 +60,8 @@ func lastUse(h *controlpb.VolumeHolder) time.Time {
 	return h.GetVolume().GetUsedAt().AsTime()
 }
 
-// find is view for a name that a user gave. The name is checked even if a node reports such
-// a volume, since other nodes make paths of it.
+// find is like view, for a name from a user. It validates the name even if a node reports such a
+// volume, because other nodes build paths from it.
 func find(st *state.State, name string) (*controlpb.VolumeView, error) {
 	if v := view(st, name); v != nil && spec.ValidateVolume(&clusterpb.VolumeSpec{Name: name}) == nil {
 		return v, nil
@@ -68,7 +69,7 @@ func find(st *state.State, name string) (*controlpb.VolumeView, error) {
 	return nil, fmt.Errorf("no volume %s: %w", text.Quote(name), errdefs.ErrNotFound)
 }
 
-// Named returns the volume with that name, whether users made it or a node; nil if there is none.
+// Named returns the volume with that name, whether a user or a node created it, or nil.
 func Named(st *state.State, name string) *clusterpb.Volume {
 	v, _ := find(st, name)
 	return v.GetVolume()
@@ -92,7 +93,7 @@ func Names(st *state.State, matches func(*clusterpb.VolumeSpec) bool) []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// show is find with the volume's users.
+// show is like find, but includes the volume's users.
 func show(st *state.State, name string) (*controlpb.VolumeView, error) {
 	v, err := find(st, name)
 	if err != nil {
@@ -101,7 +102,8 @@ func show(st *state.State, name string) (*controlpb.VolumeView, error) {
 	return usersOf(st)(v), nil
 }
 
-// usersOf looks at all tasks, and returns what adds a volume's services and tasks to its view.
+// usersOf scans all tasks and returns a function that adds a volume's services and tasks to its
+// view.
 func usersOf(st *state.State) func(*controlpb.VolumeView) *controlpb.VolumeView {
 	services, tasks := st.VolumeUsers(), state.VolumeTasks(st)
 	return func(v *controlpb.VolumeView) *controlpb.VolumeView {
@@ -124,7 +126,7 @@ func holderNames(v *controlpb.VolumeView) string {
 	return strings.Join(names, ", ")
 }
 
-// checkCopyable refuses a volume whose data are not muster's to copy, or not now.
+// checkCopyable rejects a volume whose data is external, or that is being removed or moved.
 func checkCopyable(v *controlpb.VolumeView) error {
 	switch s := v.GetVolume().GetSpec(); {
 	case v.GetVolume().GetRemoved():
@@ -137,7 +139,7 @@ func checkCopyable(v *controlpb.VolumeView) error {
 	return nil
 }
 
-// checkTopology refuses a node on which no task could use the volume.
+// checkTopology rejects a node on which no task could use the volume.
 func checkTopology(v *clusterpb.Volume, n *clusterpb.Node) error {
 	if !volume.Accessible(v, n) {
 		return refuse("node %s is not in the topology that volume %s requires", n.GetDescription().GetHostname(), v.GetId())

@@ -1,5 +1,5 @@
-// Package volume answers what users ask of volumes: those of which somebody said
-// something, and those that nodes have because a service named them.
+// Package volume implements the API for volumes. It covers volumes that users created or updated,
+// and volumes that nodes created because a service referenced them.
 package volume
 
 import (
@@ -27,7 +27,8 @@ type Server struct {
 	controlpb.UnimplementedVolumeServiceServer
 
 	Store once.Store
-	// Objections returns why a node could not take one more task of svc, wherever its volumes are.
+	// Objections returns the reasons why a node could not take one more task of svc, ignoring the
+	// location of its volumes.
 	Objections func(st *state.State, svc *clusterpb.Service, n *clusterpb.Node, now time.Time) []string
 	// Node opens a connection to the control port of a node.
 	Node func(id, addr string) (*grpc.ClientConn, error)
@@ -35,7 +36,7 @@ type Server struct {
 
 var _ controlpb.VolumeServiceServer = (*Server)(nil)
 
-// ListVolumes returns every volume with a name, a page at a time.
+// ListVolumes returns every named volume, a page at a time.
 func (s *Server) ListVolumes(_ context.Context, r *controlpb.ListVolumesRequest) (*controlpb.ListVolumesResponse, error) {
 	p, err := page.Of("volumes", r)
 	if err != nil {
@@ -48,7 +49,7 @@ func (s *Server) ListVolumes(_ context.Context, r *controlpb.ListVolumesRequest)
 	return resp, nil
 }
 
-// GetVolume returns a volume, who has it and who uses it.
+// GetVolume returns a volume, the nodes that store it, and its users.
 func (s *Server) GetVolume(_ context.Context, r *controlpb.GetVolumeRequest) (*controlpb.GetVolumeResponse, error) {
 	v, err := show(s.Store.State(), r.GetName())
 	if err != nil {
@@ -57,7 +58,7 @@ func (s *Server) GetVolume(_ context.Context, r *controlpb.GetVolumeRequest) (*c
 	return &controlpb.GetVolumeResponse{Volume: v}, nil
 }
 
-// CreateVolume says how nodes make a volume.
+// CreateVolume stores the spec from which nodes create a volume.
 func (s *Server) CreateVolume(ctx context.Context, r *controlpb.CreateVolumeRequest) (*controlpb.CreateVolumeResponse, error) {
 	v, err := once.Write[*controlpb.VolumeView]{
 		Decide: func(*state.State) (*raftpb.Change, error) {
@@ -98,7 +99,7 @@ func (s *Server) UpdateVolume(ctx context.Context, r *controlpb.UpdateVolumeRequ
 	return &controlpb.UpdateVolumeResponse{Volume: v}, nil
 }
 
-// RemoveVolume has nodes remove a volume that nobody uses.
+// RemoveVolume removes an unused volume from its nodes.
 func (s *Server) RemoveVolume(ctx context.Context, r *controlpb.RemoveVolumeRequest) (*controlpb.RemoveVolumeResponse, error) {
 	return once.Write[*controlpb.RemoveVolumeResponse]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {

@@ -14,11 +14,11 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Store is a state machine without raft: every proposal commits at once.
+// Store is a state machine without raft: every proposal commits immediately.
 type Store struct {
 	*raftstore.FSM
 
-	// Fail, when set, is asked before each proposal for the error to give.
+	// Fail, if set, is called before each proposal and can return an error to inject.
 	Fail func(changes []*raftpb.Change) error
 
 	mu    sync.Mutex

@@ -1,5 +1,5 @@
-// Package controltest runs controllers without goroutines, raft or a clock of
-// their own: a state, a time, and plans applied until nothing is left to do.
+// Package controltest runs controllers without goroutines, raft or a real clock. It holds a state
+// and a time, and applies plans until they converge.
 package controltest
 
 import (
@@ -22,16 +22,16 @@ import (
 type World struct {
 	State *state.State
 	Now   time.Time
-	// Changes counts what was applied.
+	// Changes counts the applied changes.
 	Changes int
 
 	t     TB
 	index uint64
 	ids   int
-	again map[string]time.Time // when plans asked to be called again
+	again map[string]time.Time // requeue times that plans requested
 }
 
-// TB is what a World needs of a test; rapid's tests have it too.
+// TB is the part of a test that a World uses. Rapid's tests implement it too.
 type TB interface {
 	Helper()
 	Fatalf(format string, args ...any)
@@ -39,7 +39,7 @@ type TB interface {
 
 var _ TB = (*testing.T)(nil)
 
-// New returns the empty cluster on a day long ago.
+// New returns an empty cluster at a fixed time in the past.
 func New(t TB) *World {
 	return &World{
 		State: state.NewState(), t: t, again: make(map[string]time.Time),
@@ -47,13 +47,13 @@ func New(t TB) *World {
 	}
 }
 
-// ID returns an id that is new.
+// ID returns a new unique ID.
 func (w *World) ID() string {
 	w.ids++
 	return fmt.Sprintf("t%04d", w.ids)
 }
 
-// Apply commits changes as one command, which must not be refused.
+// Apply commits changes as one command, and fails the test if it is rejected.
 func (w *World) Apply(changes ...*raftpb.Change) {
 	w.t.Helper()
 	if err := w.Try(changes...); err != nil {
@@ -66,16 +66,16 @@ func (w *World) Try(changes ...*raftpb.Change) error {
 	w.index++
 	w.Changes += len(changes)
 	cmd := &raftpb.Command{ProposedAt: timestamppb.New(w.Now), Changes: changes}
-	// As through the log: the state shares nothing with the proposer.
+	// Clone as the log would, so that the state shares nothing with the proposer.
 	next, out := w.State.Apply(w.index, proto.CloneOf(cmd))
 	w.State = next
 	return out.Err
 }
 
-// rounds bounds how often controllers take turns before they must agree.
+// rounds is the number of turns within which the controllers must converge.
 const rounds = 50
 
-// Settle lets the controllers take turns until none has anything to do.
+// Settle runs the controllers in turn until none makes a change.
 func (w *World) Settle(controllers ...*control.Controller) {
 	w.t.Helper()
 	for range rounds {
@@ -86,8 +86,7 @@ func (w *World) Settle(controllers ...*control.Controller) {
 	w.t.Fatalf("the controllers do not agree after %d rounds", rounds)
 }
 
-// Turn lets each controller plan every key once and tells whether any of them
-// changed something.
+// Turn lets each controller plan every key once, and reports whether any of them made a change.
 func (w *World) Turn(controllers ...*control.Controller) (busy bool) {
 	w.t.Helper()
 	for _, c := range controllers {
@@ -106,8 +105,7 @@ func (w *World) Turn(controllers ...*control.Controller) (busy bool) {
 	return busy
 }
 
-// Due is the earliest time a controller asked to be called again at; ok is
-// false when none did.
+// Due returns the earliest requeue time that a controller requested. ok is false if there is none.
 func (w *World) Due() (at time.Time, ok bool) {
 	for _, t := range w.again {
 		if !ok || t.Before(at) {
@@ -117,7 +115,7 @@ func (w *World) Due() (at time.Time, ok bool) {
 	return at, ok
 }
 
-// AddNode adds a node that is ready, with plenty of everything.
+// AddNode adds a ready node with ample resources.
 func (w *World) AddNode(id string, change ...func(*clusterpb.Node)) {
 	w.t.Helper()
 	n := &clusterpb.Node{
@@ -138,7 +136,7 @@ func (w *World) AddNode(id string, change ...func(*clusterpb.Node)) {
 	w.Apply(state.ObserveNode(&raftpb.ObserveNode{Id: id, Description: n.GetDescription(), Status: n.GetStatus()}))
 }
 
-// SetNode says what is observed of a node.
+// SetNode sets the observed state of a node.
 func (w *World) SetNode(id string, to clusterpb.NodeStatus_State) {
 	w.t.Helper()
 	w.Apply(state.ObserveNode(&raftpb.ObserveNode{Id: id, Status: &clusterpb.NodeStatus{State: to}}))
@@ -160,13 +158,13 @@ func (w *World) putNode(n *clusterpb.Node) {
 	}))
 }
 
-// Put creates or replaces a service as the control API does: by its present version.
+// Put creates or replaces a service at its current version, as the control API does.
 func (w *World) Put(id string, change func(*clusterpb.ServiceSpec)) {
 	w.t.Helper()
 	w.put(id, func(p *raftpb.PutService) { change(p.Spec) })
 }
 
-// Global is a change for Put: a service with a task on each node.
+// Global is a change for Put that makes the service global.
 func Global(s *clusterpb.ServiceSpec) {
 	s.Mode = &clusterpb.ServiceSpec_Global{Global: new(clusterpb.GlobalMode)}
 }
@@ -223,7 +221,8 @@ func (w *World) Unready(t *clusterpb.Task) {
 	w.Apply(state.ObserveTask(t.GetId(), &clusterpb.TaskStatus{State: lifecycle.Running, At: timestamppb.New(w.Now), Unready: true, Message: "not ready: busy"}))
 }
 
-// Next is the state that a perfect worker reports for a task, in one step.
+// Next returns the state that an ideal worker would report next for a task, skipping intermediate
+// states.
 func Next(t *clusterpb.Task, nodes func(string) (*clusterpb.Node, bool)) clusterpb.TaskState {
 	observed := t.GetStatus().GetState()
 	n, ok := nodes(t.GetNodeId())

@@ -51,7 +51,7 @@ func newLookup(st *state.State) lookup {
 	return lookup{st, sync.OnceValue(func() deployers { return deployersOf(st) }), make(map[string]*clusterpb.Volume)}
 }
 
-// volume returns the record of a volume, else the copy that was used last, else nil.
+// volume returns the record of a volume, or else its most recently used copy, or nil.
 func (l lookup) volume(name string) *clusterpb.Volume {
 	v, known := l.volumes[name]
 	if !known {

@@ -22,10 +22,11 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc/oidctest"
 )
 
-// ClientID is the one client that a provider knows.
+// ClientID is the provider's only registered client.
 const ClientID = "muster"
 
-// Claims are added to those of a valid token of Alice in the group dev. A nil removes one.
+// Claims override the claims of a valid token for Alice in the group dev. A nil value removes a
+// claim.
 type Claims map[string]any
 
 // Provider is a running provider. It is safe for use by several goroutines.
@@ -43,7 +44,7 @@ type Provider struct {
 	fault    http.HandlerFunc
 	claims   Claims
 	refusal  string
-	asked    url.Values // by the last client that began a device flow
+	asked    url.Values // parameters of the last device flow request
 	polls    int
 }
 
@@ -82,22 +83,22 @@ func (p *Provider) RotateKey() {
 	p.must(err)
 }
 
-// Requests returns how many requests the provider has got.
+// Requests returns the number of requests that the provider has received.
 func (p *Provider) Requests() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.requests
 }
 
-// Break has fault answer all requests; nil mends the provider.
+// Break makes fault handle all requests. nil restores normal operation.
 func (p *Provider) Break(fault http.HandlerFunc) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.fault = fault
 }
 
-// Answer says how device flows end from now on, at their second poll: with a token of those
-// claims, or with the error code refusal unless that is empty.
+// Answer sets the result of future device flows, returned at their second poll: a token with the
+// given claims, or the error code refusal if it is not empty.
 func (p *Provider) Answer(claims Claims, refusal string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// BenchmarkEvict takes all tasks of a large service off one node: the time per
-// task must not grow with their number.
+// BenchmarkEvict evicts all tasks of a large service from one node. The time per task must not grow
+// with the number of tasks.
 func BenchmarkEvict(b *testing.B) {
 	for _, tasks := range []int{1000, 2000, 4000, 8000} {
 		b.Run(fmt.Sprint(tasks), func(b *testing.B) {
@@ -29,7 +29,8 @@ func BenchmarkEvict(b *testing.B) {
 	}
 }
 
-// crowded has a service whose tasks all run on node a, which is too small for any of them.
+// crowded returns a world with a service whose tasks are all on node a, which is too small for any
+// of them.
 func crowded(b *testing.B, tasks int) *controltest.World {
 	b.Helper()
 	w := controltest.New(b)

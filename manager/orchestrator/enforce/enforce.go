@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Controller returns the enforcer. Its keys are nodes; id names new tasks.
+// Controller returns the enforcer. Its keys are nodes; id generates task IDs.
 func Controller(id func() string) *control.Controller {
 	return &control.Controller{
 		Name:   "enforce",
@@ -22,7 +22,7 @@ func Controller(id func() string) *control.Controller {
 		KeysOf: keysOf,
 		Plan: func(s *state.State, key string, now time.Time) ([]*raftpb.Change, time.Duration) {
 			n, ok := s.Node(key)
-			if !ok || !lifecycle.Active(n) { // a paused one keeps what it has, a drained one is emptied anyway
+			if !ok || !lifecycle.Active(n) { // a paused node keeps its tasks; a drained node loses them anyway
 				return nil, 0
 			}
 			e := enforcer{state: s, node: n, id: id, now: now, slots: make(map[string]map[uint32]slot.Slot)}
@@ -38,8 +38,8 @@ func nodeIDs(s *state.State) (ids []string) {
 	return ids
 }
 
-// keysOf looks at a node when it changed, and when a task came to it: the
-// scheduler may have chosen it before it changed.
+// keysOf queues a node when it changes and when a task is assigned to it. The scheduler may have
+// chosen the node before it changed.
 func keysOf(s *state.State, ref state.Ref) []string {
 	switch ref.Kind {
 	case state.KindNode:
@@ -48,18 +48,18 @@ func keysOf(s *state.State, ref state.Ref) []string {
 		if t, ok := s.Task(ref.ID); ok && t.GetStatus().GetState() == lifecycle.Assigned {
 			return []string{t.GetNodeId()}
 		}
-	default: // tells nothing about nodes and their tasks
+	default: // irrelevant to nodes and their tasks
 	}
 	return nil
 }
 
-// enforcer looks at one node.
+// enforcer checks one node.
 type enforcer struct {
 	state *state.State
 	node  *clusterpb.Node
 	id    func() string
 	now   time.Time
-	// slots are those of the services that a task was taken of, grouped once.
+	// slots caches the slots of the services with an evicted task.
 	slots map[string]map[uint32]slot.Slot
 }
 
@@ -77,11 +77,11 @@ func (e enforcer) plan() (changes []*raftpb.Change) {
 	return changes
 }
 
-// tooMuch picks the tasks, the newest first, without which the others'
-// reservations fit into what the node has.
+// tooMuch picks the tasks to evict, newest first, so that the remaining reservations fit the node's
+// resources.
 func tooMuch(tasks []*clusterpb.Task, have *clusterpb.Resources) (gone []*clusterpb.Task) {
 	if have == nil {
-		return nil // the node has not told yet
+		return nil // the node has not reported its resources yet
 	}
 	var cpus, memory int64
 	for _, t := range tasks {
@@ -100,8 +100,8 @@ func tooMuch(tasks []*clusterpb.Task, have *clusterpb.Resources) (gone []*cluste
 	return append(gone, deprived(tasks, gone, have)...)
 }
 
-// deprived picks those of the tasks, but for the ones that go already, whose generic
-// resources the node has no more, or has given to an older one.
+// deprived picks the tasks whose generic resources the node no longer has, or has given to an older
+// task. It skips the tasks in going.
 func deprived(tasks, going []*clusterpb.Task, have *clusterpb.Resources) (gone []*clusterpb.Task) {
 	stock := resource.NewStock(have.GetGeneric())
 	for _, t := range slices.Backward(slices.SortedFunc(slices.Values(tasks), lifecycle.NewestFirst)) {
@@ -116,7 +116,7 @@ func deprived(tasks, going []*clusterpb.Task, have *clusterpb.Resources) (gone [
 	return gone
 }
 
-// evict stops a task and, unless its slot has another one, replaces it at once.
+// evict stops a task and replaces it immediately, unless its slot has another task.
 func (e enforcer) evict(t *clusterpb.Task, svc *clusterpb.Service, reason string) []*raftpb.Change {
 	changes := []*raftpb.Change{slot.Desire(t, lifecycle.Shutdown, reason)}
 	s, ok := e.slot(svc.GetId(), t.GetSlot())
@@ -127,7 +127,7 @@ func (e enforcer) evict(t *clusterpb.Task, svc *clusterpb.Service, reason string
 	return append(changes, state.CreateTask(slot.HoldBack(next)))
 }
 
-// slot returns a slot of a service, if it has one of that number.
+// slot returns the service's slot with that number, if it exists.
 func (e enforcer) slot(service string, number uint32) (slot.Slot, bool) {
 	byNumber, ok := e.slots[service]
 	if !ok {

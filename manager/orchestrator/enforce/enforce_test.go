@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// tell lists the tasks as SLOT@NODE, with ! when asked to stop.
+// tell lists the tasks as SLOT@NODE, with ! if their desired state is shutdown or later.
 func tell(w *controltest.World) string {
 	var out []string
 	for _, s := range slot.Group(w.State.TasksOf("web")) {
@@ -33,7 +33,7 @@ func tell(w *controltest.World) string {
 
 func TestResources(t *testing.T) {
 	w := controltest.New(t)
-	memory := func(n int64) { // what node a has
+	memory := func(n int64) { // sets the memory of node a
 		w.Apply(state.ObserveNode(&raftpb.ObserveNode{Id: "a", Description: &clusterpb.NodeDescription{
 			Resources: &clusterpb.Resources{MemoryBytes: n},
 		}}))
@@ -63,8 +63,8 @@ func TestResources(t *testing.T) {
 	}
 }
 
-// TestGenericResources: a task whose GPU a node has no more leaves it; one whose is
-// still there stays, also when others have gone.
+// TestGenericResources checks that a task is evicted when its GPU disappears from the node. A task
+// whose GPU remains stays, even if other GPUs are gone.
 func TestGenericResources(t *testing.T) {
 	w := controltest.New(t)
 	offer := func(gpus ...string) {

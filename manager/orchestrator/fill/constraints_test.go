@@ -21,7 +21,7 @@ func inZone(zone string) func(*clusterpb.Node) {
 	return func(n *clusterpb.Node) { n.Spec.Labels = map[string]string{"zone": zone} }
 }
 
-// whereabouts lists the tasks as SLOT@NODE, with ! when asked to stop.
+// whereabouts lists the tasks as SLOT@NODE, with ! if their desired state is shutdown or later.
 func whereabouts(w *controltest.World) string {
 	var out []string
 	for _, s := range slot.Group(w.State.TasksOf("web")) {

@@ -1,13 +1,11 @@
-// Package fill keeps the slots of each service filled: as many as there are to be
-// replicas or, of a global service, one on each node that suits it.
+// Package fill is the replica reconciler. It keeps each service's slots filled: one per desired
+// replica or, for a global service, one on each eligible node.
 //
-// It owns every decision about a slot but one: it creates slots and removes
-// them, replaces tasks that ended by themselves as the restart policy says,
-// and moves tasks off nodes that are lost, being drained or no longer meet their
-// constraints. Replacing tasks
-// that are out of date is for package update alone, which may have two tasks
-// in a slot while it does so.
+// It creates and removes slots, and replaces exited tasks according to the restart policy. It also
+// moves tasks off nodes that are lost, draining or no longer meet their constraints. The only slot
+// decision that it does not own is replacing outdated tasks. Package update does that, and may have
+// two tasks in a slot in the meantime.
 //
-// It runs in one group with the other orchestrators that create tasks (see
-// control.Run), so that no two of them fill one slot from the same state.
+// It runs in one group with the other orchestrators that create tasks (see control.Run), so that no
+// two of them fill one slot from the same state.
 package fill

@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Controller returns the orchestrator. Its keys are services; id names new tasks.
+// Controller returns the orchestrator. Its keys are services; id generates task IDs.
 func Controller(id func() string) *control.Controller {
 	return &control.Controller{
 		Name:   "fill",
@@ -31,7 +31,7 @@ func Controller(id func() string) *control.Controller {
 	}
 }
 
-// planner holds what a plan for one service looks at.
+// planner holds the inputs of a plan for one service.
 type planner struct {
 	svc   *clusterpb.Service
 	nodes slot.Cluster
@@ -40,8 +40,8 @@ type planner struct {
 	now   time.Time
 }
 
-// plan returns the changes that give the service the slots it asks for, each with
-// one task that is to run.
+// plan returns the changes that give the service its desired slots, each with one task that should
+// run.
 func (p planner) plan(tasks []*clusterpb.Task) (changes []*raftpb.Change) {
 	slots := slot.Group(slices.Values(tasks))
 	gone, missing := slot.Differ(p.svc, slots, p.nodes)
@@ -70,7 +70,7 @@ func (p planner) plan(tasks []*clusterpb.Task) (changes []*raftpb.Change) {
 	return changes
 }
 
-// removeAll sends tasks away for good, ended ones too, so that the reaper deletes them.
+// removeAll marks tasks for removal, including exited ones, so that the reaper deletes them.
 func removeAll(tasks []*clusterpb.Task, reason string) (changes []*raftpb.Change) {
 	for _, t := range tasks {
 		if lifecycle.Raises(t.GetDesired(), lifecycle.Remove) {

@@ -19,15 +19,12 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestPlan writes tasks, the oldest of a slot first, as SLOT:STATE[@NODE],
-// with ! when they are asked to stop, ~ when they are held at READY, ? when no
-// node may run them, and a leading v2: for those of another spec. Nodes are a and
-// b, down, drain, stop (which shuts down), old (which has a taint), and gone.
+// TestPlan writes tasks as SLOT:STATE[@NODE], oldest first within a slot. ! marks a task that is to
+// stop, ~ a task held at READY, ? a task that no node may run, and a leading v2: a task with
+// another spec. The nodes are a, b, down, drain, stop (shutting down), old (tainted) and gone.
 //
-// Changes are +SLOT (a task that may run), +SLOT~ (one that has to wait),
-// +SLOT^ (one that is not prepared either),
-// -TASK (asked to stop), xTASK (to be removed); tasks are t1, t2, … in the
-// order given.
+// Changes are +SLOT (a task that may run), +SLOT~ (a task that must wait), +SLOT^ (a task that is
+// not prepared either), -TASK (stop) and xTASK (remove). Tasks are t1, t2, … in the order given.
 func TestPlan(t *testing.T) {
 	startFirst := func(s *clusterpb.ServiceSpec) {
 		s.Update = &clusterpb.UpdateConfig{Order: clusterpb.UpdateConfig_ORDER_START_FIRST}
@@ -114,7 +111,7 @@ func TestPlan(t *testing.T) {
 			if got := format(changes); got != tt.want {
 				t.Errorf("plan(%d replicas, %q) = %q, want %q", tt.replicas, tt.have, got, tt.want)
 			}
-			// What a plan leaves behind needs no further plan.
+			// Planning again after the changes are applied must yield nothing.
 			w.Apply(changes...)
 			if again := p.plan(slices.Collect(w.State.TasksOf("web"))); again != nil {
 				t.Errorf("planning again gave %q, want nothing", format(again))
@@ -199,7 +196,7 @@ func TestRemovedService(t *testing.T) {
 	}
 }
 
-// A rollout and a canary do not spread by way of failures.
+// Task failures must not spread a rollout or a canary to more slots.
 func TestReplacementKeepsItsSpecUntilTheRolloutTakesIt(t *testing.T) {
 	tests := map[string]struct {
 		status *clusterpb.UpdateStatus

@@ -15,10 +15,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestPlanOfAGlobalService writes tasks, the oldest of a node first, as
-// NODE:STATE, with ! when they are asked to stop. Nodes a (slot 1) and b (2) are
-// well; down (3), drain (4), stop (5) and pause (6) are what they are called, and
-// gone (99) is not there. Changes are as in TestPlan.
+// TestPlanOfAGlobalService writes tasks as NODE:STATE, oldest first within a node. ! marks a task
+// that is to stop. Nodes a (slot 1) and b (2) are healthy. Nodes down (3), drain (4), stop (5) and
+// pause (6) are named for their state, and gone (99) does not exist. Changes are as in TestPlan.
 func TestPlanOfAGlobalService(t *testing.T) {
 	tests := map[string]struct{ have, want string }{
 		"one on each node":              {"", "+1 +2"},
@@ -73,7 +72,8 @@ func TestPlanOfAGlobalService(t *testing.T) {
 	}
 }
 
-// TestUnreadyTaskOutlastsAPartition, which may well be why it is not ready.
+// TestUnreadyTaskOutlastsAPartition checks that an unready task is kept during a partition, which
+// may be the reason why it is not ready.
 func TestUnreadyTaskOutlastsAPartition(t *testing.T) {
 	w := controltest.New(t)
 	w.AddNode("a")
@@ -88,8 +88,8 @@ func TestUnreadyTaskOutlastsAPartition(t *testing.T) {
 	}
 }
 
-// BenchmarkGlobalService takes a new service to a task on each of its nodes: a
-// plan that makes them, the scheduler's that places them, and the state machine.
+// BenchmarkGlobalService measures bringing a new service to one task per node. It covers the plan
+// that creates the tasks, the scheduler's plan that places them and the state machine.
 func BenchmarkGlobalService(b *testing.B) {
 	for _, nodes := range []int{1000, 10_000} {
 		b.Run(fmt.Sprint(nodes), func(b *testing.B) {

@@ -11,9 +11,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// run returns the changes that advance the current run of a job: it begins as many
-// slots as may be under way, and each comes to its end as the restart policy says.
-// What an earlier run left is stopped first.
+// run returns the changes that advance the current run of a job. It starts as many slots as may run
+// concurrently, and the restart policy drives each to its end. Tasks left from an earlier run are
+// stopped first.
 func (p planner) run(tasks []*clusterpb.Task, slots []slot.Slot, missing []slot.New) (changes []*raftpb.Change) {
 	open := job.IsOpen(p.svc)
 	var waiting []slot.Slot
@@ -22,7 +22,7 @@ func (p planner) run(tasks []*clusterpb.Task, slots []slot.Slot, missing []slot.
 		case !open:
 			changes = append(changes, finish(s, "its run has ended")...)
 		case s.Completed(p.svc):
-			// One may be left: its predecessor was lost with its node, and completed after all.
+			// A task may remain if its predecessor was lost with its node but completed anyway.
 			changes = append(changes, finish(s, "another task has completed")...)
 		case s.Begun(p.svc):
 			changes = append(changes, retire(s, p.settle(s))...)
@@ -46,13 +46,13 @@ func (p planner) run(tasks []*clusterpb.Task, slots []slot.Slot, missing []slot.
 	return changes
 }
 
-// lingers reports whether the task is of an earlier run and may still be running.
+// lingers reports whether the task belongs to an earlier run and may still be running.
 func (p planner) lingers(t *clusterpb.Task) bool {
 	return !slot.InRun(t, p.svc) && !slot.Stopped(t, p.nodes.Node)
 }
 
-// finish asks for no task of a job's slot any more; reason is why those stop that
-// have not ended.
+// finish sets a terminal desired state on all tasks of a job's slot. reason is recorded for the
+// tasks that have not exited.
 func finish(s slot.Slot, reason string) (changes []*raftpb.Change) {
 	for _, t := range s.Tasks {
 		switch {

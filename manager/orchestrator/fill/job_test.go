@@ -26,14 +26,14 @@ func globalJob(s *clusterpb.ServiceSpec) {
 	s.Mode = &clusterpb.ServiceSpec_GlobalJob{GlobalJob: new(clusterpb.GlobalJobMode)}
 }
 
-// runner lets jobs run: each task comes to its end when it has run for a second.
+// runner simulates jobs. Each task exits after running for a second.
 type runner struct {
 	*controltest.World
 
 	t *testing.T
-	// end is what becomes of a task; nil is that it completes.
+	// end returns a task's final state. If end is nil, tasks complete.
 	end func(*clusterpb.Task) clusterpb.TaskState
-	// most is how many ran at a time, runs how many ended, by slot.
+	// most is the peak number of concurrent tasks; runs counts the finished tasks by slot.
 	most int
 	runs map[uint32]int
 }
@@ -47,7 +47,7 @@ func newRunner(t *testing.T) *runner {
 	return r
 }
 
-// run goes on for a number of seconds.
+// run advances the simulation by a number of seconds.
 func (r *runner) run(seconds int) {
 	r.t.Helper()
 	for range seconds {
@@ -75,7 +75,8 @@ func (r *runner) run(seconds int) {
 	}
 }
 
-// expect compares how many should run, how many have completed, and what ended of each slot.
+// expect checks the number of desired tasks, the number of completed tasks and the finished tasks
+// by slot.
 func (r *runner) expect(desired, completed uint32, runs string) {
 	r.t.Helper()
 	d, c := slot.Tally(r.Service("job"), r.State.TasksOf("job"), r.State)
@@ -95,7 +96,7 @@ func TestJobRunsToItsEnd(t *testing.T) {
 	}
 	r.Put("job", func(s *clusterpb.ServiceSpec) { s.Labels = map[string]string{"a": "1"} })
 	r.run(10)
-	r.expect(0, 5, "map[1:1 2:1 3:1 4:1 5:1]") // what does not concern its tasks is no reason to run again
+	r.expect(0, 5, "map[1:1 2:1 3:1 4:1 5:1]") // a change that does not affect tasks does not rerun the job
 
 	r.Put("job", replicatedJob(6, 2))
 	r.run(10)
@@ -135,12 +136,12 @@ func TestJobThatFails(t *testing.T) {
 	}
 }
 
-// TestJobRunsAnew: an update stops what runs of the old one, and begins from the start.
+// TestJobRunsAnew checks that an update stops the old run's tasks and starts the job over.
 func TestJobRunsAnew(t *testing.T) {
 	r := newRunner(t)
 	r.end = func(t *clusterpb.Task) clusterpb.TaskState {
 		if pod.Main(t.GetSpec()).GetImage() == "v1" {
-			return lifecycle.Running // for ever
+			return lifecycle.Running // forever
 		}
 		return lifecycle.Complete
 	}
@@ -160,7 +161,8 @@ func TestJobRunsAnew(t *testing.T) {
 	}
 }
 
-// TestJobMovesOffItsNode, and does not do its work twice at a time for that.
+// TestJobMovesOffItsNode checks that a job leaves a drained node without running twice
+// concurrently.
 func TestJobMovesOffItsNode(t *testing.T) {
 	r := newRunner(t)
 	r.end = func(*clusterpb.Task) clusterpb.TaskState { return lifecycle.Running }
@@ -180,7 +182,7 @@ func TestJobMovesOffItsNode(t *testing.T) {
 	}
 }
 
-// TestGlobalJob runs on each node once, on those that join later too.
+// TestGlobalJob checks that a global job runs once on each node, including nodes that join later.
 func TestGlobalJob(t *testing.T) {
 	r := newRunner(t)
 	r.EditNode("c", func(n *clusterpb.NodeSpec) { n.Availability = clusterpb.NodeSpec_AVAILABILITY_PAUSE })

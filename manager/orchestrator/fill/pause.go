@@ -8,8 +8,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// pause stops all tasks and keeps their slots, so that the service resumes with the
-// same numbers, which the names of its volumes may be made of.
+// pause stops all tasks and keeps their slots, so that the service resumes with the same slot
+// numbers. Volume names may contain those numbers.
 func (p planner) pause(slots []slot.Slot) (changes []*raftpb.Change) {
 	const reason = "its service is paused"
 	for _, s := range slots {
@@ -17,8 +17,8 @@ func (p planner) pause(slots []slot.Slot) (changes []*raftpb.Change) {
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, reason))
 		}
 		if !spec.IsJob(p.svc.GetSpec()) && lifecycle.EndedByItself(s.Newest().GetStatus().GetState()) {
-			// The restart policy goes by the newest task, and might leave the slot empty
-			// after the pause. A task that never starts gives it a clean record.
+			// The restart policy uses the newest task, and might leave the slot empty after the pause. A
+			// task that never starts resets the slot's restart history.
 			t := slot.TemplateFor(p.svc, s).Task(p.id(), s, p.now)
 			t.Desired, t.DesiredReason = lifecycle.Shutdown, reason
 			changes = append(changes, state.CreateTask(t))

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestPauseKeepsSlots: a service resumes with the slots that it had, whatever their
-// numbers, and with those that were given up too.
+// TestPauseKeepsSlots checks that a service resumes with the same slot numbers, including slots
+// that were no longer being restarted.
 func TestPauseKeepsSlots(t *testing.T) {
 	r := newRunner(t)
 	r.end = func(*clusterpb.Task) clusterpb.TaskState { return lifecycle.Running }
@@ -51,7 +51,8 @@ func TestPauseKeepsSlots(t *testing.T) {
 	expect(2, 3)
 }
 
-// TestResumeWaitsForWhatStillStops, however often the service was paused meanwhile.
+// TestResumeWaitsForWhatStillStops checks that a resumed task waits for its stopping predecessor,
+// however often the service was paused in between.
 func TestResumeWaitsForWhatStillStops(t *testing.T) {
 	r := newRunner(t)
 	r.Put("web", func(*clusterpb.ServiceSpec) {})

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// settle returns the changes that leave the slot with one task that is to run
-// on a node that can run it, or two during a rollout.
+// settle returns the changes that leave the slot with one desired task on a node that can run it,
+// or with two during a rollout.
 func (p planner) settle(s slot.Slot) (changes []*raftpb.Change) {
 	if n, is := p.nodes.Node(s.Node); is && slot.Rests(p.svc, n) {
 		return rest(s, n)
@@ -25,12 +25,12 @@ func (p planner) settle(s slot.Slot) (changes []*raftpb.Change) {
 		case p.isStranded(t):
 			stranded = append(stranded, t)
 		case lost != "":
-			// Asked to stop, so that it is stopped should the node come back.
+			// Desire shutdown, so that the task is stopped if the node returns.
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, lost))
 		case t.GetCanary() && p.leaves(t) != "":
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, p.leaves(t)))
 		case t.GetCanary():
-			// Runs beside the slot's own task; package update looks after it.
+			// A canary runs next to the slot's own task; package update manages it.
 		case p.leaves(t) != "":
 			leaving = append(leaving, t)
 		default:
@@ -44,7 +44,7 @@ func (p planner) settle(s slot.Slot) (changes []*raftpb.Change) {
 		return append(changes, p.letGo(leaving, placed)...)
 	}
 	own := s.WithoutCanaries()
-	if len(own.Tasks) == 0 { // what it had is forgotten
+	if len(own.Tasks) == 0 { // its own tasks were deleted
 		if len(s.Wanted()) > 0 {
 			return changes
 		}
@@ -53,8 +53,8 @@ func (p planner) settle(s slot.Slot) (changes []*raftpb.Change) {
 	return append(changes, p.refill(own, leaving, stranded)...)
 }
 
-// withoutMover leaves out a task that a rebalance is trying beside another one of
-// the tasks: package rebalance decides which of the two stays.
+// withoutMover omits a task that a rebalance is testing next to another of the tasks. Package
+// rebalance decides which of the two stays.
 func (p planner) withoutMover(tasks []*clusterpb.Task) []*clusterpb.Task {
 	if len(tasks) < 2 {
 		return tasks
@@ -62,14 +62,14 @@ func (p planner) withoutMover(tasks []*clusterpb.Task) []*clusterpb.Task {
 	return slices.DeleteFunc(tasks, func(t *clusterpb.Task) bool { return t.GetId() == p.svc.GetRebalance().GetTaskId() })
 }
 
-// leaves tells why the task has to leave a node that works, or "".
+// leaves returns why the task has to leave a working node, or "".
 func (p planner) leaves(t *clusterpb.Task) string {
 	return cmp.Or(slot.Drained(t, p.nodes.Node), slot.Expelled(t, p.svc, p.nodes.Node), slot.Misplaced(t, p.svc, p.nodes.Node))
 }
 
-// rest returns the changes for the slot that is a node which rests. Its tasks
-// cannot go anywhere else: those of a paused node stay as they are, as in Docker,
-// and so does what serves on one that is down, which may only be cut off.
+// rest returns the changes for a global service's slot whose node takes no new tasks. Its tasks
+// cannot move. Tasks on a paused node are left alone, as in Docker. So are serving tasks on a down
+// node, which may only be partitioned.
 func rest(s slot.Slot, n *clusterpb.Node) (changes []*raftpb.Change) {
 	why := slot.Emptied(n)
 	for _, t := range s.Wanted() {
@@ -83,9 +83,10 @@ func rest(s slot.Slot, n *clusterpb.Node) (changes []*raftpb.Change) {
 	return changes
 }
 
-// retire asks no more for what ended and has been followed, whoever made the
-// follower: who asks what is to run is not shown it, as in Docker. A newest task
-// that changes do not follow is left to the restart policy, which says why.
+// retire sets the desired state of exited tasks to shutdown once they have a successor, whichever
+// controller created it. As in Docker, a query for tasks that should run then omits them. If
+// changes creates no successor, the newest task is left to the restart policy, which records the
+// reason.
 func retire(s slot.Slot, changes []*raftpb.Change) []*raftpb.Change {
 	followed := slices.ContainsFunc(changes, func(c *raftpb.Change) bool { return c.GetCreateTask() != nil })
 	newest := []*clusterpb.Task{s.Newest()}
@@ -101,12 +102,11 @@ func retire(s slot.Slot, changes []*raftpb.Change) []*raftpb.Change {
 	return changes
 }
 
-// best keeps one of the tasks that are alike and removes the others. There are
-// others only after a drain was called off or a proposal was applied though it
-// seemed to have failed.
+// best keeps one task of each version and removes the duplicates. Duplicates exist only after a
+// canceled drain, or after a proposal that was applied although it seemed to fail.
 func (p planner) best(tasks []*clusterpb.Task) (kept []*clusterpb.Task, changes []*raftpb.Change) {
 	furthest := make(map[uint64]*clusterpb.Task)
-	for _, t := range slices.Backward(tasks) { // the oldest of the equally far
+	for _, t := range slices.Backward(tasks) { // the oldest wins a tie
 		have, ok := furthest[p.version(t)]
 		switch {
 		case !ok:
@@ -126,8 +126,8 @@ func (p planner) best(tasks []*clusterpb.Task) (kept []*clusterpb.Task, changes 
 	return kept, changes
 }
 
-// version is what makes tasks alike: those that are up to date are, whichever
-// spec they were made from.
+// version returns the key by which tasks are duplicates. All up-to-date tasks share one version,
+// whichever spec they were created from.
 func (p planner) version(t *clusterpb.Task) uint64 {
 	if p.dates.OutOfDate(t) {
 		return t.GetSpecVersion()
@@ -135,9 +135,9 @@ func (p planner) version(t *clusterpb.Task) uint64 {
 	return p.svc.GetSpecVersion()
 }
 
-// letGo stops the tasks on nodes that they have to leave once another one serves, or if they
-// serve nothing themselves. One that is not ready may serve again, so it stays until another
-// one has a node. A machine that shuts down does not wait for one that has no place.
+// letGo stops the tasks that have to leave their nodes, once another task serves or if they are not
+// serving themselves. An unready task may serve again, so it stays until another task has a node. A
+// host that is shutting down does not wait for an unschedulable replacement.
 func (p planner) letGo(leaving, placed []*clusterpb.Task) (changes []*raftpb.Change) {
 	serves := slices.ContainsFunc(placed, lifecycle.Serving)
 	noPlace := len(placed) > 0 && !slices.ContainsFunc(placed, func(t *clusterpb.Task) bool { return !slot.Unplaceable(t) })
@@ -154,8 +154,8 @@ func (p planner) letGo(leaving, placed []*clusterpb.Task) (changes []*raftpb.Cha
 	return changes
 }
 
-// refill gives the slot a new task. Only a task that ended by itself makes it
-// wait; the loss of a node does not.
+// refill gives the slot a new task. The restart delay applies only after a task that exited on its
+// own, not after the loss of a node.
 func (p planner) refill(s slot.Slot, leaving, stranded []*clusterpb.Task) []*raftpb.Change {
 	next, last := slot.TemplateFor(p.svc, s), s.Newest()
 	changes := p.letGo(leaving, nil)
@@ -164,7 +164,7 @@ func (p planner) refill(s slot.Slot, leaving, stranded []*clusterpb.Task) []*raf
 		t.Predecessor = old.GetId()
 		return append(changes, state.CreateTask(slot.HoldBack(t)))
 	}
-	// The task of a job that was asked to stop has not had its attempt, however it ended.
+	// A job task that was requested to stop does not count as an attempt, however it exited.
 	interrupted := spec.IsJob(p.svc.GetSpec()) && lifecycle.Asked(last)
 	if lifecycle.EndedByItself(last.GetStatus().GetState()) && !interrupted {
 		return append(changes, restart.After(next, s, p.id, p.now)...)

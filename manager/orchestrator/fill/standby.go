@@ -10,17 +10,17 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// A desired state never goes back, so a task can only be kept by not asking it to stop. The
-// task of a down node, and a single writer that has to leave its node, therefore stay wanted
-// and get a standby: a held replacement, which cannot start while its predecessor is wanted
-// (slot.MayFollow). If the standby is assigned first, the old task is stopped. If the old
+// A desired state never goes back, so the only way to keep a task is not to request its shutdown.
+// The task of a down node, and a single writer that has to leave its node, therefore stay wanted
+// and get a standby. A standby is a held replacement that cannot start while its predecessor is
+// wanted (slot.MayFollow). If the standby is assigned first, the old task is stopped. If the old
 // task can stay after all, the standby is removed. Workers see only ordinary desired states.
 
 // returnGrace is how long a standby outlasts the return of its predecessor's node. A node is
 // ready before its task statuses are recorded, and the task may have died in a reboot.
 const returnGrace = 3 * time.Second
 
-// isStranded reports whether a started task is on a down node and could stay if that returns.
+// isStranded reports whether a started task is on a down node and could stay if the node returns.
 func (p planner) isStranded(t *clusterpb.Task) bool {
 	n, ok := p.nodes.Node(t.GetNodeId())
 	return ok && lifecycle.Down(n) && t.GetStatus().GetState() >= lifecycle.Starting && !t.GetCanary() && p.leaves(t) == ""
@@ -64,7 +64,7 @@ func (p planner) withoutStandby(placed []*clusterpb.Task) (rest []*clusterpb.Tas
 	return rest, changes
 }
 
-// graceLeft returns the rest of returnGrace for the node of a task. It is 0 if that is down.
+// graceLeft returns the remainder of returnGrace for the node of a task, or 0 if the node is down.
 func (p planner) graceLeft(t *clusterpb.Task) time.Duration {
 	n, ok := p.nodes.Node(t.GetNodeId())
 	if !ok || lifecycle.Down(n) {

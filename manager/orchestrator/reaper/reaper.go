@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// orphanAfter is how long a node may be down before its tasks are given up.
+// orphanAfter is how long a node may be down before its tasks are marked as orphaned.
 const orphanAfter = 24 * time.Hour
 
 // Controller returns the reaper. Its keys are services.
@@ -54,7 +54,7 @@ func keysOf(s *state.State, ref state.Ref) []string {
 	return control.ServicesOf(s, ref)
 }
 
-// limit is how many tasks a slot keeps; negative is all.
+// limit returns how many tasks a slot keeps. A negative value keeps all.
 func limit(c *clusterpb.Cluster) int {
 	kept := int(spec.HistoryLimit(c.GetSpec()))
 	if kept < 0 {
@@ -69,14 +69,13 @@ type reaper struct {
 	now   time.Time
 }
 
-// end returns the change that brings a task to its end, if nobody else will,
-// or how long until that may be due.
+// end returns the change that finalizes a task if no node will, or the time until that may be due.
 func (r reaper) end(t *clusterpb.Task) (*raftpb.Change, time.Duration) {
 	stopped := slot.Stopped(t, r.nodes)
 	if t.GetDesired() >= lifecycle.Remove {
 		if stopped {
-			// Should its node come back, the full set of assignments, which
-			// lacks the task, tells it to stop the task.
+			// If its node returns, it stops the task, because the full set of assignments no longer
+			// contains it.
 			return state.DeleteTask(t.GetId()), 0
 		}
 		return nil, 0
@@ -109,15 +108,15 @@ func (r reaper) observe(t *clusterpb.Task, to clusterpb.TaskState, err string) *
 	return state.ObserveTask(t.GetId(), status)
 }
 
-// forget deletes the ended tasks of a slot that are beyond the limit. In a job the
-// limit applies to each run, and tasks go with their run.
+// forget deletes the exited tasks of a slot that exceed the limit. In a job the limit applies to
+// each run, and tasks are deleted with their run.
 func (r reaper) forget(s slot.Slot, status *clusterpb.JobStatus) (changes []*raftpb.Change) {
 	seen := make(map[uint64]int) // by run
 	for _, t := range s.Tasks {
 		seen[t.GetRun()]++
 		keep := r.limit < 0 || seen[t.GetRun()] <= r.limit
 		if status != nil {
-			// Without the task that completed, the slot would do its work again.
+			// Without the completed task, the slot would run again.
 			keep = (keep || t.GetStatus().GetState() == lifecycle.Complete) && job.Find(status, t.GetRun()) != nil
 		}
 		if !keep && lifecycle.Ended(t.GetStatus().GetState()) {

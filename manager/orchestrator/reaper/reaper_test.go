@@ -46,7 +46,7 @@ func addTasks(t *testing.T, w *controltest.World, text string) {
 	}
 }
 
-// left tells which tasks there are, with their states.
+// left lists the remaining tasks with their states.
 func left(w *controltest.World) string {
 	var out []string
 	for t := range w.State.Tasks() {

@@ -21,7 +21,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// overtaken is why a rebalance gives way to a rollout, which places tasks anew anyway.
+// overtaken is the reason recorded when a rebalance yields to a rollout, which reschedules the
+// tasks anyway.
 const overtaken = "the service was updated"
 
 // planner takes one step of a service's rebalance.
@@ -33,7 +34,7 @@ type planner struct {
 	now    time.Time
 }
 
-// next begins a move, or ends the rebalance if none is left.
+// next starts a move, or ends the rebalance if no move is left.
 func (p planner) next() []*raftpb.Change {
 	if p.status.GetMoved() >= p.status.GetPlanned() {
 		return p.end("")
@@ -62,7 +63,7 @@ func (p planner) next() []*raftpb.Change {
 // restarts reports whether the one move is the restart of a task.
 func (p planner) restarts() bool { return p.status.GetRestart() != "" }
 
-// replace begins to replace a task by one on that node, or on any if it is "".
+// replace starts replacing a task with one on the given node, or on any node if nodeID is "".
 func (p planner) replace(old *clusterpb.Task, nodeID string) []*raftpb.Change {
 	slots := slot.Group(p.state.TasksOf(p.svc.GetId()))
 	s := slots[slices.IndexFunc(slots, func(s slot.Slot) bool { return s.Number == old.GetSlot() })]
@@ -78,9 +79,9 @@ func (p planner) replace(old *clusterpb.Task, nodeID string) []*raftpb.Change {
 	return append(p.record(), p.stop(old), state.CreateTask(slot.HoldBack(t)))
 }
 
-// mayShareNode reports whether a task and its replacement may run on one node. Two
-// databases must not write the same files, nor can two servers have one port of the node.
-// A service whose updates are start-first has said that it copes.
+// mayShareNode reports whether a task and its replacement may run on one node. Two databases must
+// not write the same files, and two servers cannot bind the same host port. A service with
+// start-first updates has declared that it tolerates this.
 func mayShareNode(svc *clusterpb.Service) bool {
 	t := svc.GetSpec().GetTask()
 	writes := slices.ContainsFunc(pod.Mounts(t), func(m *clusterpb.Mount) bool {
@@ -89,15 +90,15 @@ func mayShareNode(svc *clusterpb.Service) bool {
 	return svc.GetSpec().GetUpdate().GetOrder() == clusterpb.UpdateConfig_ORDER_START_FIRST || !writes && network.Instead(t) != network.Host
 }
 
-// watch completes the move that t is the new task of, or gives it up.
+// watch completes or aborts the move whose new task is t.
 func (p planner) watch(t *clusterpb.Task) (changes []*raftpb.Change, again time.Duration) {
 	old, ok := p.state.Task(t.GetPredecessor())
-	beside := ok && lifecycle.Wanted(old) // otherwise the slot is t's already
+	beside := ok && lifecycle.Wanted(old) // otherwise t already owns the slot
 	wait, failure := p.trial(t)
 	switch {
 	case failure != "":
 		if beside {
-			// Not kept as history: the restart policy would take it for the slot's last attempt.
+			// Not kept as history: the restart policy would treat it as the slot's last attempt.
 			changes = append(changes, slot.Desire(t, lifecycle.Remove, "its move was given up"))
 		}
 		if !p.restarts() {
@@ -114,7 +115,7 @@ func (p planner) watch(t *clusterpb.Task) (changes []*raftpb.Change, again time.
 	return append(changes, p.record()...), 0
 }
 
-// trial tells how long the new task is still to be watched, or why it has failed.
+// trial returns the remaining monitor time of the new task, or the reason why it failed.
 func (p planner) trial(t *clusterpb.Task) (wait time.Duration, failure string) {
 	cfg := p.svc.GetSpec().GetUpdate()
 	switch {

@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	// recheck is how often room is looked for while a node has too many tasks.
+	// recheck is the interval for checking for free capacity while a node has too many tasks.
 	recheck = 10 * time.Second
-	// backoff is how long the cluster begins no rebalance after one has failed.
+	// backoff is the delay before an automatic rebalance after a failed one.
 	backoff = 5 * time.Minute
 )
 
-// Controller returns the rebalancer. Its keys are services; id names new tasks.
+// Controller returns the rebalancer. Its keys are services; id generates task IDs.
 func Controller(id func() string) *control.Controller {
 	return &control.Controller{
 		Name:   "rebalance",
@@ -41,8 +41,8 @@ func Controller(id func() string) *control.Controller {
 	}
 }
 
-// relieve begins a rebalance of one task if a node has more than the service's
-// maximum and another one has room.
+// relieve starts a rebalance of one task if a node exceeds the service's maximum and another node
+// has capacity.
 func relieve(s *state.State, svc *clusterpb.Service, now time.Time) ([]*raftpb.Change, time.Duration) {
 	limit := svc.GetSpec().GetTask().GetPlacement().GetMaxPerNode()
 	if limit == 0 || rollout.CheckRebalance(svc) != nil {

@@ -39,7 +39,7 @@ func (s scene) settle() {
 	s.Settle(fill.Controller(s.ID), restart.Controller(), Controller(s.ID), scheduler.Controller())
 }
 
-// pass lets time pass, in which workers take a step each second.
+// pass advances the clock by d. Workers take one step per second.
 func (s scene) pass(d time.Duration) {
 	for range d / time.Second {
 		s.settle()
@@ -62,7 +62,7 @@ func (s scene) mover() *clusterpb.Task {
 	return t
 }
 
-// expect compares the nodes of each slot's wanted tasks, the newest first; ? is none.
+// expect checks the nodes of each slot's wanted tasks, newest first; ? means no node.
 func (s scene) expect(want string) {
 	s.t.Helper()
 	s.settle()
@@ -138,7 +138,8 @@ func TestOldTaskFailsMeanwhile(t *testing.T) {
 	s.expect("b b a a")
 }
 
-// TestMaximumYieldsToADrain by one, and holds again afterwards.
+// TestMaximumYieldsToADrain checks that a drain may exceed the per-node maximum by one, and that
+// the maximum is restored afterwards.
 func TestMaximumYieldsToADrain(t *testing.T) {
 	s := newScene(t, func(web *clusterpb.ServiceSpec) { web.Task.Placement = &clusterpb.Placement{MaxPerNode: 2} })
 	set := func(a clusterpb.NodeSpec_Availability) {

@@ -1,14 +1,13 @@
-// Package restart decides what happens after a task ended by itself, and
-// starts replacements when their time has come.
+// Package restart decides what happens after a task exits on its own, and starts replacements when
+// they are due.
 //
-// [Decide] is the restart policy: whether the slot gets another task, after
-// which delay, and why. The delay doubles with each restart in a row, up to a
-// maximum, and starts anew once a task stayed up. Everything it needs is in
-// the slot's tasks, so a new leader goes on with the same delays.
+// [Decide] is the restart policy: whether the slot gets another task, after which delay, and why.
+// The delay doubles with each consecutive restart, up to a maximum, and resets once a task stays
+// up. All of its inputs are in the slot's tasks, so a new leader continues with the same delays.
 //
-// A replacement is created at once with desired READY, so that its image is
-// there and its container made when the delay is over; after a task that could
-// not be prepared with desired PENDING, so that no node tries before that.
-// [Controller] then raises it to RUNNING: after start_after, and with hold once its predecessor
-// has stopped, however long its grace period is.
+// A replacement is created immediately with desired state READY, so that its image is pulled and
+// its container created by the end of the delay. After a task that could not be prepared, the
+// desired state is PENDING, so that no node tries earlier. [Controller] then raises it to RUNNING
+// after start_after. With hold, it also waits until the predecessor has stopped, however long its
+// grace period is.
 package restart

@@ -11,30 +11,30 @@ import (
 )
 
 const (
-	// minUptime is the least time a task has to stay up for the back-off to start anew.
+	// minUptime is the minimum time that a task has to stay up for the backoff to reset.
 	minUptime = 10 * time.Second
-	// minBackoff is what doubles when the delay is 0: the first restart in a
-	// row is immediate then, the following ones are not.
+	// minBackoff is the base of the backoff when the delay is 0. The first consecutive restart is
+	// then immediate, and later ones are not.
 	minBackoff = 100 * time.Millisecond
 )
 
-// Decision is what the policy says about a slot whose newest task ended by itself.
+// Decision is the restart policy's result for a slot whose newest task exited on its own.
 type Decision struct {
-	// Again tells whether the slot gets another task.
+	// Again is set if the slot gets another task.
 	Again bool
 	// After is when that task may start.
 	After time.Time
-	// Attempt is how many restarts in a row it will be.
+	// Attempt is the number of consecutive restarts, including this one.
 	Attempt uint32
-	// Reason says in words why it waits, or why there is none.
+	// Reason explains why the new task waits, or why there is none.
 	Reason string
 }
 
-// Decide applies the restart policy of next, the template of the replacement,
-// to a slot whose newest task ended by itself.
+// Decide applies the restart policy of next, the replacement's template, to a slot whose newest
+// task exited on its own.
 //
-// It depends on when the task ended and not on when it is asked, so that a
-// slot that was given up stays given up.
+// The result depends on when the task exited and not on the current time, so that a slot that was
+// given up stays given up.
 func Decide(next slot.Template, s slot.Slot) Decision {
 	policy, last := next.Spec.GetRestart(), s.Newest()
 	switch policy.GetCondition() {
@@ -74,7 +74,7 @@ func stayedUp(policy *clusterpb.RestartPolicy, t *clusterpb.Task) bool {
 	return slot.Uptime(t, slot.EndedAt(t)) > max(minUptime, backoff(policy, t.GetAttempt()))
 }
 
-// backoff is the delay before the restart that is the attempt-th in a row.
+// backoff returns the delay before the given consecutive restart attempt.
 func backoff(policy *clusterpb.RestartPolicy, attempt uint32) time.Duration {
 	delay, limit := max(0, spec.RestartDelay(policy)), spec.RestartMaxDelay(policy)
 	switch attempt {
@@ -90,9 +90,8 @@ func backoff(policy *clusterpb.RestartPolicy, attempt uint32) time.Duration {
 	return min(delay, limit)
 }
 
-// describe says what the task ended of, and then what is done about it: lists cut
-// the end. It stays true while time goes by; how long is left is told by who shows
-// StartAfter.
+// describe returns the cause of the task's exit, followed by the action, because listings truncate
+// the end. The text stays true over time; clients compute the remaining delay from StartAfter.
 func describe(delay time.Duration, attempt uint32, last *clusterpb.Task) string {
 	what := "restarts at once"
 	if delay > 0 {

@@ -55,7 +55,7 @@ func parse(t *testing.T, text string) slot.Slot {
 	return s
 }
 
-// count fills in what each task of a slot had inherited when it was made.
+// count fills in the restart count that each task of a slot inherited at creation.
 func count(next slot.Template, s slot.Slot) {
 	for i := len(s.Tasks) - 2; i >= 0; i-- {
 		made := next

@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Controller starts held tasks when their time has come. Its keys are services.
+// Controller starts held tasks when they are due. Its keys are services.
 func Controller() *control.Controller {
 	return &control.Controller{
 		Name:   "start",
@@ -36,14 +36,13 @@ func Controller() *control.Controller {
 	}
 }
 
-// lookup is what start looks up.
+// lookup is the part of the state that start reads.
 type lookup interface {
 	Task(id string) (*clusterpb.Task, bool)
 	Node(id string) (*clusterpb.Node, bool)
 }
 
-// start returns the change that a held task is due for, or how long its delay
-// still lasts.
+// start returns the change that is due for a held task, or its remaining delay.
 func start(t *clusterpb.Task, s lookup, now time.Time) (*raftpb.Change, time.Duration) {
 	waits := t.GetDesired() == lifecycle.Ready || t.GetDesired() == lifecycle.Pending
 	if !waits || lifecycle.Ended(t.GetStatus().GetState()) {
@@ -54,14 +53,14 @@ func start(t *clusterpb.Task, s lookup, now time.Time) (*raftpb.Change, time.Dur
 	}
 	if t.GetHold() {
 		if old, ok := s.Task(t.GetPredecessor()); ok && !slot.MayFollow(t, old, s.Node) {
-			return nil, 0 // the change of its state or of its node's brings us back
+			return nil, 0 // a change of old or its node requeues the service
 		}
 	}
 	return slot.Desire(t, lifecycle.Running, ""), 0
 }
 
-// explain repeats in the status of a prepared task what it waits for, since
-// the worker's own reports replaced what its creation said.
+// explain restores the wait reason in the status of a prepared task, because the worker's reports
+// overwrote the reason set at creation.
 func explain(t *clusterpb.Task) *raftpb.Change {
 	if t.GetStatus().GetState() != lifecycle.Ready || t.GetDesiredReason() == "" || t.GetStatus().GetErr() != "" {
 		return nil

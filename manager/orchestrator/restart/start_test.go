@@ -18,8 +18,8 @@ func TestStart(t *testing.T) {
 		wait bool   // has a start_after
 		hold bool   // waits for its predecessor
 		old  string // the predecessor's state, "" when it is gone
-		node string // the predecessor's
-		at   string // the node that the slot is
+		node string // the predecessor's node
+		at   string // the node that the slot is bound to
 		want bool
 	}{
 		"nothing to wait for":              {want: true},
@@ -74,8 +74,8 @@ func TestStart(t *testing.T) {
 	}
 }
 
-// A worker's own reports replace what the creation said; the reason comes back
-// once the task is prepared, and is written once.
+// A worker's reports overwrite the message that was set at creation. The reason is restored once
+// the task is prepared, and is written only once.
 func TestPreparedTaskSaysWhatItWaitsFor(t *testing.T) {
 	w := controltest.New(t)
 	w.AddNode("a")

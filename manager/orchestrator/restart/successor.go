@@ -12,23 +12,22 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// After returns the changes that follow from the end of the slot's newest
-// task, which ended by itself: a replacement made from next, or the mark that
-// there is none.
+// After returns the changes for a slot whose newest task exited on its own. It creates a
+// replacement from next, or records that there is none.
 func After(next slot.Template, s slot.Slot, id func() string, now time.Time) []*raftpb.Change {
 	last := s.Newest()
 	d := Decide(next, s)
 	if !d.Again {
 		if last.GetDesired() >= lifecycle.Shutdown {
-			return nil // said before
+			return nil // already recorded
 		}
 		return []*raftpb.Change{slot.Desire(last, lifecycle.Shutdown, d.Reason)}
 	}
 	return []*raftpb.Change{state.CreateTask(replacement(next.Successor(id(), s, last, now), last, d, now))}
 }
 
-// replacement is prepared while it waits, unless it is preparing that failed:
-// then it would fail at once, and be replaced at once, without end.
+// replacement configures the new task t. It is prepared while it waits, unless preparation is the
+// step that failed. In that case it would fail and be replaced in an endless tight loop.
 func replacement(t, last *clusterpb.Task, d Decision, now time.Time) *clusterpb.Task {
 	t.Attempt = d.Attempt
 	t.Restarted++

@@ -1,8 +1,8 @@
-// Package runs decides when the runs of a job begin and end: it records their
-// outcome, follows the schedule, works off the queue, and forgets old runs. The
-// tasks of the current run are created by package fill.
+// Package runs decides when the runs of a job start and end. It records their outcome, follows the
+// schedule, processes the queue, and deletes old runs. Package fill creates the tasks of the
+// current run.
 //
-// A time of the schedule fires once, whoever leads. The run and the fact that its
-// time was dealt with are one change, which is skipped when the job's status is no
-// longer the one it was made from.
+// Each scheduled time fires once, even across leader changes. One change both creates the run and
+// marks its time as handled. That change is skipped if the job's status has changed since it was
+// computed.
 package runs

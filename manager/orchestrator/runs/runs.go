@@ -20,13 +20,13 @@ func Controller() *control.Controller {
 	return &control.Controller{Name: "runs", Keys: control.ServiceKeys, KeysOf: control.ServicesOf, Plan: plan}
 }
 
-// planner makes the next status of one job.
+// planner computes the next status of one job.
 type planner struct {
 	svc    *clusterpb.Service
 	policy *clusterpb.JobPolicy
 	now    time.Time
 
-	// status starts as the service's and becomes what it should be.
+	// status starts as a copy of the service's job status and is edited into the new one.
 	status *clusterpb.JobStatus
 	again  time.Duration
 }
@@ -51,9 +51,8 @@ func plan(s *state.State, key string, now time.Time) ([]*raftpb.Change, time.Dur
 	return []*raftpb.Change{state.SetJobStatus(key, p.status)}, p.again
 }
 
-// judge records the state of the current run, and reports whether it is at work.
-// One that only waits for nodes that are down is not: a dead node must not keep
-// the next run from all the others.
+// judge records the state of the current run and reports whether it is active. A run that only
+// waits for down nodes is not active: a dead node must not block the next run on all the others.
 func (p *planner) judge(s *state.State) (busy bool) {
 	if !job.IsOpen(p.svc) {
 		return false
@@ -69,8 +68,8 @@ func (p *planner) judge(s *state.State) (busy bool) {
 	return slots.Active > 0
 }
 
-// forget drops the ended runs that are beyond the history limit or the TTL. The last
-// run stays while other services depend on the job, since they go by its outcome.
+// forget drops the finished runs that exceed the history limit or the TTL. The last run stays while
+// other services depend on the job, because they use its outcome.
 func (p *planner) forget(s *state.State) {
 	all, ttl := p.status.GetRuns(), p.policy.GetTtl().AsDuration()
 	ended := len(all)
@@ -86,10 +85,10 @@ func (p *planner) forget(s *state.State) {
 	}
 	if drop > 0 && drop == len(all) && len(s.Dependents(p.svc.GetSpec().GetName())) > 0 {
 		drop--
-		p.wake(recheck) // their removal is no change of this service
+		p.wake(recheck) // their removal does not requeue this service
 	}
 	p.status.Runs = all[drop:]
 }
 
-// wake asks to be called again after d at the latest.
+// wake requests another call after d at the latest.
 func (p *planner) wake(d time.Duration) { p.again = min(cmp.Or(p.again, d), d) }

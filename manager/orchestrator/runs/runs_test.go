@@ -59,8 +59,8 @@ func TestRestartedTwice(t *testing.T) {
 	w.expect("1 replaced 00:00, 2 replaced 00:00, 3 running 00:01", 2)
 }
 
-// TestLateCompletionIsKept: a task that completes on a node which was thought lost
-// settles its slot, however short the task history is.
+// TestLateCompletionIsKept checks that a task that completes on a node presumed lost completes its
+// slot, however short the task history is.
 func TestLateCompletionIsKept(t *testing.T) {
 	w := newWorld(t, nil, time.Minute)
 	w.Apply(state.CreateCluster(&raftpb.CreateCluster{Id: "c", Spec: &clusterpb.ClusterSpec{TaskHistoryLimit: new(int32(1))}}))
@@ -72,8 +72,8 @@ func TestLateCompletionIsKept(t *testing.T) {
 	w.expect("1 completed 00:00", 2)
 }
 
-// TestInterruptedTaskIsRunAgain: one that fails after it was asked to stop has not
-// used up its attempt.
+// TestInterruptedTaskIsRunAgain checks that a task that fails after a stop request does not use up
+// its attempt.
 func TestInterruptedTaskIsRunAgain(t *testing.T) {
 	w := newWorld(t, nil, 10*time.Second, global)
 	w.EditNode("a", func(n *clusterpb.NodeSpec) { n.Availability = clusterpb.NodeSpec_AVAILABILITY_DRAIN })

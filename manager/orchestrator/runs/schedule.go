@@ -11,18 +11,17 @@ import (
 )
 
 const (
-	// grace is how late a run may begin without counting as missed. An election
-	// takes far less.
+	// grace is how late a run may start without counting as missed. An election takes far less.
 	grace = time.Minute
-	// recheck bounds a wait, since timers do not notice when the clock is set.
+	// recheck limits a wait, because timers do not notice when the clock is set.
 	recheck = grace / 2
-	// maxSetback is how far the clock may go back without times firing again. More is
-	// the correction of a wrong clock, as for cron(8), and the new time counts.
+	// maxSetback is how far the clock may go back without scheduled times firing again. As in
+	// cron(8), a larger step counts as a clock correction, and the new time applies.
 	maxSetback = 3 * time.Hour
 )
 
-// followSchedule submits a run if one is due, and waits for the next time. busy
-// tells that the current run is at work.
+// followSchedule submits a run if one is due, and waits for the next scheduled time. busy is set if
+// the current run is active.
 func (p *planner) followSchedule(busy bool) {
 	if p.status.GetCheckedAt().AsTime().Sub(p.now) > maxSetback {
 		job.Reschedule(p.status, p.now)
@@ -36,7 +35,7 @@ func (p *planner) followSchedule(busy bool) {
 	}
 }
 
-// advance deals with the times of the schedule up to now, and notes the next one.
+// advance handles the scheduled times up to now, and records the next one.
 func (p *planner) advance(busy bool) {
 	times, err := schedule.Parse(p.policy.GetSchedule(), p.policy.GetTimeZone())
 	if err != nil { // the manager that accepted it had a newer zone database
@@ -45,7 +44,7 @@ func (p *planner) advance(busy bool) {
 	}
 	next := times.Next(p.status.GetCheckedAt().AsTime())
 	if p.isDue(next) {
-		// Several times that have passed get one run: that of a recent one, if any is.
+		// Several past times get a single run, for a time within grace if there is one.
 		if recent := times.Next(p.now.Add(-grace)); p.isDue(recent) && recent.After(next) {
 			next = recent
 		}
@@ -60,7 +59,7 @@ func (p *planner) advance(busy bool) {
 
 func (p *planner) isDue(at time.Time) bool { return !at.IsZero() && !at.After(p.now) }
 
-// fire submits the run for a time of the schedule, or notes why there is none.
+// fire submits the run for a scheduled time, or records why it was skipped.
 func (p *planner) fire(at time.Time, busy bool) {
 	run := &clusterpb.JobRun{Trigger: clusterpb.JobRun_TRIGGER_SCHEDULE, ScheduledAt: timestamppb.New(at)}
 	skipped := "the cluster had no leader"

@@ -68,8 +68,8 @@ func TestMissedRuns(t *testing.T) {
 	}
 }
 
-// TestClockGoesBack: a time does not fire again for a leader whose clock is a little
-// behind, and a clock that was far ahead does not silence the schedule.
+// TestClockGoesBack checks that a scheduled time does not fire again on a leader whose clock is
+// slightly behind. A clock that was far ahead must not stall the schedule.
 func TestClockGoesBack(t *testing.T) {
 	for back, want := range map[time.Duration]uint64{10 * time.Second: 1, 24*time.Hour + 10*time.Second: 2} {
 		w := newWorld(t, &policy{Schedule: eachMinute}, time.Second)
@@ -83,7 +83,8 @@ func TestClockGoesBack(t *testing.T) {
 	}
 }
 
-// TestChangesWaitForTheSchedule: they neither run a scheduled job nor stop its run.
+// TestChangesWaitForTheSchedule checks that spec changes neither start a scheduled job nor stop its
+// current run.
 func TestChangesWaitForTheSchedule(t *testing.T) {
 	w := newWorld(t, &policy{Schedule: eachMinute}, 10*time.Second)
 	w.pass(62)
@@ -107,7 +108,8 @@ func TestDeadNodeHoldsUpNoGlobalRun(t *testing.T) {
 	w.expect("1 replaced 01:00, 2 completed 02:00", 3)
 }
 
-// TestPause: the run goes on after it, and the times in between get none.
+// TestPause checks that the current run continues after a pause, and that times scheduled during
+// the pause are skipped.
 func TestPause(t *testing.T) {
 	w := newWorld(t, &policy{Schedule: eachMinute, Overlap: clusterpb.JobPolicy_OVERLAP_QUEUE}, 10*time.Second)
 	w.pass(62)

@@ -21,17 +21,17 @@ import (
 
 type policy = clusterpb.JobPolicy
 
-// world is a cluster of two nodes with one job, "job". It begins at midnight.
+// world is a cluster of two nodes with one job, "job". Its clock starts at midnight.
 type world struct {
 	*controltest.World
 
 	t *testing.T
-	// takes is how long a task runs, and ends what it becomes then.
+	// takes is how long a task runs; ends is its final state.
 	takes time.Duration
 	ends  clusterpb.TaskState
 }
 
-// stopping is how long a task takes to stop when it is asked to.
+// stopping is how long a task takes to stop after a stop request.
 const stopping = 5 * time.Second
 
 func newWorld(t *testing.T, p *policy, takes time.Duration, edits ...func(*clusterpb.ServiceSpec)) *world {
@@ -63,7 +63,7 @@ func (w *world) pass(seconds int) {
 	}
 }
 
-// work does all that is due now. Tasks of two runs must never run at a time.
+// work does all work that is due now. Tasks of two runs must never run concurrently.
 func (w *world) work() {
 	w.t.Helper()
 	for before := -1; before != w.Changes; {
@@ -85,7 +85,7 @@ func (w *world) work() {
 	}
 }
 
-// next is the state that its worker reports for a task.
+// next returns the state that a task's worker reports next.
 func (w *world) next(t *clusterpb.Task) clusterpb.TaskState {
 	switch {
 	case lifecycle.Serving(t) && slot.Uptime(t, w.Now) >= w.takes:
@@ -98,8 +98,8 @@ func (w *world) next(t *clusterpb.Task) clusterpb.TaskState {
 
 func (w *world) status() *clusterpb.JobStatus { return w.Service("job").GetJob() }
 
-// expect compares the runs, each as "NUMBER STATE MM:SS" with when it began, and how
-// many tasks there are.
+// expect checks the runs, each as "NUMBER STATE MM:SS" with its start time, and the number of
+// tasks.
 func (w *world) expect(want string, tasks int) {
 	w.t.Helper()
 	var lines []string

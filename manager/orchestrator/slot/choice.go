@@ -6,20 +6,20 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// TemplateFor is the template of a task that replaces the newest of s for any
-// other reason than the rollout itself.
+// TemplateFor returns the template for a task that replaces the newest task of s for any reason
+// other than the rollout itself.
 //
-// Only the rollout brings the new spec, at its pace: until it has taken a slot,
-// and while all it has there is a canary, the slot keeps the spec that it serves
-// with, or had. (Swarm uses the present spec here.) A slot that serves nothing
-// during a rollback gets the spec that this leads to, which was proved before.
+// Only the rollout introduces the new spec, at its own pace. Until it has reached a slot, and while
+// it has only a canary there, the slot keeps its current or last spec. (Swarm uses the service's
+// current spec here.) During a rollback, a slot with no serving task gets the rollback's target
+// spec, which is known to work.
 func TemplateFor(svc *clusterpb.Service, s Slot) Template {
 	state := svc.GetUpdate().GetState()
 	if rollout.IsOver(state) || rollout.HasBegun(svc, s.Number) && !rollout.IsAtCanaries(svc) {
 		return Current(svc)
 	}
 	own := s.WithoutCanaries()
-	// What serves says which spec that is: a task of an abandoned rollout may be newer.
+	// Use the serving task's spec: a task of an abandoned rollout may be newer.
 	if serving := own.Serving(); serving != nil {
 		return of(svc, serving)
 	}
@@ -34,10 +34,9 @@ func TemplateFor(svc *clusterpb.Service, s Slot) Template {
 	return proved(svc)
 }
 
-// TemplateForNew is the template of the first task of a slot that is added to
-// slots: of the spec that was proved before, until the rollout is over. A
-// rollback leads to that. An update that is not held and finds no slots has
-// nothing to take, and its spec is what is asked for.
+// TemplateForNew returns the template for the first task of a slot that is added to slots. Until a
+// rollout is over, this is the last known-good spec, which is also the target of a rollback. An
+// update that is not held and finds no slots has nothing to replace, so its own spec is used.
 func TemplateForNew(svc *clusterpb.Service, slots []Slot) Template {
 	state := svc.GetUpdate().GetState()
 	if rollout.IsOver(state) || rollout.IsRollback(state) || len(slots) == 0 && !rollout.IsHeld(svc) {
@@ -46,7 +45,7 @@ func TemplateForNew(svc *clusterpb.Service, slots []Slot) Template {
 	return proved(svc)
 }
 
-// of is the template that the task was made from.
+// of returns the template from which the task was created.
 func of(svc *clusterpb.Service, t *clusterpb.Task) Template {
 	next := Current(svc)
 	if t.GetSpecVersion() == svc.GetSpecVersion() {
@@ -58,8 +57,8 @@ func of(svc *clusterpb.Service, t *clusterpb.Task) Template {
 	return next
 }
 
-// proved is the template of the last spec that was rolled out whole, or of the
-// present one when there was none before it.
+// proved returns the template of the last fully rolled out spec, or of the current spec if there is
+// no earlier one.
 func proved(svc *clusterpb.Service) Template {
 	next := Current(svc)
 	r := rollout.Retreat(svc)

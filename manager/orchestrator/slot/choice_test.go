@@ -8,8 +8,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// proven is web after an update from version 1, which was rolled out whole, and
-// a broken version 5 in between.
+// proven returns web after an update from version 1, which was fully rolled out, with a broken
+// version 5 in between.
 func proven(update *clusterpb.UpdateStatus, canary uint32) *clusterpb.Service {
 	svc := web(update, canary)
 	svc.SpecVersion = 9
@@ -24,8 +24,8 @@ func proven(update *clusterpb.UpdateStatus, canary uint32) *clusterpb.Service {
 	return svc
 }
 
-// TestNewSlots: until a rollout is over, slots that are added get what was rolled
-// out whole before, with all that stood beside it.
+// TestNewSlots checks that slots added during a rollout get the last fully rolled out spec, with
+// the values that were stored next to it.
 func TestNewSlots(t *testing.T) {
 	is := func(s clusterpb.UpdateStatus_State) *clusterpb.UpdateStatus { return &clusterpb.UpdateStatus{State: s} }
 	some := []Slot{{Number: 1, Tasks: []*clusterpb.Task{ofVersion(1)}}}
@@ -63,8 +63,8 @@ func TestNewSlots(t *testing.T) {
 	}
 }
 
-// TestWhatServesIsMovedAsItIs, during a rollback too; what serves nothing then
-// gets the spec that this leads to.
+// TestWhatServesIsMovedAsItIs checks that a serving task is moved with its own spec, even during a
+// rollback. A slot that is not serving gets the rollback's target spec.
 func TestWhatServesIsMovedAsItIs(t *testing.T) {
 	serving := func(version uint64) *clusterpb.Task {
 		task := ofVersion(version)

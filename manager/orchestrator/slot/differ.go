@@ -7,20 +7,20 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// Cluster is what there is of nodes.
+// Cluster provides the cluster's nodes.
 type Cluster interface {
 	Node(id string) (*clusterpb.Node, bool)
 	Nodes() iter.Seq[*clusterpb.Node]
 }
 
-// New is a slot that a service lacks, and what its first task is made from.
+// New is a missing slot of a service, with the template for its first task.
 type New struct {
 	Slot
 	From Template
 }
 
-// Differ compares the slots that a service has with those that it should have:
-// gone are too many, missing are not there yet.
+// Differ compares a service's actual slots with its desired slots. gone lists the surplus slots,
+// and missing the slots to create.
 func Differ(svc *clusterpb.Service, slots []Slot, nodes Cluster) (gone []Slot, missing []New) {
 	if spec.IsGlobal(svc.GetSpec()) {
 		return differByNode(svc, slots, nodes)

@@ -13,12 +13,11 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// differByNode is Differ for a global service: it is on each node that suits its
-// spec. A node that takes no tasks gets none; one that has a slot keeps it, for
-// when it is back.
+// differByNode is Differ for a global service, which runs on each node that suits its spec. A node
+// that takes no tasks gets no new slot, but keeps an existing one for its return.
 //
-// While a rollout goes on, nodes that suit only the spec before keep their slots:
-// what replaces them is not proved yet, and may be taken back.
+// During a rollout, nodes that suit only the previous spec keep their slots, because the new spec
+// is unproven and may be rolled back.
 func differByNode(svc *clusterpb.Service, slots []Slot, nodes Cluster) (gone []Slot, missing []New) {
 	now := Current(svc)
 	has := make(map[string]bool, len(slots))
@@ -43,22 +42,22 @@ func differByNode(svc *clusterpb.Service, slots []Slot, nodes Cluster) (gone []S
 		switch {
 		case next.Suits(suited[i]):
 			missing = append(missing, New{s, next})
-		case !rollout.IsHeld(svc): // there was nothing for this node before
+		case !rollout.IsHeld(svc): // the previous spec did not suit this node
 			missing = append(missing, New{s, now})
 		}
 	}
 	return gone, missing
 }
 
-// suits reports whether the node suits what a task of the slot was made from.
+// suits reports whether the node suits the spec of any wanted task of the slot.
 func (s Slot) suits(n *clusterpb.Node) bool {
 	return slices.ContainsFunc(s.Wanted(), func(t *clusterpb.Task) bool {
 		return Template{Spec: t.GetSpec(), Images: t.GetImages()}.Suits(n)
 	})
 }
 
-// Suits reports whether the node could run a task of the template, if it had
-// nothing else to do: it fits, and has all in all what the task reserves.
+// Suits reports whether the node could run a task of the template if it were otherwise empty: it
+// meets the placement rules, and its total resources cover the task's reservations.
 func (t Template) Suits(n *clusterpb.Node) bool {
 	have, want := n.GetDescription().GetResources(), pod.Reservations(t.Spec)
 	large := have == nil || want.GetNanoCpus() <= have.GetNanoCpus() && want.GetMemoryBytes() <= have.GetMemoryBytes()
@@ -66,15 +65,15 @@ func (t Template) Suits(n *clusterpb.Node) bool {
 		len(device.Missing(t.Spec, n)) == 0 && len(expelling(n, t.Spec.GetPlacement())) == 0 && Fits(t.Spec.GetPlacement(), t.Images, n)
 }
 
-// Rests reports whether no task of the service is to be started or replaced on the
-// node for now: it is down, paused, being drained, shuts down, or has a taint.
+// Rests reports whether no task of the service should be started or replaced on the node for now:
+// the node is down, paused, draining, shutting down, or tainted.
 func Rests(svc *clusterpb.Service, n *clusterpb.Node) bool {
 	repelling := constraint.Repelling(constraint.Taints(n), constraint.Tolerations(svc.GetSpec().GetTask().GetPlacement()))
 	return lifecycle.Down(n) || !lifecycle.Active(n) || Emptied(n) != "" || len(repelling) > 0
 }
 
-// Within returns the slots that a rollout can change now: without those of nodes
-// that rest, or that the spec is not for. What was started there would only wait.
+// Within returns the slots that a rollout can change now. It omits the slots of nodes that take no
+// tasks (see [Rests]) or do not suit the spec, because a new task there would only wait.
 func Within(svc *clusterpb.Service, slots []Slot, nodes Nodes) []Slot {
 	if !spec.IsGlobal(svc.GetSpec()) {
 		return slots

@@ -13,9 +13,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestWhichNodesHaveASlot: nodes x1 and x2 are in zone x, y1 is in zone y and
-// small. What is missing is written +NODE:IMAGE, what is too much -NODE. The
-// service goes from image v1 to v2 if there was one before.
+// TestWhichNodesHaveASlot uses nodes x1 and x2 in zone x, and the small node y1 in zone y. A
+// missing slot is written +NODE:IMAGE and a surplus slot -NODE. If there is a previous spec, the
+// service goes from image v1 to v2.
 func TestWhichNodesHaveASlot(t *testing.T) {
 	const (
 		rolling = clusterpb.UpdateStatus_STATE_UPDATING
@@ -104,7 +104,7 @@ func TestWhichNodesHaveASlot(t *testing.T) {
 	}
 }
 
-// TestWithin: a rollout leaves out nodes on which nothing can be started now.
+// TestWithin checks that a rollout skips nodes that cannot start tasks now.
 func TestWithin(t *testing.T) {
 	svc := web(nil, 0)
 	controltest.Global(svc.GetSpec())
@@ -120,8 +120,8 @@ func TestWithin(t *testing.T) {
 	}
 }
 
-// TestTaintsOfNodes: one with a taint gets no task of a global service that does not
-// tolerate it, and may have to give up its own.
+// TestTaintsOfNodes checks that a tainted node gets no task of a global service that does not
+// tolerate the taint, and that its existing task may be evicted.
 func TestTaintsOfNodes(t *testing.T) {
 	for taint, want := range map[string]string{"a=b:no-schedule": "-0 +0", "a=b:no-execute": "-1 +0", "c:no-execute": "-0 +1"} {
 		w := controltest.New(t)

@@ -14,18 +14,18 @@ func InRun(t *clusterpb.Task, svc *clusterpb.Service) bool {
 	return t.GetRun() == job.Current(svc.GetJob()).GetNumber()
 }
 
-// Begun reports whether the current run of the job has given the slot a task.
+// Begun reports whether the slot has a task in the job's current run.
 func (s Slot) Begun(svc *clusterpb.Service) bool { return InRun(s.Newest(), svc) }
 
-// Completed reports whether a task of the slot has completed in that run.
+// Completed reports whether a task of the slot has completed in the job's current run.
 func (s Slot) Completed(svc *clusterpb.Service) bool {
 	return slices.ContainsFunc(s.Tasks, func(t *clusterpb.Task) bool {
 		return InRun(t, svc) && t.GetStatus().GetState() == lifecycle.Complete
 	})
 }
 
-// Room is how many further slots the run may begin now. Those that wait for a
-// restart count as under way.
+// Room returns how many more slots the run may start now. Slots that wait for a restart count as in
+// progress.
 func Room(svc *clusterpb.Service, slots []Slot) int {
 	limit := int(svc.GetSpec().GetReplicatedJob().GetMaxConcurrent())
 	if limit == 0 {
@@ -39,8 +39,8 @@ func Room(svc *clusterpb.Service, slots []Slot) int {
 	return max(0, limit)
 }
 
-// surplusOfJob picks which slots of a job go when only keep may stay: the higher
-// numbers, and what has completed last.
+// surplusOfJob picks the slots of a job to remove when only keep may stay. It removes unfinished
+// slots before completed ones, and higher numbers first.
 func surplusOfJob(svc *clusterpb.Service, slots []Slot, keep uint32) []Slot {
 	var completed, unfinished []Slot
 	for _, s := range slots {

@@ -13,9 +13,9 @@ import (
 // Nodes looks a node up by its ID.
 type Nodes func(id string) (*clusterpb.Node, bool)
 
-// Lost tells why the task's node can no longer run it: it is down or gone. ""
-// when it can, or when the task has no node yet. The node is not named: whoever
-// reads it sees the task's node beside it.
+// Lost returns why the task's node can no longer run it: the node is down or removed. It returns ""
+// if the node can, or if the task has no node yet. The text omits the node's name, which is
+// displayed next to it.
 func Lost(t *clusterpb.Task, nodes Nodes) string {
 	if t.GetNodeId() == "" {
 		return ""
@@ -30,8 +30,8 @@ func Lost(t *clusterpb.Task, nodes Nodes) string {
 	return ""
 }
 
-// Drained tells why the task has to leave a node that works: it is being
-// drained, or shuts down. "" when it may stay.
+// Drained returns why the task has to leave a working node: the node is draining or shutting down.
+// It returns "" if the task may stay.
 func Drained(t *clusterpb.Task, nodes Nodes) string {
 	if t.GetNodeId() == "" {
 		return ""
@@ -40,7 +40,7 @@ func Drained(t *clusterpb.Task, nodes Nodes) string {
 	return Emptied(n)
 }
 
-// Emptied tells why all tasks have to leave the node. "" when they may stay.
+// Emptied returns why all tasks have to leave the node, or "" if they may stay.
 func Emptied(n *clusterpb.Node) string {
 	switch {
 	case n.GetDescription().GetStopping():
@@ -51,9 +51,9 @@ func Emptied(n *clusterpb.Node) string {
 	return ""
 }
 
-// Expelled tells why the task has to leave a node that works: the node has a taint
-// for those that run there, and the service does not tolerate it. While a rollout is
-// under way, the task's own spec may. "" when it may stay.
+// Expelled returns why the task has to leave a working node: the node has an evicting taint that
+// the service does not tolerate. During a rollout, a toleration in the task's own spec also counts.
+// It returns "" if the task may stay.
 func Expelled(t *clusterpb.Task, svc *clusterpb.Service, nodes Nodes) string {
 	n, ok := nodes(t.GetNodeId())
 	if !ok || len(n.GetSpec().GetTaints()) == 0 {
@@ -69,10 +69,10 @@ func Expelled(t *clusterpb.Task, svc *clusterpb.Service, nodes Nodes) string {
 	return "its node has the taint " + expelled[0].String()
 }
 
-// Misplaced tells why the task has to leave a node whose labels or role have changed,
-// or "" when it may stay. A paused node keeps its tasks, and the slot of a global
-// service goes as a whole (Differ). A task that breaks only constraints which a
-// rollout is bringing waits for its turn in that.
+// Misplaced returns why the task has to leave a node whose labels or role have changed, or "" if it
+// may stay. A paused node keeps its tasks, and a global service's slot is removed entirely
+// (Differ). A task that violates only the constraints that a rollout introduces waits for its turn
+// in that rollout.
 func Misplaced(t *clusterpb.Task, svc *clusterpb.Service, nodes Nodes) string {
 	n, ok := nodes(t.GetNodeId())
 	if !ok || !lifecycle.Active(n) || t.GetSlotNodeId() != "" || Fits(svc.GetSpec().GetTask().GetPlacement(), svc.GetImages(), n) {
@@ -84,15 +84,14 @@ func Misplaced(t *clusterpb.Task, svc *clusterpb.Service, nodes Nodes) string {
 	return "its node no longer meets its constraints"
 }
 
-// expelling returns the taints of the node that send tasks away which are placed so.
+// expelling returns the node's taints that evict tasks with placement p.
 func expelling(n *clusterpb.Node, p *clusterpb.Placement) []constraint.Taint {
 	return constraint.Expelling(constraint.Taints(n), constraint.Tolerations(p))
 }
 
-// Overlaps reports whether a task may be started beside the one it is to
-// replace on another node. Draining moves start-first unless the service says
-// stop-first in so many words or binds ports of the nodes. What a job does is not
-// to be done twice at a time. See also [HandsOver].
+// Overlaps reports whether a replacement may start on another node while the old task still runs. A
+// drain moves tasks start-first, unless the service explicitly specifies stop-first or binds host
+// ports. A job's work must not run twice concurrently. See also [HandsOver].
 func Overlaps(svc *clusterpb.Service) bool { return allowsOverlap(svc) && !HandsOver(svc) }
 
 // HandsOver reports whether only the service's storage rules out an overlap: it has a single
@@ -103,7 +102,7 @@ func HandsOver(svc *clusterpb.Service) bool {
 	return allowsOverlap(svc) && !requested && len(spec.SingleWriterStorage(svc.GetSpec())) > 0
 }
 
-// StandsBy reports whether t is a held replacement of old, which has not been asked to stop.
+// StandsBy reports whether t is a held replacement of old, and old has not been requested to stop.
 func StandsBy(t, old *clusterpb.Task) bool {
 	return t.GetHold() && t.GetPredecessor() == old.GetId() && lifecycle.Wanted(t) && lifecycle.Wanted(old) && old.GetNodeId() != ""
 }
@@ -113,26 +112,26 @@ func allowsOverlap(svc *clusterpb.Service) bool {
 	return !spec.IsJob(svc.GetSpec()) && order != clusterpb.UpdateConfig_ORDER_STOP_FIRST && !HostPorts(svc.GetPorts())
 }
 
-// Stopping reports whether the task's node shuts down, so that the task ends
-// whether there is another one or not.
+// Stopping reports whether the task's node is shutting down, so that the task stops with or without
+// a replacement.
 func Stopping(t *clusterpb.Task, nodes Nodes) bool {
 	n, ok := nodes(t.GetNodeId())
 	return ok && n.GetDescription().GetStopping()
 }
 
-// Unplaceable reports whether no node may run the task, as things are.
+// Unplaceable reports whether no node can currently run the task.
 func Unplaceable(t *clusterpb.Task) bool {
 	return t.GetStatus().GetState() == lifecycle.Pending && t.GetNodeId() == "" && t.GetStatus().GetErr() != ""
 }
 
-// Stopped reports whether nothing of the task can be running any more: it
-// ended, never got to a node, or its node is down or gone.
+// Stopped reports whether the task can no longer be running: it exited, was never assigned, or its
+// node is down or removed.
 func Stopped(t *clusterpb.Task, nodes Nodes) bool {
 	return lifecycle.Ended(t.GetStatus().GetState()) || t.GetNodeId() == "" || Lost(t, nodes) != ""
 }
 
-// MayFollow reports whether t, which waits for old, may start. On one node that
-// takes the end of old: a node that was down may come back with what it ran.
+// MayFollow reports whether t, which waits for old, may start. On the same node, old must have
+// exited, because a down node may return with its containers still running.
 func MayFollow(t, old *clusterpb.Task, nodes Nodes) bool {
 	if StandsBy(t, old) {
 		return false
@@ -145,14 +144,14 @@ func MayFollow(t, old *clusterpb.Task, nodes Nodes) bool {
 	return Stopped(old, nodes)
 }
 
-// Fits reports whether the node meets the constraints and all images exist for
-// it. Constraints that do not parse are never met.
+// Fits reports whether the node meets the constraints and all images support its platform.
+// Constraints that do not parse are never met.
 func Fits(p *clusterpb.Placement, images []*clusterpb.ResolvedImage, n *clusterpb.Node) bool {
 	list, err := constraint.ParseAll(p.GetConstraints())
 	return err == nil && constraint.MatchAll(list, n) && RunsOn(images, n)
 }
 
-// RunsOn reports whether all images exist for the node.
+// RunsOn reports whether all images support the node's platform.
 func RunsOn(images []*clusterpb.ResolvedImage, n *clusterpb.Node) bool {
 	for _, i := range images {
 		if !oneOf(i.GetPlatforms(), n) {
@@ -162,7 +161,7 @@ func RunsOn(images []*clusterpb.ResolvedImage, n *clusterpb.Node) bool {
 	return true
 }
 
-// oneOf reports whether the node is one of the platforms; none means any.
+// oneOf reports whether the node matches one of the platforms. An empty list matches any node.
 func oneOf(platforms []*clusterpb.Platform, n *clusterpb.Node) bool {
 	if len(platforms) == 0 {
 		return true

@@ -7,8 +7,8 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// nodes are "up", "down", "leaving" (drained), "stopping" (its machine is), "unseen"
-// (its status is unknown) and "paused"; there is no other.
+// nodes looks up the nodes "up", "down", "leaving" (drained), "stopping" (host shutting down),
+// "unseen" (status unknown) and "paused". No other node exists.
 func nodes(id string) (*clusterpb.Node, bool) {
 	all := map[string]*clusterpb.Node{
 		"up":       {Status: &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_READY}},
@@ -34,7 +34,7 @@ func TestWhyATaskLeavesItsNode(t *testing.T) {
 		"it is drained":     {"leaving", "", "its node is being drained"},
 		"it shuts down":     {"stopping", "", "its node shuts down"},
 		"a pause moves not": {"paused", "", ""},
-		// A new leader knows of no node at first, and must not move everything.
+		// A new leader has no node status at first, and must not move every task.
 		"a leader has not heard of it yet": {"unseen", "", ""},
 	}
 	for name, tt := range tests {
@@ -50,8 +50,8 @@ func TestWhyATaskLeavesItsNode(t *testing.T) {
 	}
 }
 
-// TestExpelled: while a rollout is under way, a task that its own spec keeps where it
-// is stays until the rollout takes it.
+// TestExpelled checks that during a rollout, a task whose own spec tolerates the taint stays until
+// the rollout reaches it.
 func TestExpelled(t *testing.T) {
 	tainted := func(string) (*clusterpb.Node, bool) {
 		return &clusterpb.Node{Spec: &clusterpb.NodeSpec{Taints: []string{"gpu:no-schedule", "old=1:no-execute"}}}, true
@@ -156,8 +156,8 @@ func TestFits(t *testing.T) {
 	}
 }
 
-// A task that ended without having been asked keeps the node it ran on: Lost
-// is about nodes, whatever the task does.
+// A task that exited without a stop request keeps the node it ran on. Lost depends only on the
+// node, not on the task's state.
 func TestLostIsAboutTheNodeAlone(t *testing.T) {
 	task := &clusterpb.Task{NodeId: "down", Status: &clusterpb.TaskStatus{State: lifecycle.Failed}}
 	if Lost(task, nodes) == "" {

@@ -7,10 +7,10 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// Restarted counts the restarts that a task in the place of old inherits: those
-// with this spec since one stayed up for the policy's window, as Docker means it:
-// the time after which a restart has succeeded. However long the delays between
-// them are, those that did not succeed count. now only matters while old runs.
+// Restarted returns the restart count that a replacement of old inherits. It counts the restarts
+// with this spec since a task last stayed up for the policy's window. As in Docker, the window is
+// the time after which a restart has succeeded. Unsuccessful restarts count however long the delays
+// between them are. now matters only while old runs.
 func (t Template) Restarted(old *clusterpb.Task, now time.Time) uint32 {
 	window := t.Spec.GetRestart().GetWindow().AsDuration()
 	if old.GetSpecVersion() != t.SpecVersion || window > 0 && Uptime(old, now) >= window {
@@ -19,7 +19,7 @@ func (t Template) Restarted(old *clusterpb.Task, now time.Time) uint32 {
 	return old.GetRestarted()
 }
 
-// Uptime is how long a task ran, or has run until now.
+// Uptime returns how long a task ran, or has run until now.
 func Uptime(t *clusterpb.Task, now time.Time) time.Duration {
 	if t.GetRunningAt() == nil {
 		return 0
@@ -30,7 +30,7 @@ func Uptime(t *clusterpb.Task, now time.Time) time.Duration {
 	return now.Sub(t.GetRunningAt().AsTime())
 }
 
-// EndedAt is the leader's clock when the task's end became known.
+// EndedAt returns the leader's time at which the task's exit was recorded.
 func EndedAt(t *clusterpb.Task) time.Time {
 	if at := t.GetStatus().GetAppliedAt(); at != nil {
 		return at.AsTime()

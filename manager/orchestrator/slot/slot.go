@@ -11,18 +11,18 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// Slot is one place of a service and the tasks that had it.
+// Slot is one replica position of a service, with the tasks that have occupied it.
 type Slot struct {
-	// Number counts from 1. Of a node it is the index.
+	// Number counts from 1. In a global service it is the node's index.
 	Number uint32
-	// Node is the id of the node that the slot is, in a global service; "" in others.
+	// Node is the ID of the slot's node in a global service, and "" otherwise.
 	Node string
-	// Tasks are those not to be removed, the newest first; there is at least one.
+	// Tasks lists the tasks that are not marked for removal, newest first. There is at least one.
 	Tasks []*clusterpb.Task
 }
 
-// Group sorts tasks of one service into slots, ordered by number. Tasks that
-// are to be removed have left their slot.
+// Group sorts the tasks of one service into slots, ordered by number. Tasks that are marked for
+// removal belong to no slot.
 func Group(tasks iter.Seq[*clusterpb.Task]) []Slot {
 	byNumber := make(map[uint32][]*clusterpb.Task)
 	for t := range tasks {
@@ -51,7 +51,7 @@ func (s Slot) Wanted() (out []*clusterpb.Task) {
 	return out
 }
 
-// WithoutCanaries returns the slot without the tasks that only run beside its own.
+// WithoutCanaries returns the slot without its canary tasks.
 func (s Slot) WithoutCanaries() Slot {
 	own := Slot{Number: s.Number, Node: s.Node}
 	for _, t := range s.Tasks {
@@ -62,7 +62,7 @@ func (s Slot) WithoutCanaries() Slot {
 	return own
 }
 
-// Serving returns a task of the slot that takes connections, or nil.
+// Serving returns a task of the slot that accepts connections, or nil.
 func (s Slot) Serving() *clusterpb.Task {
 	for _, t := range s.Tasks {
 		if lifecycle.Serving(t) {
@@ -72,8 +72,8 @@ func (s Slot) Serving() *clusterpb.Task {
 	return nil
 }
 
-// LastToStop returns the task that the slot's next one has to wait for: of those
-// that may still be running, the one that got furthest; nil when there is none.
+// LastToStop returns the task that the slot's next task has to wait for, or nil. Of the tasks that
+// may still be running, it is the one in the most advanced state.
 func (s Slot) LastToStop(nodes Nodes) (last *clusterpb.Task) {
 	for _, t := range s.Tasks {
 		if !Stopped(t, nodes) && (last == nil || t.GetStatus().GetState() > last.GetStatus().GetState()) {
@@ -93,8 +93,8 @@ func (s Slot) Find(id string) *clusterpb.Task {
 	return nil
 }
 
-// Cause says in words why a task ended. What it was waiting for is why the one
-// before it did.
+// Cause describes why a task exited. It ignores the task's wait reason, which describes why its
+// predecessor exited.
 func Cause(t *clusterpb.Task) string {
 	status := t.GetStatus()
 	switch {

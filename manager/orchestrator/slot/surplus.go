@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// surplus picks which slots go when only keep may stay, in Swarm's order:
-// those that serve nothing or wait for a replacement first, then those on the node with most of the
-// service's serving slots, then the higher numbers.
+// surplus picks the slots to remove when only keep may stay, in Swarm's order: first the slots that
+// are not serving or wait for a replacement, then those on the node with the most serving slots of
+// the service, then the higher numbers.
 func surplus(slots []Slot, keep uint32) (gone []Slot) {
 	excess := len(slots) - int(keep)
 	if excess <= 0 {

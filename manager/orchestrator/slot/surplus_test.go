@@ -5,13 +5,13 @@ import (
 	"testing"
 )
 
-// The order is Swarm's: what serves nothing, then from the fullest node, then
-// the higher numbers. Slots are read as in parse.
+// The order matches Swarm's: slots that are not serving, then slots on the fullest node, then
+// higher numbers. Slots are written as in parse.
 func TestSurplus(t *testing.T) {
 	tests := map[string]struct {
 		tasks string
 		keep  uint32
-		want  string // numbers in the order that they go
+		want  string // slot numbers in removal order
 	}{
 		"none to spare":                     {"1:running@a 2:running@b", 2, ""},
 		"fewer than may stay":               {"1:running@a", 3, ""},
@@ -42,7 +42,7 @@ func TestSurplus(t *testing.T) {
 	}
 }
 
-// Every leader takes the same slots away, however a map is walked.
+// Every leader removes the same slots, regardless of map iteration order.
 func TestSurplusIsTheSameEachTime(t *testing.T) {
 	slots := group(t, "1:running@a 2:running@b 3:running@c 4:running@d 5:running@e 6:running@f")
 	for range 50 {

@@ -10,12 +10,12 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// Progress counts the slots of a job by how far they are in its current run.
+// Progress counts the slots of a job by their status in its current run.
 type Progress struct {
 	Completed, Failed uint32
-	// Active slots are at work, or have yet to begin.
+	// Active slots are running or have yet to start.
 	Active uint32
-	// Unreachable slots are nodes of a global job that went down while at work.
+	// Unreachable slots belong to nodes that went down while running a global job.
 	Unreachable uint32
 }
 
@@ -35,7 +35,7 @@ func ProgressOf(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes C
 		case !isNode || !Rests(svc, n):
 			p.Active++
 		case !s.Begun(svc):
-		case lifecycle.IsFailure(last.GetStatus().GetState()): // it cannot be tried again there
+		case lifecycle.IsFailure(last.GetStatus().GetState()): // it cannot be retried on that node
 			p.Failed++
 		case lifecycle.Wanted(last) && lifecycle.Down(n):
 			p.Unreachable++
@@ -46,8 +46,8 @@ func ProgressOf(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes C
 	return p
 }
 
-// Tally is how many tasks of a service should run as things are, and how many have
-// completed in the current run of a job.
+// Tally returns how many tasks of a service should currently run, and how many have completed in
+// the current run of a job.
 func Tally(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes Cluster) (desired, completed uint32) {
 	switch {
 	case spec.IsJob(svc.GetSpec()):
@@ -66,7 +66,7 @@ func Tally(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes Cluste
 	return desired, 0
 }
 
-// tallyJob counts failed slots as desired, so that a list shows what is lacking.
+// tallyJob counts failed slots as desired, so that a listing shows the shortfall.
 func tallyJob(svc *clusterpb.Service, p Progress) (desired, completed uint32) {
 	desired = p.Failed
 	if job.IsOpen(svc) && !svc.GetPausedToZero() {
@@ -78,7 +78,7 @@ func tallyJob(svc *clusterpb.Service, p Progress) (desired, completed uint32) {
 	return desired, p.Completed
 }
 
-// remaining returns the slots that a service keeps, and how many it lacks.
+// remaining returns the slots that a service keeps, and the number of missing slots.
 func remaining(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes Cluster) (kept []Slot, lacking uint32) {
 	slots := Group(tasks)
 	gone, missing := Differ(svc, slots, nodes)

@@ -13,10 +13,10 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Template is what new tasks of a slot are made from.
+// Template holds the data from which new tasks of a slot are created.
 type Template struct {
 	ServiceID, ServiceName string
-	// ServiceLabels are for the templates of Spec and Files; nil when none asks for them.
+	// ServiceLabels are for the templates in Spec and Files; nil if no template uses them.
 	ServiceLabels map[string]string
 
 	Spec        *clusterpb.TaskSpec
@@ -29,7 +29,7 @@ type Template struct {
 	Run uint64
 }
 
-// Current is the template of the service's present spec.
+// Current returns the template of the service's current spec.
 func Current(svc *clusterpb.Service) Template {
 	t := Template{
 		ServiceID: svc.GetId(), ServiceName: svc.GetSpec().GetName(),
@@ -45,8 +45,8 @@ func Current(svc *clusterpb.Service) Template {
 	return t
 }
 
-// Task returns a new task for the slot, wanted at once. Its creation time is after
-// that of every task of the slot, even if this leader's clock is behind.
+// Task returns a new task for the slot, with desired state running. Its creation time is later than
+// that of every task in the slot, even if this leader's clock is behind.
 func (t Template) Task(id string, s Slot, now time.Time) *clusterpb.Task {
 	created := now
 	for _, old := range s.Tasks {
@@ -64,21 +64,20 @@ func (t Template) Task(id string, s Slot, now time.Time) *clusterpb.Task {
 	}
 }
 
-// Successor is a new task in the place of old.
+// Successor returns a new task that replaces old.
 func (t Template) Successor(id string, s Slot, old *clusterpb.Task, now time.Time) *clusterpb.Task {
 	next := t.Task(id, s, now)
 	next.Predecessor, next.Restarted = old.GetId(), t.Restarted(old, now)
 	return next
 }
 
-// HoldBack makes a new task be prepared and then wait until its predecessor
-// has stopped.
+// HoldBack marks a new task to be prepared and then wait until its predecessor has stopped.
 func HoldBack(t *clusterpb.Task) *clusterpb.Task {
 	t.Desired, t.Hold = lifecycle.Ready, true
 	return t
 }
 
-// Desire is the change that raises what is desired of a task; reason is shown to people.
+// Desire returns the change that raises a task's desired state. reason is shown to users.
 func Desire(t *clusterpb.Task, desired clusterpb.TaskState, reason string) *raftpb.Change {
 	return state.SetDesired(t.GetId(), desired, reason)
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// image is a task's spec that runs only that image.
+// image returns a task spec that runs only that image.
 func image(name string) *clusterpb.TaskSpec {
 	return &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Image: name}}}
 }
 
-// content is what the image stands for.
+// content returns image v2 resolved to pinned.
 func content(pinned string) []*clusterpb.ResolvedImage {
 	return []*clusterpb.ResolvedImage{{Image: "v2", Pinned: pinned}}
 }
@@ -38,7 +38,7 @@ func ofVersion(v uint64) *clusterpb.Task {
 	return t
 }
 
-// What replaces a failed task must not carry a rollout on that is held.
+// The replacement of a failed task must not advance a held rollout.
 func TestReplacementDuringARollout(t *testing.T) {
 	const (
 		updating = clusterpb.UpdateStatus_STATE_UPDATING
@@ -110,8 +110,8 @@ func TestNewTask(t *testing.T) {
 	}
 }
 
-// TestLabelsForTemplates: a task has the service's labels for its templates, of
-// the same time as its spec, and only where one asks.
+// TestLabelsForTemplates checks that a task gets the service's labels only if a template uses them,
+// and that they come from the same version as its spec.
 func TestLabelsForTemplates(t *testing.T) {
 	svc := web(&clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_PAUSED}, 0)
 	svc.Spec.Labels = map[string]string{"tier": "new"}
@@ -129,10 +129,10 @@ func TestLabelsForTemplates(t *testing.T) {
 	}
 }
 
-// A leader's clock may be behind that of the one before it. The order within a
-// slot, which everything here reads off the creation times, must hold still.
+// A leader's clock may be behind the previous leader's. The order within a slot is derived from
+// creation times and must stay stable.
 func TestNewTaskIsTheNewestEvenIfTheClockIsBehind(t *testing.T) {
-	tests := map[string]time.Duration{ // of the leader's clock, from the newest task
+	tests := map[string]time.Duration{ // the leader's clock, relative to the newest task
 		"ahead":    time.Minute,
 		"the same": 0,
 		"behind":   -time.Minute,

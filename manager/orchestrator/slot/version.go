@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// Dates tells which tasks of a service are out of date. It compares a spec
-// once for all tasks made from it.
+// Dates determines which tasks of a service are out of date. It compares each spec only once for
+// all tasks created from it.
 type Dates struct {
 	svc   *clusterpb.Service
 	nodes Nodes
@@ -25,22 +25,21 @@ const (
 	different
 )
 
-// NewDates compares with the service's present spec.
+// NewDates returns a Dates that compares with the service's current spec.
 func NewDates(svc *clusterpb.Service, nodes Nodes) *Dates {
 	return &Dates{svc: svc, nodes: nodes, known: make(map[uint64]difference)}
 }
 
-// OutOfDate reports whether the task differs from what its service asks now.
+// OutOfDate reports whether the task differs from its service's current spec.
 //
-// A task of an older spec_version with the same content is up to date: a
-// rollback leaves alone what was never changed. One that differs in placement
-// only is up to date while its node still fits and has no taint that would send it
-// away. A canary belongs to its own rollout only.
+// A task of an older spec_version with the same content is up to date, so a rollback does not touch
+// tasks that were never changed. A task that differs only in placement is up to date while its node
+// still fits and has no taint that would evict it. A canary is up to date only in its own rollout.
 func (d *Dates) OutOfDate(t *clusterpb.Task) bool {
 	if t.GetSpecVersion() == d.svc.GetSpecVersion() {
 		return false
 	}
-	// Not all tasks of a spec_version need have the same revisions of its files.
+	// Tasks of one spec_version may have different revisions of its secrets and configs.
 	if t.GetCanary() || !file.Same(t.GetFiles(), d.svc.GetFiles()) {
 		return true
 	}

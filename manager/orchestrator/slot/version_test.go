@@ -6,8 +6,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// A task is out of date when it differs from what its service asks now; the
-// version alone says nothing.
+// A task is out of date when it differs from its service's current spec. A different version alone
+// is not enough.
 func TestOutOfDate(t *testing.T) {
 	zone := func(z string) *clusterpb.Placement {
 		return &clusterpb.Placement{Constraints: []string{"node.labels.zone==" + z}}
@@ -22,7 +22,7 @@ func TestOutOfDate(t *testing.T) {
 		return task
 	}
 	tests := map[string]struct {
-		placement *clusterpb.Placement // what the service asks now
+		placement *clusterpb.Placement // the service's current placement
 		task      *clusterpb.Task
 		want      bool
 	}{
@@ -36,7 +36,7 @@ func TestOutOfDate(t *testing.T) {
 		"another placement that its node misses": {zone("y"), in("x"), true},
 		"no longer tolerating its node's taint":  {nil, changed(in("x"), func(t *clusterpb.Task) { t.NodeId = "tainted" }), true},
 		"tolerating its node's taint":            {&clusterpb.Placement{Tolerations: []string{"old"}}, changed(in("x"), func(t *clusterpb.Task) { t.NodeId = "tainted" }), false},
-		"the same placement":                     {zone("y"), in("y"), false}, // the enforcer's matter
+		"the same placement":                     {zone("y"), in("y"), false}, // handled by the enforcer
 		"another placement, and no node yet":     {zone("x"), changed(in("y"), func(t *clusterpb.Task) { t.NodeId = "" }), true},
 		"another placement, and its node gone":   {zone("x"), changed(in("y"), func(t *clusterpb.Task) { t.NodeId = "gone" }), true},
 		"another placement and another image":    {zone("x"), changed(in("y"), func(t *clusterpb.Task) { t.Spec.Containers[0].Image = "v1" }), true},
@@ -56,7 +56,7 @@ func TestOutOfDate(t *testing.T) {
 				}
 				return n, id != "" && id != "gone"
 			})
-			for range 2 { // the second time it is known
+			for range 2 { // the second result is cached
 				if got := dates.OutOfDate(tt.task); got != tt.want {
 					t.Errorf("%t, want %t", got, tt.want)
 				}
@@ -65,7 +65,7 @@ func TestOutOfDate(t *testing.T) {
 	}
 }
 
-// What is known of one task of a version serves the next, but for its node.
+// The cached result for one task of a version applies to the next, except for the node check.
 func TestOutOfDateLooksAtEachTasksNode(t *testing.T) {
 	svc := web(nil, 0)
 	svc.Spec.Task.Placement = &clusterpb.Placement{Constraints: []string{"node.labels.zone==x"}}

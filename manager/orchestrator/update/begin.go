@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// begin takes as many further slots as may be changed at a time.
+// begin starts updating as many more slots as the parallelism allows.
 func (p *planner) begin() {
 	waiting := p.waiting()
 	if len(waiting) > 0 && p.unmet != "" {
@@ -30,12 +30,12 @@ func (p *planner) begin() {
 	rollout.Sort(p.status)
 }
 
-// room is how many slots may be taken now: all canaries at once, and
-// otherwise parallelism less those that are not done or whose delay lasts.
+// room returns how many slots may be started now. All canaries start together. Otherwise it is the
+// parallelism minus the slots that are unfinished or still in their delay.
 func (p *planner) room(waiting int) int {
 	switch {
 	case p.canarying() && p.blueGreen():
-		return waiting // also what scaling added meanwhile
+		return waiting // includes slots added by scaling
 	case p.canarying():
 		return max(0, int(p.cfg.GetCanary())-len(p.status.GetProgress()))
 	}
@@ -58,8 +58,7 @@ func (p *planner) room(waiting int) int {
 	return max(0, limit)
 }
 
-// replace gives a slot a task of the new spec, in the order that is asked for
-// and possible.
+// replace gives a slot a task of the new spec, in the requested update order if that is possible.
 func (p *planner) replace(s slot.Slot) []*raftpb.Change {
 	old := p.outdated(s)
 	if p.present(s) != nil {
@@ -69,7 +68,7 @@ func (p *planner) replace(s slot.Slot) []*raftpb.Change {
 	live := withoutLost(old, p.nodes.Node)
 	kept := longestServing(live)
 	if i := slices.IndexFunc(live, lifecycle.Unready); kept == nil && i >= 0 {
-		kept = live[i] // it may serve again long before the new one does
+		kept = live[i] // it may serve again long before the new task does
 	}
 	t := next.Successor(p.id(), s, s.Newest(), p.now)
 	t.DesiredReason = priorObstacle(p.svc, s, p.nodes.Node)
@@ -84,13 +83,13 @@ func (p *planner) replace(s slot.Slot) []*raftpb.Change {
 	return append(shutDown(old), state.CreateTask(t))
 }
 
-// startFirst reports whether a new task may run beside the old one. Two tasks
-// that bind the same port of a node never may.
+// startFirst reports whether a new task may run alongside the old one. Two tasks that bind the same
+// host port never may.
 func (p *planner) startFirst() bool {
 	return p.cfg.GetOrder() == clusterpb.UpdateConfig_ORDER_START_FIRST && !slot.HostPorts(p.svc.GetPorts())
 }
 
-// shutDown asks tasks that are out of date to stop.
+// shutDown returns the changes that stop outdated tasks.
 func shutDown(tasks []*clusterpb.Task) (changes []*raftpb.Change) {
 	for _, t := range tasks {
 		changes = append(changes, slot.Desire(t, lifecycle.Shutdown, "out of date"))
@@ -98,8 +97,7 @@ func shutDown(tasks []*clusterpb.Task) (changes []*raftpb.Change) {
 	return changes
 }
 
-// dismiss stops canaries of a rollout that is over: one that was taken back,
-// or that another spec overtook.
+// dismiss stops the canaries of a rollout that was rolled back or superseded by another spec.
 func (p *planner) dismiss() {
 	for _, s := range p.slots {
 		for _, t := range s.Wanted() {
@@ -110,8 +108,8 @@ func (p *planner) dismiss() {
 	}
 }
 
-// release stops the tasks that are out of date in slots where one that is up
-// to date has proved itself, unless that is a canary which is not promoted.
+// release stops the outdated tasks in slots whose up-to-date task has passed its monitor period,
+// unless that task is an unpromoted canary.
 func (p *planner) release() {
 	for _, s := range p.slots {
 		t := p.present(s)
@@ -125,9 +123,9 @@ func (p *planner) release() {
 	}
 }
 
-// proved reports whether the slot's serving task is past its trial. Until then the task
-// before it stays: should the new one fall, its slot is not empty, and a
-// rollback has nothing to start.
+// proved reports whether the slot's serving task has passed its monitor period. The previous task
+// stays until then, so that the slot is not empty if the new task fails, and a rollback has nothing
+// to start.
 func (p *planner) proved(s slot.Slot, t *clusterpb.Task) bool {
 	if e := rollout.Progress(p.status, s.Number); e.GetDoneAt() != nil && !e.GetFailed() {
 		return true
@@ -139,8 +137,8 @@ func (p *planner) proved(s slot.Slot, t *clusterpb.Task) bool {
 	return t.GetStatus().GetHealth().GetState() != clusterpb.HealthStatus_STATE_UNHEALTHY
 }
 
-// longestServing returns the task that has served for the longest time, or nil.
-// Where a rollout was overtaken in a slot's trial there are two that serve.
+// longestServing returns the task that has served for the longest time, or nil. Two tasks serve if
+// a rollout was superseded during a slot's monitor period.
 func longestServing(tasks []*clusterpb.Task) (found *clusterpb.Task) {
 	for _, t := range tasks {
 		if lifecycle.Serving(t) && (found == nil || runningSince(t).Before(runningSince(found))) {
@@ -155,12 +153,11 @@ func without(tasks []*clusterpb.Task, t *clusterpb.Task) []*clusterpb.Task {
 	return slices.DeleteFunc(slices.Clone(tasks), func(other *clusterpb.Task) bool { return other == t })
 }
 
-// retry goes on with slots that were begun and are served by an old task only:
-// the new one failed or was lost. As the old task is there, package fill does not
-// see them as empty.
+// retry continues with started slots that only an old task serves, because the new task failed or
+// was lost. Package fill does not treat them as empty, since the old task exists.
 //
-// When the rollout is over, nodes that were away or paused meanwhile are behind,
-// too: they follow at once, as in Docker, for the spec is proved by now.
+// After the rollout, nodes that were down or paused during it are also behind. They are updated
+// immediately, as in Docker, because the spec is proven by then.
 func (p *planner) retry() {
 	over := rollout.IsOver(p.status.GetState())
 	for _, s := range p.slots {

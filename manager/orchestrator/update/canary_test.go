@@ -85,7 +85,7 @@ func TestCanaryLostWithItsNodeIsMadeAgain(t *testing.T) {
 	s.expect(canaryWaits, "3 v1, 1 v2", "")
 }
 
-// Blue-green: all of the new beside all of the old, then one step.
+// Blue-green: all new tasks run next to all old tasks, then the switch takes one step.
 func TestBlueGreen(t *testing.T) {
 	s := start(t, 4, canary(4, 0))
 	s.image("v2")
@@ -101,7 +101,7 @@ func TestBlueGreen(t *testing.T) {
 	s.expect(completed, "4 v2", "")
 }
 
-// A failure of an old task does not bring in what is on trial.
+// An old task that fails is not replaced with the canary spec.
 func TestOldTasksStayOldBesideCanaries(t *testing.T) {
 	s := start(t, 4, canary(1, 0))
 	s.image("v2")

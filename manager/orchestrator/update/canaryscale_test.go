@@ -14,9 +14,8 @@ import (
 
 const auto = clusterpb.UpdateConfig_PROMOTE_AUTO
 
-// TestScalingBesideCanaries: whatever a service is scaled to, a spec that was not
-// promoted is never more than its canaries, and is not over; what the rollout
-// says is of now.
+// TestScalingBesideCanaries checks that at any scale, an unpromoted spec runs only as canaries and
+// its rollout does not complete. The rollout's message stays up to date.
 func TestScalingBesideCanaries(t *testing.T) {
 	const empty = "it has no replicas: canaries start once it is scaled up"
 	rest := func(s *story) { s.until(s.Now.Add(time.Minute), func() bool { return false }) }
@@ -110,8 +109,8 @@ func TestScalingBesideCanaries(t *testing.T) {
 	}
 }
 
-// TestUpdateOfNothing: without canaries the spec of a service that runs nothing is
-// what it starts with, be it scaled later or with the update.
+// TestUpdateOfNothing checks that without canaries, a service with no replicas starts on the new
+// spec, whether it is scaled up later or by the same update.
 func TestUpdateOfNothing(t *testing.T) {
 	for name, change := range map[string]func(s *story){
 		"later": func(s *story) {
@@ -140,7 +139,7 @@ func TestUpdateOfNothing(t *testing.T) {
 	}
 }
 
-// rollBack is what the control API does for a rollback without a number.
+// rollBack performs a rollback without a number, as the control API does.
 func (s *story) rollBack() {
 	s.t.Helper()
 	svc := s.Service("web")
@@ -153,7 +152,7 @@ func (s *story) rollBack() {
 	}))
 }
 
-// pause is the user's.
+// pause pauses a rollout as a user would.
 func pause(u *clusterpb.UpdateStatus) {
 	u.PausedFrom, u.State, u.Message = u.GetState(), paused, "paused by the user"
 }

@@ -12,15 +12,15 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// taken is what the rollout to a version of the spec has taken so far.
+// taken records the slots that the rollout to a spec version has taken so far.
 type taken struct {
 	version uint64
 	slots   map[uint32]bool
-	// free tells that the service had no slots, and the rollout nothing to take.
+	// free is set if the service had no slots, so the rollout had nothing to take.
 	free bool
 }
 
-// look brings it up to date.
+// look updates w from the current service and slots.
 func (w *taken) look(svc *clusterpb.Service, slots []slot.Slot) {
 	if w.version != svc.GetSpecVersion() {
 		*w = taken{version: svc.GetSpecVersion()}
@@ -33,10 +33,9 @@ func (w *taken) look(svc *clusterpb.Service, slots []slot.Slot) {
 	w.free = len(slots) == 0 && !rollout.IsHeld(svc)
 }
 
-// spread returns why more of the cluster has the new spec than the rollout gave
-// it, or "": while it is not over, only slots that it has taken have tasks of
-// it, and those of canaries only canaries until they are promoted. A rollback
-// leads to what was proved: slots that serve nothing need not wait for it.
+// spread returns a message if the new spec has spread beyond the rollout, or "". Until the rollout
+// is over, only slots that it has taken may run the new spec. Until promotion, only canaries may. A
+// rollback targets a proven spec, so slots that are not serving need not wait for it.
 func (s *story) spread() string {
 	svc, slots := s.Service("web"), slot.Group(s.State.TasksOf("web"))
 	s.taken.look(svc, slots)
@@ -58,9 +57,9 @@ func (s *story) spread() string {
 	return ""
 }
 
-// unpromoted returns how a rollout with canaries came to its end without anybody
-// letting them take over, or "". One that changes nothing needs no promotion:
-// then no task is of its spec_version when it ends.
+// unpromoted returns a message if a rollout with canaries completed without promotion, or "". A
+// rollout that changes nothing needs no promotion. In that case no task has its spec_version when
+// it completes.
 func (s *story) unpromoted() string {
 	svc := s.Service("web")
 	u := svc.GetUpdate()
@@ -86,7 +85,7 @@ func (s *story) unpromoted() string {
 	return ""
 }
 
-// disturbances are what makes followers of tasks that the rollout has not to do with.
+// disturbances are events that create replacement tasks independently of the rollout.
 var disturbances = map[string]func(s *story){
 	"a drain": func(s *story) {
 		s.EditNode("a", func(n *clusterpb.NodeSpec) { n.Availability = clusterpb.NodeSpec_AVAILABILITY_DRAIN })
@@ -116,8 +115,8 @@ func (s *story) scale(replicas uint32) {
 	})
 }
 
-// TestSlotsThatWereNotTakenKeepTheirSpec, whoever gives them a task: while a
-// rollout is under way or held, only it brings the new spec.
+// TestSlotsThatWereNotTakenKeepTheirSpec checks that while a rollout is running or held, only the
+// rollout introduces the new spec, whichever controller creates a task.
 func TestSlotsThatWereNotTakenKeepTheirSpec(t *testing.T) {
 	held := map[string]struct {
 		cfg  *clusterpb.UpdateConfig
@@ -133,7 +132,7 @@ func TestSlotsThatWereNotTakenKeepTheirSpec(t *testing.T) {
 	for when, h := range held {
 		for what, disturb := range disturbances {
 			if when == "under way" && what == "scaling to nothing and back" {
-				continue // with nothing left to take it is over
+				continue // with no slots left, the rollout completes
 			}
 			t.Run(when+", "+what, func(t *testing.T) {
 				s := start(t, 6, h.cfg, func(spec *clusterpb.ServiceSpec) {

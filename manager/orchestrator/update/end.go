@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// tooManyFailures reports whether the failed slots are more than the
-// configured ratio of those to change; of canaries, of the canaries.
+// tooManyFailures reports whether the failed slots exceed the configured ratio of the slots to
+// change. In the canary phase, the ratio is relative to the canaries.
 func (p *planner) tooManyFailures() bool {
 	failed, of := rollout.Failed(p.status), p.status.GetSlots()
 	if p.canarying() {
@@ -24,8 +24,8 @@ func (p *planner) tooManyFailures() bool {
 	return failed > 0 && float64(failed)/float64(max(of, 1)) > p.cfg.GetMaxFailureRatio()
 }
 
-// giveUp does what is configured for a failed update. Canaries are always
-// taken back; a rollback never rolls back.
+// giveUp applies the configured failure action. Canaries are always rolled back; a rollback is
+// never rolled back.
 func (p *planner) giveUp() {
 	why := p.firstFailure()
 	wanted := p.canarying() || p.cfg.GetFailureAction() == clusterpb.UpdateConfig_FAILURE_ACTION_ROLLBACK
@@ -42,7 +42,7 @@ func (p *planner) giveUp() {
 func (p *planner) firstFailure() string {
 	for _, e := range p.status.GetProgress() {
 		switch {
-		case !e.GetFailed() || e.GetErr() == "": // of those that failed, some have no reason, see maxReasons
+		case !e.GetFailed() || e.GetErr() == "": // some failed slots have no reason; see maxReasons
 		case e.GetNodeId() != "":
 			n, _ := p.nodes.Node(e.GetNodeId())
 			return fmt.Sprintf("task %s on %s: %s", id.Short(e.GetTaskId()), cmp.Or(lifecycle.NodeName(n), e.GetNodeId()), e.GetErr())
@@ -62,8 +62,7 @@ func (p *planner) complete() {
 	}
 }
 
-// over reports whether every slot is there and done, and no old task is left
-// but in slots that failed.
+// over reports whether every slot exists and is done, and old tasks remain only in failed slots.
 func (p *planner) over() bool {
 	unfinished := func(e *clusterpb.SlotUpdate) bool { return e.GetDoneAt() == nil }
 	if slices.ContainsFunc(p.status.GetProgress(), unfinished) || len(p.waiting()) > 0 {

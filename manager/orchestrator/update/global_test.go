@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// TestNodesThatRestFollow: a rollout does not wait for nodes that are away,
-// paused or drained; they get the new spec when they are back.
+// TestNodesThatRestFollow checks that a rollout does not wait for nodes that are down, paused or
+// drained. They get the new spec when they return.
 func TestNodesThatRestFollow(t *testing.T) {
 	available := func(a clusterpb.NodeSpec_Availability) func(*story) {
 		return func(s *story) { s.EditNode("b", func(n *clusterpb.NodeSpec) { n.Availability = a }) }
@@ -23,7 +23,7 @@ func TestNodesThatRestFollow(t *testing.T) {
 		"drained": {available(clusterpb.NodeSpec_AVAILABILITY_DRAIN), available(clusterpb.NodeSpec_AVAILABILITY_ACTIVE), "2 v2"},
 		"down": {
 			func(s *story) { s.SetNode("b", clusterpb.NodeStatus_STATE_DOWN) },
-			func(s *story) { s.SetNode("b", clusterpb.NodeStatus_STATE_READY) }, "1 v1, 2 v2", // it may run on there
+			func(s *story) { s.SetNode("b", clusterpb.NodeStatus_STATE_READY) }, "1 v1, 2 v2", // the task may still run there
 		},
 	}
 	for name, tt := range tests {
@@ -42,7 +42,8 @@ func TestNodesThatRestFollow(t *testing.T) {
 	}
 }
 
-// TestRolloutOverNodes keeps to its parallelism, and says on which node it failed.
+// TestRolloutOverNodes checks that a global rollout respects its parallelism and reports the node
+// on which it failed.
 func TestRolloutOverNodes(t *testing.T) {
 	s := start(t, 3, &clusterpb.UpdateConfig{FailureAction: clusterpb.UpdateConfig_FAILURE_ACTION_ROLLBACK}, controltest.Global)
 	s.image("v2")
@@ -57,7 +58,8 @@ func TestRolloutOverNodes(t *testing.T) {
 	s.expect(rollbackCompleted, "3 v2", " on a: exit status 1")
 }
 
-// TestRolloutToOtherNodes: those that had tasks keep them until the others serve.
+// TestRolloutToOtherNodes checks that the old nodes keep their tasks until the tasks on the new
+// nodes serve.
 func TestRolloutToOtherNodes(t *testing.T) {
 	in := func(zone string) func(*clusterpb.ServiceSpec) {
 		return func(s *clusterpb.ServiceSpec) {

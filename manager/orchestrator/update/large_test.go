@@ -21,9 +21,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestRolloutOfTheMostSlots: all slots that a service may have are taken at
-// once and fail at once, and each step fits a log entry, and the service a
-// snapshot.
+// TestRolloutOfTheMostSlots updates the maximum number of slots concurrently and fails them all.
+// Each step must fit in a log entry, and the service must fit in a snapshot.
 func TestRolloutOfTheMostSlots(t *testing.T) {
 	const most = 65_533
 	w := controltest.New(t)
@@ -89,7 +88,7 @@ func TestRolloutOfTheMostSlots(t *testing.T) {
 		t.Errorf("the service has %d bytes", n)
 	}
 
-	// The user lets it go on: what failed is tried again.
+	// The user resumes the rollout, which retries the failed slots.
 	next := rollout.GiveUp(svc.GetUpdate(), "enough")
 	w.Apply(state.SetUpdateStatus(svc, next))
 	resumed, err := rollout.Resume(w.Service("web"), w.Now)
@@ -106,8 +105,8 @@ func TestRolloutOfTheMostSlots(t *testing.T) {
 	}
 }
 
-// TestResumedSlotHasItsTime: a slot that was begun before a pause has all of its
-// progress deadline before it once the rollout goes on.
+// TestResumedSlotHasItsTime checks that a slot started before a pause gets its full progress
+// deadline again on resume.
 func TestResumedSlotHasItsTime(t *testing.T) {
 	s := controltest.New(t)
 	for _, image := range []string{"v1", "v2"} {

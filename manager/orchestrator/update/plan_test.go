@@ -19,12 +19,12 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestPlan writes tasks, the oldest of a slot first, as SLOT:STATE, with a
-// leading o for those of the old spec and c for canaries, ! when they are asked to stop, and ~
-// when they are held. Progress is SLOT[=done|=failed], begun a minute ago.
+// TestPlan writes tasks as SLOT:STATE, oldest first within a slot. A leading o marks the old spec
+// and a leading c a canary. ! marks a task that is to stop and ~ a held task. Progress is
+// SLOT[=done|=failed], started a minute ago.
 //
-// Changes are +SLOT (a task that may run), +SLOT~ (a held one), +SLOTc (a
-// canary), -TASK (asked to stop); then the state and the progress that result.
+// Changes are +SLOT (a task that may run), +SLOT~ (a held task), +SLOTc (a canary) and -TASK
+// (stop), followed by the resulting state and progress.
 func TestPlan(t *testing.T) {
 	two, auto := uint32(2), clusterpb.UpdateConfig_PROMOTE_AUTO
 	all := uint32(0)
@@ -32,8 +32,8 @@ func TestPlan(t *testing.T) {
 		cfg      *clusterpb.UpdateConfig
 		state    clusterpb.UpdateStatus_State
 		promoted bool
-		slots    uint32 // to change when it began; more than there are canaries by default
-		never    bool   // restart
+		slots    uint32 // slots to change at the start; by default more than the canaries
+		never    bool   // never restart
 		progress string
 		have     string
 		want     string
@@ -90,7 +90,7 @@ func TestPlan(t *testing.T) {
 			cfg: &clusterpb.UpdateConfig{Canary: 2, Promote: auto}, progress: "1=done 2=done",
 			have: "o1:running c1:running o2:running c2:starting", want: "; updating 1=done 2",
 		},
-		"canaries promote themselves": { // the old ones go by the same command
+		"canaries promote themselves": { // the same command stops the old tasks
 			cfg: &clusterpb.UpdateConfig{Canary: 2, Promote: auto}, progress: "1=done 2=done",
 			have: "o1:running c1:running o2:running c2:running", want: "-1 -3; updating 1=done 2=done",
 		},
@@ -138,8 +138,8 @@ func TestPlan(t *testing.T) {
 			if got := strings.TrimSpace(format(changes)) + "; " + formatStatus(w.Service("web").GetUpdate()); got != tt.want {
 				t.Errorf("plan(%q, %q) = %q, want %q", tt.progress, tt.have, got, tt.want)
 			}
-			// What a plan leaves behind needs no further plan, but for the end
-			// of a rollout, which waits until its last changes are there.
+			// Planning again must yield no changes, except to complete the rollout, which waits until its
+			// last changes are applied.
 			for range 3 {
 				changes, _ = Controller(w.ID, time.Time{}).Plan(w.State, "web", w.Now)
 				if len(changes) == 0 {

@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// What an update does to a slot.
+// The actions that an update can take on a slot.
 const (
 	Keep    = "keep"
 	Replace = "replace"
@@ -22,15 +22,15 @@ const (
 	Remove  = "remove"
 )
 
-// Preview returns what putting next, a version of svc with another spec and
-// its ports filled in, would do to each slot, ordered by number. It follows the
-// rules that the orchestrators follow afterwards.
+// Preview returns the effect on each slot of updating svc to next, ordered by slot number. next is
+// a version of svc with a different spec and its ports filled in. Preview applies the same rules as
+// the orchestrators.
 func Preview(svc, next *clusterpb.Service, tasks []*clusterpb.Task, nodes slot.Cluster) (plan []*controlpb.PlannedSlot) {
 	next = proto.CloneOf(next)
 	next.Id = svc.GetId()
 	next.SpecVersion = math.MaxUint64 // no task has it: all are compared by content
 	p := newPlanner(next, tasks, nodes, nil, svc.GetUpdatedAt().AsTime())
-	next.Update = nil // when all is done
+	next.Update = nil // as if the rollout were complete
 	gone, missing := slot.Differ(next, p.all, nodes)
 	runsAnew := next.GetJob().GetLastNumber() != svc.GetJob().GetLastNumber()
 	if spec.IsJob(next.GetSpec()) && !job.IsOpen(next) {
@@ -58,7 +58,7 @@ func Preview(svc, next *clusterpb.Service, tasks []*clusterpb.Task, nodes slot.C
 	return plan
 }
 
-// shown is the task that stands for a slot: the one that serves, else the newest.
+// shown returns the task that represents a slot: the serving task, or else the newest.
 func shown(s slot.Slot) *clusterpb.Task {
 	if t := s.Serving(); t != nil {
 		return t

@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// TestPreview: what is foretold is what happens.
+// TestPreview checks that the preview matches the actual outcome.
 func TestPreview(t *testing.T) {
 	replicas := func(n uint32) func(*clusterpb.Service) {
 		return func(s *clusterpb.Service) {
@@ -82,7 +82,7 @@ func (s *story) slots() map[uint32]string {
 	return out
 }
 
-// compare says what became of slots.
+// compare describes how each slot changed.
 func (s *story) compare(before map[uint32]string) string {
 	after := s.slots()
 	var out []string

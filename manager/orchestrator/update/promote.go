@@ -10,12 +10,12 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// promote moves a rollout past its canaries: they wait for approval once all
-// of them have proved themselves, and are approved by the user or the policy.
+// promote moves a rollout past its canary phase. Once all canaries have passed their monitor
+// period, they wait for approval by the user or the policy.
 //
-// The state machine lets them take over in the step that records it: the new
-// tasks are canaries no more and the old ones are asked to stop, so that no
-// mesh ever leads to both when they are all replicas.
+// The state machine switches over in the same step that records the approval: the new tasks stop
+// being canaries and the old tasks are requested to stop. In a blue-green update, the mesh
+// therefore never routes to both.
 func (p *planner) promote() {
 	switch {
 	case !p.canarying():
@@ -23,7 +23,7 @@ func (p *planner) promote() {
 	case untried(p.svc, p.slots, p.dates):
 		p.status = await(p.status, "it has no replicas: canaries start once it is scaled up")
 	case !p.canariesProved():
-		if rollout.AwaitsPromotion(p.status.GetState()) { // one was lost with its node, or scaling asks for more
+		if rollout.AwaitsPromotion(p.status.GetState()) { // a canary was lost with its node, or scaling needs more
 			p.status = rollout.Reconsider(p.status)
 		}
 	case p.cfg.GetPromote() == clusterpb.UpdateConfig_PROMOTE_AUTO:
@@ -40,7 +40,7 @@ func (p *planner) promote() {
 	}
 }
 
-// proceed goes on with a rollout that has no canaries, or is to have none any more.
+// proceed continues a rollout that has no canaries, or is past its canary phase.
 func proceed(u *clusterpb.UpdateStatus, canaries bool) *clusterpb.UpdateStatus {
 	if rollout.AwaitsPromotion(u.GetState()) {
 		if u.GetPromoted() {
@@ -55,7 +55,7 @@ func proceed(u *clusterpb.UpdateStatus, canaries bool) *clusterpb.UpdateStatus {
 	return u
 }
 
-// await says what the canaries wait for, as it is now.
+// await sets the message that explains what the canaries currently wait for.
 func await(u *clusterpb.UpdateStatus, text string) *clusterpb.UpdateStatus {
 	if rollout.AwaitsPromotion(u.GetState()) && u.GetMessage() == text {
 		return u
@@ -63,8 +63,8 @@ func await(u *clusterpb.UpdateStatus, text string) *clusterpb.UpdateStatus {
 	return rollout.Await(u, text)
 }
 
-// untried reports whether there is nothing that canaries could run beside, as
-// the service has no replicas, though the spec would change them if it had.
+// untried reports whether canaries cannot run because the service has no replicas, although the
+// spec would change its tasks if it had any.
 func untried(svc *clusterpb.Service, slots []slot.Slot, dates *slot.Dates) bool {
 	if svc.GetSpec().GetReplicated().GetReplicas() > 0 || len(slots) > 0 {
 		return false
@@ -72,8 +72,7 @@ func untried(svc *clusterpb.Service, slots []slot.Slot, dates *slot.Dates) bool 
 	return dates.OutOfDate(slot.TemplateForNew(svc, slots).Task("", slot.Slot{}, time.Time{}))
 }
 
-// canariesProved reports whether all canaries are there and have served for
-// long enough.
+// canariesProved reports whether all canaries exist and have served for long enough.
 func (p *planner) canariesProved() bool {
 	begun, waiting := len(p.status.GetProgress()), len(p.waiting())
 	if begun == 0 || waiting > 0 && p.room(waiting) > 0 {

@@ -16,10 +16,9 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// TestAnyInterleaving lets controllers, workers, the clock, faults and the
-// user act in any order, with leaders that stop in the middle of a plan, and
-// then lets everything calm down: the rollout comes to an end and every slot
-// is served by one task of the right spec.
+// TestAnyInterleaving interleaves controllers, workers, the clock, faults and the user in any
+// order, with leaders that stop in the middle of a plan. It then removes all faults. The rollout
+// must finish, with every slot served by one task of the right spec.
 func TestAnyInterleaving(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := &clusterpb.UpdateConfig{
@@ -33,7 +32,7 @@ func TestAnyInterleaving(t *testing.T) {
 			Promote:         clusterpb.UpdateConfig_Promote(rapid.IntRange(0, 2).Draw(t, "promote")),
 		}
 		replicas, onEach := uint32(4), rapid.Bool().Draw(t, "global")
-		if onEach { // of the three nodes; there is no room for a canary
+		if onEach { // one task per node leaves no room for a canary
 			replicas, cfg.Canary = 3, 0
 		}
 		s := start(t, replicas, cfg, func(spec *clusterpb.ServiceSpec) {
@@ -59,8 +58,8 @@ func TestAnyInterleaving(t *testing.T) {
 	})
 }
 
-// bounded: a slot never has more than three tasks that are to run beside a
-// canary, and no more slots change than may.
+// bounded checks that no slot has more than three wanted tasks besides a canary, and that no more
+// slots change than the parallelism allows.
 func (s *story) bounded(t *rapid.T) {
 	for _, sl := range slot.Group(s.State.TasksOf("web")) {
 		own := 0
@@ -86,13 +85,13 @@ func (s *story) bounded(t *rapid.T) {
 		}
 		more = more || rollout.Progress(s.seen, e.GetSlot()) == nil
 	}
-	// One that was done and fell has to prove itself again, whatever else changes.
+	// A slot that finished and then failed is monitored again, however many others are changing.
 	if s.seen = svc.GetUpdate(); more && busy > limit {
 		t.Fatalf("another slot is taken and %d change at a time, %d may: %v", busy, limit, svc.GetUpdate())
 	}
 }
 
-// act does one thing that may happen.
+// act performs one random action.
 func (s *story) act(t *rapid.T) {
 	tasks := slices.Collect(s.State.TasksOf("web"))
 	var task *clusterpb.Task
@@ -112,10 +111,10 @@ func (s *story) act(t *rapid.T) {
 	case "tick":
 		s.Now = s.Now.Add(time.Duration(rapid.IntRange(1, 20).Draw(t, "seconds")) * time.Second)
 	case "fail":
-		if task.GetNodeId() != "" { // else there is none, or nobody to say so
+		if task.GetNodeId() != "" { // otherwise there is no task, or no worker to report it
 			s.Observe(task, lifecycle.Failed)
 		}
-	case "die": // a leader that is new to everything
+	case "die": // a new leader with no in-memory state
 		s.Turn(s.controllers()...)
 	case "node":
 		s.SetNode(s.anyNode(t), rapid.SampledFrom([]clusterpb.NodeStatus_State{
@@ -141,8 +140,8 @@ func (s *story) act(t *rapid.T) {
 	}
 }
 
-// planPart applies the beginning of one controller's plan: its leader may have
-// stopped before it proposed the rest.
+// planPart applies a prefix of one controller's plan, as if the leader stopped before it proposed
+// the rest.
 func (s *story) planPart(t *rapid.T) {
 	controllers := s.controllers()
 	c := controllers[rapid.IntRange(0, len(controllers)-1).Draw(t, "controller")]
@@ -157,7 +156,7 @@ func (s *story) anyNode(t *rapid.T) string {
 	return rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "node")
 }
 
-// press is a user at the buttons.
+// press pauses, resumes or promotes the rollout as a user would.
 func (s *story) press(t *rapid.T) {
 	switch state := s.status().GetState(); {
 	case state == paused || state == rollbackPaused:
@@ -169,7 +168,7 @@ func (s *story) press(t *rapid.T) {
 	}
 }
 
-// calm ends all trouble and checks what remains.
+// calm clears all faults and checks the final state.
 func (s *story) calm(t *rapid.T) {
 	for _, n := range []string{"a", "b", "c"} {
 		s.SetNode(n, clusterpb.NodeStatus_STATE_READY)
@@ -213,8 +212,8 @@ func (s *story) calm(t *rapid.T) {
 	}
 }
 
-// TestServingIsKept: without failures, a stop-first rollout keeps all but
-// parallelism slots serving and a start-first one all, whatever the pace.
+// TestServingIsKept checks that without failures, a stop-first rollout keeps all but parallelism
+// slots serving and a start-first rollout keeps all of them serving, at any pace.
 func TestServingIsKept(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		replicas := rapid.IntRange(1, 12).Draw(t, "replicas")

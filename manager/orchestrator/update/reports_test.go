@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// reports are faults that users of other products reported of their rollouts, and
-// what is right.
+// reports are rollout bugs that users reported against other products, each with the correct
+// outcome.
 var reports = map[string]struct {
 	replicas uint32
 	cfg      *clusterpb.UpdateConfig
@@ -30,7 +30,7 @@ var reports = map[string]struct {
 	"hashicorp/nomad#17842: a drain of a canary's node corrupts the deployment": {
 		4, canary(3, 0), func(s *story) {
 			s.image("v2")
-			s.until(s.Now.Add(3*time.Second), func() bool { return false }) // they are on trial yet
+			s.until(s.Now.Add(3*time.Second), func() bool { return false }) // the canaries are still being monitored
 			s.drain("a")
 		}, canaryWaits, "4 v1, 3 v2", "3 canaries run",
 	},
@@ -145,7 +145,7 @@ var reports = map[string]struct {
 	},
 }
 
-// TestReports does what was reported.
+// TestReports replays the reported scenarios.
 func TestReports(t *testing.T) {
 	for name, tt := range reports {
 		t.Run(name, func(t *testing.T) {
@@ -175,7 +175,7 @@ func (s *story) drain(node string) {
 	s.EditNode(node, func(n *clusterpb.NodeSpec) { n.Availability = clusterpb.NodeSpec_AVAILABILITY_DRAIN })
 }
 
-// end makes a task of an image end that serves and is no canary.
+// end fails one serving, non-canary task of the given image.
 func (s *story) end(image string) {
 	s.t.Helper()
 	for task := range s.State.TasksOf("web") {

@@ -6,8 +6,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// TestResumeTriesGivenUpSlotsAgain: a slot whose task is not to be restarted is
-// not over for that when the user lets the rollout go on.
+// TestResumeTriesGivenUpSlotsAgain checks that resuming a rollout retries a slot even if the
+// restart policy would not restart its task.
 func TestResumeTriesGivenUpSlotsAgain(t *testing.T) {
 	for name, policy := range map[string]*clusterpb.RestartPolicy{
 		"attempts used up": {MaxAttempts: 1},
@@ -22,7 +22,7 @@ func TestResumeTriesGivenUpSlotsAgain(t *testing.T) {
 				if got := s.status(); got.GetState() != paused {
 					t.Fatalf("the rollout is %v", got)
 				}
-				s.behave = nil // what was wrong has been mended
+				s.behave = nil // the fault has been fixed
 				s.steer(s.resume)
 				s.run()
 				s.expect(completed, "2 bad", "update completed")

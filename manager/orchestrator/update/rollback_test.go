@@ -87,7 +87,7 @@ func TestRollback(t *testing.T) {
 				return next
 			}
 			if old {
-				back++ // the first one of the rollback fails too
+				back++ // the rollback's first task fails too
 			}
 			return lifecycle.Failed
 		}
@@ -146,8 +146,9 @@ func (s *story) ids() map[string]bool {
 	return out
 }
 
-// TestRollbackOfASlotThatWasGivenUp: a canary that was lost beside a task which is
-// not to be restarted is no sign that its slot is: the rollback comes to its end.
+// TestRollbackOfASlotThatWasGivenUp covers a slot with a lost canary next to a task that will not
+// be restarted. The lost canary does not mean that the slot will be restarted, so the rollback must
+// still complete.
 func TestRollbackOfASlotThatWasGivenUp(t *testing.T) {
 	cfg := &clusterpb.UpdateConfig{Canary: 1, ProgressDeadline: seconds(30)}
 	s := start(t, 1, cfg, func(spec *clusterpb.ServiceSpec) {

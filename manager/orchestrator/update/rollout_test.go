@@ -23,7 +23,7 @@ func TestStopFirst(t *testing.T) {
 	}
 }
 
-// One task at a time, each watched for the monitor period, with a pause after.
+// Tasks are updated one at a time. Each is watched for the monitor period, followed by the delay.
 func TestPace(t *testing.T) {
 	s := start(t, 3, &clusterpb.UpdateConfig{Monitor: seconds(4), Delay: seconds(10)})
 	s.image("v2")
@@ -160,7 +160,7 @@ func TestFailureActions(t *testing.T) {
 		s.expect(completed, "1 v1, 3 v2", "1 of 4 slots failed")
 		s.behave = nil
 		s.run()
-		s.expect(completed, "4 v2", "") // the retries went on
+		s.expect(completed, "4 v2", "") // the retries continued
 		if s.minServing < 4 {
 			t.Errorf("only %d served at a time", s.minServing)
 		}
@@ -191,7 +191,7 @@ func TestProgressDeadline(t *testing.T) {
 	began := s.Now
 	s.behave = func(task *clusterpb.Task, next clusterpb.TaskState) clusterpb.TaskState {
 		if pod.Main(task.GetSpec()).GetImage() == "v2" && next < lifecycle.Shutdown {
-			return lifecycle.Preparing // the image never comes
+			return lifecycle.Preparing // the image pull never finishes
 		}
 		return next
 	}
@@ -236,8 +236,8 @@ func (s *story) failedSlots() (n int) {
 	return n
 }
 
-// TestWhatWasFinishedFails: a task that falls after its monitor period stops a
-// rollout that still runs, before the next slot is taken.
+// TestWhatWasFinishedFails checks that a task that fails after its monitor period stops a running
+// rollout before the next slot is taken.
 func TestWhatWasFinishedFails(t *testing.T) {
 	for name, delay := range map[string]int{"at once": 0, "with a delay between slots": 5} {
 		t.Run(name, func(t *testing.T) {
@@ -259,8 +259,8 @@ func TestWhatWasFinishedFails(t *testing.T) {
 	}
 }
 
-// TestWhatWasFinishedMoves: a slot whose task is lost with its node is waited
-// for before the next one is taken.
+// TestWhatWasFinishedMoves checks that the rollout waits for a slot whose task was lost with its
+// node before it takes the next slot.
 func TestWhatWasFinishedMoves(t *testing.T) {
 	s := start(t, 3, &clusterpb.UpdateConfig{Monitor: seconds(3)})
 	s.image("v2")
@@ -278,8 +278,8 @@ func TestWhatWasFinishedMoves(t *testing.T) {
 	}
 }
 
-// TestRejectedTasks: what no node can prepare is tried as rarely as what fails
-// while it runs.
+// TestRejectedTasks checks that tasks that no node can prepare get the same backoff as tasks that
+// fail while running.
 func TestRejectedTasks(t *testing.T) {
 	s := start(t, 1, &clusterpb.UpdateConfig{FailureAction: goOn})
 	s.behave = func(task *clusterpb.Task, next clusterpb.TaskState) clusterpb.TaskState {
@@ -303,8 +303,8 @@ func TestRejectedTasks(t *testing.T) {
 	}
 }
 
-// TestDrainWhileARollbackIsPaused: the task of a slot that no rollout changed
-// moves with the spec that it has.
+// TestDrainWhileARollbackIsPaused checks that the task of a slot that no rollout changed moves with
+// its existing spec.
 func TestDrainWhileARollbackIsPaused(t *testing.T) {
 	s := start(t, 3, &clusterpb.UpdateConfig{Order: startFirst, Monitor: seconds(60)})
 	s.image("v2")
@@ -337,7 +337,7 @@ func TestPauseAndResume(t *testing.T) {
 	s.run()
 	s.expect(paused, "3 v1, 2 v2", "")
 
-	// Meanwhile a failure is replaced in kind.
+	// Meanwhile a failed task is replaced with the same spec.
 	for task := range s.State.TasksOf("web") {
 		if lifecycle.Serving(task) {
 			s.Observe(task, lifecycle.Failed)
@@ -346,7 +346,7 @@ func TestPauseAndResume(t *testing.T) {
 	s.run()
 	s.expect(paused, "3 v1, 2 v2", "")
 
-	// And scaling does not take it further.
+	// Scaling does not advance the rollout either.
 	s.Put("web", func(spec *clusterpb.ServiceSpec) {
 		spec.Mode = &clusterpb.ServiceSpec_Replicated{Replicated: &clusterpb.ReplicatedMode{Replicas: 6}}
 	})
@@ -374,7 +374,7 @@ func TestNewSpecOnTheWay(t *testing.T) {
 	}
 }
 
-// Only what is in the task or its ports rolls tasks.
+// Only changes to the task spec or the ports replace tasks.
 func TestWhatDoesNotRoll(t *testing.T) {
 	changes := map[string]func(*clusterpb.ServiceSpec){
 		"labels":        func(s *clusterpb.ServiceSpec) { s.Labels = map[string]string{"a": "b"} },
@@ -425,8 +425,7 @@ func TestPlacementThatNoLongerFits(t *testing.T) {
 	}
 }
 
-// TestTolerationThatWasRemoved: tasks leave the node that sends them away at the pace
-// of the rollout.
+// TestTolerationThatWasRemoved checks that tasks leave the tainted node at the pace of the rollout.
 func TestTolerationThatWasRemoved(t *testing.T) {
 	s := start(t, 9, &clusterpb.UpdateConfig{Order: clusterpb.UpdateConfig_ORDER_STOP_FIRST}, func(spec *clusterpb.ServiceSpec) {
 		spec.Task.Placement = &clusterpb.Placement{Tolerations: []string{"old"}}
@@ -446,7 +445,7 @@ func TestTolerationThatWasRemoved(t *testing.T) {
 	}
 }
 
-// A service whose tasks were given up runs again with a new spec.
+// A service whose tasks are no longer restarted runs again with a new spec.
 func TestGivenUpSlotsAreUpdated(t *testing.T) {
 	s := start(t, 2, nil, func(spec *clusterpb.ServiceSpec) {
 		spec.Task.Restart = &clusterpb.RestartPolicy{Condition: clusterpb.RestartPolicy_CONDITION_NONE}
@@ -463,8 +462,8 @@ func TestGivenUpSlotsAreUpdated(t *testing.T) {
 	s.expect(completed, "2 v2", "")
 }
 
-// TestFailureWhileNobodyLed: it happened within the monitor period, and the
-// next leader learns of it after that.
+// TestFailureWhileNobodyLed covers a failure within the monitor period that is only reported to the
+// next leader after the period has expired.
 func TestFailureWhileNobodyLed(t *testing.T) {
 	s := start(t, 3, &clusterpb.UpdateConfig{Monitor: seconds(2)})
 	s.image("v2")

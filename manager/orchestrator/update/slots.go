@@ -10,7 +10,7 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// outdated returns the tasks of the slot that are to run and are out of date.
+// outdated returns the slot's wanted tasks that are out of date.
 func (p *planner) outdated(s slot.Slot) (out []*clusterpb.Task) {
 	for _, t := range s.Wanted() {
 		if p.dates.OutOfDate(t) {
@@ -20,8 +20,8 @@ func (p *planner) outdated(s slot.Slot) (out []*clusterpb.Task) {
 	return out
 }
 
-// present returns the slot's task that is to run and is up to date, the
-// serving one if there are two, or nil. The task of a down node yields to its standby.
+// present returns the slot's wanted, up-to-date task, or nil. If there are two, it prefers the
+// serving one. The task of a down node yields to its standby.
 func (p *planner) present(s slot.Slot) (found *clusterpb.Task) {
 	for _, t := range s.Wanted() {
 		if !p.dates.OutOfDate(t) && (found == nil || lifecycle.Serving(t) && slot.Lost(t, p.nodes.Node) == "") {
@@ -31,8 +31,8 @@ func (p *planner) present(s slot.Slot) (found *clusterpb.Task) {
 	return found
 }
 
-// dirty reports whether the slot has anything out of date: a task that is to
-// run, or, when it was given up, the task it was given up with.
+// dirty reports whether the slot is out of date: it has an outdated wanted task, or it was given up
+// and its last task is outdated.
 func (p *planner) dirty(s slot.Slot) bool {
 	if len(s.Wanted()) == 0 {
 		own := s.WithoutCanaries()
@@ -41,17 +41,17 @@ func (p *planner) dirty(s slot.Slot) bool {
 	return len(p.outdated(s)) > 0
 }
 
-// givenUp reports whether the slot's last task is not to be restarted. Its
-// canaries are no sign of that: they only ran beside it.
+// givenUp reports whether the slot's last task will not be restarted. Canaries are ignored, because
+// they only ran alongside it.
 func (p *planner) givenUp(s slot.Slot) bool {
 	s = s.WithoutCanaries()
 	return len(s.Tasks) > 0 && lifecycle.EndedByItself(s.Newest().GetStatus().GetState()) && !restart.Decide(slot.TemplateFor(p.svc, s), s).Again
 }
 
-// unproven reports whether the slot was brought to the new spec without being
-// taken by the rollout, and does not serve: a new slot of a service that had
-// none, or one whose failure the user forgave, also if it is not restarted by
-// itself. It is watched like one that was taken.
+// unproven reports whether the slot got the new spec outside of the rollout and is not serving.
+// This applies to a new slot of a service that had none, and to a slot whose failure the user
+// accepted, even if it is not restarted automatically. It is monitored like a slot that the rollout
+// started.
 func (p *planner) unproven(s slot.Slot) bool {
 	t := p.present(s)
 	if own := s.WithoutCanaries(); t == nil && len(s.Wanted()) == 0 && p.givenUp(s) {
@@ -60,9 +60,9 @@ func (p *planner) unproven(s slot.Slot) bool {
 	return t != nil && t.GetSpecVersion() == p.svc.GetSpecVersion() && !lifecycle.Serving(t)
 }
 
-// waiting returns the slots that are still to be taken: those that serve
-// nothing first, since taking them costs nothing. Slots without a node are the
-// last choice for canaries, which would prove nothing there.
+// waiting returns the slots that the rollout has yet to start. Slots that are not serving come
+// first, because updating them costs nothing. Slots without a node are the last choice for
+// canaries, which would prove nothing there.
 func (p *planner) waiting() (out []slot.Slot) {
 	var serving, unplaced []slot.Slot
 	for _, s := range p.slots {
@@ -79,19 +79,18 @@ func (p *planner) waiting() (out []slot.Slot) {
 	return slices.Concat(out, serving, unplaced)
 }
 
-// canarying reports whether the rollout is at its canaries.
+// canarying reports whether the rollout is in its canary phase.
 func (p *planner) canarying() bool { return rollout.IsAtCanaries(p.next()) }
 
-// blueGreen reports whether its canaries are all that the rollout changes.
+// blueGreen reports whether the canaries cover all slots that the rollout changes.
 func (p *planner) blueGreen() bool { return rollout.IsBlueGreen(p.next()) }
 
-// next is what rules about a service's rollout look at, with the progress that
-// this step made.
+// next returns the service fields that the rollout rules read, including the progress of this step.
 func (p *planner) next() *clusterpb.Service {
 	return &clusterpb.Service{Spec: p.svc.GetSpec(), Update: p.status}
 }
 
-// hasCanaries reports whether any task that is to run is not promoted.
+// hasCanaries reports whether any wanted task is an unpromoted canary.
 func (p *planner) hasCanaries() bool {
 	return slices.ContainsFunc(p.slots, func(s slot.Slot) bool {
 		return slices.ContainsFunc(s.Wanted(), func(t *clusterpb.Task) bool {

@@ -2,7 +2,7 @@ package update
 
 import clusterpb "github.com/muster/muster/proto/cluster/v1"
 
-// The states of a rollout under short names, to keep the tables readable.
+// Short names for the rollout states, to keep the tables readable.
 const (
 	updating           = clusterpb.UpdateStatus_STATE_UPDATING
 	paused             = clusterpb.UpdateStatus_STATE_PAUSED

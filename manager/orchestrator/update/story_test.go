@@ -25,35 +25,35 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// story is a cluster of three nodes with one service and all controllers, on a
-// clock that only moves when nothing else does.
+// story is a cluster of three nodes with one service and all controllers. Its clock advances only
+// when the cluster is idle.
 type story struct {
 	*controltest.World
 
 	t tb
-	// behave is what a task does instead of what a perfect worker would.
+	// behave overrides the next state that a perfect worker would report for a task.
 	behave func(t *clusterpb.Task, next clusterpb.TaskState) clusterpb.TaskState
 	// since is when the leader took over.
 	since time.Time
 	// check is called after every step.
 	check func()
-	// seen is the rollout as bounded saw it last.
+	// seen is the rollout status at the last call of bounded.
 	seen *clusterpb.UpdateStatus
-	// ended is the spec_version of the last rollout that unpromoted saw the end of.
+	// ended is the spec_version of the last rollout that unpromoted saw complete.
 	ended uint64
-	// taken is what the rollout has taken, kept by spread.
+	// taken records the slots that the rollout has taken; spread updates it.
 	taken taken
 	// minServing and maxBusy are extremes seen since the last reset.
 	minServing, maxBusy int
 }
 
-// tb is what tests of testing and of rapid have in common.
+// tb is the interface shared by testing and rapid tests.
 type tb interface {
 	controltest.TB
 	Errorf(format string, args ...any)
 }
 
-// start runs a service of image v1 to the end of its creation.
+// start creates a service with image v1 and runs until it has converged.
 func start(t tb, replicas uint32, cfg *clusterpb.UpdateConfig, change ...func(*clusterpb.ServiceSpec)) *story {
 	t.Helper()
 	s := &story{World: controltest.New(t), t: t}
@@ -75,7 +75,7 @@ func start(t tb, replicas uint32, cfg *clusterpb.UpdateConfig, change ...func(*c
 	return s
 }
 
-// controllers are made anew each time, as after a change of leader.
+// controllers returns new controllers on each call, as after a leader change.
 func (s *story) controllers() []*control.Controller {
 	return []*control.Controller{
 		fill.Controller(s.ID), update.Controller(s.ID, s.since), enforce.Controller(s.ID),
@@ -83,13 +83,13 @@ func (s *story) controllers() []*control.Controller {
 	}
 }
 
-// run goes on until nothing moves any more, or for an hour.
+// run runs until the cluster is idle, for at most an hour.
 func (s *story) run() {
 	s.t.Helper()
 	s.until(s.Now.Add(time.Hour), func() bool { return false })
 }
 
-// until goes on up to a time, or until a condition holds.
+// until runs until the time end, or until done returns true.
 func (s *story) until(end time.Time, done func() bool) {
 	s.t.Helper()
 	for range 100_000 {
@@ -150,7 +150,7 @@ func (s *story) note() {
 	}
 }
 
-// serving counts slots that a task of an image serves; "" is any.
+// serving counts the slots served by a task of the image; "" matches any image.
 func (s *story) serving(image string) (n int) {
 	for _, sl := range slot.Group(s.State.TasksOf("web")) {
 		for _, t := range sl.Tasks {
@@ -169,7 +169,7 @@ func (s *story) image(image string) {
 
 func (s *story) status() *clusterpb.UpdateStatus { return s.Service("web").GetUpdate() }
 
-// expect compares the state of the rollout, what serves, and the message.
+// expect checks the rollout's state, the serving tasks and the message.
 func (s *story) expect(want clusterpb.UpdateStatus_State, serving, message string) {
 	s.t.Helper()
 	images := make(map[string]int)
@@ -206,7 +206,7 @@ func (s *story) failing(image string, slots ...uint32) {
 	}
 }
 
-// steer is what the control API does for pause, resume and promote.
+// steer changes the rollout status as the control API does for pause, resume and promote.
 func (s *story) steer(change func(*clusterpb.UpdateStatus)) {
 	s.t.Helper()
 	status := proto.CloneOf(s.status())

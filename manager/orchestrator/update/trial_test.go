@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// TestStartFirstKeepsTheOldTaskOnTrial: what falls right after it started leaves
-// no slot empty, and what it goes back to was never stopped.
+// TestStartFirstKeepsTheOldTaskOnTrial checks that a task that fails right after it starts leaves
+// no slot empty, because the old task was never stopped.
 func TestStartFirstKeepsTheOldTaskOnTrial(t *testing.T) {
 	for name, tt := range map[string]struct {
 		action clusterpb.UpdateConfig_FailureAction
@@ -62,8 +62,8 @@ func TestStartFirstKeepsAnUnreadyTask(t *testing.T) {
 	s.expect(completed, "1 v2", "")
 }
 
-// TestOvertakenOnTrial: a slot has no more than two tasks, however often a
-// rollout is overtaken.
+// TestOvertakenOnTrial checks that a slot never has more than two tasks, however often a rollout is
+// superseded.
 func TestOvertakenOnTrial(t *testing.T) {
 	s := start(t, 2, &clusterpb.UpdateConfig{Order: startFirst, Monitor: seconds(30)})
 	s.check = func() {

@@ -43,10 +43,11 @@ func stillUnplaced(t *clusterpb.Task) bool {
 	return !slices.ContainsFunc(causes(t.GetStatus().GetErr()), func(c string) bool { return !slices.Contains(before, c) })
 }
 
-// figures matches the node counts and amounts in a reason, which change while its cause stays.
+// figures matches the node counts and amounts in a reason, which can change while the cause stays
+// the same.
 var figures = regexp.MustCompile(`\b[0-9][0-9.]*( nodes?\b|[A-Za-z]*)`)
 
-// causes splits a reason of the scheduler into its parts, without their figures.
+// causes splits a scheduler reason into its parts, without their numbers.
 func causes(reason string) []string {
 	parts := strings.FieldsFunc(figures.ReplaceAllString(reason, ""), func(r rune) bool { return strings.ContainsRune("();", r) })
 	for i, part := range parts {
@@ -55,8 +56,8 @@ func causes(reason string) []string {
 	return parts
 }
 
-// withoutUnwell drops the slots of a global service whose nodes are unwell, unless the
-// rollout has begun them. Such a node keeps its task but would not take the replacement.
+// withoutUnwell drops the slots of a global service whose nodes are unhealthy, unless the rollout
+// has started them. Such a node keeps its task but would not accept the replacement.
 func withoutUnwell(slots []slot.Slot, u *clusterpb.UpdateStatus, nodes slot.Nodes) []slot.Slot {
 	return slices.DeleteFunc(slices.Clone(slots), func(s slot.Slot) bool {
 		n, _ := nodes(s.Node)

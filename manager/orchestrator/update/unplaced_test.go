@@ -39,7 +39,7 @@ func crowded(t *testing.T, cfg *clusterpb.UpdateConfig, limit func(*clusterpb.Se
 	return s
 }
 
-// withFullNode returns a global service whose task on node a has no room.
+// withFullNode returns a global service whose task does not fit on node a.
 func withFullNode(t *testing.T, cfg *clusterpb.UpdateConfig) *story {
 	t.Helper()
 	s := &story{World: controltest.New(t), t: t}
@@ -144,8 +144,8 @@ func TestUnwellNodeKeepsItsGlobalTask(t *testing.T) {
 	s.expect(completed, "3 v2", "")
 }
 
-// withDownSlot returns a service with a volume for each slot, whose first slot waits for a
-// node that is down, and that node.
+// withDownSlot returns a service with a volume per slot, whose first slot waits for a down node. It
+// also returns that node.
 func withDownSlot(t *testing.T, cfg *clusterpb.UpdateConfig) (s *story, node string) {
 	t.Helper()
 	s = start(t, 3, cfg, func(spec *clusterpb.ServiceSpec) {

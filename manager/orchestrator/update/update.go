@@ -17,21 +17,20 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// newsDelay is how long after a change of leader it may take until every node
-// that is not lost has told the new one what happened meanwhile: as long as
-// the dispatcher waits for them.
+// newsDelay is how long after a leader change it may take until every live node has reported its
+// current status to the new leader. It equals the time that the dispatcher waits for them.
 const newsDelay = 6 * time.Second
 
-// maxStep is how much progress in bytes is written down at once: a service may
-// have more slots than fit one log entry, and all of them may move together.
+// maxStep is the maximum number of bytes of progress in one write. A service may have more slots
+// than fit in one log entry, and all of them may change together.
 const maxStep = 256 << 10
 
-// maxReasons is how many failed slots keep their reason in the progress, which
-// is part of the service and must not outgrow it.
+// maxReasons is the number of failed slots that keep their reason in the progress. The progress is
+// stored in the service and must not grow too large for it.
 const maxReasons = 100
 
-// Controller returns the updater of a leader who leads since then. Its keys
-// are services; id names new tasks.
+// Controller returns the updater. since is the time at which this manager became the leader. Its
+// keys are services; id generates task IDs.
 func Controller(id func() string, since time.Time) *control.Controller {
 	return &control.Controller{
 		Name:   "update",
@@ -65,7 +64,7 @@ func keysOf(s *state.State, ref state.Ref) (keys []string) {
 	return keys
 }
 
-// planner makes the next step of one service's rollout.
+// planner computes the next step of one service's rollout.
 type planner struct {
 	svc   *clusterpb.Service
 	cfg   *clusterpb.UpdateConfig
@@ -74,16 +73,16 @@ type planner struct {
 	now   time.Time
 	// since is when the leader took over; the zero time is long ago.
 	since time.Time
-	// unmet says which dependency of the service is not met, if any.
+	// unmet describes the service's unmet dependency, if any.
 	unmet string
 
-	// all are the service's slots, and slots those that can be changed now.
+	// all holds the service's slots, and slots the subset that can be changed now.
 	all, slots []slot.Slot
 	dates      *slot.Dates
 
-	// status starts as the service's and becomes what it should be.
+	// status starts as a copy of the service's update status and is edited into the new one.
 	status *clusterpb.UpdateStatus
-	// reasons is how many failed slots have theirs in status.
+	// reasons counts the failed slots whose reason is stored in status.
 	reasons int
 	// back is the spec to return to, when this step is a rollback.
 	back    *clusterpb.SpecRecord
@@ -106,14 +105,14 @@ func newPlanner(svc *clusterpb.Service, tasks []*clusterpb.Task, nodes slot.Clus
 	return p
 }
 
-// plan is the rollout in order of its steps. Each looks at the state only, so
-// it does not matter in which of them the last leader stopped.
+// plan runs the steps of the rollout in order. Each step reads only the state, so it does not
+// matter in which step the previous leader stopped.
 func (p *planner) plan() {
-	p.status.Blocked = "" // unless begin finds that it still is
+	p.status.Blocked = "" // begin sets it again if still blocked
 	p.dismiss()
 	switch is := p.status.GetState(); {
 	case rollout.IsPaused(is):
-		p.release() // slots that were begun come to their end
+		p.release() // let the started slots finish
 		return
 	case rollout.IsOver(is):
 		if rollout.Failed(p.status) > 0 || spec.IsGlobal(p.svc.GetSpec()) { // else no old task is left
@@ -130,7 +129,7 @@ func (p *planner) plan() {
 		p.promote()
 	}
 	if p.back != nil {
-		return // the next step is one of the rollback
+		return // the next step belongs to the rollback
 	}
 	p.release()
 	if rollout.IsUnderWay(p.status.GetState()) {
@@ -142,7 +141,7 @@ func (p *planner) plan() {
 	}
 }
 
-// open counts what there is to change when the rollout has just begun.
+// open counts the slots to change when the rollout has just started.
 func (p *planner) open() {
 	if p.status.GetSlots() > 0 || len(p.status.GetProgress()) > 0 {
 		return
@@ -157,8 +156,8 @@ func (p *planner) open() {
 	}
 }
 
-// result puts the progress before the changes it is about: progress that has
-// moved on meanwhile refuses them.
+// result puts the status update before the task changes, so that they are rejected if the status
+// has changed in the meantime.
 func (p *planner) result() ([]*raftpb.Change, time.Duration) {
 	switch {
 	case p.back != nil:
@@ -174,7 +173,7 @@ func (p *planner) result() ([]*raftpb.Change, time.Duration) {
 	return p.changes, p.again
 }
 
-// wake asks to be called again at a time.
+// wake requests another call at the given time.
 func (p *planner) wake(at time.Time) {
 	if in := max(at.Sub(p.now), time.Millisecond); p.again == 0 || in < p.again {
 		p.again = in

@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// watch brings the entries of the slots that were begun up to date.
+// watch updates the progress entries of the started slots.
 func (p *planner) watch() {
 	byNumber := make(map[uint32]slot.Slot, len(p.slots))
 	for _, s := range p.slots {
@@ -41,14 +41,14 @@ func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
 	switch deferred := rollout.IsDeferred(e); {
 	case deferred && t.GetId() == e.GetTaskId() && t.GetNodeId() == "":
 		return
-	case deferred: // it has a node now, and is watched like any other slot
+	case deferred: // it has a node now; monitor it like any other slot
 		e.StartedAt, e.DoneAt, e.TaskId = timestamppb.New(p.now), nil, ""
 	case stillUnplaced(t):
 		e.RunningAt, e.DoneAt, e.TaskId = nil, timestamppb.New(p.now), t.GetId()
 		return
 	}
 	if t == nil || !lifecycle.Serving(t) {
-		if e.GetDoneAt() != nil { // it was lost or moved: the next one has to prove itself too
+		if e.GetDoneAt() != nil { // it was lost or moved: monitor its replacement too
 			e.StartedAt, e.DoneAt = timestamppb.New(p.now), nil
 		}
 		e.RunningAt = nil
@@ -67,8 +67,8 @@ func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
 	e.DoneAt = timestamppb.New(p.now)
 }
 
-// failure returns the slot's first task of the new spec whose failure counts
-// against the rollout, and why. What is lost with a node does not count.
+// failure returns the slot's first task of the new spec whose failure counts against the rollout,
+// and the reason. A task that is lost with its node does not count.
 func (p *planner) failure(e *clusterpb.SlotUpdate, s slot.Slot) (*clusterpb.Task, string) {
 	for _, t := range slices.Backward(s.Tasks) {
 		switch {
@@ -84,22 +84,22 @@ func (p *planner) failure(e *clusterpb.SlotUpdate, s slot.Slot) (*clusterpb.Task
 	return nil, ""
 }
 
-// counts reports whether the end of t falls into the slot's trial, which lasts
-// from when it was begun until the rollout is over: what a rollout has finished
-// must not fall while it goes on to the next.
+// counts reports whether t exited while its slot was monitored. That lasts from the slot's start
+// until the rollout is over, because finished slots must not fail while the rollout moves on to the
+// next ones.
 func (p *planner) counts(e *clusterpb.SlotUpdate, t *clusterpb.Task) bool {
 	began, ended := begun(p.status, e), t.GetStatus().GetAppliedAt().AsTime()
 	return !t.GetCreatedAt().AsTime().Before(began) || ended.After(began)
 }
 
-// begun is when the slot was begun, or gone on with.
+// begun returns when the slot was started or last resumed.
 func begun(u *clusterpb.UpdateStatus, e *clusterpb.SlotUpdate) time.Time {
 	return latest(e.GetStartedAt().AsTime(), u.GetResumedAt().AsTime())
 }
 
-// trialEnd is when a task that runs since then has proved itself: after its
-// monitor period, and not before a leader who did not see it start has heard of
-// all that happened while nobody led.
+// trialEnd returns when a task that has run since the given time counts as successful. That is
+// after its monitor period. If this leader did not see the task start, it also waits until the
+// nodes have reported what happened while there was no leader.
 func (p *planner) trialEnd(since time.Time) time.Time {
 	end := since.Add(spec.Monitor(p.cfg))
 	if since.Before(p.since) {
@@ -108,8 +108,8 @@ func (p *planner) trialEnd(since time.Time) time.Time {
 	return end
 }
 
-// checkDeadline fails a slot whose task takes too long to run. While the task
-// is held, its predecessor's own time to stop comes on top.
+// checkDeadline fails a slot whose task takes too long to run. While the task is held, its
+// predecessor's stop time is added to the deadline.
 func (p *planner) checkDeadline(e *clusterpb.SlotUpdate, s slot.Slot) {
 	allowed := spec.ProgressDeadline(p.cfg)
 	since, t := begun(p.status, e), p.present(s)
@@ -138,7 +138,7 @@ func (p *planner) fail(e *clusterpb.SlotUpdate, t *clusterpb.Task, why string) {
 	e.DoneAt = timestamppb.New(p.now)
 }
 
-// stuck says where a task is.
+// stuck describes the state in which a task is stuck.
 func stuck(t *clusterpb.Task) string {
 	if t == nil {
 		return "it has no task to run"
@@ -152,7 +152,7 @@ func stuck(t *clusterpb.Task) string {
 	return text
 }
 
-// runningSince is when a serving task was first seen to run.
+// runningSince returns when a serving task was first observed running.
 func runningSince(t *clusterpb.Task) time.Time {
 	if t.GetRunningAt() != nil {
 		return t.GetRunningAt().AsTime()

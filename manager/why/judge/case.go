@@ -1,6 +1,6 @@
-// Package judge decides why a service, a task or a node does not work. It is pure:
-// a [Case] is opened on a state, says what to ask of which nodes, and makes an answer
-// of their reports. manager/why/DESIGN.md explains how causes are ranked.
+// Package judge determines why a service, task or node does not work. It is pure: a [Case] is
+// opened on a state, lists the requests to send to nodes, and builds a response from their reports.
+// manager/why/DESIGN.md explains how causes are ranked.
 package judge
 
 import (
@@ -16,24 +16,24 @@ import (
 )
 
 const (
-	// maxProbed is how many nodes probe their network for one answer.
+	// maxProbed is the maximum number of nodes that probe their network for one response.
 	maxProbed = 16
-	// maxListed bounds each list in an answer: nodes, earlier tasks, further causes.
+	// maxListed limits each list in a response: nodes, earlier tasks, additional causes.
 	maxListed = 5
-	// maxLines is how many last lines are shown.
+	// maxLines is the number of trailing log lines shown.
 	maxLines = 10
 )
 
-// Case is one question, with what the state says about it.
+// Case is one diagnosis, with the findings derived from the state.
 type Case struct {
 	state *state.State
 	now   time.Time
 
 	findings []finding
 	chain    chain
-	// parties are the nodes that matter, the most important first.
+	// parties are the relevant nodes, most important first.
 	parties []party
-	// skipped: there are more of them than are asked.
+	// skipped is set if there are more relevant nodes than are queried.
 	skipped bool
 	// followed is the task that the chain is about, if any.
 	followed *clusterpb.Task
@@ -43,32 +43,32 @@ type Case struct {
 	service *clusterpb.Service
 }
 
-// party is a node that matters to a case.
+// party is a node that is relevant to a case.
 type party struct {
 	node *clusterpb.Node
 	role role
 }
 
-// role is why a node matters, which decides which of its faults count.
+// role is the reason why a node is relevant. It determines which of the node's faults count.
 type role int
 
 const (
-	// subject: the question is about the node. All its faults count.
+	// subject is the node being diagnosed. All its faults count.
 	subject role = iota
-	// suspect: a task waits for the node, or could not start there. What disables
-	// the node is the deeper cause.
+	// suspect is a node that a task waits for or failed to start on. A fault that disables the node
+	// is the root cause.
 	suspect
-	// host: it runs a task.
+	// host is a node that runs a task.
 	host
-	// entry: clients reach a published port through it. Only its network counts.
+	// entry is a node through which clients reach a published port. Only its network faults count.
 	entry
 )
 
-// finding is a cause with its particulars.
+// finding is a cause with its details.
 type finding struct {
 	cause whypb.Cause
 	text  string
-	// node is the name of the node that remedies speak of.
+	// node is the node name used in remedies.
 	node string
 }
 
@@ -79,16 +79,16 @@ func worstFirst(a, b finding) int {
 	return cmp.Compare(causes[b.cause].verdict, causes[a.cause].verdict)
 }
 
-// chain is the evidence of an answer.
+// chain is the list of evidence in a response.
 type chain []*whypb.Step
 
 func (c *chain) addf(stage string, fault bool, format string, args ...any) {
 	*c = append(*c, &whypb.Step{Stage: stage, Fault: fault, Text: oneLine(fmt.Sprintf(format, args...))})
 }
 
-// Evidence is what was found out beside the state.
+// Evidence is the information gathered in addition to the state.
 type Evidence struct {
-	// Self is the id of the manager that answers; Leader is empty if it knows none.
+	// Self is the ID of the responding manager. Leader is empty if that manager has no leader.
 	Self, Leader string
 	// Voters are the ids of the managers that vote.
 	Voters []string
@@ -96,23 +96,23 @@ type Evidence struct {
 	Reports map[string]Report
 }
 
-// Report is the outcome of asking one node. Either Answer or Failure is set.
+// Report is the result of querying one node. Either Answer or Failure is set.
 type Report struct {
 	Answer *whypb.ExamineResponse
-	// Sent and Received are the asker's clock around the call.
+	// Sent and Received are the caller's clock before and after the call.
 	Sent, Received time.Time
-	// Failure is why there is no answer.
+	// Failure is the reason why there is no response.
 	Failure *whypb.Finding
 }
 
 func (r Report) complete() bool { return r.Answer != nil && len(r.Answer.GetIncomplete()) == 0 }
 
-// Cluster opens a case about the managers alone.
+// Cluster opens a case that covers only the managers.
 func Cluster(st *state.State, now time.Time) *Case {
 	return &Case{state: st, now: now, findings: []finding{{cause: whypb.Cause_CAUSE_NONE, text: "the managers have a leader"}}}
 }
 
-// involve makes a node a party unless it is one.
+// involve adds a node to the parties if it is not already one.
 func (c *Case) involve(nodeID string, r role) {
 	n, ok := c.state.Node(nodeID)
 	switch {
@@ -124,8 +124,8 @@ func (c *Case) involve(nodeID string, r role) {
 	}
 }
 
-// Questions returns what to ask of nodes, by id. e needs no reports yet. Managers are
-// asked for their clocks, and without a leader to find out which are missing.
+// Questions returns the requests to send, by node ID. e needs no reports yet. Managers are queried
+// for their clocks and, if there is no leader, to find out which are missing.
 func (c *Case) Questions(e Evidence) map[string]*whypb.ExamineRequest {
 	questions := map[string]*whypb.ExamineRequest{e.Self: {}}
 	for _, id := range e.Voters {
@@ -144,7 +144,7 @@ func (c *Case) Questions(e Evidence) map[string]*whypb.ExamineRequest {
 	return questions
 }
 
-// Answer names the cause.
+// Answer determines the cause and builds the response.
 func (c *Case) Answer(e Evidence) *whypb.WhyResponse {
 	var steps chain
 	first := c.quorum(e, &steps)
@@ -164,8 +164,8 @@ func (c *Case) Answer(e Evidence) *whypb.WhyResponse {
 	return resp
 }
 
-// answer names the first of the worst findings, of which there is at least one, and
-// each further cause once.
+// answer reports the first of the most severe findings, and each additional cause once. findings
+// must not be empty.
 func answer(findings []finding, steps chain, service string) *whypb.WhyResponse {
 	slices.SortStableFunc(findings, worstFirst)
 	first := findings[0]

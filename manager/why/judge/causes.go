@@ -16,7 +16,7 @@ const (
 	runDoctor = "See all findings, on {node}: muster node doctor"
 )
 
-// remedies says what to do about a finding.
+// remedies returns the suggested fixes for a finding.
 func remedies(f finding, service string) (lines []string) {
 	names := strings.NewReplacer("{service}", cmp.Or(service, "SERVICE"), "{node}", cmp.Or(f.node, "NODE"))
 	for _, line := range causes[f.cause].remedies {
@@ -25,7 +25,7 @@ func remedies(f finding, service string) (lines []string) {
 	return lines
 }
 
-// causes has for each cause the words that an answer begins with, and what to do.
+// causes maps each cause to its title, verdict and remedies.
 //
 //nolint:gochecknoglobals // a constant table
 var causes = map[whypb.Cause]struct {

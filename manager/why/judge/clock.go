@@ -8,25 +8,26 @@ import (
 	whypb "github.com/muster/muster/proto/why/v1"
 )
 
-// maxSkew is how far a clock may be from the others. One that is synchronized is
-// within milliseconds.
+// maxSkew is the tolerated clock offset between nodes. A synchronized clock is accurate to
+// milliseconds.
 const maxSkew = 5 * time.Second
 
-// bounds are the least and the most that a node's clock can be ahead of the asker's,
-// given that no message arrives before it is sent (RFC 5905, section 8).
+// bounds returns the minimum and maximum offset of a node's clock ahead of the caller's, given that
+// no message arrives before it is sent (RFC 5905, section 8).
 func (r Report) bounds() (least, most time.Duration) {
 	return r.Answer.GetAnsweredAt().AsTime().Sub(r.Received), r.Answer.GetReceivedAt().AsTime().Sub(r.Sent)
 }
 
-// aheadOf is how far the node's clock is provably ahead of one that is ref ahead of
-// the asker's; negative if behind. A slow answer therefore never looks like skew.
+// aheadOf returns how far the node's clock is provably ahead of a clock that is ref ahead of the
+// caller's. It is negative if the node is behind. A slow response therefore never looks like skew.
 func (r Report) aheadOf(ref time.Duration) time.Duration {
 	least, most := r.bounds()
 	return max(least-ref, min(0, most-ref))
 }
 
-// Skew is how far the clock of a node that answered is ahead of the median of all, since the
-// asker's may be the wrong one. Of two medians the one nearer to the asker's counts.
+// Skew returns how far the clock of a responding node is ahead of the median of all nodes, since
+// the caller's own clock may be wrong. Of two medians, the one nearer to the caller's clock is
+// used.
 func (r Report) Skew(all map[string]Report) time.Duration {
 	var offsets []time.Duration
 	for _, other := range all {
@@ -39,7 +40,7 @@ func (r Report) Skew(all map[string]Report) time.Duration {
 	return r.aheadOf(median)
 }
 
-// ClockFinding says that a node's clock is off; nil if it is not.
+// ClockFinding returns a finding if a node's clock is skewed, or nil.
 func ClockFinding(r Report, all map[string]Report) *whypb.Finding {
 	if r.Answer == nil {
 		return nil

@@ -10,9 +10,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// depth orders the faults of nodes so that a cause stands before what it brings about:
-// a full disk stops containerd, a closed tunnel silences tasks. It is -1 for a cause
-// that is no fault of a node.
+// depth ranks node faults so that a cause comes before its effects: a full disk stops containerd,
+// and a closed tunnel makes tasks unreachable. It returns -1 for a cause that is not a node fault.
 func depth(cause whypb.Cause) int {
 	return slices.Index([]whypb.Cause{
 		whypb.Cause_CAUSE_CERTIFICATE_EXPIRED,
@@ -39,25 +38,25 @@ func disables(cause whypb.Cause) bool {
 	return depth(cause) <= depth(whypb.Cause_CAUSE_NODE_DISCONNECTED)
 }
 
-// fault is all that one node has of one cause.
+// fault aggregates one node's findings with the same cause.
 type fault struct {
 	finding
 
-	// said is the first finding in the node's own words.
+	// said is the text of the first finding, as the node reported it.
 	said string
-	// peers are the names of the other nodes that it is about.
+	// peers are the names of the other nodes involved.
 	peers []string
 }
 
-// ownFindings returns what a node says is wrong with it; nothing if it did not answer.
+// ownFindings returns the faults that a node reports about itself, or none if it did not respond.
 func ownFindings(a *whypb.ExamineResponse) (found []*whypb.Finding) {
-	cutOff := make(map[string]bool) // peers, whose tasks are silent for that reason
+	cutOff := make(map[string]bool) // peers behind a closed tunnel, which explains their other findings
 	for _, f := range a.GetFindings() {
 		if cutOff[f.GetPeerId()] {
 			continue
 		}
 		cutOff[f.GetPeerId()] = f.GetCause() == whypb.Cause_CAUSE_TUNNEL_CLOSED
-		if depth(f.GetCause()) < 0 { // of a newer version, or not for a node to say
+		if depth(f.GetCause()) < 0 { // from a newer version, or not a node fault
 			f = &whypb.Finding{Cause: whypb.Cause_CAUSE_NODE_WARNING, Text: f.GetText()}
 		}
 		found = append(found, f)
@@ -73,8 +72,7 @@ func validFor(a *whypb.ExamineResponse) time.Duration {
 	return a.GetCertificateExpiresAt().AsTime().Sub(a.GetAnsweredAt().AsTime())
 }
 
-// summarize makes one fault of the findings of a node that have the same cause, the
-// deepest first.
+// summarize merges a node's findings into one fault per cause, root cause first.
 func summarize(st *state.State, node string, found []*whypb.Finding) (faults []fault) {
 	byCause := make(map[whypb.Cause][]*whypb.Finding)
 	for _, f := range found {
@@ -103,14 +101,14 @@ func summarize(st *state.State, node string, found []*whypb.Finding) (faults []f
 	return faults
 }
 
-// deepestFirst orders faults. Both ends see a broken path; the node that has it with
-// the most peers is the likeliest place.
+// deepestFirst orders faults by depth. Both ends see a broken path, so the node with the most
+// affected peers is the most likely source.
 func deepestFirst(a, b fault) int {
 	return cmp.Or(cmp.Compare(depth(a.cause), depth(b.cause)), cmp.Compare(len(b.peers), len(a.peers)))
 }
 
-// addFaults adds each cause in the words of the node that is its likeliest place, and
-// returns the findings of those nodes, the deepest first.
+// addFaults adds each cause as reported by the node that is its most likely source. It returns the
+// findings of those nodes, root cause first.
 func (c *chain) addFaults(faults []fault) (findings []finding) {
 	slices.SortStableFunc(faults, deepestFirst)
 	for len(faults) > 0 {
@@ -128,7 +126,7 @@ func (c *chain) addFaults(faults []fault) (findings []finding) {
 	return findings
 }
 
-// addIncomplete adds what a node could not find out.
+// addIncomplete adds the checks that a node could not complete.
 func (c *chain) addIncomplete(node string, a *whypb.ExamineResponse) {
 	incomplete := a.GetIncomplete()
 	for _, why := range incomplete[:min(len(incomplete), maxListed)] {

@@ -17,8 +17,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// follow adds the way of a task to the chain, as far as it got, and involves the
-// nodes on that way.
+// follow adds the stages that a task has reached to the chain, and makes the nodes involved
+// parties.
 func (c *Case) follow(f fate) {
 	t := f.witness
 	c.followed = t
@@ -29,7 +29,7 @@ func (c *Case) follow(f fate) {
 	if f.cause == whypb.Cause_CAUSE_CANNOT_START && lifecycle.Wanted(f.task) {
 		c.involve(t.GetNodeId(), suspect)
 	}
-	if lifecycle.Wanted(f.task) { // how a node is now says nothing about a task of the past
+	if lifecycle.Wanted(f.task) { // a node's current state is irrelevant to a past task
 		c.involve(f.task.GetNodeId(), host)
 	}
 	c.chain.addf("scheduler", false, "placed %s as task %s", taskName(c.state, t), id.Short(t.GetId()))
@@ -85,8 +85,8 @@ func (c *Case) followStart(t *clusterpb.Task, cause whypb.Cause) {
 	}
 }
 
-// commandOf shows where each word ends: a whole command line given as one word is a
-// common mistake.
+// commandOf renders a container's command with visible argument boundaries. Passing a whole command
+// line as one argument is a common mistake.
 func commandOf(c *clusterpb.ContainerSpec) string {
 	words := slices.Concat(c.GetCommand(), c.GetArgs())
 	for i, w := range words {
@@ -129,7 +129,7 @@ func (c *Case) followRestarts(f fate) {
 	}
 }
 
-// listensOn returns the TCP ports to which a task is sent connections now.
+// listensOn returns the TCP ports on which a task currently receives traffic.
 func listensOn(t *clusterpb.Task) (ports []uint32) {
 	if !lifecycle.Serving(t) || len(t.GetAttachments()) == 0 {
 		return nil
@@ -143,7 +143,7 @@ func listensOn(t *clusterpb.Task) (ports []uint32) {
 	return slices.Compact(ports)
 }
 
-// listeners judges whether the followed task listens where it is sent connections.
+// listeners checks that the followed task listens on the ports that receive traffic.
 func (c *Case) listeners(told *whypb.ExamineResponse, steps *chain) []finding {
 	if len(told.GetSilentPorts()) == 0 {
 		return nil

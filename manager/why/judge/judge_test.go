@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// scene has the managers a, b and c, of which a answers, and the service web, whose
-// tasks run on b.
+// scene has managers a, b and c, and the service web, whose tasks run on b. Manager a serves the
+// request.
 type scene struct {
 	*controltest.World
 	Evidence
@@ -38,7 +38,8 @@ func newScene(t *testing.T) *scene {
 	return s
 }
 
-// clock has a node answer with a clock that is ahead, by a call that takes a while to arrive.
+// clock records a response from a node whose clock is ahead, to a request that took delay to
+// arrive.
 func (s *scene) clock(node string, ahead, delay time.Duration) {
 	at := timestamppb.New(s.Now.Add(ahead + delay))
 	s.Reports[node] = Report{Sent: s.Now, Received: s.Now.Add(delay), Answer: &whypb.ExamineResponse{
@@ -60,7 +61,7 @@ func (s *scene) publish() {
 	s.Put("web", func(spec *clusterpb.ServiceSpec) { spec.Ports = []*clusterpb.Port{{Target: 80, Published: 8080}} })
 }
 
-// create makes the next attempt of slot 1.
+// create creates the next attempt of slot 1.
 func (s *scene) create() {
 	t := slot.Current(s.Service("web")).Task(s.ID(), slot.Slot{Number: 1}, s.Now)
 	if s.last != nil {
@@ -80,7 +81,7 @@ func (s *scene) run(d time.Duration) {
 	s.Now = s.Now.Add(d)
 }
 
-// crash has one attempt exit with status 1 after each of the times.
+// crash runs one attempt per duration. Each exits with status 1 after that duration.
 func (s *scene) crash(after ...time.Duration) {
 	for _, d := range after {
 		s.run(d)

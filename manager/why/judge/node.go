@@ -42,15 +42,15 @@ func Node(st *state.State, n *clusterpb.Node, now time.Time) *Case {
 	return c
 }
 
-// statusOf is "down (for 5s): no heartbeat for 3s".
+// statusOf formats a node's status, such as "down (for 5s): no heartbeat for 3s".
 func statusOf(n *clusterpb.Node, now time.Time) string {
 	s := n.GetStatus()
 	word := strings.ToLower(strings.TrimPrefix(s.GetState().String(), "STATE_"))
 	return fmt.Sprintf("%s (for %s)%s", word, span(now.Sub(cmp.Or(s.GetSince(), n.GetCreatedAt()).AsTime())), detail(s.GetMessage()))
 }
 
-// judgeNodes returns the faults of the parties: those that lie deeper than what the
-// state shows, and the others.
+// judgeNodes returns the faults of the parties. deeper are root causes of the symptoms in the
+// state, and others are the rest.
 func (c *Case) judgeNodes(e Evidence, steps *chain) (deeper, others []finding) {
 	var all []fault
 	var sound []string
@@ -84,13 +84,13 @@ func (c *Case) judgeNodes(e Evidence, steps *chain) (deeper, others []finding) {
 	return deeper, others
 }
 
-// findingsOf returns what is wrong with a node, as far as it counts for the case.
+// findingsOf returns the faults of a node that are relevant to the case.
 func (c *Case) findingsOf(p party, e Evidence) []*whypb.Finding {
 	report := e.Reports[p.node.GetId()]
 	if report.Answer == nil && (p.role == subject || !lifecycle.Connected(p.node)) {
 		return []*whypb.Finding{report.Failure}
 	}
-	// Otherwise no answer is no fault: a node runs tasks without taking calls.
+	// Otherwise a missing response is not a fault: a node can run tasks without accepting calls.
 	found := ownFindings(report.Answer)
 	if !lifecycle.Well(p.node) && !slices.ContainsFunc(found, func(f *whypb.Finding) bool { return disables(f.GetCause()) }) {
 		cause := whypb.Cause_CAUSE_NODE_UNWELL
@@ -105,7 +105,7 @@ func (c *Case) findingsOf(p party, e Evidence) []*whypb.Finding {
 	return slices.DeleteFunc(found, func(f *whypb.Finding) bool { return c.peerIsGone(f, e) || !c.concerns(p.role, f) })
 }
 
-// peerIsGone reports whether a finding says no more than that another node is lost.
+// peerIsGone reports whether a finding only reflects that another node is lost.
 func (c *Case) peerIsGone(f *whypb.Finding, e Evidence) bool {
 	if f.GetPeerId() == "" {
 		return false
@@ -114,7 +114,7 @@ func (c *Case) peerIsGone(f *whypb.Finding, e Evidence) bool {
 	return !lifecycle.Connected(peer) || e.Leader == "" && e.Reports[f.GetPeerId()].Answer == nil
 }
 
-// concerns reports whether a finding of a node with that role bears on the question.
+// concerns reports whether a finding of a node with that role is relevant to the case.
 func (c *Case) concerns(r role, f *whypb.Finding) bool {
 	if r == subject {
 		return true
@@ -136,8 +136,8 @@ func (c *Case) concerns(r role, f *whypb.Finding) bool {
 	}
 }
 
-// Worker is what a worker can say about itself without any state. managers has for the
-// address of each manager why the worker cannot connect to it, or nil if it can.
+// Worker builds a worker's self-diagnosis without any cluster state. managers maps each manager
+// address to the connection failure, or to nil on success.
 func Worker(name string, own *whypb.ExamineResponse, managers map[string]*whypb.Finding) *whypb.WhyResponse {
 	var steps chain
 	lost := &whypb.Finding{Cause: whypb.Cause_CAUSE_NODE_DISCONNECTED, Text: "it reaches no manager"}

@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// quorum returns a finding if the managers have no leader, and tells of each what is
-// wrong with it.
+// quorum returns a finding if the managers have no leader, and adds the status of each manager to
+// steps.
 func (c *Case) quorum(e Evidence, steps *chain) []finding {
 	if e.Leader != "" {
 		return nil

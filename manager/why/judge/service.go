@@ -18,7 +18,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Service opens a case about a service. The chain follows the task that is worst off.
+// Service opens a case about a service. The chain follows the task with the most severe finding.
 func Service(st *state.State, svc *clusterpb.Service, now time.Time) *Case {
 	c := &Case{state: st, now: now, service: svc}
 	name := svc.GetSpec().GetName()
@@ -55,7 +55,7 @@ func Service(st *state.State, svc *clusterpb.Service, now time.Time) *Case {
 	return c
 }
 
-// fates judges each slot, the worst first.
+// fates diagnoses each slot and returns the most severe first.
 func (c *Case) fates(slots []slot.Slot) (fates []fate) {
 	unplaced := make(map[string]bool)
 	for _, s := range slots {
@@ -73,7 +73,7 @@ func (c *Case) fates(slots []slot.Slot) (fates []fate) {
 		fates = append(fates, fateOf(c.state, t, c.now))
 	}
 	if of := c.service.GetSpec(); spec.IsGlobal(of) && !spec.IsJob(of) && !slices.ContainsFunc(fates, fate.holdsSlot) {
-		// No task is made for a node that cannot run it, so none could tell why.
+		// No task is created for a node that cannot run it, so no task status has the reason.
 		t := slot.Current(c.service).Task("", slot.Slot{}, c.now)
 		if f := unplacedFate(c.state, t, of.GetName(), c.now); f.cause != whypb.Cause_CAUSE_NOT_PLACED {
 			fates = append(fates, f)
@@ -83,10 +83,11 @@ func (c *Case) fates(slots []slot.Slot) (fates []fate) {
 	return fates
 }
 
-// holdsSlot reports whether the task is still its slot's, running or not.
+// holdsSlot reports whether the task still occupies its slot, running or not.
 func (f fate) holdsSlot() bool { return f.cause != whypb.Cause_CAUSE_STOPPED }
 
-// count tells how many tasks run, and returns what to say if none of them has a fault.
+// count adds the number of running tasks to the chain. It returns the finding to report if no task
+// has a fault.
 func (c *Case) count(slots []slot.Slot) finding {
 	svc := c.service
 	desired, _ := slot.Tally(svc, c.state.TasksOf(svc.GetId()), c.state)
@@ -122,7 +123,7 @@ func (c *Case) count(slots []slot.Slot) finding {
 	return finding{cause: cause, text: svc.GetSpec().GetName() + " " + text}
 }
 
-// rollout tells of an update that is not over, or was taken back.
+// rollout reports an update that is unfinished or was rolled back.
 func (c *Case) rollout() []finding {
 	u := c.service.GetUpdate()
 	var cause whypb.Cause

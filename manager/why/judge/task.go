@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// atOnce is the lifetime below which a program has not begun its work.
+	// atOnce is the lifetime below which a process counts as having exited immediately.
 	atOnce = 1500 * time.Millisecond
 	// A restarted task has recovered when it has run for minProbation; after several
 	// failures, for twice as long as the last attempt, up to maxProbation.
@@ -38,14 +38,14 @@ func Task(st *state.State, t *clusterpb.Task, now time.Time) *Case {
 	return c
 }
 
-// fate is how a task fares.
+// fate is the diagnosis of one task.
 type fate struct {
 	finding
 
 	task *clusterpb.Task
-	// witness shows the cause: the task itself, or the failed one that it replaces.
+	// witness is the task that shows the cause: the task itself or its failed predecessor.
 	witness *clusterpb.Task
-	// refusals are what the scheduler has against nodes, if the task has none.
+	// refusals are the scheduler's rejections of nodes, if the task is unplaced.
 	refusals []*controlpb.NodeVerdict
 }
 
@@ -77,14 +77,14 @@ func fateOf(st *state.State, t *clusterpb.Task, now time.Time) fate {
 	return f
 }
 
-// stateOf is "preparing (for 3s): pulling image 42 %".
+// stateOf formats a task's state, such as "preparing (for 3s): pulling image 42 %".
 func stateOf(t *clusterpb.Task, now time.Time) string {
 	s := t.GetStatus()
 	since := cmp.Or(s.GetAppliedAt(), t.GetCreatedAt()).AsTime()
 	return fmt.Sprintf("%s (for %s)%s", lifecycle.Name(s.GetState()), span(now.Sub(since)), detail(cmp.Or(s.GetMessage(), s.GetErr())))
 }
 
-// unplacedFate is that of a task without a node.
+// unplacedFate diagnoses a task without a node.
 func unplacedFate(st *state.State, t *clusterpb.Task, name string, now time.Time) fate {
 	o := scheduler.ObstacleOf(st, t, now)
 	f := fate{finding: finding{cause: o.Cause}, task: t, witness: t}
@@ -101,8 +101,8 @@ func refusal(v *controlpb.NodeVerdict) string {
 	return v.GetHostname() + ": " + strings.Join(v.GetWhy(), "; ")
 }
 
-// attemptsBefore returns the last few tasks with the same spec that ended by themselves
-// and were restarted until t was made, the newest first.
+// attemptsBefore returns t's most recent predecessors that had the same spec, exited on their own
+// and were restarted, newest first.
 func attemptsBefore(st *state.State, t *clusterpb.Task) (earlier []*clusterpb.Task) {
 	for t.GetAttempt() > 0 && len(earlier) < maxListed {
 		before, ok := st.Task(t.GetPredecessor())
@@ -114,8 +114,8 @@ func attemptsBefore(st *state.State, t *clusterpb.Task) (earlier []*clusterpb.Ta
 	return earlier
 }
 
-// recovered reports whether a restarted task has outlived its predecessors' trouble.
-// Without this a crash loop would look well whenever it is asked about between crashes.
+// recovered reports whether a restarted task has run long enough to count as stable. Without this
+// check a crash loop would look healthy between crashes.
 func recovered(t *clusterpb.Task, earlier []*clusterpb.Task, now time.Time) bool {
 	probation := minProbation
 	if looping(earlier[0], len(earlier)) {
@@ -124,11 +124,11 @@ func recovered(t *clusterpb.Task, earlier []*clusterpb.Task, now time.Time) bool
 	return slot.Uptime(t, now) >= probation
 }
 
-// looping reports whether a task that ended, the last of so many in a row, is part of
-// a crash loop rather than of mishaps that are far apart.
+// looping reports whether an exited task, the last of inARow consecutive ones, is part of a crash
+// loop rather than a series of isolated failures.
 func looping(t *clusterpb.Task, inARow int) bool { return inARow > 1 && lifetime(t) < maxProbation }
 
-// ending judges a task that ended by itself.
+// ending diagnoses a task that exited on its own.
 func ending(st *state.State, t *clusterpb.Task) finding {
 	inARow := 1 + max(int(t.GetAttempt()), len(attemptsBefore(st, t)))
 	f := finding{cause: causeOfEnd(t, inARow), text: taskName(st, t), node: state.NodeName(st, t.GetNodeId())}
@@ -178,7 +178,8 @@ func causeOfEnd(t *clusterpb.Task, inARow int) whypb.Cause {
 	return whypb.Cause_CAUSE_EXITED
 }
 
-// after is " after 3s" for a task whose process ran that long, else nothing.
+// after returns a suffix such as " after 3s" with the process's lifetime, or "" if it never
+// started.
 func after(t *clusterpb.Task) string {
 	if !started(t) {
 		return ""
@@ -193,8 +194,8 @@ func memoryLimit(t *clusterpb.Task) string {
 	return "; it has no limit, so the node ran out"
 }
 
-// culprit returns the index of the container that ended a task or holds it up, else
-// that of the main one.
+// culprit returns the index of the container that terminated or is blocking a task, or else the
+// index of the main container.
 func culprit(t *clusterpb.Task) int {
 	all := t.GetStatus().GetContainers()
 	if i := slices.IndexFunc(all, func(s *clusterpb.ContainerStatus) bool { return s.GetErr() != "" }); i >= 0 {

@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// volumeRemedies returns the commands that resolve the wait of the followed task for its data.
-// It also explains the effect on volumes if the remedies of cause take a node out of the cluster.
+// volumeRemedies returns the commands that unblock the followed task if it is waiting for its data.
+// It also explains the effect on volumes if the remedies of cause remove a node from the cluster.
 func (c *Case) volumeRemedies(cause whypb.Cause) (lines []string) {
 	var names []string
 	if t := c.followed; c.waitsForVolume {

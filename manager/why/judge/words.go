@@ -11,15 +11,16 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// maxLine bounds a line of an answer, in bytes.
+// maxLine limits a line of a response, in bytes.
 const maxLine = 600
 
-// oneLine makes text that quotes tasks and nodes safe to show as one line.
+// oneLine sanitizes text from tasks and nodes for display on one line.
 func oneLine(s string) string {
 	return strings.TrimRight(strings.NewReplacer("\n", " ", "\t", " ").Replace(text.Clean(s, maxLine)), " ")
 }
 
-// taskName is "web.1 on node2". The node alone names a task of a global service.
+// taskName returns a name such as "web.1 on node2". A task of a global service is identified by its
+// node instead of a slot.
 func taskName(st *state.State, t *clusterpb.Task) string {
 	switch {
 	case t.GetSlotNodeId() != "":
@@ -30,7 +31,7 @@ func taskName(st *state.State, t *clusterpb.Task) string {
 	return pod.ShortName(t)
 }
 
-// span is a duration without digits that tell nothing.
+// span formats a duration without insignificant digits.
 func span(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/proto/fields"
 )
 
-// reconcile returns what an object is to become. base is what was declared last, live what
-// it is, and want what is declared now. A change by hand that want agrees with is no drift.
+// reconcile returns the desired state of an object. base is the last declaration, live the current
+// object, and want the new declaration. A manual change that matches want is not drift.
 func reconcile[M proto.Message](p *planner, o *controlpb.PlannedObject, base, live, want M) M {
 	merged := fields.Merge(base, live, want)
 	o.Drift = fields.Diff(merged, want)
@@ -24,7 +24,7 @@ func reconcile[M proto.Message](p *planner, o *controlpb.PlannedObject, base, li
 	return proto.CloneOf(want)
 }
 
-// checkDrift refuses drift unless the request says what to do about it.
+// checkDrift rejects drift unless the request specifies how to handle it.
 func (p *planner) checkDrift() error {
 	if on := p.request.GetOnDrift(); on == controlpb.OnDrift_ON_DRIFT_KEEP || on == controlpb.OnDrift_ON_DRIFT_OVERWRITE {
 		return nil
@@ -50,5 +50,5 @@ func fieldNames(changes []*controlpb.FieldChange) string {
 	return text.List(names, maxListed)
 }
 
-// maxListed is how many objects or fields a refusal names.
+// maxListed is the maximum number of objects or fields that an error lists.
 const maxListed = 3

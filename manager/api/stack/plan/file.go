@@ -53,7 +53,7 @@ func (p *planner) planFile(want *clusterpb.DeclaredFile) (err error) {
 		f, _ = p.trial.File(put.GetId())
 	}
 	revision := state.ResolveFile(f)
-	if !bytes.Equal(next.GetContent(), want.GetContent()) { // drift that is kept is still drift the next time
+	if !bytes.Equal(next.GetContent(), want.GetContent()) { // kept drift is detected again next time
 		revision = revisionIn(p.base, want.GetSpec())
 	}
 	recordFile(p.next, want.GetSpec(), revision)
@@ -64,13 +64,13 @@ func recordFile(r *clusterpb.StackRevision, s *clusterpb.FileSpec, revision *clu
 	r.Objects.Files, r.Files = append(r.Objects.Files, &clusterpb.DeclaredFile{Spec: s}), append(r.Files, revision)
 }
 
-// revisionIn returns which revision of a file a revision of a stack has, or nil.
+// revisionIn returns the revision of a secret or config that a stack revision uses, or nil.
 func revisionIn(r *clusterpb.StackRevision, s *clusterpb.FileSpec) *clusterpb.ResolvedFile {
 	return file.Resolved(r.GetFiles(), &clusterpb.FileReference{Kind: s.GetKind(), Name: s.GetName()})
 }
 
-// fileIn returns a file as a revision declared it, or nil. Its content is no longer kept
-// once the file was removed by hand.
+// fileIn returns a secret or config as a revision declared it, or nil. Its content is no longer
+// stored after a manual removal.
 func fileIn(st *state.State, r *clusterpb.StackRevision, k key) (f *clusterpb.DeclaredFile, kept bool) {
 	s := find(r.GetObjects().GetFiles(), fileKey, k).GetSpec()
 	if s == nil {

@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	// maxLookups is how many images are asked about at a time.
+	// maxLookups is the maximum number of concurrent image lookups.
 	maxLookups = 8
-	// lookupTimeout bounds asking about all images of a stack.
+	// lookupTimeout limits the time for all image lookups of a stack.
 	lookupTimeout = time.Minute
 )
 
-// resolveImages finds out which content the images of the services stand for.
+// resolveImages resolves the images of the services to digests.
 func (p *planner) resolveImages(ctx context.Context, images service.Images, services []*nextService) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, lookupTimeout, image.NoAnswer(lookupTimeout))
 	defer cancel()
@@ -48,14 +48,14 @@ func (p *planner) resolveImages(ctx context.Context, images service.Images, serv
 	return err
 }
 
-// samePins reports whether both lists stand for the same contents. What else is known of an
-// image depends on whether its registry or a node answered.
+// samePins reports whether both lists resolve to the same digests. The other image metadata depends
+// on whether the registry or a node responded.
 func samePins(a, b []*clusterpb.ResolvedImage) bool {
 	return slices.EqualFunc(a, b, func(x, y *clusterpb.ResolvedImage) bool { return x.GetPinned() == y.GetPinned() })
 }
 
-// CacheImages returns images that asks once about each name and login. Services that share
-// a tag then get the same content, and a request that is planned again asks no registry.
+// CacheImages wraps images so that each name and login is looked up once. Services that share a tag
+// then get the same digest, and replanning a request queries no registry.
 func CacheImages(images service.Images) service.Images {
 	return &imageCache{images: images, answers: make(map[question]*answer)}
 }

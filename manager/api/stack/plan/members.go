@@ -47,9 +47,9 @@ func MembersOf(st *state.State, name string) Members {
 	return m
 }
 
-// Declaration returns the set that declares the members as they are, without the contents
-// of files. It shares their specs. Of volumes it has those that a mount names as they are
-// called, which leaves out the ones made from a template.
+// Declaration returns an object set that declares the members in their current state, without the
+// content of secrets and configs. It shares their specs. It includes only volumes that a mount
+// references by their literal name, which excludes volumes created from a template.
 func (m Members) Declaration() *clusterpb.ObjectSet {
 	set, mounted := &clusterpb.ObjectSet{}, m.mounted()
 	for _, svc := range m.services {
@@ -87,12 +87,12 @@ func declareService(svc *clusterpb.Service) *clusterpb.DeclaredService {
 	return &clusterpb.DeclaredService{Spec: svc.GetSpec(), Autoscale: autoscale.Policy(svc)}
 }
 
-// takeover returns the first revision of a stack that another tool made, so that the
-// first deploy can be rolled back like any other.
+// takeover returns the first revision of a stack that another tool created, so that the first
+// deploy can be rolled back like any other.
 func takeover(m Members) *clusterpb.StackRevision {
 	r := &clusterpb.StackRevision{Number: 1, Cause: clusterpb.StackRevision_CAUSE_TAKEOVER, Objects: m.Declaration(), Images: imagesOf(m.services)}
 	for _, s := range r.GetObjects().GetServices() {
-		s.Autoscale = nil // it was set by hand
+		s.Autoscale = nil // it was set manually
 	}
 	for _, f := range m.files {
 		r.Files = append(r.Files, state.ResolveFile(f))

@@ -19,7 +19,7 @@ func (p *planner) planNetworks(all []*clusterpb.NetworkSpec) error {
 	return each(fixedFirst(all, func(n *clusterpb.NetworkSpec) bool { return len(n.GetSubnets()) > 0 }), p.planNetwork)
 }
 
-// planNetwork creates a network, or checks that the existing one will do: networks do not change.
+// planNetwork creates a network, or checks that the existing one matches. Networks are immutable.
 func (p *planner) planNetwork(want *clusterpb.NetworkSpec) error {
 	k := networkKey(want)
 	if want.GetIngress() {
@@ -51,7 +51,7 @@ func (p *planner) planNetwork(want *clusterpb.NetworkSpec) error {
 	return nil
 }
 
-// networkMeaning is what matters of a spec to tasks, with its defaults spelled out.
+// networkMeaning returns the fields of a spec that affect tasks, with defaults filled in.
 func networkMeaning(n *clusterpb.NetworkSpec) *clusterpb.NetworkSpec {
 	n = proto.CloneOf(n)
 	n.Labels, n.Ipv4, n.Ipv6 = nil, new(spec.HasIPv4(n)), spec.HasIPv6(n)

@@ -15,13 +15,13 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// object is what the objects of all kinds have in common.
+// object is the interface common to all object kinds.
 type object interface {
 	GetId() string
 	GetVersion() uint64
 }
 
-// key is what an object is known by before it has an id.
+// key identifies an object before it has an ID.
 type key struct {
 	kind clusterpb.ObjectRef_Kind
 	name string
@@ -48,7 +48,7 @@ func (k key) ref(o object) *clusterpb.ObjectRef {
 	return &clusterpb.ObjectRef{Kind: k.kind, Name: k.name, Id: o.GetId()}
 }
 
-// wrap makes an error of a rule for single objects say which object it is about.
+// wrap prefixes a validation error with the object that it refers to.
 func (k key) wrap(err error) error {
 	printable := k.name != "" && text.Quote(k.name) == `"`+k.name+`"` // otherwise the error is about the name
 	if err == nil || !printable || strings.HasPrefix(err.Error(), k.String()) {
@@ -57,7 +57,7 @@ func (k key) wrap(err error) error {
 	return fmt.Errorf("%s: %w", k, err)
 }
 
-// checkOwner refuses to declare an existing object that is not the stack's.
+// checkOwner rejects the declaration of an existing object that the stack does not own.
 func checkOwner(k key, owner, declarer string) error {
 	if owner == declarer {
 		return nil
@@ -72,7 +72,8 @@ func checkOwner(k key, owner, declarer string) error {
 	return fmt.Errorf("%s exists already and belongs to %s: %s: %w", k, whose, remedy, errdefs.ErrAlreadyExists)
 }
 
-// checkVersions refuses, as a conflict, a request that is based on objects which have changed.
+// checkVersions returns a conflict error if the request is based on objects that have since
+// changed.
 func checkVersions(st *state.State, basedOn []*controlpb.ObjectVersion) error {
 	for _, seen := range basedOn {
 		var live object

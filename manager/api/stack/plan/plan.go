@@ -1,5 +1,5 @@
-// Package plan decides what a write to a stack changes. It reads one state and returns
-// one change; its only I/O is to ask what images stand for. See ../DESIGN.md.
+// Package plan computes the changes of a write to a stack. It reads one state and returns one
+// change. Its only I/O is resolving images. See ../DESIGN.md.
 package plan
 
 import (
@@ -24,24 +24,24 @@ import (
 // maxChange leaves room in a log entry for the request's id and origin.
 const maxChange = state.MaxCommand - 4<<10
 
-// Plan is a write that the state machine has accepted in a trial.
+// Plan is a write that the state machine has accepted in a dry run.
 type Plan struct {
 	// Change is nil when there is nothing to write.
 	Change *raftpb.Change
-	// Report tells what the change does, except to slots and rollouts.
+	// Report describes the effects of the change, except those on slots and rollouts.
 	Report *controlpb.StackPlan
 	// After is the state with the change.
 	After *state.State
 }
 
-// planner holds a plan while it is made.
+// planner holds a plan under construction.
 type planner struct {
 	request *controlpb.ApplyRequest
 	// restored is the revision that a rollback restores; nil in a deploy.
 	restored *clusterpb.StackRevision
 
 	before *state.State
-	// trial is before with what has been planned so far.
+	// trial is the state before plus the changes planned so far.
 	trial   *state.State
 	record  *clusterpb.Stack // nil if there is none
 	members Members
@@ -54,7 +54,7 @@ type planner struct {
 	warnings []string
 }
 
-// Apply plans to make a stack what the request declares.
+// Apply plans the changes that make a stack match the request's declaration.
 func Apply(ctx context.Context, st *state.State, images service.Images, r *controlpb.ApplyRequest) (*Plan, error) {
 	return newPlanner(st, r).run(ctx, images)
 }
@@ -86,7 +86,7 @@ func (p *planner) run(ctx context.Context, images service.Images) (*Plan, error)
 		func() error { return each(want.GetFiles(), p.planFile) },
 		func() error { return each(want.GetVolumes(), p.planVolume) },
 		func() (err error) { services, err = p.planServices(want.GetServices()); return err },
-		p.checkDrift, // before registries are asked
+		p.checkDrift, // before registries are queried
 		func() error { return p.resolveImages(ctx, images, services) },
 		func() error { return p.putServices(services) },
 	} {
@@ -98,7 +98,7 @@ func (p *planner) run(ctx context.Context, images service.Images) (*Plan, error)
 	return p.finish()
 }
 
-// finish adds the new revision, if there is anything new, and tries the whole change.
+// finish adds a new revision if anything changed, and dry-runs the complete change.
 func (p *planner) finish() (*Plan, error) {
 	report := &controlpb.StackPlan{Warnings: p.warnings, Revision: p.next.GetNumber()}
 	for _, k := range slices.SortedFunc(maps.Keys(p.objects), key.compare) {
@@ -128,7 +128,7 @@ func (p *planner) finish() (*Plan, error) {
 	return &Plan{Change: change, Report: report, After: after}, nil
 }
 
-// try returns the state that a change would lead to, or the state machine's refusal.
+// try returns the state that would result from a change, or the state machine's error.
 func try(st *state.State, change *raftpb.Change) (*state.State, error) {
 	after, outcome := st.Apply(st.Index+1, &raftpb.Command{ProposedAt: timestamppb.New(st.Time), Changes: []*raftpb.Change{change}})
 	return after, outcome.Err

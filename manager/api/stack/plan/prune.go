@@ -18,8 +18,8 @@ import (
 // A member that is no longer declared is either retired, or stays as an orphan. An orphan
 // is part of the next revision, so that a rollback to that revision does not prune it.
 
-// prune retires an undeclared member if that is asked for and it has no user, and reports
-// whether it stays.
+// prune retires an undeclared member if pruning is requested and the member is unused. It reports
+// whether the member stays.
 func (p *planner) prune(k key, live object, asked bool, user string) (stays bool) {
 	if k.kind != stack.Service && p.isExternal(k, live) {
 		p.list(k, live, stack.Keep)
@@ -36,8 +36,8 @@ func (p *planner) prune(k key, live object, asked bool, user string) (stays bool
 	return true
 }
 
-// isExternal reports whether a declared service names an undeclared network or file. An
-// exported stack has its secrets that way.
+// isExternal reports whether a declared service references an undeclared network, secret or config.
+// An exported stack references its secrets this way.
 func (p *planner) isExternal(k key, live object) bool {
 	users := p.trial.ServicesWith(live.GetId())
 	if k.kind == stack.Network {
@@ -60,8 +60,8 @@ func (p *planner) pruneServices() {
 	}
 }
 
-// warnOfSecondWriter reports a service that was probably renamed without a prune: it keeps
-// running, and a service that this deploy writes uses the same storage.
+// warnOfSecondWriter warns about a service that was probably renamed without a prune: it keeps
+// running, and a service written by this deploy uses the same storage.
 func (p *planner) warnOfSecondWriter(orphan *clusterpb.ServiceSpec) {
 	for _, storage := range spec.SingleWriterStorage(orphan) {
 		for _, put := range p.change.GetServices() {
@@ -73,10 +73,10 @@ func (p *planner) warnOfSecondWriter(orphan *clusterpb.ServiceSpec) {
 	}
 }
 
-// pruneResources needs the trial state with the services as they are going to be.
+// pruneResources requires that the trial state already contains the planned services.
 func (p *planner) pruneResources() {
-	// What was retired before stays so unless it is declared again. A deploy ends a removal,
-	// and takes back that of volumes.
+	// Retired objects stay retired unless they are declared again. A deploy ends a stack removal and
+	// cancels the removal of its volumes.
 	for _, ref := range p.record.GetRetired() {
 		if ref.GetKind() == stack.Service || ref.GetKind() != stack.Volume && p.objects[key{ref.GetKind(), ref.GetName()}] == nil {
 			p.change.Retired = append(p.change.Retired, ref)
@@ -95,8 +95,8 @@ func (p *planner) pruneResources() {
 	p.pruneVolumes()
 }
 
-// pruneVolumes never removes a volume. One that has become external leaves the stack, so that
-// no later removal of the stack deletes it.
+// pruneVolumes never removes a volume. A volume that has become external leaves the stack, so that
+// a later stack removal does not delete it.
 func (p *planner) pruneVolumes() {
 	external := p.externalVolumes()
 	for _, v := range p.members.volumes {
@@ -139,8 +139,9 @@ func (p *planner) externalVolumes() map[string]bool {
 	return external
 }
 
-// pruneFile is careful with a file that the stack has never declared or used, such as one made
-// for a coming rotation: no revision could bring it back, so only a deploy with prune removes it.
+// pruneFile protects a secret or config that the stack has never declared or used, such as one
+// created for an upcoming rotation. No revision could restore it, so only a deploy with prune
+// removes it.
 func (p *planner) pruneFile(f *clusterpb.File) {
 	known, user := revisionIn(p.base, f.GetSpec()).GetFileId() == f.GetId(), fileUser(p.trial, f, nil)
 	asked := p.request.GetPrune() && (known || p.restored == nil) || p.request.GetPruneFiles() && known
@@ -149,7 +150,7 @@ func (p *planner) pruneFile(f *clusterpb.File) {
 	}
 }
 
-// firstUser names the first of the services; empty if there is none.
+// firstUser returns the display name of the first service, or "" if there is none.
 func firstUser(services iter.Seq[*clusterpb.Service]) string {
 	for svc := range services {
 		return serviceKey(svc.GetSpec()).String()
@@ -157,8 +158,8 @@ func firstUser(services iter.Seq[*clusterpb.Service]) string {
 	return ""
 }
 
-// fileUser names what uses the file: a service, a volume that is not retired, or the backup
-// schedule. It is empty if nothing does.
+// fileUser returns the display name of a user of f: a service, a volume that is not retired, or the
+// backup schedule. It returns "" if f is unused.
 func fileUser(st *state.State, f *clusterpb.File, retired []*clusterpb.ObjectRef) string {
 	if state.IsBackupSecret(st.Cluster(), f) {
 		return "the backup schedule"

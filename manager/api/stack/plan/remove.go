@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Remove returns the change that removes a stack, with its volumes if that is asked for. What
-// something outside the stack uses stays, with a warning.
+// Remove returns the change that removes a stack, including its volumes if requested. Objects that
+// are in use outside the stack stay, with a warning.
 func Remove(st *state.State, name string, volumes bool) (change *raftpb.ChangeStack, warnings []string, err error) {
 	record, _ := state.Stack(st, name)
 	members := MembersOf(st, name)
@@ -56,7 +56,7 @@ func Remove(st *state.State, name string, volumes bool) (change *raftpb.ChangeSt
 	return change, warnings, nil
 }
 
-// dataWarnings names the volumes with data that a removal deletes or leaves behind, with their
+// dataWarnings lists the volumes with data that a removal deletes or leaves behind, with their
 // services and nodes.
 func dataWarnings(st *state.State, volumes []*clusterpb.Volume, change *raftpb.ChangeStack) (warnings []string) {
 	users := st.VolumeUsers()
@@ -85,15 +85,16 @@ func dataWarnings(st *state.State, volumes []*clusterpb.Volume, change *raftpb.C
 // maxNamedNodes limits how many nodes a warning names.
 const maxNamedNodes = 5
 
-// disown takes the stack's label off a volume. Only the services say that it is external, so
-// once they are gone another removal would take it for the stack's own.
+// disown removes the stack's label from a volume. Only the service specs mark the volume as
+// external, so once they are deleted another removal would treat it as the stack's own.
 func disown(v *clusterpb.Volume) *raftpb.UpdateVolume {
 	labels := maps.Clone(v.GetSpec().GetLabels())
 	delete(labels, stack.Label)
 	return &raftpb.UpdateVolume{Name: v.GetId(), Version: v.GetVersion(), Labels: labels, Availability: v.GetPolicy().GetAvailability()}
 }
 
-// firstExisting names the first of the services that has not been removed; empty if there is none.
+// firstExisting returns the display name of the first service that still exists, or "" if there is
+// none.
 func firstExisting(st *state.State, names []string) string {
 	for _, name := range names {
 		if svc, ok := st.ServiceByName(name); ok {

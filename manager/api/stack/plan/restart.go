@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Restarted returns the services of a stack that have the names; without names, all but its
-// jobs, which would do their work again.
+// Restarted returns the named services of a stack. Without names it returns all services except
+// jobs, which would run again.
 func Restarted(st *state.State, name string, names []string) []*clusterpb.Service {
 	return slices.DeleteFunc(state.StackServices(st, name), func(svc *clusterpb.Service) bool {
 		if len(names) == 0 {
@@ -27,8 +27,8 @@ func Restarted(st *state.State, name string, names []string) []*clusterpb.Servic
 	})
 }
 
-// Restart returns the change that replaces the tasks of the services that [Restarted] selects.
-// It makes no revision, since nothing that is declared changes.
+// Restart returns the change that replaces the tasks of the services that [Restarted] selects. It
+// creates no revision, because the declaration does not change.
 func Restart(st *state.State, record *clusterpb.Stack, names []string) (*raftpb.Change, error) {
 	services := Restarted(st, record.GetId(), names)
 	for _, name := range names {

@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Rollback plans to apply an earlier revision of a stack again, and to prune what came later.
-// No registry is asked: images are what they were resolved to then.
+// Rollback plans to reapply an earlier revision of a stack and to prune the objects added since. It
+// queries no registry: images keep the digests recorded in that revision.
 func Rollback(ctx context.Context, st *state.State, name string, to *clusterpb.StackRevision, onDrift controlpb.OnDrift) (*Plan, error) {
 	set := proto.CloneOf(to.GetObjects())
 	for _, f := range set.GetFiles() {
@@ -27,7 +27,7 @@ func Rollback(ctx context.Context, st *state.State, name string, to *clusterpb.S
 		}
 		f.Content = was.GetContent()
 	}
-	for _, s := range set.GetServices() { // a login of today is likelier to work than one of then
+	for _, s := range set.GetServices() { // a current login is more likely to work than an old one
 		live, _ := st.ServiceByName(s.GetSpec().GetName())
 		then := s.GetSpec()
 		s.Spec = credential.Redact(then)

@@ -24,7 +24,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// nextService is what a declared service is to become.
+// nextService is the desired state of a declared service.
 type nextService struct {
 	*clusterpb.DeclaredService
 
@@ -32,7 +32,7 @@ type nextService struct {
 	images []*clusterpb.ResolvedImage
 }
 
-// planServices settles the spec and the autoscaling policy of each service.
+// planServices computes the spec and the autoscaling policy of each service.
 func (p *planner) planServices(all []*clusterpb.DeclaredService) (services []*nextService, err error) {
 	for _, want := range fixedFirst(all, asksForAddresses) {
 		s, err := p.planService(want)
@@ -79,8 +79,8 @@ func (p *planner) planService(want *clusterpb.DeclaredService) (*nextService, er
 	return &nextService{DeclaredService: next, live: live}, nil
 }
 
-// reconcileService is reconcile without what is no drift: logins, the autoscaler's number of
-// replicas, and a policy that the stack has never declared.
+// reconcileService is like reconcile, but ignores differences that are not drift: logins, the
+// autoscaler's replica count, and a policy that the stack has never declared.
 func reconcileService(p *planner, o *controlpb.PlannedObject, svc *clusterpb.Service, declared *clusterpb.DeclaredService) *clusterpb.DeclaredService {
 	bare := func(s *clusterpb.DeclaredService) *clusterpb.DeclaredService {
 		return proto.CloneOf(credential.Redact(s))
@@ -103,8 +103,8 @@ func reconcileService(p *planner, o *controlpb.PlannedObject, svc *clusterpb.Ser
 	return next
 }
 
-// spellModesLike writes the modes of files in s as live does, where they mean the same.
-// Docker's clients spell out the default, and a compose file need not.
+// spellModesLike copies the representation of file modes from live to s where the modes are
+// equivalent. Docker's clients set the default explicitly, and a compose file need not.
 func spellModesLike(s, live *clusterpb.ServiceSpec) {
 	for _, ref := range pod.Main(s.GetTask()).GetFiles() {
 		for _, had := range pod.Main(live.GetTask()).GetFiles() {
@@ -115,15 +115,15 @@ func spellModesLike(s, live *clusterpb.ServiceSpec) {
 	}
 }
 
-// serviceIn returns what a service would be if nobody had changed it by hand since the
-// revision: what was declared, except for the fields that the cluster rolled back.
+// serviceIn returns a service as it would be without manual changes since the revision: the
+// declaration, except for the fields that the cluster rolled back.
 func serviceIn(r *clusterpb.StackRevision, svc *clusterpb.Service) *clusterpb.DeclaredService {
 	declared := find(r.GetObjects().GetServices(), serviceKey, serviceKey(svc.GetSpec()))
 	if declared == nil {
 		return &clusterpb.DeclaredService{Spec: svc.GetSpec()}
 	}
 	fallback := r.GetRollouts()[svc.GetSpec().GetName()].GetFallback()
-	failed := declared.GetSpec() // unless the history has it, with the changes by hand that were kept
+	failed := declared.GetSpec() // unless the history has it, including kept manual changes
 	for _, record := range append(slices.Clip(svc.GetHistory()), rollout.Present(svc)) {
 		switch record.GetNumber() {
 		case fallback - 1:
@@ -135,8 +135,8 @@ func serviceIn(r *clusterpb.StackRevision, svc *clusterpb.Service) *clusterpb.De
 	return declared
 }
 
-// putServices writes the services that differ, prunes the others, and reports what the
-// state machine makes of that.
+// putServices writes the changed services, prunes the undeclared ones, and reports the result of a
+// dry run on the state machine.
 func (p *planner) putServices(services []*nextService) (err error) {
 	for _, s := range services {
 		p.putService(s)
@@ -161,7 +161,7 @@ func (p *planner) putServices(services []*nextService) (err error) {
 }
 
 func (p *planner) putService(s *nextService) {
-	var files []*clusterpb.ResolvedFile // new revisions of the stack's own
+	var files []*clusterpb.ResolvedFile // new revisions of the stack's own files
 	for _, had := range s.live.GetFiles() {
 		if f, _ := p.trial.File(had.GetFileId()); p.objects[fileKey(f.GetSpec())] != nil && had.GetRevision() != file.Present(f).GetNumber() {
 			files = append(files, state.ResolveFile(f))
@@ -183,8 +183,8 @@ func (p *planner) putService(s *nextService) {
 	}
 }
 
-// reportService lists a service that the trial has created or changed, which may be a user
-// of one of the stack's files and no member. It is checked again among all that is new.
+// reportService lists a service that the dry run created or changed. It may be a non-member that
+// uses one of the stack's secrets or configs. The service is validated again against the new state.
 func (p *planner) reportService(old, svc *clusterpb.Service) error {
 	k := serviceKey(svc.GetSpec())
 	o := p.objects[k]
@@ -205,8 +205,8 @@ func (p *planner) reportService(old, svc *clusterpb.Service) error {
 	return service.Settle(p.trial, svc, proto.CloneOf(svc.GetSpec()))
 }
 
-// serviceChanges returns the fields that change, and the images and files whose names stay
-// while their contents change.
+// serviceChanges returns the changed fields, and the images, secrets and configs whose content
+// changes under the same name.
 func serviceChanges(old, svc *clusterpb.Service) []*controlpb.FieldChange {
 	changes := fields.Diff(declareService(old), declareService(svc))
 	for _, is := range svc.GetImages() {

@@ -17,8 +17,8 @@ import (
 // maxObjects is how many objects a request may declare.
 const maxObjects = 1000
 
-// normalize returns a sorted copy of a set in which each object has the owner's label. It
-// refuses what is wrong whatever the state of the cluster is.
+// normalize returns a sorted copy of a set in which each object has the owner's label. It runs the
+// validation that does not depend on the cluster state.
 func normalize(owner string, set *clusterpb.ObjectSet) (*clusterpb.ObjectSet, error) {
 	if err := stack.ValidateName(owner); err != nil {
 		return nil, err
@@ -89,8 +89,8 @@ func find[S any, D interface{ GetSpec() S }](all []D, keyOf func(S) key, k key) 
 	return found
 }
 
-// fixedFirst returns the list with those in front that ask for certain addresses, which
-// might otherwise be chosen for one of the others.
+// fixedFirst moves the items that request specific addresses to the front, so that those addresses
+// are not allocated to other items first.
 func fixedFirst[T any](all []T, isFixed func(T) bool) []T {
 	var fixed, others []T
 	for _, v := range all {

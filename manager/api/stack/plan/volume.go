@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// planVolume creates a volume or changes its labels and availability. Anything else would
-// take a new volume, and lose the data.
+// planVolume creates a volume or changes its labels and availability. Any other change would
+// require a new volume and lose the data.
 func (p *planner) planVolume(want *clusterpb.DeclaredVolume) error {
 	k := volumeKey(want.GetSpec())
 	p.next.Objects.Volumes = append(p.next.Objects.Volumes, want)
@@ -50,8 +50,8 @@ func (p *planner) planVolume(want *clusterpb.DeclaredVolume) error {
 	return nil
 }
 
-// variablePart is what can change of volume v. An availability that is not declared is left
-// to the operator.
+// variablePart returns the mutable fields of volume v. An undeclared availability is left to the
+// operator.
 func variablePart(d *clusterpb.DeclaredVolume, v *clusterpb.Volume) *clusterpb.DeclaredVolume {
 	return &clusterpb.DeclaredVolume{
 		Spec:   &clusterpb.VolumeSpec{Labels: d.GetSpec().GetLabels()},
@@ -59,7 +59,7 @@ func variablePart(d *clusterpb.DeclaredVolume, v *clusterpb.Volume) *clusterpb.D
 	}
 }
 
-// fixedPart is what cannot.
+// fixedPart returns the immutable fields of a volume.
 func fixedPart(d *clusterpb.DeclaredVolume) *clusterpb.DeclaredVolume {
 	d = proto.CloneOf(d)
 	d.Spec.Labels = nil

@@ -14,9 +14,9 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// Object is what a scope is matched against.
+// Object is the target that a scope is matched against.
 type Object struct {
-	// Kind is what people call it, such as "secret".
+	// Kind is the user-facing kind, such as "secret".
 	Kind   string
 	Name   string
 	Labels map[string]string
@@ -31,14 +31,15 @@ type Spec interface {
 	GetLabels() map[string]string
 }
 
-// ObjectOf returns the object that has a spec.
+// ObjectOf returns the Object for a spec.
 func ObjectOf(kind string, s Spec) Object {
 	return Object{Kind: kind, Name: s.GetName(), Labels: s.GetLabels()}
 }
 
 const stackKind = "stack"
 
-// Stack returns a stack as a whole. Only a scope that covers whatever can be in it covers it.
+// Stack returns the Object for an entire stack. A scope covers it only if it covers every object
+// that the stack could contain.
 func Stack(name string) Object {
 	return Object{Kind: stackKind, Name: name, Labels: map[string]string{stack.Label: name}}
 }
@@ -54,7 +55,7 @@ func Allows(u *clusterpb.User, p Permission, o Object) bool {
 // AllowsAll reports whether the user has a permission for every object.
 func AllowsAll(u *clusterpb.User, p Permission) bool { return allows(u, p, unscoped) }
 
-// Check refuses, as PermissionDenied, a user who has a permission for no object at all.
+// Check returns PermissionDenied if the user does not have the permission for any object.
 func Check(u *clusterpb.User, p Permission) error {
 	if allows(u, p, always) {
 		return nil
@@ -67,7 +68,8 @@ func Check(u *clusterpb.User, p Permission) error {
 	return deny(u, fmt.Sprintf(`"%s %s" needs the role %s`, p.Verb(), strings.Join(p.Kinds(), " or "), needed))
 }
 
-// CheckObject is [Allows] with a PermissionDenied that says what is missing.
+// CheckObject is like [Allows] but returns a PermissionDenied error that names the missing
+// requirement.
 func CheckObject(u *clusterpb.User, p Permission, o Object) error {
 	if Allows(u, p, o) {
 		return nil
@@ -78,7 +80,8 @@ func CheckObject(u *clusterpb.User, p Permission, o Object) error {
 	return deny(u, fmt.Sprintf("%s %s needs the role %s with a scope that covers it", o.Kind, text.Quote(o.Name), RoleName(p.Role())))
 }
 
-// CheckAdmin refuses all but admins something, such as "a bind mount", unless that is empty.
+// CheckAdmin rejects a setting, such as "a bind mount", unless the user is an admin. It returns nil
+// if what is empty.
 func CheckAdmin(u *clusterpb.User, what string) error {
 	if what == "" || IsAdmin(u) {
 		return nil
@@ -103,7 +106,7 @@ func allows(u *clusterpb.User, p Permission, inScope func(*clusterpb.Grant) bool
 	}
 }
 
-// holds reports whether one and the same grant has the role and the scope.
+// holds reports whether a single grant has both the role and the scope.
 func holds(u *clusterpb.User, role clusterpb.Role, inScope func(*clusterpb.Grant) bool) bool {
 	return slices.ContainsFunc(u.GetGrants(), func(g *clusterpb.Grant) bool {
 		return role <= g.GetRole() && g.GetRole() <= Admin && inScope(g)
@@ -130,6 +133,6 @@ func covers(g *clusterpb.Grant, o Object) bool {
 }
 
 func matches(pattern, name string) bool {
-	ok, _ := path.Match(pattern, name) // ValidateGrant admits no special character but *
+	ok, _ := path.Match(pattern, name) // ValidateGrant allows no special character but *
 	return ok && name != ""
 }

@@ -13,8 +13,9 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// TestEveryFieldWasJudged: privilege.go lists what is refused, so a new field of a spec is open
-// to every deployer. Before you accept one with -update, ask whether it reaches beyond a container.
+// TestEveryFieldWasJudged catches new spec fields. privilege.go is a deny list, so every deployer
+// may set a new field. Before you accept one with -update, check whether it gives access outside
+// the container.
 func TestEveryFieldWasJudged(t *testing.T) {
 	var lines []string
 	seen := make(map[protoreflect.FullName]bool)

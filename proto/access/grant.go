@@ -21,13 +21,13 @@ const (
 	noRole = clusterpb.Role_ROLE_UNSPECIFIED
 )
 
-// maxGrant bounds a grant as [FormatGrant] writes it, in bytes.
+// maxGrant limits the length of a grant as [FormatGrant] formats it, in bytes.
 const maxGrant = 512
 
 // Roles returns the roles, lowest first.
 func Roles() []clusterpb.Role { return []clusterpb.Role{Viewer, Deployer, Operator, Admin} }
 
-// RoleName returns what people call a role.
+// RoleName returns the user-facing name of a role.
 func RoleName(r clusterpb.Role) string {
 	return strings.ToLower(strings.TrimPrefix(r.String(), "ROLE_"))
 }
@@ -54,7 +54,7 @@ func ParseGrant(s string) (*clusterpb.Grant, error) {
 	for _, part := range parts[1:] {
 		field, value, _ := strings.Cut(part, "=")
 		key, labelValue, _ := strings.Cut(value, "=")
-		switch { // an empty value, as of an unset shell variable, must not widen the scope
+		switch { // an empty value, such as an unset shell variable, must not widen the scope
 		case field == "stack" && value != "" && g.GetStack() == "":
 			g.Stack = value
 		case field == "name" && value != "" && g.GetNamePattern() == "":
@@ -83,7 +83,7 @@ func FormatGrant(g *clusterpb.Grant) string {
 	return strings.Join(parts, ",")
 }
 
-// FormatGrants returns a user's grants, separated by spaces, of which they contain none.
+// FormatGrants returns a user's grants, separated by spaces. A grant never contains a space.
 func FormatGrants(u *clusterpb.User) string {
 	var all []string
 	for _, g := range u.GetGrants() {
@@ -97,7 +97,7 @@ func HasGrant(grants []*clusterpb.Grant, g *clusterpb.Grant) bool {
 	return slices.ContainsFunc(grants, func(other *clusterpb.Grant) bool { return proto.Equal(other, g) })
 }
 
-// ValidateGrant refuses, as InvalidArgument, a grant that cannot be stored.
+// ValidateGrant returns InvalidArgument for a grant that cannot be stored.
 func ValidateGrant(g *clusterpb.Grant) error {
 	if _, err := ParseRole(RoleName(g.GetRole())); err != nil {
 		return err

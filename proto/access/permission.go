@@ -1,6 +1,6 @@
-// Package access decides what a user may do: which role has which permission, which
-// objects a scope covers, and which settings reach beyond a container. It is pure, and
-// whatever it does not list is denied.
+// Package access implements authorization: the permissions of each role, the objects that a scope
+// covers, and the settings that reach beyond a container. It is pure, and it denies anything that
+// it does not list.
 package access
 
 import (
@@ -19,7 +19,7 @@ import (
 // users may call names one in its proto file.
 type Permission string
 
-// Permissions that are asked for by code, beside those that methods name.
+// Permissions that code checks explicitly, in addition to those that methods declare.
 const (
 	ReadService   Permission = "read service"
 	UpdateService Permission = "update service"
@@ -42,13 +42,13 @@ const (
 	ManageUser    Permission = "manage user"
 )
 
-// reach is how scopes bear on a permission.
+// reach describes how scopes apply to a permission.
 type reach int
 
 const (
-	// perObject permissions hold for the objects in the scope of the grant.
+	// perObject permissions apply to the objects in the scope of the grant.
 	perObject reach = iota + 1
-	// anyScope permissions hold whatever the scope is.
+	// anyScope permissions apply regardless of scope.
 	anyScope
 	// clusterWide permissions need a grant without a scope.
 	clusterWide
@@ -74,11 +74,11 @@ var policy = []struct { //nolint:gochecknoglobals // a constant
 	{Deployer, clusterWide, []Permission{"trace network"}},
 	{Operator, perObject, []Permission{"move volume"}},
 	{Operator, clusterWide, []Permission{UpdateNode, "operate cluster", "prune system"}},
-	// Who can load or tag an image decides what a privileged service runs.
+	// Loading or tagging an image controls the code that a privileged service runs.
 	{Admin, clusterWide, []Permission{"manage cluster", "remove node", "manage image", ManageUser, "read audit"}},
 }
 
-// rule returns the line of the policy; reach is 0 for a permission that does not exist.
+// rule returns the permission's policy entry. reach is 0 for an unknown permission.
 func (p Permission) rule() (clusterpb.Role, reach) {
 	for _, line := range policy {
 		if slices.Contains(line.permissions, p) {
@@ -94,7 +94,7 @@ func (p Permission) Role() clusterpb.Role {
 	return role
 }
 
-// PerObject reports whether the permission holds only for the objects in a scope.
+// PerObject reports whether the permission applies only to the objects in a scope.
 func (p Permission) PerObject() bool {
 	_, r := p.rule()
 	return r == perObject
@@ -106,7 +106,8 @@ func (p Permission) Verb() string {
 	return verb
 }
 
-// Kinds returns what people call the objects of the permission: a file is a secret or a config.
+// Kinds returns the user-facing object kinds of the permission. "file" expands to secret and
+// config.
 func (p Permission) Kinds() []string {
 	if _, kind, _ := strings.Cut(string(p), " "); kind != "file" {
 		return []string{kind}
@@ -114,7 +115,7 @@ func (p Permission) Kinds() []string {
 	return []string{"secret", "config"}
 }
 
-// Verbs returns what a role without a scope may do, by kind of object.
+// Verbs returns the verbs allowed to an unscoped role, by object kind.
 func Verbs(role clusterpb.Role) map[string][]string {
 	verbs := make(map[string][]string)
 	for _, line := range policy {
@@ -129,7 +130,8 @@ func Verbs(role clusterpb.Role) map[string][]string {
 	return verbs
 }
 
-// ParsePermission returns the permission that people mean. The error is an InvalidArgument.
+// ParsePermission returns the permission for a user-facing verb and kind. The error is an
+// InvalidArgument.
 func ParsePermission(verb, kind string) (Permission, error) {
 	for _, line := range policy {
 		for _, p := range line.permissions {

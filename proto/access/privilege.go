@@ -20,8 +20,8 @@ import (
 // The functions here name a setting that only admins may use, for [CheckAdmin], or return
 // "". They follow the baseline of Kubernetes' Pod Security Standards.
 
-// TaskPrivilege names a setting that gives the code of a task power over its node. The
-// volumes and networks that the task refers to may give it more.
+// TaskPrivilege names a setting that gives a task privileges on its node. The task's volumes and
+// networks may grant additional privileges.
 func TaskPrivilege(t *clusterpb.TaskSpec) string {
 	if shared := spec.HostNamespaces(t); len(shared) > 0 {
 		return "the node's " + shared[0] + " namespace"
@@ -56,8 +56,8 @@ func containerPrivilege(c *clusterpb.ContainerSpec) string {
 	return ""
 }
 
-// raisesPriority reports whether a limit does the work of CAP_SYS_NICE (man 7 sched), with
-// which a task can keep the node's daemon off the processor.
+// raisesPriority reports whether a ulimit has the effect of CAP_SYS_NICE (man 7 sched), which lets
+// a task starve the node's daemon of CPU.
 func raisesPriority(l *clusterpb.Ulimit) bool {
 	return (l.GetName() == "rtprio" || l.GetName() == "nice") && l.GetHard() != 0
 }
@@ -69,10 +69,10 @@ func limitsPrivilege(r *clusterpb.Resources) string {
 	return ""
 }
 
-// VolumePrivilege names what gives those who mount a volume a part of the node.
+// VolumePrivilege names a setting that exposes part of the node to tasks that mount the volume.
 func VolumePrivilege(v *clusterpb.VolumeSpec) string {
 	for _, value := range v.GetOptions() {
-		if strings.Contains(value, ".Service.Labels") { // who sets the labels writes the options
+		if strings.Contains(value, ".Service.Labels") { // setting the labels would control the options
 			return "volume options that are made of labels"
 		}
 	}
@@ -83,7 +83,7 @@ func VolumePrivilege(v *clusterpb.VolumeSpec) string {
 	return "a volume on a directory or device of the node"
 }
 
-// VolumeSetting names what only admins may create a volume with.
+// VolumeSetting names a setting that only admins may use when creating a volume.
 func VolumeSetting(v *clusterpb.VolumeSpec) string {
 	for key := range v.GetOptions() {
 		if key != volume.SizeOption {
@@ -93,7 +93,7 @@ func VolumeSetting(v *clusterpb.VolumeSpec) string {
 	return ""
 }
 
-// NetworkPrivilege names what lets the tasks in a network reach into their node.
+// NetworkPrivilege names a setting that gives a network's tasks access to their node.
 func NetworkPrivilege(n *clusterpb.NetworkSpec) string {
 	if network.HasHostAccess(n.GetOptions()) {
 		return "host access"
@@ -101,15 +101,15 @@ func NetworkPrivilege(n *clusterpb.NetworkSpec) string {
 	return ""
 }
 
-// NetworkSetting names what only admins may create a network with.
+// NetworkSetting names a setting that only admins may use when creating a network.
 func NetworkSetting(n *clusterpb.NetworkSpec) string {
-	if len(n.GetSubnets()) > 0 { // it could draw traffic that is meant for other machines
+	if len(n.GetSubnets()) > 0 { // it could capture traffic meant for other hosts
 		return "a chosen subnet"
 	}
 	return NetworkPrivilege(n)
 }
 
-// NodeSetting names a change of a node that gives the node more of the cluster.
+// NodeSetting names a node update that gives the node more privileges in the cluster.
 func NodeSetting(old, next *clusterpb.Node) string {
 	own := func(n *clusterpb.Node) map[string]string {
 		labels := maps.Clone(n.GetSpec().GetLabels())
@@ -125,8 +125,8 @@ func NodeSetting(old, next *clusterpb.Node) string {
 	return ""
 }
 
-// ServiceSetting names what next has and old, which may be nil, has not, and only admins
-// may introduce. These settings give a service's code no power, so others may keep them.
+// ServiceSetting names a setting that next adds to old and that only admins may introduce. old may
+// be nil. These settings give a service's code no privileges, so other users may keep them.
 func ServiceSetting(old, next *clusterpb.Service) string {
 	for _, p := range next.GetSpec().GetPorts() {
 		kept := slices.ContainsFunc(old.GetSpec().GetPorts(), func(was *clusterpb.Port) bool { return proto.Equal(was, p) })
@@ -146,14 +146,14 @@ func ServiceSetting(old, next *clusterpb.Service) string {
 	return ""
 }
 
-// isSystemPort reports whether publishing a port could take the place of a daemon of the
-// nodes, such as sshd. 2375 to 2378 are where people expect Docker's API and the dashboard,
-// which "muster dashboard" serves on loopback without the cluster knowing of it.
+// isSystemPort reports whether publishing a port could shadow a host daemon such as sshd. Users
+// expect Docker's API and the dashboard on 2375 to 2378. "muster dashboard" serves on loopback,
+// which the cluster does not track.
 func isSystemPort(n uint32) bool {
 	return 0 < n && n < 1024 && n != 80 && n != 443 || 2375 <= n && n <= 2378
 }
 
-// shipsLogs reports whether a driver has the node open sockets or files that its options name.
+// shipsLogs reports whether a log driver makes the node open sockets or files named in its options.
 func shipsLogs(d *clusterpb.LogDriver) bool {
 	return !slices.Contains([]string{logdriver.Local, logdriver.JSONFile, logdriver.None}, logdriver.Name(d))
 }

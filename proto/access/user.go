@@ -16,18 +16,18 @@ import (
 )
 
 const (
-	// DefaultTTL is how long a credential is valid unless its maker says otherwise.
+	// DefaultTTL is the default lifetime of a credential.
 	DefaultTTL = 30 * 24 * time.Hour
 	maxTTL     = 3650 * 24 * time.Hour
 
-	// ProviderPrefix begins the names of an identity provider's users, and no others.
+	// ProviderPrefix is the name prefix reserved for users from an identity provider.
 	ProviderPrefix = "oidc:"
 
 	maxName, maxDescription   = 100, 200 // bytes
-	maxGrants, maxCredentials = 64, 100  // of one user
+	maxGrants, maxCredentials = 64, 100  // per user
 )
 
-// ValidateUser refuses, as InvalidArgument, a user whose name or grants cannot be stored.
+// ValidateUser returns InvalidArgument for a user whose name or grants cannot be stored.
 func ValidateUser(u *clusterpb.User) error {
 	switch name := u.GetName(); {
 	case len(name) > maxName || !isWord(name, "_.@:+-") || !isWord(name[:1], ""):
@@ -36,7 +36,7 @@ func ValidateUser(u *clusterpb.User) error {
 		return invalid("user name %s is reserved: events use it for callers that are no users", text.Quote(name))
 	case strings.HasPrefix(name, ProviderPrefix) != (u.GetIdentity() != nil):
 		return invalid("user name %s: %s is reserved for those who log in through an identity provider", text.Quote(name), text.Quote(ProviderPrefix))
-	case len(u.GetGrants()) > maxGrants && u.GetIdentity() == nil: // the settings of the provider bound those of its users
+	case len(u.GetGrants()) > maxGrants && u.GetIdentity() == nil: // the provider's settings limit the grants of its users
 		return invalid("user %s would have %d roles: at most %d are allowed", name, len(u.GetGrants()), maxGrants)
 	}
 	for _, g := range u.GetGrants() {
@@ -47,8 +47,8 @@ func ValidateUser(u *clusterpb.User) error {
 	return nil
 }
 
-// WithCredential returns a copy of u that has c, valid from now for ttl, and none of the
-// credentials that have expired.
+// WithCredential returns a copy of u with c added, valid from now for ttl, and with expired
+// credentials removed.
 func WithCredential(u *clusterpb.User, c *clusterpb.Credential, ttl time.Duration, now time.Time) (*clusterpb.User, error) {
 	switch {
 	case !userkey.IsID(c.GetId()):
@@ -86,18 +86,18 @@ func CredentialKind(c *clusterpb.Credential) string {
 	return strings.ToLower(strings.TrimPrefix(c.GetKind().String(), "KIND_"))
 }
 
-// DescribeCredential returns a credential's kind, short id and end, for people.
+// DescribeCredential returns a credential's kind, short ID and expiry for display.
 func DescribeCredential(c *clusterpb.Credential) string {
 	return fmt.Sprintf("%s %.12s, valid until %s", CredentialKind(c), c.GetId(), c.GetExpiresAt().AsTime().Format(time.RFC3339))
 }
 
-// Expired reports whether a credential's time is over.
+// Expired reports whether a credential has expired at now.
 func Expired(c *clusterpb.Credential, now time.Time) bool {
 	return !now.Before(c.GetExpiresAt().AsTime())
 }
 
-// CheckCredential refuses, as Unauthenticated, a credential that is not valid at now. u is
-// its owner, or nil if it has none.
+// CheckCredential returns Unauthenticated for a credential that is not valid at now. u is its
+// owner, or nil if it has none.
 func CheckCredential(u *clusterpb.User, id string, now time.Time) error {
 	var why string
 	switch c := Credential(u, id); {

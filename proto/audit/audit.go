@@ -1,6 +1,5 @@
-// Package audit holds the rules about records of the audit log: who is named in one, what
-// of a request or a change it may show, how large it gets, and which records a filter
-// selects. See cli/daemon/auditlog/DESIGN.md.
+// Package audit defines the rules for audit log records: caller attribution, which parts of a
+// request or change they may show, size limits, and filtering. See cli/daemon/auditlog/DESIGN.md.
 package audit
 
 import (
@@ -22,22 +21,22 @@ import (
 const (
 	// OK is a call that succeeded, or a change that was committed.
 	OK = "ok"
-	// Started is a stream that is under way. Another record follows at its end.
+	// Started is a stream in progress. Another record follows when it ends.
 	Started = "started"
-	// Denied is a call that its caller may not make.
+	// Denied is a call that the caller is not permitted to make.
 	Denied = "denied"
 	// Failed is a call that ended with another error.
 	Failed = "failed"
-	// Unknown is a call that was cut off, and may have had its effect.
+	// Unknown is a call that was interrupted and may have taken effect.
 	Unknown = "unknown"
-	// Gap stands for records that were not written.
+	// Gap is a placeholder for records that were not written.
 	Gap = "gap"
 )
 
 // Results lists all results.
 func Results() []string { return []string{OK, Started, Denied, Failed, Unknown, Gap} }
 
-// ResultOf returns the result of a call that ended with err, which is of errdefs' kinds or nil.
+// ResultOf returns the result of a call that returned err, which is an errdefs error or nil.
 func ResultOf(err error) string {
 	switch {
 	case err == nil:
@@ -50,20 +49,20 @@ func ResultOf(err error) string {
 	return Failed
 }
 
-// Compare orders records by time. Of two at one time, a record comes before its copy.
+// Compare orders records by time. At equal times, a record comes before its copy.
 func Compare(a, b *auditpb.Record) int {
 	return cmp.Or(a.GetTime().AsTime().Compare(b.GetTime().AsTime()), cmp.Compare(a.GetIndex(), b.GetIndex()))
 }
 
-// Callers that are no users of the cluster.
+// Callers that are not cluster users.
 const (
-	// Anonymous has proven no identity.
+	// Anonymous is an unauthenticated caller.
 	Anonymous = "anonymous"
-	// Root has opened a socket of a node, and acts for nobody else.
+	// Root is a caller on a node's socket that does not act for another user.
 	Root = "root"
 )
 
-// Attribute says who makes the call that ctx serves. method may be gRPC's full name.
+// Attribute identifies the caller of the call that ctx serves. method may be gRPC's full name.
 func Attribute(ctx context.Context, method string) *callpb.Attribution {
 	p := call.From(ctx)
 	a := &callpb.Attribution{Method: path.Base(method), User: cmp.Or(p.User, Anonymous), Credential: p.CredentialID, Source: call.Host(p.Addr)}
@@ -91,22 +90,23 @@ func Proposer(ctx context.Context, c *clusterpb.Cluster) *callpb.Attribution {
 	return Attribute(ctx, method)
 }
 
-// Committed tells the node where the call in ctx came in that a command with its
-// [Proposer] is committed, so that the node adds no record of its own.
+// Committed notifies the node that received the call in ctx that a command with its [Proposer] is
+// committed, so that the node does not add its own record.
 func Committed(ctx context.Context, c *clusterpb.Cluster) {
 	if Proposer(ctx, c) != nil {
 		call.SetRecorded(ctx)
 	}
 }
 
-// The HTTP servers of the daemon. Each stands for the method in the record of a refusal.
+// The HTTP servers of the daemon. Each name is used as the method in the record of a denied
+// request.
 const (
 	DockerAPI = "DockerAPI"
 	Dashboard = "Dashboard"
 )
 
-// Refuser records that an HTTP server of the daemon, which server names, has denied a request
-// without making a call. why must not hold what the caller sent. It never blocks.
+// Refuser records that the daemon's HTTP server named server denied a request without making a
+// call. why must not contain caller input. A Refuser never blocks.
 type Refuser func(ctx context.Context, who call.Principal, server, why string)
 
 // Refuse calls f, which is nil where there is no audit log.

@@ -100,7 +100,7 @@ func TestNoteCarriesARecord(t *testing.T) {
 	if got := FromNote(ToNote(r)); !proto.Equal(got, r) {
 		t.Errorf("got %v", got)
 	}
-	r.Id = "12-18a" // that of a committed change, which the copy would hide
+	r.Id = "12-18a" // the ID of a committed change, which the copy would hide
 	if got := FromNote(ToNote(r)); got != nil {
 		t.Errorf("got %v", got)
 	}
@@ -130,7 +130,7 @@ func TestFilter(t *testing.T) {
 	}
 }
 
-// Whoever can open the backups has the cluster's keys.
+// Anyone who can decrypt the backups has the cluster's keys.
 func TestBackupScheduleShowsWhereAndForWhom(t *testing.T) {
 	spec := parse(t, new(clusterpb.BackupSpec), `destination:"s3://far" s3_endpoint:"https://away" recipients:"age1who" s3_secret:"k"`)
 	got := make(map[string]string)

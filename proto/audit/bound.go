@@ -12,14 +12,14 @@ import (
 	"github.com/muster/muster/proto/fields"
 )
 
-// Bounds of a record, in bytes.
+// Size limits of a record, in bytes.
 const (
 	maxText    = 512
 	maxName    = 128 // of each part of an attribution
 	maxRequest = 4 << 10
 	// maxObjects is enough to name each object of the largest stack.
 	maxObjects = 160 << 10
-	// overhead is about what JSON adds to the texts of an object or a change.
+	// overhead is the approximate JSON overhead of an object or a change.
 	overhead = 48
 )
 
@@ -27,7 +27,8 @@ const (
 // and keys, and the login in a URL or an image reference.
 var misplaced = regexp.MustCompile(`(MSTR|MSTRUSR|SWMTKN|SWMKEY)-1-[^\s"]+|AGE-SECRET-KEY-[^\s"]+|[^\s/"]+@[^\s/@]+/`)
 
-// login matches that of a URL, which may have no path, or a slash in its password.
+// login matches the credentials in a URL, which may have no path or may have a slash in its
+// password.
 var login = regexp.MustCompile(`://[^\s"]+@`)
 
 func line(s string) string { return bounded(s, maxText) }
@@ -39,8 +40,8 @@ func bounded(s string, limit int) string {
 	return strings.ReplaceAll(strings.ReplaceAll(text.Clean(s, limit), "\n", " "), "\t", " ")
 }
 
-// Bound makes the texts of r single lines of bounded length, and drops the fields and
-// objects that do not fit. It keeps the names of objects rather than their changes.
+// Bound reduces each string in r to one line of limited length, and drops the fields and objects
+// that do not fit. It keeps object names in preference to their changes.
 func Bound(r *auditpb.Record) {
 	r.Id, r.Node, r.Result, r.Error = bounded(r.GetId(), maxName), line(r.GetNode()), bounded(r.GetResult(), maxName), line(r.GetError())
 	if r.GetCall() != nil {
@@ -75,8 +76,8 @@ func boundCall(a *callpb.Attribution) {
 	}
 }
 
-// boundMap takes the entries that fit, those with the shortest paths first: they say
-// what a request is about.
+// boundMap keeps the entries that fit. The shortest paths come first, because they identify the
+// subject of a request.
 func boundMap(m map[string]string, room int) (kept map[string]string, omitted int) {
 	kept = make(map[string]string)
 	keys := slices.Sorted(maps.Keys(m))

@@ -14,16 +14,16 @@ import (
 	"github.com/muster/muster/proto/event"
 )
 
-// maxFilters bounds the work that one reader causes for each record.
+// maxFilters limits the work that one reader causes for each record.
 const maxFilters = 100
 
-// FilterKeys lists the keys that ParseFilter knows.
+// FilterKeys lists the keys that ParseFilter accepts.
 func FilterKeys() []string {
 	return []string{"credential", "method", "node", "object", "result", "source", "user"}
 }
 
-// Filter selects records; the zero value selects all. A record must match one value of
-// each key. A gap may stand for any record, so only the keys result and node leave it out.
+// Filter selects records. The zero value selects all. A record must match one value of each key. A
+// gap may hide any record, so only the keys result and node can exclude it.
 type Filter struct{ values map[string][]string }
 
 // ParseFilter reads at most 100 terms of the form KEY=VALUE. Its error is an InvalidArgument.
@@ -48,8 +48,8 @@ func ParseFilter(terms []string) (Filter, error) {
 	return f, nil
 }
 
-// isMethod reports whether a record can name such a method, in any case. A filter for another
-// would suggest that nobody has done it.
+// isMethod reports whether name is a method that a record can contain, ignoring case. A filter for
+// an unknown method would match nothing and suggest that the action never happened.
 func isMethod(name string) bool {
 	found := strings.EqualFold(name, DockerAPI) || strings.EqualFold(name, Dashboard)
 	protoregistry.GlobalFiles.RangeFiles(func(f protoreflect.FileDescriptor) bool {

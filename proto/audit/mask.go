@@ -18,8 +18,8 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
-// shownFields are the texts that a record may hold: they name or place something. All
-// others are hidden, since people put passwords into arguments, labels, options and URLs.
+// shownFields are the string fields that a record may contain: names and locations. All others are
+// redacted, because users put passwords into arguments, labels, options and URLs.
 var shownFields = strings.Fields( //nolint:gochecknoglobals // a constant
 	`addr addresses advertise_addr affinities aliases allow apparmor cap_add cap_drop client_id constraints container_id
 	credential_id data_path_addr description digest dir driver file from group groups groups_claim host_ip hostname id image
@@ -29,27 +29,27 @@ var shownFields = strings.Fields( //nolint:gochecknoglobals // a constant
 	Grant.labels NodeSpec.labels`)
 
 // storedFields are shown only once they are stored. Validation keeps keys out of them, but a
-// request that is refused may well have one there.
+// rejected request may contain one.
 var storedFields = []protoreflect.FullName{ //nolint:gochecknoglobals // a constant
 	"cluster.v1.BackupSpec.destination", "cluster.v1.BackupSpec.recipients", "cluster.v1.BackupSpec.s3_endpoint",
 }
 
-// maxListed is the size of a request, in bytes, beyond which its lists and maps are left out.
-// Going through a million elements would take seconds, for a call that anybody can have refused.
+// maxListed is the request size, in bytes, above which lists and maps are omitted. Iterating over a
+// million elements would take seconds, and anyone can send a request that is denied.
 const maxListed = 256 << 10
 
-// program matches the name of one, but not a whole command line or a variable in its place.
+// program matches the name of an executable, but not a full command line or a variable.
 var program = regexp.MustCompile(`^[\w./+-]+$`)
 
-// Shown reports whether a record may hold the text of a field.
+// Shown reports whether a record may contain the value of a field.
 func Shown(f protoreflect.FieldDescriptor) bool {
 	name := string(f.Name())
 	return !credential.IsSecret(f) && f.Kind() != protoreflect.BytesKind &&
 		(slices.Contains(shownFields, name) || slices.Contains(shownFields, string(f.Parent().Name())+"."+name))
 }
 
-// Changes returns the fields in which two stored messages of one type differ. Of most texts
-// that are not [Shown] it tells only that they are set.
+// Changes returns the fields that differ between two stored messages of the same type. For most
+// strings that are not [Shown] it reports only that they are set.
 func Changes(from, to proto.Message) (changes []*auditpb.Change) {
 	shown := func(f protoreflect.FieldDescriptor) bool {
 		return Shown(f) || slices.Contains(storedFields, f.FullName())
@@ -60,8 +60,8 @@ func Changes(from, to proto.Message) (changes []*auditpb.Change) {
 	return changes
 }
 
-// Request returns the fields that are set in a request, by their paths. It hides the texts
-// that are not [Shown]. Of a very large request it has the size, and no lists and maps.
+// Request returns the fields that are set in a request, keyed by path. It redacts strings that are
+// not [Shown]. For a very large request it records the size and omits lists and maps.
 func Request(m proto.Message) map[string]string {
 	var args []string
 	if open, ok := m.(*insidepb.OpenSessionRequest); ok {
@@ -96,9 +96,9 @@ func withoutLists(m protoreflect.Message) protoreflect.Message {
 	return short
 }
 
-// Reason returns what a record may say of the error of a call. Errors quote what they
-// refuse, so that is only the kind, except for a denial that repeats nothing hidden of the
-// request, which may be nil.
+// Reason returns the part of a call's error that a record may contain. Errors quote rejected input,
+// so this is only the error kind, except for a denial that repeats no redacted part of the request.
+// request may be nil.
 func Reason(err error, request proto.Message) string {
 	switch why := line(err.Error()); {
 	case call.IsNoLeader(err):
@@ -109,8 +109,8 @@ func Reason(err error, request proto.Message) string {
 	return errdefs.Resolve(err).Error()
 }
 
-// repeats reports whether message has a part of a hidden text of the request: eight bytes
-// in a row, or all of a shorter one. Fewer than four match by chance too often.
+// repeats reports whether message contains part of a redacted string of the request: eight
+// consecutive bytes, or all of a shorter string. Fewer than four bytes match by chance too often.
 func repeats(message string, request proto.Message) (found bool) {
 	const shortest, run = 4, 8
 	parts := make(map[string]bool)

@@ -17,14 +17,15 @@ import (
 )
 
 const (
-	// requestPrefix begins the attributes that are fields of the request.
+	// requestPrefix is the prefix of attributes that are request fields.
 	requestPrefix = "request."
-	// maxNoted bounds those, in bytes, so that the others fit into an event too.
+	// maxNoted limits the request attributes, in bytes, so that the other attributes also fit into an
+	// event.
 	maxNoted = 1 << 10
 )
 
-// ToNote returns a record in the form of an event, in which a node sends it to the leader.
-// Of the objects it names the first, without its changes. r must have been through [Bound].
+// ToNote converts a record to the event that a node sends to the leader. It includes only the first
+// object, without its changes. r must have been passed to [Bound].
 func ToNote(r *auditpb.Record) *eventspb.Note {
 	a := map[string]string{
 		"at": r.GetTime().AsTime().Format(time.RFC3339Nano), "method": r.GetCall().GetMethod(),
@@ -53,8 +54,8 @@ func ToNote(r *auditpb.Record) *eventspb.Note {
 	return n
 }
 
-// FromNote returns the record in a note, or nil if it has none. A note cannot pose as a
-// committed change: its id is of another form, and its object has no action.
+// FromNote returns the record in a note, or nil if it has none. A note cannot be mistaken for a
+// committed change: its ID has a different format, and its object has no action.
 func FromNote(n *eventspb.Note) *auditpb.Record {
 	a := n.GetAttributes()
 	at, err := time.Parse(time.RFC3339Nano, a["at"])

@@ -1,6 +1,6 @@
-// Package autoscale holds the rules about autoscaled services that several parts
-// share: which policies are valid, their defaults, and when a connection starts a
-// replica. They are pure. How many replicas a load needs is manager/autoscale's rule.
+// Package autoscale contains the pure rules for autoscaled services that several components share:
+// policy validation, defaults, and when a connection starts a replica. manager/autoscale computes
+// the replica count for a load.
 package autoscale
 
 import (
@@ -37,7 +37,7 @@ func Interval(p *clusterpb.AutoscalePolicy) time.Duration {
 	return cmp.Or(p.GetInterval().AsDuration(), DefaultInterval)
 }
 
-// DownWindow is for how long all measurements must have called for fewer replicas.
+// DownWindow returns how long all measurements must recommend fewer replicas before scaling down.
 func DownWindow(p *clusterpb.AutoscalePolicy) time.Duration {
 	if p.GetDownWindow() == nil {
 		return DefaultDownWindow
@@ -50,8 +50,8 @@ func Clamp(p *clusterpb.AutoscalePolicy, replicas uint32) uint32 {
 	return min(max(replicas, p.GetMin()), p.GetMax())
 }
 
-// OnDemand reports whether nodes hold connections to the service while none of its
-// tasks takes any, instead of refusing them.
+// OnDemand reports whether nodes hold connections to the service while none of its tasks accepts
+// any, instead of rejecting them.
 func OnDemand(svc *clusterpb.Service) bool {
 	p := Policy(svc)
 	return p != nil && p.GetMin() == 0 && !svc.GetPausedToZero() && hasStableAddress(svc.GetSpec())
@@ -60,21 +60,22 @@ func OnDemand(svc *clusterpb.Service) bool {
 // Asleep reports whether the service has no replicas, and a connection starts one.
 func Asleep(svc *clusterpb.Service) bool { return OnDemand(svc) && spec.Replicas(svc.GetSpec()) == 0 }
 
-// hasStableAddress reports whether clients have something to call while the service
-// has no task: a port of the mesh, or a virtual address.
+// hasStableAddress reports whether clients have an address to connect to while the service has no
+// task: a routing mesh port or a VIP.
 func hasStableAddress(s *clusterpb.ServiceSpec) bool {
 	inNetwork := len(s.GetTask().GetNetworks()) > 0 && network.Instead(s.GetTask()) == ""
 	onEveryNode := func(p *clusterpb.Port) bool { return !port.HasHostMode(p) }
 	return slices.ContainsFunc(s.GetPorts(), onEveryNode) || inNetwork && spec.HasVirtual(s)
 }
 
-// FullCPU is what counts as 100 % for a task, in billionths of a core.
+// FullCPU returns the CPU usage that counts as 100 % for a task, in billionths of a core.
 func FullCPU(t *clusterpb.TaskSpec) int64 {
 	const oneCore = 1e9
 	return cmp.Or(allotted(t, (*clusterpb.Resources).GetNanoCpus), oneCore)
 }
 
-// FullMemory is what counts as 100 % for a task, in bytes; 0 if its spec does not say.
+// FullMemory returns the memory usage that counts as 100 % for a task, in bytes, or 0 if its spec
+// defines none.
 func FullMemory(t *clusterpb.TaskSpec) int64 {
 	return allotted(t, (*clusterpb.Resources).GetMemoryBytes)
 }

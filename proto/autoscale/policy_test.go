@@ -46,7 +46,7 @@ func TestOnDemandNeedsAnAddress(t *testing.T) {
 	}
 }
 
-// TestSlotsUpToTheMaximumKeepTheirVolumes: those of the next tasks are not pruned.
+// TestSlotsUpToTheMaximumKeepTheirVolumes checks that the volumes of future tasks are not pruned.
 func TestSlotsUpToTheMaximumKeepTheirVolumes(t *testing.T) {
 	volume := &clusterpb.VolumeSpec{Name: "data-{{.Task.Slot}}"}
 	mounts := []*clusterpb.Mount{{Source: &clusterpb.Mount_Volume{Volume: &clusterpb.VolumeMount{Volume: volume}}, Target: "/data"}}

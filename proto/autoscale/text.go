@@ -9,13 +9,13 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Target is a value at which a policy keeps a measurement.
+// Target is a policy's target value for a measurement.
 type Target struct {
 	Name  string // CPU, Memory, Connections or Metric
 	Value float64
 }
 
-// Targets returns those that a policy sets.
+// Targets returns the targets that a policy sets.
 func Targets(p *clusterpb.AutoscalePolicy) (set []Target) {
 	for _, t := range []Target{
 		{CPU, float64(p.GetCpuPercent())},
@@ -30,7 +30,7 @@ func Targets(p *clusterpb.AutoscalePolicy) (set []Target) {
 	return set
 }
 
-// Amount writes a value of the measurement named with its unit: "70%", "12.5".
+// Amount formats a value of the named measurement with its unit: "70%", "12.5".
 func Amount(name string, value float64) string {
 	switch {
 	case name == CPU || name == Memory:
@@ -41,7 +41,7 @@ func Amount(name string, value float64) string {
 	return strconv.FormatFloat(value, 'g', 3, 64)
 }
 
-// Summary writes a policy's bounds and targets: "2 to 10 replicas, cpu 70%".
+// Summary formats a policy's bounds and targets: "2 to 10 replicas, cpu 70%".
 func Summary(p *clusterpb.AutoscalePolicy) string {
 	parts := []string{fmt.Sprintf("%d to %d replicas", p.GetMin(), p.GetMax())}
 	for _, t := range Targets(p) {

@@ -19,15 +19,14 @@ import (
 )
 
 const (
-	// maxDuration bounds the interval and the windows, and with them how many
-	// recommendations the leader remembers.
+	// maxDuration limits the interval and the windows, and thus the number of recommendations that
+	// the leader stores.
 	maxDuration = time.Hour
-	// maxText bounds a query and a server's URL, in bytes.
+	// maxText limits a query and a server's URL, in bytes.
 	maxText = 4096
 )
 
-// Validate refuses, as InvalidArgument, a policy that is wrong in itself or by which a
-// service with that spec cannot be scaled.
+// Validate returns InvalidArgument if a policy is invalid or cannot scale a service with that spec.
 func Validate(p *clusterpb.AutoscalePolicy, s *clusterpb.ServiceSpec) error {
 	if s.GetReplicated() == nil {
 		return invalid("service %s is %s: only a replicated service can be autoscaled", s.GetName(), spec.Mode(s))
@@ -43,8 +42,8 @@ func Validate(p *clusterpb.AutoscalePolicy, s *clusterpb.ServiceSpec) error {
 	)
 }
 
-// ValidateChange refuses to give an autoscaled service another number of replicas
-// (FailedPrecondition), or a spec that its policy does not fit (InvalidArgument).
+// ValidateChange rejects an update of an autoscaled service that changes the replica count
+// (FailedPrecondition) or is incompatible with its policy (InvalidArgument).
 func ValidateChange(svc *clusterpb.Service, next *clusterpb.ServiceSpec) error {
 	p := Policy(svc)
 	if p == nil {
@@ -56,8 +55,8 @@ func ValidateChange(svc *clusterpb.Service, next *clusterpb.ServiceSpec) error {
 	return validateFit(p, next)
 }
 
-// CheckScale refuses, as FailedPrecondition, to scale an autoscaled service by hand: the
-// next decision would undo it.
+// CheckScale returns FailedPrecondition for an autoscaled service, because the autoscaler's next
+// decision would undo manual scaling.
 func CheckScale(svc *clusterpb.Service) error {
 	p := Policy(svc)
 	if p == nil {

@@ -18,45 +18,45 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// Magic is what an archive begins with. Its version and a newline follow.
+// Magic is the prefix of an archive. The version and a newline follow.
 const Magic = "muster-backup "
 
-// version is that of the archives that Write makes, and the newest that Read knows.
+// version is the archive version that Write produces, and the newest that Read supports.
 const version = 1
 
 // Limits of an archive, in bytes.
 const (
 	maxLine = 64 << 10
-	// maxState is of the snapshot once decompressed. Managers hold all of it in memory.
+	// maxState limits the decompressed snapshot. Managers hold all of it in memory.
 	maxState = 16 << 30
-	// window is how far back compressed data may refer, so what a reader has to keep.
+	// window is the compression window, which a reader must keep in memory.
 	window = 1 << 20
 )
 
-// Manifest describes a backup. It holds nothing secret. Fields may be added without a new
-// version of the archive.
+// Manifest describes a backup. It contains no secrets. Fields may be added without a new archive
+// version.
 type Manifest struct {
 	ClusterID string
 	// CreatedAt is when the backup was taken, by the clock of the manager with that Hostname.
 	CreatedAt time.Time
 	Hostname  string
-	// MusterVersion is that of the manager.
+	// MusterVersion is the manager's version.
 	MusterVersion string
 	// Index is the log index of the last write in the backup.
 	Index uint64
-	// StateFormat is one of proto/format.
+	// StateFormat is the state format version (proto/format).
 	StateFormat uint32
-	// Stale: no quorum confirmed the state, so acknowledged writes may be missing.
+	// Stale is set if no quorum confirmed the state, so acknowledged writes may be missing.
 	Stale   bool
 	Objects Counts
 }
 
-// Counts says how many objects of each kind a backup holds.
+// Counts is the number of objects of each kind in a backup.
 type Counts struct {
 	Nodes, Services, Tasks, Networks, Volumes, Secrets, Configs, Stacks, Users int
 }
 
-// Write writes an archive whose snapshot is what writeState writes.
+// Write writes an archive, with the output of writeState as its snapshot.
 func Write(to io.Writer, m Manifest, writeState func(io.Writer) error) error {
 	manifest, err := json.Marshal(m)
 	if err != nil {
@@ -87,11 +87,11 @@ func Verify(from io.Reader) (Manifest, error) {
 	return Read(from, func(Manifest, io.Reader) error { return nil })
 }
 
-// Read reads an archive to its end, and hands the snapshot to readState on the way. What
-// readState got may be trusted only once Read has returned nil.
+// Read reads an archive to its end and streams the snapshot to readState. The data that readState
+// received may be trusted only after Read returns nil.
 //
-// An error of from is returned as it is. What is no archive, or a damaged one, is of kind
-// InvalidArgument; an archive of a newer version, of kind FailedPrecondition.
+// Errors of from are returned unchanged. Input that is not an archive, or is corrupt, yields
+// InvalidArgument. An archive of a newer version yields FailedPrecondition.
 func Read(from io.Reader, readState func(Manifest, io.Reader) error) (Manifest, error) {
 	return read(from, maxState, readState)
 }
@@ -110,7 +110,7 @@ func read(from io.Reader, limit int64, readState func(Manifest, io.Reader) error
 	defer z.Close()
 	snapshot := &io.LimitedReader{R: z, N: limit + 1}
 	refusal := readState(m, snapshot)
-	// Damage is the better explanation of whatever readState found, so read on.
+	// Keep reading: corruption would better explain any error from readState.
 	_, err = io.Copy(io.Discard, snapshot)
 	switch {
 	case src.err != nil:
@@ -131,7 +131,7 @@ func invalid(format string, args ...any) error {
 
 func damaged() error { return invalid("the backup is damaged or cut short") }
 
-// source keeps the first error of a reader, which is no fault of the archive.
+// source records the first error of a reader, to distinguish I/O errors from corruption.
 type source struct {
 	from io.Reader
 	err  error
@@ -182,7 +182,7 @@ func (c *content) line() (string, error) {
 	return strings.TrimSuffix(string(line), "\n"), err
 }
 
-// Read implements io.Reader. It holds back what may be the checksum.
+// Read implements io.Reader. It withholds the trailing bytes that may be the checksum.
 func (c *content) Read(p []byte) (int, error) {
 	if _, err := c.from.Peek(sha256.Size + 1); err != nil {
 		return 0, err
@@ -194,6 +194,6 @@ func (c *content) Read(p []byte) (int, error) {
 
 // intact reports whether exactly the checksum of what was read is left.
 func (c *content) intact() bool {
-	rest, _ := c.from.Peek(sha256.Size + 1) // less, with an error, is what is hoped for
+	rest, _ := c.from.Peek(sha256.Size + 1) // a short read with an error is expected
 	return bytes.Equal(rest, c.sum.Sum(nil))
 }

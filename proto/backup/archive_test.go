@@ -80,7 +80,8 @@ func TestStateIsBounded(t *testing.T) {
 	}
 }
 
-// TestWhoIsBlamed: first the source, then damage, and only then the state.
+// TestWhoIsBlamed checks error precedence: source errors, then archive corruption, then state
+// errors.
 func TestWhoIsBlamed(t *testing.T) {
 	archive := archiveOf(t, "the state")
 	lost, refused := errors.New("connection lost"), errors.New("refused")

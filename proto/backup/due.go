@@ -10,25 +10,25 @@ import (
 )
 
 const (
-	// The pause after a failure doubles from firstRetry to longestRetry.
+	// The backoff after a failure doubles from firstRetry to longestRetry.
 	firstRetry, longestRetry = 10 * time.Second, 15 * time.Minute
 	// grace is how long a backup may be late, with its retries, before it is overdue.
 	grace = time.Hour
 )
 
-// DueAfter returns the first time after t at which a valid spec asks for a backup.
+// DueAfter returns the first time after t at which a valid spec schedules a backup.
 func DueAfter(spec *clusterpb.BackupSpec, t time.Time) time.Time {
 	if s, err := schedule.Parse(spec.GetSchedule(), spec.GetTimeZone()); err == nil {
 		if next := s.Next(t); !next.IsZero() {
 			return next
 		}
 	}
-	// This version does not know the time zone, say. Too many backups are the lesser harm.
+	// For example, the time zone is unknown to this version. Too many backups are safer than too few.
 	return t.Add(24 * time.Hour)
 }
 
-// NextAttempt returns when the leader takes the next backup, which may have passed: it is
-// the zero time before the first attempt. Due times that were missed count as one.
+// NextAttempt returns when the leader takes the next backup. The time may be in the past, and it is
+// zero before the first attempt. Missed runs are coalesced into one.
 func NextAttempt(b *clusterpb.BackupSchedule) time.Time {
 	switch {
 	case b.GetFailures() > 0:
@@ -53,9 +53,9 @@ func NextAttemptIn(c *clusterpb.Cluster) time.Time {
 	return NextAttempt(c.GetBackups())
 }
 
-// Outdated returns why the cluster's nodes would reject a restore of the last scheduled
-// backup, or "". Setting a schedule clears its last success, so only the end of a CA
-// rotation leaves one that is older than the schedule's version.
+// Outdated returns why the cluster's nodes would reject a restore of the last scheduled backup, or
+// "". Setting a schedule clears its last success, so only the end of a CA rotation leaves a backup
+// that is older than the schedule's version.
 func Outdated(c *clusterpb.Cluster) string {
 	// A file name ends with the log index of its state.
 	name := strings.TrimSuffix(c.GetBackups().GetLastSuccess().GetName(), ".age")
@@ -69,8 +69,8 @@ func Outdated(c *clusterpb.Cluster) string {
 	return ""
 }
 
-// Overdue reports whether a backup that was due more than an hour ago has not succeeded,
-// or the schedule has had nothing but failures.
+// Overdue reports whether a backup that was due more than an hour ago has not succeeded, or every
+// attempt of the schedule has failed.
 func Overdue(b *clusterpb.BackupSchedule, now time.Time) bool {
 	if b.GetLastSuccess() == nil {
 		return b.GetFailures() > 0

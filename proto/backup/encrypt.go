@@ -10,11 +10,11 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// maxRecipients bounds the keys of one backup. A post-quantum one takes 2 KB.
+// maxRecipients limits the keys of one backup. A post-quantum key takes 2 KB.
 const maxRecipients = 20
 
-// ParseRecipients parses 1 to 20 public keys of age, which are all of X25519 or all
-// post-quantum. Errors are of kind InvalidArgument, and never show a private key.
+// ParseRecipients parses 1 to 20 age public keys, which must be all X25519 or all post-quantum.
+// Errors are of kind InvalidArgument and never contain a private key.
 func ParseRecipients(keys []string) ([]age.Recipient, error) {
 	if len(keys) == 0 || len(keys) > maxRecipients {
 		return nil, invalid("%d recipients: a backup is encrypted to between 1 and %d public keys", len(keys), maxRecipients)
@@ -30,7 +30,7 @@ func ParseRecipients(keys []string) ([]age.Recipient, error) {
 		}
 		recipients = append(recipients, r)
 	}
-	// Some keys parse and cannot be encrypted to, such as points of low order.
+	// Some keys parse but cannot be used for encryption, such as low-order points.
 	if _, err := age.Encrypt(io.Discard, recipients...); err != nil {
 		return nil, invalid("the recipients cannot be used: %v", err)
 	}
@@ -54,8 +54,8 @@ func parseRecipient(key string) (r age.Recipient, err error) {
 	return r, nil
 }
 
-// Encrypt encrypts what write writes. If write fails, the file is left without its end, so
-// that age refuses it.
+// Encrypt encrypts the output of write. If write fails, the file is left truncated, so that age
+// rejects it.
 func Encrypt(to io.Writer, recipients []age.Recipient, write func(io.Writer) error) error {
 	w, err := age.Encrypt(to, recipients...)
 	if err != nil {

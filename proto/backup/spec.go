@@ -12,13 +12,13 @@ import (
 	"github.com/muster/muster/proto/schedule"
 )
 
-// maxLocation bounds a destination and an endpoint, in bytes. With the name of a file it
-// fits the 1,024 bytes of a key in S3.
+// maxLocation limits a destination and an endpoint, in bytes. With a file name appended, it fits
+// the 1,024-byte limit of an S3 key.
 const maxLocation = 900
 
 var (
 	bucketName = regexp.MustCompile(`^[a-zA-Z0-9][\w.-]{1,253}[a-zA-Z0-9]$`)
-	// keyPrefix has only characters that no server or proxy escapes in a way of its own.
+	// keyPrefix allows only characters that servers and proxies do not escape inconsistently.
 	keyPrefix  = regexp.MustCompile(`^([\w-][\w.-]*/)*$`)
 	regionName = regexp.MustCompile(`^[\w-]{0,63}$`)
 )
@@ -36,7 +36,7 @@ func S3Location(destination string) (bucket, prefix string, ok bool) {
 	return bucket, prefix, true
 }
 
-// ValidateSpec checks a schedule as far as that needs no cluster. Errors are of kind
+// ValidateSpec runs the checks of a backup schedule that need no cluster state. Errors are of kind
 // InvalidArgument.
 func ValidateSpec(s *clusterpb.BackupSpec) error {
 	if _, err := ParseRecipients(s.GetRecipients()); err != nil {

@@ -17,7 +17,7 @@ const (
 // GrantsRead reports whether a worker with these node labels is a [Reader].
 func GrantsRead(labels map[string]string) bool { return labels[AccessLabel] == AccessRead }
 
-// CheckAccess refuses node labels that ask for an access that does not exist.
+// CheckAccess rejects node labels that request an unknown access level.
 func CheckAccess(labels map[string]string) error {
 	if value, ok := labels[AccessLabel]; ok && value != AccessRead {
 		return fmt.Errorf("label %s=%.64q: the only access that can be granted is %q: %w", AccessLabel, value, AccessRead, errdefs.ErrInvalidArgument)

@@ -11,9 +11,9 @@ type Callers uint8
 
 // Kinds of principals.
 const (
-	// Anonymous callers showed no certificate.
+	// Anonymous callers presented no certificate.
 	Anonymous Callers = 1 << iota
-	// Worker and Manager callers proved to be such a node of the cluster.
+	// Worker and Manager callers authenticated as a cluster node with that role.
 	Worker
 	Manager
 	// Local callers came through the unix socket of a node's daemon, which only
@@ -22,18 +22,18 @@ const (
 	// Reader is a worker that has been granted read access ([GrantsRead]). It
 	// appears in rules only: its principal is a Worker.
 	Reader
-	// Person callers showed a user's credential. Rules do not list them: they name a
-	// [Rule.Permission].
+	// Person callers presented a user's credential. Rules do not list them and specify a
+	// [Rule.Permission] instead.
 	Person
 )
 
-// Sets that are often needed.
+// Common sets.
 const (
 	AnyNode = Worker | Manager
 	Anyone  = Anonymous | AnyNode | Local
 )
 
-// kinds are the callers, each with its word in proto files and its name.
+// kinds maps each kind of caller to its proto enum value and display name.
 var kinds = []struct { //nolint:gochecknoglobals // a table that nobody changes
 	set  Callers
 	word callpb.Caller
@@ -47,7 +47,7 @@ var kinds = []struct { //nolint:gochecknoglobals // a table that nobody changes
 	{Person, callpb.Caller_CALLER_PERSON, "users"},
 }
 
-// setOf returns the set of one kind; empty for words of a newer program.
+// setOf returns the set for one proto enum value. It is empty for values from a newer version.
 func setOf(word callpb.Caller) Callers {
 	for _, k := range kinds {
 		if k.word == word {
@@ -57,7 +57,7 @@ func setOf(word callpb.Caller) Callers {
 	return 0
 }
 
-// wordOf returns the word of a single kind.
+// wordOf returns the proto enum value of a single kind.
 func wordOf(c Callers) callpb.Caller {
 	for _, k := range kinds {
 		if k.set == c {

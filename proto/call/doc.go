@@ -1,8 +1,8 @@
-// Package call owns what is common to all calls between the programs of a
-// cluster: what each method does, who may call it and who answers, as its
-// proto file says; who calls; and how a repeated write is recognised.
+// Package call defines the conventions shared by all RPCs in a cluster: each method's effect,
+// allowed callers and serving node, as declared in its proto file; the caller's identity; and the
+// deduplication of retried writes.
 package call
 
-// MaxMessage is the largest message in bytes that clients and servers take: the
-// full assignments of a large cluster. Lists come in pages (proto/page).
+// MaxMessage is the largest message, in bytes, that clients and servers accept. It fits the full
+// assignments of a large cluster. Lists are paginated (proto/page).
 const MaxMessage = 64 << 20

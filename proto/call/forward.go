@@ -8,14 +8,12 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// principalKey is the metadata key under which the principal travels with a
-// call that one manager hands on to another. Its presence is what marks such
-// a call.
+// principalKey is the metadata key that carries the principal when one manager forwards a call to
+// another. Its presence marks a forwarded call.
 const principalKey = "muster-principal-bin"
 
-// Forward returns the context of the call that goes out when the one that ctx
-// serves is handed on: its metadata, and who makes it, instead of whatever the
-// metadata says of that.
+// Forward returns the outgoing context for forwarding the call that ctx serves. It copies the
+// metadata and replaces any principal in it with the verified caller.
 func Forward(ctx context.Context) (context.Context, error) {
 	encoded, err := From(ctx).encode()
 	if err != nil {
@@ -27,16 +25,15 @@ func Forward(ctx context.Context) (context.Context, error) {
 	return metadata.NewOutgoingContext(ctx, md), nil
 }
 
-// IsForwarded reports whether a manager has handed on the call that ctx
-// serves. It is true of what anybody says until [Strip] has been here.
+// IsForwarded reports whether a manager forwarded the call that ctx serves. Any caller can forge
+// this until [Strip] has been applied.
 func IsForwarded(ctx context.Context) bool {
 	md, _ := metadata.FromIncomingContext(ctx)
 	return len(md.Get(principalKey)) > 0
 }
 
-// Forwarded returns who makes a call that was handed on. It may be asked about
-// calls of managers only. InvalidArgument means that the metadata names no one,
-// or more than one.
+// Forwarded returns the original caller of a forwarded call. Use it only for calls from managers.
+// InvalidArgument means that the metadata names no principal, or more than one.
 func Forwarded(ctx context.Context) (Principal, error) {
 	md, _ := metadata.FromIncomingContext(ctx)
 	values := md.Get(principalKey)
@@ -46,7 +43,7 @@ func Forwarded(ctx context.Context) (Principal, error) {
 	return decode(values[0])
 }
 
-// Strip returns ctx without what its caller's metadata says of principals.
+// Strip returns ctx without any principal in its incoming metadata.
 func Strip(ctx context.Context) context.Context {
 	if !IsForwarded(ctx) {
 		return ctx

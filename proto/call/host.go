@@ -5,8 +5,8 @@ import (
 	"net/netip"
 )
 
-// Host is the address that a connection came from without its port, which is
-// another one each time. What has no port is returned as it is.
+// Host returns the source address of a connection without its ephemeral port. An address without a
+// port is returned unchanged.
 func Host(addr string) string {
 	if ap, err := netip.ParseAddrPort(addr); err == nil {
 		return ap.Addr().Unmap().String()

@@ -12,26 +12,26 @@ import (
 	callpb "github.com/muster/muster/proto/call/v1"
 )
 
-// Principal is who makes a call, as the server that it came in on verified.
+// Principal is the caller's identity, as verified by the server that received the call.
 type Principal struct {
 	// Kind is exactly one of the kinds of callers.
 	Kind Callers
-	// NodeID is the node of a Worker or Manager, and the one whose socket a
-	// Local caller used: empty there while the node is in no cluster.
+	// NodeID is the node of a Worker or Manager. For a Local caller it is the node whose socket was
+	// used, and empty while that node is not in a cluster.
 	NodeID    string
 	ClusterID string
 	// Addr is the address the call came from; empty when it is not known.
 	Addr string
-	// Expires is when a node's certificate ceases to be valid; zero for others.
+	// Expires is the expiry of a node's certificate. It is zero for other callers.
 	Expires time.Time
-	// User is the name of a Person, once a manager has authenticated it, or who a Local
-	// caller acts for ([AsUser]); empty for root itself.
+	// User is the name of a Person once a manager has authenticated it, or the user that a Local
+	// caller acts for ([AsUser]). It is empty for root itself.
 	User string
-	// CredentialID is the credential that a Person showed.
+	// CredentialID is the credential that a Person presented.
 	CredentialID string
 }
 
-// maxPrincipal bounds the encoding of a principal, in bytes.
+// maxPrincipal limits the encoding of a principal, in bytes.
 const maxPrincipal = 1 << 10
 
 // String names the principal, such as "worker w1".
@@ -53,21 +53,20 @@ func (p Principal) String() string {
 	}
 }
 
-// ErrRemoved is the refusal of a node that was removed from the cluster.
+// ErrRemoved returns the error for a node that was removed from the cluster.
 func ErrRemoved(nodeID string) error {
 	return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
 		"node %s was removed from the cluster; rejoin with a new token", nodeID))
 }
 
-// ErrUnknown is the refusal of a node with a certificate of the cluster that
-// the cluster does not know.
+// ErrUnknown returns the error for a node that has a cluster certificate but is not a known member.
 func ErrUnknown(nodeID string) error {
 	return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
 		"node %s is not part of the cluster; rejoin with a new token", nodeID))
 }
 
-// Check refuses a node whose certificate is no longer valid at now: connections
-// outlive the moment at which it was verified.
+// Check rejects a node whose certificate has expired at now. A connection can outlive the
+// certificate that was verified at its start.
 func (p Principal) Check(now time.Time) error {
 	if p.Expires.IsZero() || !now.After(p.Expires) {
 		return nil
@@ -77,7 +76,7 @@ func (p Principal) Check(now time.Time) error {
 		p.NodeID, p.Expires.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339)))
 }
 
-// encode is how a principal travels with a call that is handed on.
+// encode serializes a principal for a forwarded call.
 func (p Principal) encode() (string, error) {
 	m := &callpb.Principal{Kind: wordOf(p.Kind), NodeId: p.NodeID, ClusterId: p.ClusterID, Addr: p.Addr, User: p.User, CredentialId: p.CredentialID}
 	if !p.Expires.IsZero() {
@@ -90,9 +89,8 @@ func (p Principal) encode() (string, error) {
 	return string(data), nil
 }
 
-// decode reads what encode made. It refuses, as InvalidArgument, what names no
-// one: an unknown kind, a caller of no node, or a node without the end of its
-// certificate.
+// decode is the inverse of encode. It returns InvalidArgument for an incomplete identity: an
+// unknown kind, a caller without a node, or a node without a certificate expiry.
 func decode(data string) (Principal, error) {
 	if len(data) > maxPrincipal {
 		return Principal{}, fmt.Errorf("principal of %d bytes: at most %d are allowed: %w", len(data), maxPrincipal, errdefs.ErrInvalidArgument)
@@ -122,8 +120,8 @@ func NewContext(ctx context.Context, p Principal) context.Context {
 	return context.WithValue(ctx, contextKey{}, p)
 }
 
-// From returns who makes the call that a handler serves; an anonymous caller
-// when no server has found out.
+// From returns the caller of the call that a handler serves. It is anonymous if no server has
+// identified it.
 func From(ctx context.Context) Principal {
 	if p, ok := ctx.Value(contextKey{}).(Principal); ok {
 		return p
@@ -131,8 +129,7 @@ func From(ctx context.Context) Principal {
 	return Principal{Kind: Anonymous}
 }
 
-// Node returns the id of the node that makes the call which a handler serves;
-// PermissionDenied when its caller is not one.
+// Node returns the ID of the calling node, or PermissionDenied if the caller is not a node.
 func Node(ctx context.Context) (nodeID string, err error) {
 	p := From(ctx)
 	if p.Kind&AnyNode == 0 {

@@ -33,7 +33,7 @@ func TestPrincipalTravelsWhole(t *testing.T) {
 	}
 }
 
-// arrived is the context of a call that was sent with ctx.
+// arrived returns the server-side context of a call sent with ctx.
 func arrived(ctx context.Context) context.Context {
 	md, _ := metadata.FromOutgoingContext(ctx)
 	return metadata.NewIncomingContext(ctx, md)
@@ -61,8 +61,8 @@ func TestDecodeRefuses(t *testing.T) {
 	}
 }
 
-// TestForwardReplacesClaims: whatever the caller's metadata says, the principal
-// that goes out is the one the server found.
+// TestForwardReplacesClaims checks that the forwarded principal is the authenticated one,
+// regardless of the caller's metadata.
 func TestForwardReplacesClaims(t *testing.T) {
 	root := Principal{Kind: Local, NodeID: "m1", ClusterID: "c"}
 	claim, err := root.encode()
@@ -92,7 +92,7 @@ func TestForwardReplacesClaims(t *testing.T) {
 	}
 }
 
-// TestNobodyFoundOut: a handler that no gate stands before serves an unknown.
+// TestNobodyFoundOut checks that the caller is anonymous in a handler with no gate in front of it.
 func TestNobodyFoundOut(t *testing.T) {
 	if p := From(t.Context()); p != (Principal{Kind: Anonymous}) {
 		t.Errorf("the caller is %+v", p)
@@ -100,7 +100,7 @@ func TestNobodyFoundOut(t *testing.T) {
 	for p, want := range map[Principal]string{
 		{Kind: Worker, NodeID: "w1"}:  "w1",
 		{Kind: Manager, NodeID: "m1"}: "m1",
-		{Kind: Local, NodeID: "m1"}:   "", // root of a node is not the node
+		{Kind: Local, NodeID: "m1"}:   "", // a node's root user is not the node
 		{Kind: Anonymous}:             "",
 	} {
 		got, err := Node(NewContext(t.Context(), p))
@@ -132,7 +132,7 @@ func TestRequestID(t *testing.T) {
 	}
 	for name, tt := range map[string]struct {
 		ctx  context.Context
-		want string // "" is a new one
+		want string // "" means a generated ID
 	}{
 		"given":    {given("r1"), "r1"},
 		"longest":  {given(strings.Repeat("x", 128)), strings.Repeat("x", 128)},

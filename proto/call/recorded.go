@@ -8,16 +8,16 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// recordedKey is the trailer by which the leader tells the node where a call came in that
-// the call is in the raft log, and thereby in the audit log of every manager.
+// recordedKey is the trailer with which the leader notifies the receiving node that a call is in
+// the raft log, and therefore in the audit log of every manager.
 const recordedKey = "muster-recorded"
 
-// SetRecorded says so of the call that ctx serves.
+// SetRecorded marks the call that ctx serves as recorded in the raft log.
 func SetRecorded(ctx context.Context) {
 	_ = grpc.SetTrailer(ctx, metadata.Pairs(recordedKey, "true")) // at worst the call is recorded twice
 }
 
-// RecordedStream is a call that is handed on, and learns whether the leader called [SetRecorded].
+// RecordedStream wraps a forwarded call and detects whether the leader called [SetRecorded].
 type RecordedStream struct {
 	grpc.ServerStream
 	recorded atomic.Bool
@@ -31,5 +31,5 @@ func (s *RecordedStream) SetTrailer(md metadata.MD) {
 	s.ServerStream.SetTrailer(md)
 }
 
-// Recorded is valid once the call has ended.
+// Recorded reports whether the leader recorded the call. It is valid once the call has ended.
 func (s *RecordedStream) Recorded() bool { return s.recorded.Load() }

@@ -7,8 +7,7 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// An error keeps only its kind and text on the wire, so these refusals are recognised by
-// their words.
+// An error keeps only its kind and text on the wire, so these errors are recognized by their text.
 const (
 	noCluster = "this node is in no cluster"
 	onWorker  = "this node is a worker"
@@ -17,64 +16,64 @@ const (
 	halted    = "this manager has halted"
 )
 
-// ErrNoCluster is how a node outside any cluster refuses a call that needs one.
+// ErrNoCluster returns the error for a call that needs a cluster, on a node that is not in one.
 func ErrNoCluster() error {
 	return fmt.Errorf(`%s: create one with "muster swarm init" or join one with "muster swarm join": %w`, noCluster, errdefs.ErrFailedPrecondition)
 }
 
-// ErrOnWorker is how a worker refuses a call that is for one of the managers.
+// ErrOnWorker returns the error for a manager-only call on a worker.
 func ErrOnWorker(managers string, kind error) error {
 	return fmt.Errorf("%s, which knows only its own tasks: run the command on a manager (%s): %w", onWorker, managers, kind)
 }
 
-// IsNoCluster reports whether a node's socket answered with [ErrNoCluster].
+// IsNoCluster reports whether a node's socket returned [ErrNoCluster].
 func IsNoCluster(err error) bool {
 	return errdefs.IsFailedPrecondition(err) && strings.Contains(err.Error(), noCluster)
 }
 
-// IsOnWorker reports whether a node's socket answered with [ErrOnWorker].
+// IsOnWorker reports whether a node's socket returned [ErrOnWorker].
 func IsOnWorker(err error) bool {
 	return errdefs.IsFailedPrecondition(err) && strings.Contains(err.Error(), onWorker)
 }
 
-// ErrNoLeader is how a manager refuses a call that it could hand to no leader. Unlike
-// other errors of kind Unavailable, it promises that nothing was done.
+// ErrNoLeader returns the error for a call that a manager could not forward to a leader. Unlike
+// other errors of kind Unavailable, it guarantees that the call had no effect.
 func ErrNoLeader() error {
 	return fmt.Errorf(`%s; see "muster swarm health", or give --stale to muster's ls, ps and inspect: %w`, noLeader, errdefs.ErrUnavailable)
 }
 
-// IsNoLeader reports whether a manager answered with [ErrNoLeader].
+// IsNoLeader reports whether a manager returned [ErrNoLeader].
 func IsNoLeader(err error) bool {
 	return errdefs.IsUnavailable(err) && strings.Contains(err.Error(), noLeader)
 }
 
-// ErrLocked is how a manager refuses calls until it is given the unlock key.
+// ErrLocked returns the error for calls to a manager that has not received the unlock key yet.
 func ErrLocked() error {
 	return errdefs.ErrFailedPrecondition.WithMessage(locked + `: run "muster swarm unlock", or discard its state with "muster swarm leave --force"`)
 }
 
-// IsLocked reports whether a node's socket answered with [ErrLocked].
+// IsLocked reports whether a node's socket returned [ErrLocked].
 func IsLocked(err error) bool {
 	return errdefs.IsFailedPrecondition(err) && strings.Contains(err.Error(), locked)
 }
 
-// ErrNotLocked is how any other node refuses an unlock key.
+// ErrNotLocked returns the error for an unlock key sent to a node that is not locked.
 func ErrNotLocked() error {
 	return errdefs.ErrFailedPrecondition.WithMessage("this node is not locked")
 }
 
-// ErrHalted is how a manager refuses calls that must not go on with the state it has.
+// ErrHalted returns the error for calls to a manager that must not continue with its current state.
 func ErrHalted(because string) error {
 	return errdefs.ErrFailedPrecondition.WithMessage(halted + " because " + because)
 }
 
-// IsHalted reports whether a node's socket answered with [ErrHalted].
+// IsHalted reports whether a node's socket returned [ErrHalted].
 func IsHalted(err error) bool {
 	return errdefs.IsFailedPrecondition(err) && strings.Contains(err.Error(), halted)
 }
 
-// IsUnknownMethod reports whether a call was refused by a daemon that is older than the
-// method: with [ErrUnknownMethod], or up to release 08fe4ff7 as a method that nobody may call.
+// IsUnknownMethod reports whether a call was rejected by a daemon that predates the method. Such a
+// daemon returns [ErrUnknownMethod] or, up to release 08fe4ff7, denies the method to all callers.
 func IsUnknownMethod(err error) bool {
 	return errdefs.IsNotImplemented(err) && strings.Contains(err.Error(), noSuchMethod) ||
 		errdefs.IsPermissionDenied(err) && strings.Contains(err.Error(), " is for "+Callers(0).String())

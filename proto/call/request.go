@@ -14,22 +14,22 @@ import (
 )
 
 const (
-	// RequestIDKey is the metadata key of the id that makes a repeated write
-	// known. Calls that are handed on keep it.
+	// RequestIDKey is the metadata key of the request ID, which makes a retried write idempotent.
+	// Forwarded calls keep it.
 	RequestIDKey = "muster-request-id"
-	// maxRequestID bounds an id: it is kept in the replicated state.
+	// maxRequestID limits the length of an ID, because it is stored in the replicated state.
 	maxRequestID = 128
 )
 
-// WithRequestID returns a context whose outgoing calls carry a request id. All
-// of its calls are repetitions of one.
+// WithRequestID returns a context whose outgoing calls carry a request ID. All calls made with it
+// count as retries of one request.
 func WithRequestID(ctx context.Context, requestID string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, RequestIDKey, requestID)
 }
 
-// RequestOf says what the call that a handler serves asks for, and who makes it:
-// its request id stands for nothing else. Users on the socket of one node are
-// those on another's, which a command asks when the first does not answer.
+// RequestOf identifies the method, content and caller of the call that a handler serves. Its
+// request ID is valid only for that combination. Local callers are the same on every node, because
+// a command retries on another node when the first does not respond.
 func RequestOf(ctx context.Context) string {
 	method, _ := grpc.Method(ctx)
 	content, _ := ctx.Value(contentKey{}).(string)
@@ -38,9 +38,8 @@ func RequestOf(ctx context.Context) string {
 
 type contentKey struct{}
 
-// NewContent returns the context of a call that asks for m, which RequestOf
-// tells from other requests by a digest. A call without a request id stands for
-// nothing, and is not told apart.
+// NewContent returns a context with a digest of the request m, which RequestOf uses to distinguish
+// requests. A call without a request ID is not deduplicated and gets no digest.
 func NewContent(ctx context.Context, m proto.Message) context.Context {
 	md, _ := metadata.FromIncomingContext(ctx)
 	if len(md.Get(RequestIDKey)) == 0 {
@@ -48,14 +47,14 @@ func NewContent(ctx context.Context, m proto.Message) context.Context {
 	}
 	raw, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 	if err != nil {
-		return ctx // it was just received, so it can be sent
+		return ctx // unreachable: the message was just unmarshaled
 	}
 	sum := sha256.Sum256(raw)
 	return context.WithValue(ctx, contentKey{}, " "+hex.EncodeToString(sum[:8]))
 }
 
-// RequestID returns the request id of the call that a handler serves, or a
-// new one when the caller gave none that can be kept: 1 to 128 bytes of UTF-8.
+// RequestID returns the request ID of the call that a handler serves. It generates a new ID unless
+// the caller sent a valid one: 1 to 128 bytes of UTF-8.
 func RequestID(ctx context.Context) string {
 	if HasRequestID(ctx) {
 		return metadata.ValueFromIncomingContext(ctx, RequestIDKey)[0]
@@ -63,7 +62,7 @@ func RequestID(ctx context.Context) string {
 	return id.New()
 }
 
-// HasRequestID reports whether [RequestID] is the caller's own.
+// HasRequestID reports whether the caller supplied the [RequestID].
 func HasRequestID(ctx context.Context) bool {
 	ids := metadata.ValueFromIncomingContext(ctx, RequestIDKey)
 	return len(ids) > 0 && ids[0] != "" && len(ids[0]) <= maxRequestID && utf8.ValidString(ids[0])

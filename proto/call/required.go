@@ -11,8 +11,8 @@ import (
 	callpb "github.com/muster/muster/proto/call/v1"
 )
 
-// CheckRequired refuses, as InvalidArgument, a request without a field that its
-// proto file calls required.
+// CheckRequired returns InvalidArgument if a request is missing a field that its proto file marks
+// as required.
 func CheckRequired(request proto.Message) error {
 	r := request.ProtoReflect()
 	fields := r.Descriptor().Fields()

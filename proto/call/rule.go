@@ -10,31 +10,32 @@ import (
 	callpb "github.com/muster/muster/proto/call/v1"
 )
 
-// Rule is what a method's proto file says of it.
+// Rule contains the options that a method declares in its proto file.
 type Rule struct {
-	// Write methods change something that is kept.
+	// Write methods change persistent state.
 	Write bool
-	// Leader methods are answered by the manager that leads, whichever manager
-	// is asked; Target methods by the node that the call names ([To]); others
-	// by the node that is asked.
+	// Leader methods are served by the leader, whichever manager receives the call. Target methods
+	// are served by the node that the call names ([To]). Other methods are served by the receiving
+	// node.
 	Leader, Target bool
-	// Stale methods are reads that any manager answers on request: see [AcceptStale].
+	// Stale methods are reads that any manager serves on request. See [AcceptStale].
 	Stale bool
 	// Stream methods send or receive any number of messages.
 	Stream bool
-	// Callers are those who may call it.
+	// Callers are the allowed callers.
 	Callers Callers
-	// Permission is what a [Person] needs to call it (proto/access); empty if none may.
+	// Permission is the permission that a [Person] needs (proto/access). If it is empty, no Person
+	// may call the method.
 	Permission string
-	// Audited methods have every call recorded in the audit log; others only refusals.
-	// Unless its proto file says otherwise, a method is audited if it writes, or if people
-	// can call it and its permission is for more than to look.
+	// Audited methods have every call recorded in the audit log. For other methods only denials are
+	// recorded. Unless its proto file overrides this, a method is audited if it writes, or if users
+	// can call it and its permission allows more than viewing.
 	Audited bool
 }
 
-// Lookup returns the rule of a method, written as gRPC does:
-// "/control.v1.NodeService/GetNode". False when this program knows no such
-// method, or its proto file does not say all of it; nobody may call it then.
+// Lookup returns the rule of a method, given its gRPC name: "/control.v1.NodeService/GetNode". It
+// returns false if the method is unknown to this binary or its options are incomplete. Such a
+// method must be denied to all callers.
 func Lookup(fullMethod string) (Rule, bool) {
 	method := Describe(fullMethod)
 	if method == nil {
@@ -43,7 +44,7 @@ func Lookup(fullMethod string) (Rule, bool) {
 	return ruleOf(method)
 }
 
-// Describe returns the method that gRPC calls so, or nil.
+// Describe returns the descriptor for a full gRPC method name, or nil.
 func Describe(fullMethod string) protoreflect.MethodDescriptor {
 	service, name, ok := strings.Cut(strings.TrimPrefix(fullMethod, "/"), "/")
 	if !ok {

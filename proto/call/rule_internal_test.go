@@ -10,7 +10,7 @@ import (
 	callpb "github.com/muster/muster/proto/call/v1"
 )
 
-// TestHalfARuleIsNone: what a file does not say of a method nobody guesses.
+// TestHalfARuleIsNone checks that options missing from a method's proto definition get no defaults.
 func TestHalfARuleIsNone(t *testing.T) {
 	read, node, local := callpb.Effect_EFFECT_READ, callpb.Answer_ANSWER_NODE, []callpb.Caller{callpb.Caller_CALLER_LOCAL}
 	tests := map[string]struct {

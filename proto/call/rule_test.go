@@ -33,7 +33,7 @@ import (
 	_ "github.com/muster/muster/proto/why/v1"
 )
 
-// services returns every service that a proto file of ours declares.
+// services returns every service declared in muster's proto files.
 func services(t *testing.T) (all []protoreflect.ServiceDescriptor) {
 	t.Helper()
 	files, err := filepath.Glob("../*/v1/*.proto")
@@ -59,8 +59,8 @@ func services(t *testing.T) (all []protoreflect.ServiceDescriptor) {
 	return all
 }
 
-// TestEveryMethodHasARule fails for a method whose proto file does not say
-// what it does, who may call it and who answers.
+// TestEveryMethodHasARule fails for a method whose proto file does not specify its effect, its
+// allowed callers and which node serves it.
 func TestEveryMethodHasARule(t *testing.T) {
 	for _, s := range services(t) {
 		for i := range s.Methods().Len() {
@@ -72,8 +72,9 @@ func TestEveryMethodHasARule(t *testing.T) {
 	}
 }
 
-// A worker with read access sees where things run, and nothing that would give it more:
-// no tokens, secrets, configs, logs or volumes. Nor streams, which would outlast the grant.
+// A worker with read access can see task placement, but nothing that would widen its access: no
+// tokens, secrets, configs, logs or volumes. Streams are excluded because they would outlast the
+// grant.
 func TestWhatReadersMayCall(t *testing.T) {
 	var got []string
 	for _, s := range services(t) {

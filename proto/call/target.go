@@ -6,11 +6,11 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// targetKey is the metadata key of the node that is to answer a call.
+// targetKey is the metadata key of the node that must serve a call.
 const targetKey = "muster-target"
 
-// To returns a context whose calls of [Rule.Target] methods are answered by the
-// node with that id, which is a full one. Other methods take no notice of it.
+// To returns a context whose calls of [Rule.Target] methods are served by the node with that full
+// ID. Other methods ignore it.
 func To(ctx context.Context, nodeID string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, targetKey, nodeID)
 }

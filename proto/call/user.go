@@ -16,17 +16,17 @@ const userKey, userAddrKey = "muster-user", "muster-user-addr"
 
 var userName = regexp.MustCompile(`^[[:print:]]+$`)
 
-// maxUser bounds the name of a user, in bytes.
+// maxUser limits a user name, in bytes.
 const maxUser = 100
 
-// AsUser returns a context whose calls over the local socket are recorded as those of a
-// user at addr whom the caller has authenticated. It changes nothing about what they may do.
+// AsUser returns a context whose calls over the local socket are attributed to a user at addr that
+// the caller has authenticated. It does not affect authorization.
 func AsUser(ctx context.Context, name, addr string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, userKey, name, userAddrKey, addr)
 }
 
-// UserAddr returns the IP address and port that the caller gave with [AsUser], or "". Only
-// a Local caller may be believed.
+// UserAddr returns the IP address and port that the caller set with [AsUser], or "". Trust it only
+// from a Local caller.
 func UserAddr(ctx context.Context) string {
 	for _, addr := range metadata.ValueFromIncomingContext(ctx, userAddrKey) {
 		if parsed, err := netip.ParseAddrPort(addr); err == nil {
@@ -36,8 +36,8 @@ func UserAddr(ctx context.Context) string {
 	return ""
 }
 
-// User returns the name that the caller gave with [AsUser], or "". Only a Local caller
-// may be believed. The error is an InvalidArgument.
+// User returns the name that the caller set with [AsUser], or "". Trust it only from a Local
+// caller. The error is an InvalidArgument.
 func User(ctx context.Context) (string, error) {
 	names := metadata.ValueFromIncomingContext(ctx, userKey)
 	if len(names) == 0 {
@@ -52,9 +52,9 @@ func User(ctx context.Context) (string, error) {
 // personKey is the metadata key of the credential that a caller on the local socket acts with.
 const personKey = "muster-person"
 
-// AsPerson returns a context whose calls over the local socket give up root's rights for
-// those of a credential, which a client at addr has proven to the caller. Anywhere but on
-// the local socket it has no effect.
+// AsPerson returns a context whose calls over the local socket use the permissions of a credential
+// instead of root's. The caller has verified that a client at addr holds the credential. It has an
+// effect only on the local socket.
 func AsPerson(ctx context.Context, credentialID, addr string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, personKey, credentialID+" "+addr)
 }
@@ -71,7 +71,8 @@ func ActingCredential(ctx context.Context) string {
 	return credentialID
 }
 
-// PersonOf returns who the caller named with [AsPerson]. Only a Local caller may be believed.
+// PersonOf returns the principal that the caller set with [AsPerson]. Trust it only from a Local
+// caller.
 func PersonOf(ctx context.Context) (p Principal, named bool) {
 	values := metadata.ValueFromIncomingContext(ctx, personKey)
 	if len(values) == 0 {

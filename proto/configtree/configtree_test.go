@@ -117,7 +117,7 @@ func TestHostileArchivesWriteNothing(t *testing.T) {
 	}
 }
 
-// What the managers accept, a node can unpack, and it stays in its place.
+// A node can unpack any archive that the managers accept, and no file escapes the target directory.
 func FuzzParse(f *testing.F) {
 	f.Add(packed(f, sample(f)))
 	f.Fuzz(func(t *testing.T, archive []byte) {

@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/proto/file"
 )
 
-// ErrTooLarge is returned by Pack for more than a config can hold.
+// ErrTooLarge is returned by Pack if the tree exceeds the size limit of a config.
 var ErrTooLarge = fmt.Errorf("larger than the %d KiB that a config can hold", file.MaxSize(file.Config)>>10)
 
 // Pack returns the tree of the directory or regular file at path. A symbolic link
@@ -85,7 +85,7 @@ func packFile(w *tar.Writer, at, name string) error {
 	return err
 }
 
-// bounded is a buffer that takes as much as a config can hold.
+// bounded is a buffer limited to the maximum size of a config.
 type bounded struct{ buffer bytes.Buffer }
 
 func (b *bounded) Write(p []byte) (int, error) {

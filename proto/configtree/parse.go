@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	maxName = 255  // of Linux
+	maxName = 255  // Linux limit
 	maxPath = 1024 // leaves room for the directory that the tree is unpacked in
 )
 
@@ -24,16 +24,15 @@ type Entry struct {
 	Path string
 	// Type is fs.ModeDir, fs.ModeSymlink, or 0 for a regular file.
 	Type fs.FileMode
-	// Executable is set for directories and programs.
+	// Executable is set for directories and executable files.
 	Executable bool
-	// Content is what is in a file, or the target of a link.
+	// Content is the data of a file, or the target of a link.
 	Content []byte
 }
 
-// Parse returns the entries of a tree, the root first, or why it is not a tree.
-// The archive may come from anyone: no path that is returned leaves the root,
-// passes through a link or comes twice, and the contents together are no larger
-// than the archive.
+// Parse returns the entries of a tree, root first, or an error if the archive is not a valid tree.
+// The archive may be untrusted: no returned path escapes the root, passes through a link or appears
+// twice, and the total content is no larger than the archive.
 func Parse(archive []byte) ([]Entry, error) {
 	var entries []Entry
 	types := make(map[string]fs.FileMode)
@@ -82,7 +81,7 @@ func readEntry(r io.Reader, header *tar.Header, room int64) (Entry, error) {
 	return e, errors.New("only regular files, directories and symbolic links are allowed")
 }
 
-// checkPath checks where e is, given the types of the entries before it.
+// checkPath validates the path of e against the types of the preceding entries.
 func checkPath(e Entry, before map[string]fs.FileMode) error {
 	_, twice := before[e.Path]
 	switch {

@@ -7,18 +7,18 @@ import (
 	"path/filepath"
 )
 
-// Access says who may do what with an unpacked tree.
+// Access specifies the ownership and permissions of an unpacked tree.
 type Access struct {
-	// UID and GID own every entry; -1 stands for those of the process.
+	// UID and GID own every entry. -1 means the ID of the current process.
 	UID, GID int
-	// Mode has the permissions of regular files. Directories and programs are also
-	// executable for whoever may read them.
+	// Mode has the permissions of regular files. Directories and executables also get an execute bit
+	// for each read bit.
 	Mode fs.FileMode
 }
 
-// Unpack makes the tree at path, which must not exist, in a directory that no
-// untrusted process can write to. It writes nothing if Parse refuses the archive;
-// after any other error a part of the tree may be left.
+// Unpack creates the tree at path, which must not exist, in a directory that no untrusted process
+// can write to. It writes nothing if Parse rejects the archive. Any other error may leave a partial
+// tree.
 func Unpack(archive []byte, path string, access Access) error {
 	entries, err := Parse(archive)
 	if err != nil {
@@ -29,7 +29,7 @@ func Unpack(archive []byte, path string, access Access) error {
 			return err
 		}
 	}
-	// Only now, because a directory may become read-only.
+	// Set permissions last, because a directory may become read-only.
 	for _, e := range entries {
 		if err := e.grant(filepath.Join(path, e.Path), access); err != nil {
 			return err

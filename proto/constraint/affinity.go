@@ -12,17 +12,16 @@ const (
 	// keyService is the key of an affinity to nodes with tasks of a service.
 	keyService = "service"
 	weightKey  = ",weight="
-	// maxWeight is the most that an affinity counts. More would outweigh any number
-	// of replicas, as this does.
+	// maxWeight is the largest affinity weight. It already outweighs any number of replicas.
 	maxWeight = 100_000
 )
 
 // Affinity is a condition that nodes should meet, but need not.
 type Affinity struct {
-	// Constraint is what a node should meet, unless Service is set.
+	// Constraint is the preferred node condition, unless Service is set.
 	Constraint
-	// Weight is how many tasks of its own service a node may have more than others
-	// and still be preferred to them, 1 or more.
+	// Weight is how many more tasks of the service a matching node may have than other nodes and
+	// still be preferred. It is at least 1.
 	Weight int
 }
 
@@ -60,7 +59,7 @@ func (a Affinity) Service() string {
 	return ""
 }
 
-// Condition returns what of an affinity's text stands before its weight.
+// Condition returns an affinity's text without its weight.
 func Condition(affinity string) string {
 	condition, _, _ := strings.Cut(affinity, weightKey)
 	return condition

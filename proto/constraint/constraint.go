@@ -30,13 +30,13 @@ var (
 	values    = regexp.MustCompile(`^[A-Za-z0-9:\-_\s.*()?+\[\]\\^$|/]+$`)
 )
 
-// Constraint is one condition a node meets or not.
+// Constraint is one condition on a node.
 type Constraint struct {
 	// Key is one of the known keys; labels include their name.
 	Key string
-	// Not tells != from ==.
+	// Not is true for != and false for ==.
 	Not bool
-	// Value is what to compare with, without surrounding spaces.
+	// Value is the value to compare with, without surrounding spaces.
 	Value string
 
 	prefix netip.Prefix // of node.ip
@@ -82,7 +82,7 @@ func Parse(s string) (Constraint, error) {
 	return c, nil
 }
 
-// ParseAll reads a list and stops at the first that is wrong.
+// ParseAll parses a list and stops at the first invalid constraint.
 func ParseAll(list []string) ([]Constraint, error) {
 	out := make([]Constraint, 0, len(list))
 	for _, s := range list {
@@ -149,7 +149,7 @@ func MatchAll(list []Constraint, n *clusterpb.Node) bool {
 	return true
 }
 
-// holds compares for ==.
+// holds evaluates the constraint as if its operator were ==.
 func (c Constraint) holds(n *clusterpb.Node) bool {
 	switch c.Key {
 	case keyIP:
@@ -170,7 +170,7 @@ func (c Constraint) containsAddr(addr string) bool {
 	return err == nil && c.prefix.Contains(a.WithZone("").Unmap())
 }
 
-// Attribute returns what a node has under a key: "" for a label it lacks.
+// Attribute returns a node's value for a key, or "" for a missing label.
 func Attribute(n *clusterpb.Node, key string) string {
 	if name, ok := strings.CutPrefix(key, nodeLabels); ok {
 		return n.GetSpec().GetLabels()[name]
@@ -204,14 +204,14 @@ func ParseSpread(key string) error {
 	return fmt.Errorf("placement preference %q: want spread=node.labels.NAME or spread=engine.labels.NAME: %w", key, errdefs.ErrInvalidArgument)
 }
 
-// SameArchitecture compares architectures under Go's names and uname's.
+// SameArchitecture reports whether two architectures are equal, accepting both Go and uname names.
 func SameArchitecture(a, b string) bool { return architecture(a) == architecture(b) }
 
-// unames are pairs of Go's name of an architecture and that of uname(2).
+// unames returns pairs of an architecture's Go name and its uname(2) name.
 func unames() [][2]string { return [][2]string{{"amd64", "x86_64"}, {"arm64", "aarch64"}} }
 
-// Uname is the name that uname(2) has for an architecture of Go, as Docker's
-// nodes tell theirs; one without another name stays as it is.
+// Uname returns the uname(2) name of a Go architecture, which is the form that Docker nodes report.
+// An architecture without such an alias is returned unchanged.
 func Uname(arch string) string {
 	for _, pair := range unames() {
 		if arch == pair[0] {

@@ -136,8 +136,8 @@ func TestParseSpread(t *testing.T) {
 	}
 }
 
-// FuzzParse: what parses prints as what parses to the same, and matching
-// never panics; == and != are opposites.
+// FuzzParse checks that a valid constraint round-trips through String, that matching never panics,
+// and that == and != are opposites.
 func FuzzParse(f *testing.F) {
 	for _, s := range []string{"node.id==a", "node.ip!=10.0.0.0/8", "engine.labels.a.b == c d", "node.role==worker", "==", "!=x", "node.ip==fe80::1%eth0"} {
 		f.Add(s)

@@ -1,9 +1,7 @@
-// Package constraint parses and matches placement constraints such as
-// "node.labels.zone==a".
+// Package constraint parses and matches placement constraints such as "node.labels.zone==a".
 //
-// The syntax is Docker Swarm's: KEY==VALUE or KEY!=VALUE, spaces around the
-// operator allowed, all of a list must hold. Values compare whole and without
-// regard to case; a label that a node lacks has the value "". Unlike Swarm, an
-// unknown key is refused when parsed instead of never matching, and amd64 and
-// x86_64, and arm64 and aarch64, are the same architecture.
+// The syntax is Docker Swarm's: KEY==VALUE or KEY!=VALUE, with optional spaces around the operator.
+// All constraints in a list must be satisfied. Values are compared in full, ignoring case. A
+// missing label has the value "". Unlike in Swarm, an unknown key is a parse error instead of never
+// matching, amd64 equals x86_64, and arm64 equals aarch64.
 package constraint

@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-// FuzzTaint: what is accepted reads the same once it is printed.
+// FuzzTaint checks that a valid taint round-trips through String.
 func FuzzTaint(f *testing.F) {
 	f.Add("gpu=yes:NoSchedule")
 	f.Add("a:NoExecute")
@@ -19,7 +19,7 @@ func FuzzTaint(f *testing.F) {
 	})
 }
 
-// FuzzToleration: what is accepted reads the same once it is printed.
+// FuzzToleration checks that a valid toleration round-trips through String.
 func FuzzToleration(f *testing.F) {
 	f.Add("gpu=yes:NoSchedule")
 	f.Add("gpu")

@@ -11,7 +11,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// What a taint keeps off its node: new tasks, or those that are there as well.
+// Taint effects. NoSchedule blocks new tasks. NoExecute also evicts existing tasks.
 const (
 	NoSchedule = "no-schedule"
 	NoExecute  = "no-execute"
@@ -21,18 +21,18 @@ const (
 	taintForm      = "use KEY[=VALUE]:no-schedule or KEY[=VALUE]:no-execute" + wordsForm
 	tolerationForm = "use KEY[=VALUE][:no-schedule|:no-execute], or * for every taint" + wordsForm
 	wordsForm      = "; KEY and VALUE have at most 128 letters, digits and - _ . /"
-	// anyKey is the key of what tolerates every taint.
+	// anyKey is the toleration key that matches every taint.
 	anyKey = "*"
 )
 
-// maxKey is how long the key of a taint may be, as that of a node's label.
+// maxKey is the maximum length of a taint key, the same as for a node label.
 const maxKey = 128
 
 var taintValue = regexp.MustCompile(`^[A-Za-z0-9._/-]{0,128}$`)
 
-// Taint is a node's own condition: only tasks that tolerate it go there.
+// Taint marks a node so that only tasks that tolerate it are scheduled there.
 type Taint struct {
-	// Key is there once on a node. Value may be empty.
+	// Key is unique on a node. Value may be empty.
 	Key, Value string
 	// Effect is NoSchedule or NoExecute.
 	Effect string
@@ -41,11 +41,11 @@ type Taint struct {
 // String returns the taint as it is written: KEY[=VALUE]:EFFECT.
 func (t Taint) String() string { return pair(t.Key, t.Value) + ":" + t.Effect }
 
-// Toleration lets tasks go to nodes with some taints.
+// Toleration allows tasks on nodes with matching taints.
 type Toleration struct {
-	// Key is that of the taint, or * for any.
+	// Key is the taint's key, or * for any.
 	Key string
-	// Value and Effect are those of the taint; when empty, any.
+	// Value and Effect must match the taint's. An empty value matches any.
 	Value, Effect string
 }
 
@@ -92,7 +92,7 @@ func cut(s string) (key, value, effect string) {
 	return key, value, effect
 }
 
-// tolerates reports whether the taint is one of those that t is about.
+// tolerates reports whether t matches the taint.
 func (t Toleration) tolerates(taint Taint) bool {
 	return (t.Key == anyKey || t.Key == taint.Key) &&
 		(t.Value == "" || t.Value == taint.Value) &&
@@ -109,7 +109,7 @@ func Taints(n *clusterpb.Node) (list []Taint) {
 	return list
 }
 
-// Tolerations returns those of a service, which were checked when they were written.
+// Tolerations returns a service's tolerations. They were validated when they were written.
 func Tolerations(p *clusterpb.Placement) (list []Toleration) {
 	for _, s := range p.GetTolerations() {
 		if t, err := ParseToleration(s); err == nil {
@@ -119,7 +119,7 @@ func Tolerations(p *clusterpb.Placement) (list []Toleration) {
 	return list
 }
 
-// Repelling returns the taints that none of the tolerations is about.
+// Repelling returns the taints that none of the tolerations matches.
 func Repelling(taints []Taint, tolerated []Toleration) (list []Taint) {
 	for _, taint := range taints {
 		if !slices.ContainsFunc(tolerated, func(t Toleration) bool { return t.tolerates(taint) }) {

@@ -9,7 +9,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// long is as long as a key or value may be.
+// long has the maximum length of a key or value.
 var long = strings.Repeat("a", 128)
 
 func TestParseTaint(t *testing.T) {
@@ -67,8 +67,8 @@ func TestParseToleration(t *testing.T) {
 	}
 }
 
-// TestTaints has the taints of a node and what a service tolerates, and which of
-// them keeps new tasks off and which one sends away those that are there.
+// TestTaints checks, for a node's taints and a service's tolerations, which taints block new tasks
+// and which evict existing tasks.
 func TestTaints(t *testing.T) {
 	for name, tt := range map[string]struct{ node, service, repels, expels string }{
 		"none":                  {},

@@ -2,7 +2,7 @@ package constraint
 
 import "testing"
 
-// TestUname: what a node tells of itself is what a constraint finds it by.
+// TestUname checks that a constraint matches the architecture name that a node reports.
 func TestUname(t *testing.T) {
 	for arch, want := range map[string]string{"amd64": "x86_64", "arm64": "aarch64", "riscv64": "riscv64", "": ""} {
 		if got := Uname(arch); got != want || !SameArchitecture(arch, got) {

@@ -1,6 +1,5 @@
-// Package credential holds the rules about what only some may see: the form in
-// which a registry's login travels, and what is left out of a message before
-// it is shown.
+// Package credential handles confidential data: the encoding of registry logins, and the redaction
+// of messages before they are shown.
 package credential
 
 import (
@@ -12,8 +11,8 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Login is a login to a registry, as Docker's X-Registry-Auth header holds it.
-// The zero Login is none.
+// Login is a registry login in the format of Docker's X-Registry-Auth header. The zero value means
+// no login.
 type Login struct {
 	Username      string `json:"username"`
 	Password      string `json:"password"`
@@ -22,9 +21,8 @@ type Login struct {
 	ServerAddress string `json:"serveraddress"`
 }
 
-// Parse reads base64 JSON, in either of the alphabets that clients use and with
-// or without padding. An empty string is no login. The error, of the kind
-// errdefs.ErrInvalidArgument, tells nothing of what was read.
+// Parse decodes base64 JSON in either alphabet, with or without padding. An empty string yields the
+// zero Login. The error is an errdefs.ErrInvalidArgument and never quotes the input.
 func Parse(header string) (Login, error) {
 	var l Login
 	if header == "" {
@@ -46,7 +44,7 @@ func decode(s string) ([]byte, bool) {
 	return nil, false
 }
 
-// Header returns what Parse reads; "" for none.
+// Header is the inverse of Parse. It returns "" for the zero Login.
 func (l Login) Header() string {
 	if l == (Login{}) {
 		return ""
@@ -58,10 +56,10 @@ func (l Login) Header() string {
 	return base64.URLEncoding.EncodeToString(raw)
 }
 
-// hubHost is where Docker Hub, docker.io, answers.
+// hubHost is the registry endpoint of Docker Hub (docker.io).
 const hubHost = "registry-1.docker.io"
 
-// HubAddress is what Docker's tools call Docker Hub in logins.
+// HubAddress is the server address that Docker's tools use for Docker Hub in logins.
 const HubAddress = "https://index.docker.io/v1/"
 
 // Host returns the host and port of a login's address, such as https://example.com/v2/.
@@ -71,9 +69,8 @@ func Host(address string) string {
 	return host
 }
 
-// For returns the login as UserAndSecret does, if host, with its port, is where
-// the registry answers or what the login says that it is for. Others, such as
-// mirrors, get none.
+// For returns the login as UserAndSecret does, if host (with its port) is the registry's endpoint
+// or the login's server address. Other hosts, such as mirrors, get no credentials.
 func (l Login) For(registry, host string) (user, secret string) {
 	if host == "" || host != registry && host != l.ServerAddress && (registry != "docker.io" || host != hubHost) {
 		return "", ""

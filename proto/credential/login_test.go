@@ -46,7 +46,7 @@ func TestParseRefusesWithoutTellingWhat(t *testing.T) {
 	}
 }
 
-// TestFor: a login goes to the registry that it is of, and to nobody else.
+// TestFor checks that a login is sent only to its own registry.
 func TestFor(t *testing.T) {
 	tests := map[string]struct {
 		registry, host, server string
@@ -91,14 +91,14 @@ func TestUserAndSecret(t *testing.T) {
 	}
 }
 
-// FuzzLogin: what is written is read as it was.
+// FuzzLogin checks that a login round-trips through Header and Parse.
 func FuzzLogin(f *testing.F) {
 	f.Add("ann", "p:w", "", "", "r.example.com")
 	f.Add("", "", "id", "", "docker.io")
 	f.Add("", "", "", "", "")
 	f.Add("\x00\xff", `"}`, "ü", "😀", "\u2028")
 	f.Fuzz(func(t *testing.T, user, password, identity, registry, server string) {
-		utf8 := func(s string) string { return strings.ToValidUTF8(s, "?") } // JSON has no other text
+		utf8 := func(s string) string { return strings.ToValidUTF8(s, "?") } // JSON requires valid UTF-8
 		want := credential.Login{
 			Username: utf8(user), Password: utf8(password),
 			IdentityToken: utf8(identity), RegistryToken: utf8(registry), ServerAddress: utf8(server),
@@ -109,7 +109,7 @@ func FuzzLogin(f *testing.F) {
 	})
 }
 
-// FuzzParse: whatever comes in, it is read or refused.
+// FuzzParse checks that any input is either parsed or rejected as invalid.
 func FuzzParse(f *testing.F) {
 	f.Add("eyJ1c2VybmFtZSI6ImFubiJ9")
 	f.Add("?")

@@ -11,9 +11,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Redact returns m without the fields that are marked debug_redact in the
-// messages, however deep they are. It returns m itself when it holds none, and
-// never changes it: objects of the state are shared.
+// Redact returns m without the fields marked debug_redact, at any depth. It returns m itself if no
+// such field is set. It never modifies m, because state objects are shared.
 func Redact[M proto.Message](m M) M {
 	if !m.ProtoReflect().IsValid() || !visit(m.ProtoReflect(), found) {
 		return m
@@ -26,7 +25,7 @@ func Redact[M proto.Message](m M) M {
 // found stops at the first secret.
 func found(protoreflect.Message, protoreflect.FieldDescriptor) (stop bool) { return true }
 
-// clearField goes on to the next.
+// clearField clears a secret and continues.
 func clearField(m protoreflect.Message, f protoreflect.FieldDescriptor) (stop bool) {
 	m.Clear(f)
 	return false
@@ -58,14 +57,14 @@ func visit(m protoreflect.Message, do func(protoreflect.Message, protoreflect.Fi
 	return false
 }
 
-// IsSecret reports whether a field is one that no reader is shown.
+// IsSecret reports whether a field is redacted for all readers.
 func IsSecret(f protoreflect.FieldDescriptor) bool {
 	options, ok := f.Options().(*descriptorpb.FieldOptions)
 	return ok && options.GetDebugRedact()
 }
 
-// ways remembers, by message, the fields that are secrets or lead to some:
-// most messages have none, and a list may have 100,000 of them.
+// ways caches, by message type, the fields that are or can contain secrets. Most messages have
+// none, and a list may have 100,000 messages.
 var ways sync.Map //nolint:gochecknoglobals // what it holds follows from the messages alone
 
 func waysFrom(d protoreflect.MessageDescriptor) []protoreflect.FieldDescriptor {
@@ -82,8 +81,8 @@ func waysFrom(d protoreflect.MessageDescriptor) []protoreflect.FieldDescriptor {
 	return list
 }
 
-// leadsToSecret reports whether a message of type d can hold a secret. Messages
-// may hold themselves: seen are those that were looked at.
+// leadsToSecret reports whether a message of type d can contain a secret. Types may be recursive,
+// so seen records the visited ones.
 func leadsToSecret(d protoreflect.MessageDescriptor, seen map[protoreflect.MessageDescriptor]bool) bool {
 	if d == nil || seen[d] {
 		return false
@@ -97,8 +96,7 @@ func leadsToSecret(d protoreflect.MessageDescriptor, seen map[protoreflect.Messa
 	return false
 }
 
-// messageOf returns the message that a field holds, or that the values of a map
-// are; nil for other fields.
+// messageOf returns the message type of a field or of a map's values, or nil for other fields.
 func messageOf(f protoreflect.FieldDescriptor) protoreflect.MessageDescriptor {
 	if f.IsMap() {
 		return f.MapValue().Message()
@@ -106,9 +104,9 @@ func messageOf(f protoreflect.FieldDescriptor) protoreflect.MessageDescriptor {
 	return f.Message()
 }
 
-// Keep carries the credential of old over to next: readers never see it, so a
-// spec that was read and written back has none. Another image may be another
-// registry's, which must not get it.
+// Keep copies registry credentials from old to next. Readers never see them, so a spec that was
+// read and written back has none. They are kept only for the same image, because another image may
+// belong to another registry.
 func Keep(next, old *clusterpb.ServiceSpec) {
 	auth := make(map[string]string) // by image
 	for _, c := range old.GetTask().GetContainers() {

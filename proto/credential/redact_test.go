@@ -16,16 +16,16 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// telling are the names of fields that hold what not everybody may see.
+// telling matches field names that suggest sensitive data.
 var telling = regexp.MustCompile(`(auth|secret|passw|token|credential|private|_keys?$)`)
 
-// meant are the fields of such names that are there to be shown: who may ask
-// for a join token is asking for this, a page's token is a place in a list, a
-// node's key for WireGuard is the public one, and a backup schedule has a secret's name.
+// meant matches the fields with such names that are safe to show. A join token is the purpose of
+// its request, a page token is a list position, a node's WireGuard key is the public key, and a
+// backup schedule contains only a secret's name.
 var meant = regexp.MustCompile(`^control\.v1\.(\w*JoinToken\w*\.\w*token\w*|List\w*\.(next_)?page_token)$|^cluster\.v1\.(NodeDescription\.wireguard_key|BackupSpec\.s3_secret)$`)
 
-// TestEverySecretIsMarked fails for a new field of an object, or of what the
-// control API answers, that sounds like a secret and would be shown.
+// TestEverySecretIsMarked fails if a field of an object or of a control API response is named like
+// a secret but is not redacted.
 func TestEverySecretIsMarked(t *testing.T) {
 	checked := 0
 	eachField(t, func(f protoreflect.FieldDescriptor) {
@@ -47,8 +47,8 @@ func TestEverySecretIsMarked(t *testing.T) {
 	}
 }
 
-// TestEverySecretIsCleared fills each message of the contract, field by field
-// to some depth, and finds nothing marked in what is left.
+// TestEverySecretIsCleared fills each API message to a fixed depth and checks that no marked field
+// remains after redaction.
 func TestEverySecretIsCleared(t *testing.T) {
 	eachMessage(t, func(mt protoreflect.MessageType) {
 		full := mt.New()
@@ -129,7 +129,7 @@ func TestKeep(t *testing.T) {
 	}
 }
 
-// eachMessage calls do for each message of ours that is linked in.
+// eachMessage calls do for each muster message type linked into the test.
 func eachMessage(t *testing.T, do func(protoreflect.MessageType)) {
 	t.Helper()
 	n := 0
@@ -202,8 +202,8 @@ func value(f protoreflect.FieldDescriptor) (protoreflect.Value, bool) {
 	}
 }
 
-// remaining names a marked field that is set somewhere in m. It looks
-// everywhere, so as not to share the shortcuts of what it tests.
+// remaining returns the name of a marked field that is set anywhere in m. It visits every field, so
+// it shares no shortcuts with the code under test.
 func remaining(m protoreflect.Message) (name string) {
 	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch {

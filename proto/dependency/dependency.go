@@ -1,5 +1,5 @@
-// Package dependency holds the rules about services that wait for others: when a
-// dependency is met, and whether some form a cycle. They are pure.
+// Package dependency contains the pure rules for service dependencies: when a dependency is met,
+// and cycle detection.
 package dependency
 
 import (
@@ -24,14 +24,14 @@ const (
 	Completed = clusterpb.Dependency_CONDITION_COMPLETED
 )
 
-// Text writes a dependency as --depends-on takes it: "db:healthy".
+// Text formats a dependency in the syntax of --depends-on: "db:healthy".
 func Text(d *clusterpb.Dependency) string { return d.GetService() + ":" + condition(d) }
 
 func condition(d *clusterpb.Dependency) string {
 	return strings.ToLower(strings.TrimPrefix(cmp.Or(d.GetCondition(), Started).String(), "CONDITION_"))
 }
 
-// Cluster is what Unmet looks up.
+// Cluster is the state that Unmet reads.
 type Cluster interface {
 	ServiceByName(name string) (*clusterpb.Service, bool)
 	TasksOf(serviceID string) iter.Seq[*clusterpb.Task]
@@ -80,7 +80,7 @@ func isMet(d *clusterpb.Dependency, svc *clusterpb.Service, c Cluster) bool {
 	return false
 }
 
-// hasExited reports whether the task's main container was started and ended by itself.
+// hasExited reports whether the task's main container was started and exited on its own.
 func hasExited(t *clusterpb.Task) bool {
 	return lifecycle.EndedByItself(t.GetStatus().GetState()) && (t.GetRunningAt() != nil || pod.Ended(pod.MainStatus(t.GetStatus())))
 }
@@ -90,8 +90,8 @@ func hasNoReplicas(svc *clusterpb.Service) bool {
 	return mode != nil && mode.GetReplicas() == 0
 }
 
-// obstacle returns why waiting alone will not meet a dependency on svc, which is nil
-// when it does not exist; "" if it may.
+// obstacle returns the reason why a dependency on svc cannot be met by waiting, or "". svc is nil
+// if the service does not exist.
 func obstacle(d *clusterpb.Dependency, svc *clusterpb.Service, c Cluster) string {
 	switch run := job.Current(svc.GetJob()); {
 	case svc == nil:

@@ -1,8 +1,8 @@
-// Package device knows how devices are named, and which ones a node has.
+// Package device defines device names and determines which devices a node has.
 //
 // A device is a path in /dev, or VENDOR/CLASS=NAME of the Container Device Interface
-// (https://github.com/cncf-tags/container-device-interface). Tasks share a device that
-// they name. They have one to themselves if they reserve it as a generic resource.
+// (https://github.com/cncf-tags/container-device-interface). Tasks share a device that they name.
+// They get exclusive use by reserving it as a generic resource.
 package device
 
 import (
@@ -14,7 +14,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// All is the CDI name that, by convention, stands for all devices of a kind.
+// All is the conventional CDI name for all devices of a kind.
 const All = "all"
 
 // IsCDI reports whether name is VENDOR/CLASS=NAME.
@@ -52,12 +52,12 @@ func Missing(t *clusterpb.TaskSpec, n *clusterpb.Node) []string {
 	return slices.DeleteFunc(Named(t), func(name string) bool { return mayHave(n.GetDescription().GetDevices(), name) })
 }
 
-// mayHave looks a device up in NodeDescription.devices. What the list leaves open,
-// the node finds out when it prepares the task.
+// mayHave looks a device up in NodeDescription.devices. If the list is inconclusive, the node
+// checks when it prepares the task.
 func mayHave(listed []string, name string) bool {
 	return len(listed) == 0 || slices.ContainsFunc(listed, func(have string) bool {
 		rest, begins := strings.CutPrefix(have, name)
-		found := begins && (rest == "" || strings.HasPrefix(rest, "/")) // the device, or a directory of some
+		found := begins && (rest == "" || strings.HasPrefix(rest, "/")) // the device, or a directory of devices
 		return found || strings.HasSuffix(have, "/") && strings.HasPrefix(name, have)
 	})
 }

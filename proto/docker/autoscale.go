@@ -8,8 +8,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Autoscale is a service's policy, see [clusterpb.AutoscalePolicy], with what came of it.
-// Docker has none.
+// Autoscale is a service's autoscaling policy (see [clusterpb.AutoscalePolicy]) and its results.
+// Docker has no equivalent.
 type Autoscale struct {
 	Min, Max                               uint32
 	CPUPercent, MemoryPercent, Connections uint32          `json:",omitempty"`
@@ -18,7 +18,7 @@ type Autoscale struct {
 	UpStep, DownStep                       uint32 `json:",omitempty"`
 	// Decisions are the last changes of the number of replicas, oldest first.
 	Decisions []ScaleDecision `json:",omitempty"`
-	// Status and Measurements are of the autoscaler's last look, where it was asked.
+	// Status and Measurements come from the autoscaler's last evaluation, if it was queried.
 	Status       string        `json:",omitempty"`
 	Measurements []Measurement `json:",omitempty"`
 }

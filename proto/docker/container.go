@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// ContainerSpec is what runs. DrainTimeout is how long open connections may go
-// on before the stop signal. A registry's credential is never part of it.
+// ContainerSpec describes a container. DrainTimeout is how long open connections may continue
+// before the stop signal. It never contains a registry credential.
 type ContainerSpec struct {
 	swarm.ContainerSpec
 	Confinement
@@ -24,8 +24,8 @@ type ContainerSpec struct {
 	Configs      []ConfigReference `json:",omitempty"`
 }
 
-// Confinement is what a container may do to its node, and sees of it, called as in
-// Docker's containers.
+// Confinement holds a container's privileges and isolation settings, with the field names of Docker
+// containers.
 type Confinement struct {
 	Privileged        bool                      `json:",omitempty"`
 	SecurityOpt       []SecurityOpt             `json:",omitempty"`
@@ -39,19 +39,18 @@ type Confinement struct {
 	ShmSize           int64                     `json:",omitempty"`
 }
 
-// SecurityOpt is KEY[=VALUE]; of seccomp the value may be a whole profile.
+// SecurityOpt is KEY[=VALUE]. For seccomp the value may be an entire profile.
 type SecurityOpt string
 
-// Healthcheck is how a task is found fit to serve: Test, HTTP (PORT[/PATH]) or
-// TCP (a port) is set.
+// Healthcheck is a probe of a task. One of Test, HTTP (PORT[/PATH]) and TCP (a port) is set.
 type Healthcheck struct {
 	container.HealthConfig
 	HTTP string `json:",omitempty"`
 	TCP  uint32 `json:",omitempty"`
 }
 
-// containerSpec is the main container of a task. Docker counts to it what the
-// containers of a pod share.
+// containerSpec converts the main container of a task. Docker's type also includes the settings
+// that a pod's containers share.
 func containerSpec(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage, files []*clusterpb.ResolvedFile) ContainerSpec {
 	c := pod.Main(t)
 	grace, drain := spec.StopGracePeriod(c), spec.DrainTimeout(c)
@@ -149,7 +148,7 @@ func dnsConfig(d *clusterpb.DNSConfig) *swarm.DNSConfig {
 	}
 	out := &swarm.DNSConfig{Search: d.GetSearch(), Options: d.GetOptions()}
 	for _, server := range d.GetServers() {
-		if addr, err := netip.ParseAddr(server); err == nil { // proto/spec took no other
+		if addr, err := netip.ParseAddr(server); err == nil { // validated by proto/spec
 			out.Nameservers = append(out.Nameservers, addr)
 		}
 	}

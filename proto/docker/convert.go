@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// meta is what all objects have.
+// meta returns the metadata common to all objects.
 func meta(o interface {
 	GetVersion() uint64
 	GetCreatedAt() *timestamppb.Timestamp
@@ -34,7 +34,7 @@ func word[T ~string](value fmt.Stringer, prefix string) T {
 	return T(strings.ReplaceAll(strings.ToLower(name), "_", "-"))
 }
 
-// labels is an empty map, not null, when there are none.
+// labels returns an empty map for nil, so that the JSON is not null.
 func labels(m map[string]string) map[string]string {
 	if m == nil {
 		return map[string]string{}

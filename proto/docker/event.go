@@ -9,7 +9,7 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
-// Event is Docker's message, and its place in the order of all events.
+// Event is Docker's event message with its position in the global event order.
 type Event struct {
 	events.Message
 	// Position is INDEX.NUMBER; a stream can be resumed after it.

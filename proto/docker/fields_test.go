@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/proto/docker/dockertest"
 )
 
-// missing lists the fields of Docker's type that a template cannot name in ours.
+// missing lists the fields of Docker's type that a template cannot reference in muster's type.
 func missing(path string, theirs, ours reflect.Type) (paths []string) {
 	for theirs.Kind() == reflect.Pointer {
 		theirs = theirs.Elem()
@@ -35,8 +35,8 @@ func missing(path string, theirs, ours reflect.Type) (paths []string) {
 	return paths
 }
 
-// TestFieldsOfDocker: whatever field Docker's users write in a template is one
-// of ours, if only an empty one.
+// TestFieldsOfDocker checks that every field a Docker template can use also exists in muster, even
+// if it is empty.
 func TestFieldsOfDocker(t *testing.T) {
 	for _, pair := range [][2]any{{swarm.Service{}, docker.Service{}}, {swarm.Node{}, docker.Node{}}, {network.Inspect{}, docker.Network{}}, {swarm.Secret{}, docker.File{}}, {swarm.Config{}, docker.File{}}} {
 		theirs := reflect.TypeOf(pair[0])
@@ -46,8 +46,8 @@ func TestFieldsOfDocker(t *testing.T) {
 	}
 }
 
-// TestTemplatesOfTheUnset: what Docker always fills in can be read of a service
-// that asks for nothing.
+// TestTemplatesOfTheUnset checks that the fields Docker always populates are readable for a service
+// with no options set.
 func TestTemplatesOfTheUnset(t *testing.T) {
 	for format, want := range map[string]string{
 		"{{.Spec.TaskTemplate.Resources.Limits.MemoryBytes}}":          "0",

@@ -13,15 +13,15 @@ import (
 	"github.com/muster/muster/proto/file"
 )
 
-// File is a secret, or a config, which Docker describes alike. Its data are those
-// of a config. Revisions are the contents that are kept, the present one last.
+// File is a secret or config. Docker uses the same format for both. Data is set only for a config.
+// Revisions are the retained contents, with the current one last.
 type File struct {
 	swarm.Secret
 	Revisions []FileRevision
 }
 
-// FileRevision is one of the contents that a secret or config has had. Services
-// are those whose new tasks get it, or that have tasks with it.
+// FileRevision is one revision of a secret or config. Services lists the services that use it for
+// new or existing tasks.
 type FileRevision struct {
 	Number    uint64
 	CreatedAt time.Time
@@ -56,8 +56,7 @@ func FileOf(r *controlpb.GetFileResponse) File {
 	return out
 }
 
-// TemplateDriver is what Docker calls the one kind of templates in secrets and
-// configs.
+// TemplateDriver is Docker's name for the only template driver of secrets and configs.
 const TemplateDriver = "golang"
 
 // SecretReference is a secret that a container has. Revision is the one that new
@@ -99,7 +98,8 @@ func configs(refs []*clusterpb.FileReference, resolved []*clusterpb.ResolvedFile
 	return out
 }
 
-// target is where a container has a file. Docker's types of that are the same.
+// target returns the location of a secret or config in a container. Docker's target types for the
+// two are identical.
 func target(ref *clusterpb.FileReference) swarm.SecretReferenceFileTarget {
 	return swarm.SecretReferenceFileTarget{
 		Name: cmp.Or(ref.GetTarget(), ref.GetName()),

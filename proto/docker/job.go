@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// JobPolicy says when a job runs and how long its runs are kept. Docker has none.
+// JobPolicy specifies when a job runs and how long its runs are kept. Docker has no equivalent.
 type JobPolicy struct {
 	Schedule   string `json:",omitempty"`
 	TimeZone   string `json:",omitempty"`
@@ -21,21 +21,21 @@ type JobPolicy struct {
 	TTL        time.Duration `json:",omitempty"`
 }
 
-// JobStatus is Docker's, whose JobIteration is the number of the current run, and
-// how the schedule stands.
+// JobStatus extends Docker's JobStatus with the schedule's status. JobIteration is the number of
+// the current run.
 type JobStatus struct {
 	swarm.JobStatus
-	// State is that of the current run.
+	// State is the state of the current run.
 	State         string     `json:",omitempty"`
 	NextExecution *time.Time `json:",omitempty"`
 	LastSkipped   *time.Time `json:",omitempty"`
 	SkippedReason string     `json:",omitempty"`
 }
 
-// RunState is the state of a run in a word; empty for nil.
+// RunState returns the name of a run's state, or "" for nil.
 func RunState(r *clusterpb.JobRun) string { return word[string](r.GetState(), "STATE_") }
 
-// RunTrigger says in a word what caused a run.
+// RunTrigger returns the name of a run's trigger.
 func RunTrigger(r *clusterpb.JobRun) string { return word[string](r.GetTrigger(), "TRIGGER_") }
 
 func jobPolicy(p *clusterpb.JobPolicy) *JobPolicy {

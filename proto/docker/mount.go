@@ -8,7 +8,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// VolumeDriver is what Docker calls the one kind of volumes.
+// VolumeDriver is Docker's name for the only volume driver.
 const VolumeDriver = "local"
 
 func mounts(list []*clusterpb.Mount) (out []mount.Mount) {
@@ -39,7 +39,7 @@ func mounts(list []*clusterpb.Mount) (out []mount.Mount) {
 	return out
 }
 
-// filled is nil for options of which none is set, as in Docker.
+// filled returns nil if no option is set, as Docker does.
 func filled[T any](options T, isSet bool) *T {
 	if !isSet {
 		return nil

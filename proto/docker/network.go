@@ -20,12 +20,12 @@ const (
 
 	ScopeSwarm = "swarm"
 	ScopeLocal = "local"
-	// Gateway names, among the reserved addresses of a subnet, the one that
-	// Docker's users call its gateway. Tasks have another, link-local one.
+	// Gateway is the name of the reserved subnet address that Docker shows as the gateway. Tasks use
+	// a different, link-local gateway.
 	Gateway = "gateway"
 )
 
-// Network is a network. Services is who is in it, by name, where that is asked for.
+// Network is a network. Services lists the attached services by name, if requested.
 type Network struct {
 	network.Inspect
 	Services map[string]NetworkService `json:",omitempty"`
@@ -38,14 +38,14 @@ type NetworkService struct {
 	Tasks []NetworkTask
 }
 
-// NetworkTask is a task in a network. EndpointID is the task's id, EndpointIP the
-// first of Addresses, and Info tells the address of its node.
+// NetworkTask is a task in a network. EndpointID is the task's ID, EndpointIP is the first of
+// Addresses, and Info contains the address of its node.
 type NetworkTask struct {
 	network.Task
 	Addresses []netip.Addr
 }
 
-// NetworkDriver is what Docker calls the driver of a network.
+// NetworkDriver returns Docker's name for the driver of a network.
 func NetworkDriver(n *clusterpb.Network) string {
 	switch {
 	case n.GetId() == ournetwork.None:
@@ -58,7 +58,7 @@ func NetworkDriver(n *clusterpb.Network) string {
 	return DriverOverlay
 }
 
-// NetworkScope is how far a network reaches.
+// NetworkScope returns the Docker scope of a network.
 func NetworkScope(n *clusterpb.Network) string {
 	if NetworkDriver(n) == DriverOverlay {
 		return ScopeSwarm
@@ -84,7 +84,7 @@ func NetworkOf(n *clusterpb.Network) Network {
 		},
 		Containers: map[string]network.EndpointResource{},
 	}}
-	if n.GetEncrypted() && !ournetwork.IsEncrypted(n.GetSpec()) { // as all are
+	if n.GetEncrypted() && !ournetwork.IsEncrypted(n.GetSpec()) { // encrypted cluster-wide
 		out.Options = maps.Clone(out.Options)
 		out.Options[ournetwork.Encrypted] = ""
 	}
@@ -100,7 +100,7 @@ func NetworkOf(n *clusterpb.Network) Network {
 	return out
 }
 
-// ipamConfig is a subnet with what was asked for it.
+// ipamConfig returns a subnet with its requested range and reserved addresses.
 func ipamConfig(subnet string, asked []*clusterpb.SubnetSpec) network.IPAMConfig {
 	out := network.IPAMConfig{Subnet: prefix(subnet)}
 	for _, s := range asked {
@@ -122,8 +122,8 @@ func ipamConfig(subnet string, asked []*clusterpb.SubnetSpec) network.IPAMConfig
 	return out
 }
 
-// NetworkServicesOf returns who is in a network in Docker's shape, by name. hosts
-// are the addresses of nodes by their ids.
+// NetworkServicesOf returns a network's services in Docker's shape, by name. hosts maps node IDs to
+// addresses.
 func NetworkServicesOf(users []*controlpb.NetworkUser, hosts map[string]string) map[string]NetworkService {
 	out := make(map[string]NetworkService, len(users))
 	for _, u := range users {
@@ -146,8 +146,8 @@ func NetworkServicesOf(users []*controlpb.NetworkUser, hosts map[string]string) 
 	return out
 }
 
-// NetworkAttachment is a network that a spec names. Addresses are what it asks for
-// there, which Docker's services cannot.
+// NetworkAttachment is a network that a spec names. Addresses are the requested static addresses,
+// which Docker's services do not support.
 type NetworkAttachment struct {
 	swarm.NetworkAttachmentConfig
 	Addresses []netip.Addr `json:",omitempty"`
@@ -162,8 +162,8 @@ func networks(list []*clusterpb.AttachmentSpec) (out []NetworkAttachment) {
 	return out
 }
 
-// virtualIPs are the addresses that the service's name stands for. Each is the network
-// of one: nothing else of the subnet answers there.
+// virtualIPs returns the VIPs that the service's name resolves to. Each is a single-address prefix,
+// because no other address of the subnet responds there.
 func virtualIPs(s *clusterpb.Service) (out []swarm.EndpointVirtualIP) {
 	for _, a := range s.GetVirtual() {
 		if spec.VirtualIn(s, a.GetNetworkId()) != a {
@@ -176,8 +176,8 @@ func virtualIPs(s *clusterpb.Service) (out []swarm.EndpointVirtualIP) {
 	return out
 }
 
-// The state holds no other texts than addresses and prefixes here; what is unset
-// is the zero value.
+// The state contains only valid addresses and prefixes in these fields. An unset field parses to
+// the zero value.
 
 func address(s string) netip.Addr {
 	a, _ := netip.ParseAddr(s)

@@ -33,7 +33,7 @@ func TestNetworkAsJSON(t *testing.T) {
 	}
 }
 
-// TestIngress: the network of published ports is told apart by Docker's field.
+// TestIngress checks that Docker's Ingress field identifies the ingress network.
 func TestIngress(t *testing.T) {
 	n := docker.NetworkOf(&clusterpb.Network{Id: "ingress", Spec: &clusterpb.NetworkSpec{Name: "ingress"}, Subnets: []string{"fd00::/64"}})
 	if !n.Ingress || n.EnableIPv4 || !n.EnableIPv6 || n.Labels == nil {

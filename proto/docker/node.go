@@ -24,14 +24,14 @@ type Node struct {
 	Images        []NodeImage          `json:",omitempty"`
 }
 
-// NodeSpec is what users say of a node.
+// NodeSpec is the user-defined configuration of a node.
 type NodeSpec struct {
 	swarm.NodeSpec
 	Taints []string `json:",omitempty"`
 }
 
-// NodeDescription is what a node tells of itself. The addresses are those that
-// other nodes use.
+// NodeDescription is the information that a node reports about itself. The addresses are the ones
+// that other nodes connect to.
 type NodeDescription struct {
 	swarm.NodeDescription
 	Engine                            EngineDescription
@@ -39,14 +39,13 @@ type NodeDescription struct {
 	ControlAddr, DataAddr, GossipAddr string `json:",omitempty"`
 }
 
-// EngineDescription is what runs the node's containers.
+// EngineDescription describes the node's container engine.
 type EngineDescription struct {
 	swarm.EngineDescription
 	ContainerdVersion string `json:",omitempty"`
 }
 
-// NodeStatus is what is observed about a node; Gossip is what its membership
-// gossip knows.
+// NodeStatus is the observed state of a node. Gossip is its state according to membership gossip.
 type NodeStatus struct {
 	swarm.NodeStatus
 	Since  *time.Time `json:",omitempty"`
@@ -121,7 +120,7 @@ func nodeStatus(v *controlpb.NodeView) NodeStatus {
 		NodeStatus: swarm.NodeStatus{
 			State:   cmp.Or(word[swarm.NodeState](s.GetState(), "STATE_"), swarm.NodeStateUnknown),
 			Message: s.GetMessage(),
-			Addr:    call.Host(s.GetAddr()), // programs add the port of what they look for
+			Addr:    call.Host(s.GetAddr()), // clients append their own port
 		},
 		Since:  at(s.GetSince()),
 		Gossip: v.GetGossip(),

@@ -23,7 +23,7 @@ type Container struct {
 func containers(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage, files []*clusterpb.ResolvedFile) (out []Container) {
 	for i := 1; i < len(t.GetContainers()); i++ {
 		c := pod.At(t, i)
-		// What the pod shares is shown with the main container.
+		// Pod-wide settings are shown with the main container.
 		own := containerSpec(&clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{c}}, images, files)
 		own.DrainTimeout = nil
 		out = append(out, Container{
@@ -34,7 +34,7 @@ func containers(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage, files 
 	return out
 }
 
-// Pod tells about the containers of one task, in the order in which they start.
+// Pod describes the containers of one task, in start order.
 type Pod struct {
 	TaskID     string
 	Name       string
@@ -42,13 +42,13 @@ type Pod struct {
 	Containers []ContainerState
 }
 
-// ContainerState is what was last observed of a container.
+// ContainerState is the last observed state of a container.
 type ContainerState struct {
 	Name string
 	// State is waiting, starting, running, exited or stopped. In a task that has ended it
 	// may also be "not started", or "unknown" if the node was lost.
 	State string
-	// Ready: it runs and passes its readiness check, if it has one.
+	// Ready is true if the container is running and passes its readiness check, if it has one.
 	Ready           bool
 	Health          string     `json:",omitempty"`
 	ReadinessOutput string     `json:",omitempty"`
@@ -106,7 +106,7 @@ func containerState(t *clusterpb.Task, i int) ContainerState {
 	return out
 }
 
-// Summary says it in a line: "migrate: exited (0), proxy: running, main: not ready".
+// Summary formats the pod as one line: "migrate: exited (0), proxy: running, main: not ready".
 func (p Pod) Summary() string {
 	parts := make([]string, len(p.Containers))
 	for i, c := range p.Containers {

@@ -15,7 +15,7 @@ type Endpoint struct {
 	VirtualIPs []swarm.EndpointVirtualIP `json:",omitempty"`
 }
 
-// EndpointSpec is how the user wants it to be reached.
+// EndpointSpec is the user's desired endpoint configuration.
 type EndpointSpec struct {
 	Mode  swarm.ResolutionMode `json:",omitempty"`
 	Ports []PortConfig         `json:",omitempty"`

@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// UpdateConfig is how a change is rolled out. It is whole: what is unset has
-// its default. Where 0 is a choice of the user's, a pointer tells it from none.
+// UpdateConfig configures a rollout. Unset fields are filled with their defaults. Fields for which
+// 0 is a valid choice are pointers, to distinguish 0 from unset.
 type UpdateConfig struct {
 	swarm.UpdateConfig
 	Parallelism      *uint64
@@ -77,8 +77,8 @@ func UpdateState(s clusterpb.UpdateStatus_State) swarm.UpdateState {
 	return ""
 }
 
-// Outcome is how a rollout ended, in the words of UpdateState where that has
-// one; "" when there was none.
+// Outcome returns the name of a rollout's outcome, using UpdateState's names where they exist. It
+// returns "" if there was no rollout.
 func Outcome(o clusterpb.SpecRecord_Outcome) swarm.UpdateState {
 	switch o {
 	case clusterpb.SpecRecord_OUTCOME_COMPLETED:

@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// Service is a service. Version.Index is what an update must name. ServiceStatus
-// is Docker's, and always empty: it is for lists alone.
+// Service is a service. An update must specify Version.Index. ServiceStatus is Docker's field and
+// always empty, because it is used only in lists.
 type Service struct {
 	ID string
 	swarm.Meta
@@ -22,17 +22,18 @@ type Service struct {
 	UpdateStatus  *swarm.UpdateStatus  `json:",omitempty"`
 	ServiceStatus *swarm.ServiceStatus `json:",omitempty"`
 	JobStatus     *JobStatus           `json:",omitempty"`
-	// Pods is left to those who know the tasks: see [PodsOf].
+	// Pods is set by callers that have the tasks. See [PodsOf].
 	Pods []Pod `json:",omitempty"`
-	// AnonymousVolumes are the paths of the images' own volumes, which go with each task.
+	// AnonymousVolumes are the paths of the volumes that the images declare. They have the lifetime
+	// of each task.
 	AnonymousVolumes []string `json:",omitempty"`
-	// PausedToZero tells that no task runs until the service is resumed.
+	// PausedToZero is set if no task runs until the service is resumed.
 	PausedToZero bool `json:",omitempty"`
 	// Autoscale is set while the cluster chooses the number of replicas.
 	Autoscale *Autoscale `json:",omitempty"`
 }
 
-// ServiceSpec is what the user asked for.
+// ServiceSpec is the desired state of a service.
 type ServiceSpec struct {
 	swarm.Annotations
 	TaskTemplate   TaskSpec
@@ -40,13 +41,13 @@ type ServiceSpec struct {
 	UpdateConfig   *UpdateConfig
 	RollbackConfig *UpdateConfig
 	EndpointSpec   EndpointSpec
-	// Priority decides which tasks get room that is scarce. PreemptionBudget is how
-	// many replicas preemption may leave unavailable; nil is no limit.
+	// Priority determines which tasks get scarce capacity. PreemptionBudget is how many replicas
+	// preemption may leave unavailable. nil means no limit.
 	Priority         int32   `json:",omitempty"`
 	PreemptionBudget *uint32 `json:",omitempty"`
 	// DependsOn are the services that its tasks wait for, as NAME:CONDITION.
 	DependsOn []string `json:",omitempty"`
-	// AllowFrom are who may call the service in its networks.
+	// AllowFrom lists the clients allowed to connect to the service in its networks.
 	AllowFrom []string   `json:",omitempty"`
 	JobPolicy *JobPolicy `json:",omitempty"`
 }
@@ -73,10 +74,9 @@ func ServiceOf(s *clusterpb.Service) Service {
 	return out
 }
 
-// ServiceSpecOf returns s in Docker's shape, in which an image has the digest and
-// platforms it was resolved to, secrets and configs their revisions, and
-// ForceUpdate is the number of the last restart. What is unset and has a default
-// that Docker shows is shown with it.
+// ServiceSpecOf returns s in Docker's shape. Images include their resolved digest and platforms,
+// secrets and configs include their revisions, and ForceUpdate is the number of the last restart.
+// Unset fields are filled with defaults wherever Docker shows them.
 func ServiceSpecOf(
 	s *clusterpb.ServiceSpec, images []*clusterpb.ResolvedImage, files []*clusterpb.ResolvedFile, restarts uint64,
 ) ServiceSpec {

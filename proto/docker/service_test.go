@@ -18,7 +18,7 @@ import (
 	"github.com/muster/muster/proto/docker/dockertest"
 )
 
-// marshal is v as the Engine API sends it.
+// marshal encodes v as the Engine API does.
 func marshal(t *testing.T, v any) string {
 	t.Helper()
 	var b strings.Builder
@@ -31,7 +31,7 @@ func marshal(t *testing.T, v any) string {
 	return b.String()
 }
 
-// sameAddresses compares addresses as they are, not by their parts.
+// sameAddresses compares addresses with ==, not field by field.
 func sameAddresses() cmp.Option { return cmpopts.EquateComparable(netip.Addr{}, netip.Prefix{}) }
 
 func TestServiceAsJSON(t *testing.T) {
@@ -46,8 +46,8 @@ func TestServiceAsJSON(t *testing.T) {
 	}
 }
 
-// TestDockerReadsIt: what Docker's own type makes of the JSON is the same, but
-// for what muster has beyond.
+// TestDockerReadsIt checks that Docker's own type decodes the JSON to the same values, except for
+// muster's extensions.
 func TestDockerReadsIt(t *testing.T) {
 	var list []swarm.Service
 	if err := json.Unmarshal([]byte(marshal(t, docker.ServiceOf(dockertest.Everything()))), &list); err != nil {
@@ -72,7 +72,7 @@ func TestDockerReadsIt(t *testing.T) {
 	}
 }
 
-// TestTemplates has what Docker's users write.
+// TestTemplates checks templates that Docker users commonly write.
 func TestTemplates(t *testing.T) {
 	tests := map[string]string{
 		"{{.Spec.TaskTemplate.ContainerSpec.Image}}":                           "nginx:1.29@sha256:" + strings.Repeat("c", 64),

@@ -13,17 +13,16 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// Swarm is what a node's daemon knows of the cluster it is in, as "docker info"
-// tells it.
+// Swarm is a daemon's view of its cluster, as "docker info" shows it.
 type Swarm struct {
 	swarm.Info
-	Cluster *Cluster `json:",omitempty"` // nil where this is no manager
+	Cluster *Cluster `json:",omitempty"` // nil unless this node is a manager
 }
 
-// Cluster is of Docker's fields the one that a daemon knows without asking.
+// Cluster has the only field of Docker's cluster info that a daemon has locally.
 type Cluster struct{ ID string }
 
-// SwarmOf returns s in Docker's shape. Managers are known by their addresses alone.
+// SwarmOf returns s in Docker's shape. Managers are identified only by address.
 func SwarmOf(s *nodepb.GetStatusResponse) Swarm {
 	out := Swarm{Info: swarm.Info{
 		NodeID:           s.GetNodeId(),
@@ -41,7 +40,7 @@ func SwarmOf(s *nodepb.GetStatusResponse) Swarm {
 	return out
 }
 
-// ClusterName is the name of every cluster, as of every swarm.
+// ClusterName is the name of every cluster, as in Swarm.
 const ClusterName = "default"
 
 // ClusterInfoOf returns c in Docker's shape, with the defaults filled in.
@@ -58,7 +57,7 @@ func ClusterInfoOf(c *clusterpb.Cluster) swarm.ClusterInfo {
 		},
 		TLSInfo: tlsInfo(rootca.Trusted(c)), RootRotationInProgress: c.GetRootRotation() != nil,
 	}
-	pools, _ := spec.AddrPools(c) // Docker has none of IPv6
+	pools, _ := spec.AddrPools(c) // Docker has no IPv6 pools
 	for _, pool := range pools {
 		if prefix, err := netip.ParsePrefix(pool.GetPrefix()); err == nil {
 			out.DefaultAddrPool, out.SubnetSize = append(out.DefaultAddrPool, prefix), pool.GetSubnetBits()
@@ -77,8 +76,8 @@ func caConfig(s *clusterpb.ClusterSpec) swarm.CAConfig {
 	return out
 }
 
-// NodeTLSInfo returns what a node trusts and who issued its certificate. A node that
-// does not tell has seen no rotation.
+// NodeTLSInfo returns a node's trust root and certificate issuer. A node that reports no roots has
+// not seen a rotation.
 func NodeTLSInfo(c *clusterpb.Cluster, n *clusterpb.Node) swarm.TLSInfo {
 	if roots := n.GetDescription().GetTrustedRoots(); len(roots) > 0 {
 		return tlsInfo(roots)

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// TaskSpec is what each task is made from. Of Docker's fields those are empty
-// that are of what muster lacks.
+// TaskSpec is the template for a service's tasks. Docker's fields for features that muster does not
+// support are empty.
 type TaskSpec struct {
 	ContainerSpec         ContainerSpec
 	Containers            []Container                  `json:",omitempty"`
@@ -29,15 +29,14 @@ type TaskSpec struct {
 	Runtime               swarm.RuntimeType
 }
 
-// Placement is where tasks may run and should.
+// Placement holds the placement constraints and preferences.
 type Placement struct {
 	swarm.Placement
 	Tolerations []string `json:",omitempty"`
 	Affinities  []string `json:",omitempty"`
 }
 
-// RestartPolicy is what happens when a task ends by itself. MaxDelay caps the
-// delay, which doubles.
+// RestartPolicy applies when a task exits on its own. The delay doubles up to MaxDelay.
 type RestartPolicy struct {
 	swarm.RestartPolicy
 	MaxDelay *time.Duration `json:",omitempty"`
@@ -77,14 +76,14 @@ func restartPolicy(r *clusterpb.RestartPolicy) *RestartPolicy {
 	}
 }
 
-// ResourceRequirements are what a task may have of its node, and what is kept free for it.
+// ResourceRequirements are a task's resource limits and reservations.
 type ResourceRequirements struct {
 	Limits *Limit
 	swarm.ResourceRequirements
 }
 
-// Limit is what a task may have; what Docker's services have not is called as in its
-// containers.
+// Limit holds a task's resource limits. Limits that Docker's services do not have use the field
+// names of Docker containers.
 type Limit struct {
 	swarm.Limit
 	CPUShares            uint32                    `json:",omitempty"`
@@ -98,7 +97,7 @@ type Limit struct {
 	OomKillDisable       bool                      `json:",omitempty"`
 }
 
-// requirements has both parts whatever is set: templates name what is in them.
+// requirements always sets both Limits and Reservations, because templates reference their fields.
 func requirements(limits, reservations *clusterpb.Resources) *ResourceRequirements {
 	reserved := resources(reservations)
 	out := &ResourceRequirements{Limits: limit(limits)}
@@ -140,7 +139,8 @@ func resources(r *clusterpb.Resources) swarm.Resources {
 	return swarm.Resources{NanoCPUs: r.GetNanoCpus(), MemoryBytes: r.GetMemoryBytes(), GenericResources: genericResources(r.GetGeneric())}
 }
 
-// genericResources has an entry for each name, where there are names.
+// genericResources returns one entry per name for named resources, and one entry for each discrete
+// resource.
 func genericResources(list []*clusterpb.GenericResource) (out []swarm.GenericResource) {
 	for _, r := range list {
 		for _, name := range r.GetNames() {

@@ -17,12 +17,12 @@ type Task struct {
 	swarm.Task
 	Spec TaskSpec
 
-	// DesiredReason says why DesiredState is what it is.
+	// DesiredReason is the reason for DesiredState.
 	DesiredReason string `json:",omitempty"`
 	// Predecessor is the id of the task that this one replaces.
 	Predecessor string `json:",omitempty"`
 	Containers  []ContainerState
-	// SizeRw is how many bytes the containers have written, where that was asked for.
+	// SizeRw is the number of bytes that the containers have written, if requested.
 	SizeRw *int64 `json:",omitempty"`
 }
 
@@ -66,7 +66,8 @@ func taskStatus(s *clusterpb.TaskStatus) swarm.TaskStatus {
 	return out
 }
 
-// taskAttachment gives addresses the length of their subnet. n is nil if it is gone.
+// taskAttachment adds the subnet's prefix length to each address. n is nil if the network was
+// removed.
 func taskAttachment(a *clusterpb.Attachment, n *clusterpb.Network) swarm.NetworkAttachment {
 	out := swarm.NetworkAttachment{Network: swarm.Network{ID: a.GetNetworkId()}}
 	if s := n.GetSpec(); s != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// Volume is a volume with a name. Nodes are those that have one, the one that has used
-// it last first; Services those that mount it.
+// Volume is a named volume. Nodes are the nodes with a copy, most recently used first. Services are
+// the services that mount it.
 type Volume struct {
 	mobyvolume.Volume
 	Nodes    []string

@@ -12,14 +12,14 @@ import (
 // MaxNotes is how many notes a node may report in one call.
 const MaxNotes = 100
 
-// Bounds in bytes: of one text, and of the keys and values of one map together.
+// Size limits in bytes: for one string, and for all keys and values of one map.
 const (
 	maxText = 512
 	maxMap  = 2 << 10
 )
 
-// Bound makes the texts of e, which come from users, nodes and tasks, single lines of
-// bounded length. It replaces the maps of e and does not write to them.
+// Bound reduces each string in e to one line of limited length, because they come from users, nodes
+// and tasks. It replaces the maps of e and does not modify them.
 func Bound(e *eventspb.Event) {
 	boundLines(&e.Action, &e.Id, &e.Name, &e.By, &e.Reason, &e.NodeName, &e.Image)
 	e.Attributes, e.Labels = boundMap(e.GetAttributes()), boundMap(e.GetLabels())
@@ -42,8 +42,7 @@ func boundLines(texts ...*string) {
 
 func line(s string) string { return strings.ReplaceAll(text.Clean(s, maxText), "\n", " ") }
 
-// boundMap takes the entries that fit in the order of their keys, so that all
-// managers keep the same ones.
+// boundMap keeps the entries that fit, in key order, so that all managers keep the same ones.
 func boundMap(m map[string]string) map[string]string {
 	if len(m) == 0 {
 		return nil

@@ -1,5 +1,5 @@
-// Package event holds the rules about events: their types, their order, their
-// bounds, who is named as their cause, and which of them a filter selects.
+// Package event defines the rules for events: types, ordering, size limits, attribution and
+// filtering.
 package event
 
 import (
@@ -31,8 +31,8 @@ func Types() []string {
 	return []string{Audit, Cluster, Config, Image, Network, Node, Secret, Service, Stack, Task, User, Volume}
 }
 
-// Actions that several types have, or that programs wait for. As in Docker, services,
-// nodes, secrets and configs end with Remove; tasks, networks and volumes with Destroy.
+// Actions that several types share, or that clients wait for. As in Docker, the last action of
+// services, nodes, secrets and configs is Remove. For tasks, networks and volumes it is Destroy.
 const (
 	Create  = "create"
 	Update  = "update"
@@ -42,9 +42,10 @@ const (
 	Die = "die"
 	// Drop counts events of a node that were not recorded.
 	Drop = "drop"
-	// Diverged is of a manager that halts because its state differs from the others'.
+	// Diverged reports a manager that halts because its state differs from that of the other
+	// managers.
 	Diverged = "diverged"
-	// Copied is of a node whose state directory a second machine has tried to use.
+	// Copied reports that a second host tried to use a node's state directory.
 	Copied = "copied"
 )
 
@@ -65,8 +66,8 @@ const (
 	Unpause      = "unpause"
 )
 
-// Reportable reports whether a node may note an action. None of these is derived from a
-// change of a task, so a node cannot make up what looks like the managers' word.
+// Reportable reports whether a node may report an action. None of these actions is derived from a
+// task change, so a node cannot forge an event that appears to come from the managers.
 func Reportable(action string) bool {
 	switch verb, _, _ := strings.Cut(action, ":"); verb {
 	case ArchivePath, Attach, Debug, Detach, ExecDetach, ExecDie, ExecStart, ExtractToDir, Kill, Pause, PortForward, Top, Unpause:
@@ -78,9 +79,9 @@ func Reportable(action string) bool {
 // ExitCode is the attribute of Die that holds the task's exit status, if it has one.
 const ExitCode = "exitCode"
 
-// Details returns a new map with the attributes of e and the fields that describe it
-// further: name, by, reason, image, service.id, service.name, node.id and node.name.
-// An attribute cannot pose as one of these.
+// Details returns a new map with the attributes of e and its descriptive fields: name, by, reason,
+// image, service.id, service.name, node.id and node.name. An attribute cannot override one of
+// these.
 func Details(e *eventspb.Event) map[string]string {
 	details := make(map[string]string)
 	maps.Copy(details, e.GetAttributes())

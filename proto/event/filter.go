@@ -14,18 +14,18 @@ import (
 )
 
 const (
-	// Scope is Docker's word for events of the whole cluster, which all events are.
+	// Scope is Docker's name for the cluster-wide scope, which all events have.
 	Scope = "swarm"
-	// container is what Docker's filters call a task.
+	// container is the name for a task in Docker's filters.
 	container = "container"
-	// maxFilters bounds the work that one follower causes for each event.
+	// maxFilters limits the work that one subscriber causes for each event.
 	maxFilters = 100
-	// minPrefix is how long a prefix of an id must be. A shorter one is likely a name,
-	// and "db" must not select whatever has an id that begins so.
+	// minPrefix is the minimum length of an ID prefix. A shorter value is probably a name, and "db"
+	// must not match every ID that starts with it.
 	minPrefix = 6
 )
 
-// FilterKeys lists the keys that ParseFilter knows.
+// FilterKeys lists the keys that ParseFilter accepts.
 func FilterKeys() []string {
 	return []string{"by", Config, container, "event", Image, "label", Network, Node, "scope", Secret, Service, Stack, Task, "type", Volume}
 }
@@ -121,8 +121,8 @@ func matches(e *eventspb.Event, key, want string) bool {
 	return false
 }
 
-// Names reports whether want is an object's name, its id, or a prefix of the id.
-// Volumes have their name for an id, and no prefix stands for a name.
+// Names reports whether want is an object's name, its ID, or a prefix of the ID. A volume's ID is
+// its name, and names never match by prefix.
 func Names(want, objectID, name string) bool {
 	return want == name || want == objectID || objectID != name && len(want) >= minPrefix && strings.HasPrefix(objectID, want)
 }

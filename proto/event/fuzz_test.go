@@ -9,7 +9,7 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
-// FuzzPosition: what is accepted reads the same once it is printed.
+// FuzzPosition checks that a valid position round-trips through FormatPosition.
 func FuzzPosition(f *testing.F) {
 	f.Add("12.3")
 	f.Add("12")

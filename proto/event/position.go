@@ -12,7 +12,7 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
-// Before reports whether a comes before b. Nil is the place before all events.
+// Before reports whether a comes before b. nil is the position before all events.
 func Before(a, b *eventspb.Position) bool {
 	if a.GetIndex() != b.GetIndex() {
 		return a.GetIndex() < b.GetIndex()
@@ -20,7 +20,7 @@ func Before(a, b *eventspb.Position) bool {
 	return cmp.Or(a.GetNumber(), math.MaxUint32) < cmp.Or(b.GetNumber(), math.MaxUint32)
 }
 
-// FormatPosition writes INDEX.NUMBER, or INDEX for the place after a whole log entry.
+// FormatPosition returns INDEX.NUMBER, or INDEX for the position after a complete log entry.
 func FormatPosition(p *eventspb.Position) string {
 	if p.GetNumber() == 0 {
 		return strconv.FormatUint(p.GetIndex(), 10)
@@ -28,7 +28,7 @@ func FormatPosition(p *eventspb.Position) string {
 	return fmt.Sprintf("%d.%d", p.GetIndex(), p.GetNumber())
 }
 
-// ParsePosition reads what FormatPosition writes. Its error is an InvalidArgument.
+// ParsePosition is the inverse of FormatPosition. Its error is an InvalidArgument.
 func ParsePosition(s string) (*eventspb.Position, error) {
 	first, second, hasNumber := strings.Cut(s, ".")
 	index, err := strconv.ParseUint(first, 10, 64)

@@ -13,7 +13,7 @@ func WithVisible(ctx context.Context, visible func(*eventspb.Event) bool) contex
 	return context.WithValue(ctx, visibleKey{}, visible)
 }
 
-// Visible returns what tells whether the caller that ctx serves may see an event.
+// Visible returns a predicate that reports whether the caller that ctx serves may see an event.
 func Visible(ctx context.Context) func(*eventspb.Event) bool {
 	if visible, ok := ctx.Value(visibleKey{}).(func(*eventspb.Event) bool); ok {
 		return visible

@@ -18,23 +18,23 @@ import (
 )
 
 const (
-	// maxText bounds a path or a value that is shown, in bytes.
+	// maxText limits a displayed path or value, in bytes.
 	maxText = 512
-	// Hidden stands for a text that is not shown, such as a credential or the content of a file.
+	// Hidden replaces a redacted value, such as a credential or the content of a secret or config.
 	Hidden = "(hidden)"
 )
 
-// Diff returns the fields in which two messages differ. Paths leave out the steps that
-// say nothing: the image of a service's main container is task.image.
+// Diff returns the fields that differ between two messages. Paths omit uninformative segments: the
+// image of a service's main container is task.image.
 func Diff[M proto.Message](from, to M) []*controlpb.FieldChange {
 	var d differences
 	d.messages("", from.ProtoReflect(), to.ProtoReflect())
 	return d.changes
 }
 
-// Masked is Diff for a record that is kept. It hides all texts but those of the fields that
-// shown accepts. It also lists new and removed elements one by one, where Diff would put
-// them on one line and cut that off.
+// Masked is Diff for a persistent record. It redacts all strings except in the fields that shown
+// accepts. It also lists added and removed elements individually, whereas Diff puts them on one
+// truncated line.
 func Masked(from, to proto.Message, shown func(protoreflect.FieldDescriptor) bool) []*controlpb.FieldChange {
 	d := differences{shown: shown}
 	d.messages("", from.ProtoReflect(), to.ProtoReflect())
@@ -48,7 +48,7 @@ type differences struct {
 
 func (d *differences) masked() bool { return d.shown != nil }
 
-// hides reports whether v, a value of f, is a text that is masked.
+// hides reports whether v, a value of f, is redacted.
 func (d *differences) hides(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 	switch v.Interface().(type) {
 	case string, []byte:
@@ -111,7 +111,7 @@ func (d *differences) entries(path string, f protoreflect.FieldDescriptor, from,
 	}
 }
 
-// elements compares two lists by position, leaving out what they end with alike.
+// elements compares two lists by position, ignoring their common suffix.
 func (d *differences) elements(path string, f protoreflect.FieldDescriptor, from, to protoreflect.List) {
 	n, m := from.Len(), to.Len()
 	for n > 0 && m > 0 && from.Get(n-1).Equal(to.Get(m-1)) {
@@ -131,7 +131,7 @@ func (d *differences) elements(path string, f protoreflect.FieldDescriptor, from
 	}
 }
 
-// fieldText writes a field on one line. A number or a flag without presence is never unset.
+// fieldText formats a field on one line. A number or bool without presence is never unset.
 func (d *differences) fieldText(m protoreflect.Message, f protoreflect.FieldDescriptor) string {
 	var parts []string
 	switch v := m.Get(f); {
@@ -158,7 +158,7 @@ func (d *differences) fieldText(m protoreflect.Message, f protoreflect.FieldDesc
 	return "[" + strings.Join(parts, " ") + "]"
 }
 
-// valueText writes the value of f, or one of its elements.
+// valueText formats the value of f, or one of its elements.
 func (d *differences) valueText(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
 	if d.hides(f, v) {
 		return Hidden

@@ -5,7 +5,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// Merge is a three-way merge. live and want both come from base; the result is a copy of
+// Merge is a three-way merge. live and want are both derived from base. The result is a copy of
 // want with the values of live wherever live differs from base.
 func Merge[M proto.Message](base, live, want M) M {
 	merged := proto.CloneOf(want)

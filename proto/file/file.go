@@ -1,5 +1,5 @@
-// Package file knows what secrets and configs have in common, which are files
-// that the cluster keeps for services, and what tells them apart.
+// Package file defines what is common to secrets and configs, and how they differ. Both are files
+// that the cluster stores for services.
 package file
 
 import (
@@ -17,14 +17,13 @@ const (
 	Config = clusterpb.FileKind_FILE_KIND_CONFIG
 )
 
-// DefaultMode is what the owner, the group and others may do with a file of a
-// container for which nothing else is said.
+// DefaultMode is the default permission mode of a secret or config in a container.
 const DefaultMode = 0o444
 
-// DriverTimeout is how long the driver of a secret may take to answer.
+// DriverTimeout is how long a secret's driver may take to respond.
 const DriverTimeout = 10 * time.Second
 
-// Word is what people call a file of the kind.
+// Word returns the user-facing name of a kind: "secret" or "config".
 func Word(kind clusterpb.FileKind) string {
 	if kind == Config {
 		return "config"
@@ -32,7 +31,7 @@ func Word(kind clusterpb.FileKind) string {
 	return "secret"
 }
 
-// Name names a file as people do: "secret db-password".
+// Name returns the kind and name for display: "secret db-password".
 func Name(f interface {
 	GetKind() clusterpb.FileKind
 	GetName() string
@@ -41,7 +40,7 @@ func Name(f interface {
 	return Word(f.GetKind()) + " " + f.GetName()
 }
 
-// MaxSize is how large a file of the kind may be, in bytes: Docker's limits.
+// MaxSize returns the maximum size of a secret or config, in bytes. The limits are Docker's.
 func MaxSize(kind clusterpb.FileKind) int {
 	if kind == Config {
 		return 1000 << 10
@@ -49,7 +48,7 @@ func MaxSize(kind clusterpb.FileKind) int {
 	return 500 << 10
 }
 
-// Present is the newest revision of a file.
+// Present returns the newest revision of a secret or config.
 func Present(f *clusterpb.File) *clusterpb.FileRevision {
 	if n := len(f.GetRevisions()); n > 0 {
 		return f.GetRevisions()[n-1]
@@ -57,7 +56,7 @@ func Present(f *clusterpb.File) *clusterpb.FileRevision {
 	return nil
 }
 
-// Path is where a container finds a file.
+// Path returns the path of a secret or config inside the container.
 func Path(ref *clusterpb.FileReference) string {
 	at := cmp.Or(ref.GetTarget(), ref.GetName())
 	switch {
@@ -69,7 +68,7 @@ func Path(ref *clusterpb.FileReference) string {
 	return path.Join("/run/secrets", at)
 }
 
-// Mode is who may do what with a file in a container.
+// Mode returns the permission mode of a secret or config inside the container.
 func Mode(ref *clusterpb.FileReference) uint32 {
 	if ref.Mode == nil {
 		return DefaultMode
@@ -77,8 +76,7 @@ func Mode(ref *clusterpb.FileReference) uint32 {
 	return ref.GetMode()
 }
 
-// Resolved returns the revision that tasks have of a file which their spec names,
-// or nil.
+// Resolved returns the revision in list that a spec's reference resolves to, or nil.
 func Resolved(list []*clusterpb.ResolvedFile, ref *clusterpb.FileReference) *clusterpb.ResolvedFile {
 	i := slices.IndexFunc(list, func(r *clusterpb.ResolvedFile) bool {
 		return r.GetKind() == ref.GetKind() && r.GetName() == ref.GetName()

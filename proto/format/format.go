@@ -10,13 +10,13 @@ import (
 
 // The state formats.
 const (
-	// First is the format of clusters that name none.
+	// First is the format of clusters that do not record one.
 	First uint32 = 1
 	// Second adds role changes, CA rotation, encryption at rest, backups and users.
 	Second uint32 = 2
 	// Third adds the fields that protect the data in volumes; testdata/3.txt lists them.
 	Third uint32 = 3
-	// Newest is the newest format that this program reads. New clusters start with it.
+	// Newest is the newest format that this binary reads. New clusters start with it.
 	Newest = Third
 )
 
@@ -34,7 +34,7 @@ func Require(c *clusterpb.Cluster, needed uint32, feature string) error {
 		feature, needed, Of(c)))
 }
 
-// UnreadableError says that a version of muster is too old for a state. Its kind is
+// UnreadableError reports that a version of muster is too old for a state. Its kind is
 // FailedPrecondition.
 type UnreadableError struct {
 	reader     string
@@ -50,8 +50,8 @@ func (e *UnreadableError) Error() string {
 // Unwrap returns the kind of the error.
 func (*UnreadableError) Unwrap() error { return errdefs.ErrFailedPrecondition }
 
-// CheckReader returns an [UnreadableError] unless a program whose newest format is reads
-// can read a state of the format has. 0 means First. reader names it in the message.
+// CheckReader returns an [UnreadableError] unless a binary whose newest format is reads can read a
+// state of format has. 0 means First. reader names the binary in the message.
 func CheckReader(reader string, reads, has uint32) error {
 	if reads = max(reads, First); reads < has {
 		return &UnreadableError{reader, reads, has}
@@ -59,5 +59,5 @@ func CheckReader(reader string, reads, has uint32) error {
 	return nil
 }
 
-// CheckReadable is CheckReader for this program.
+// CheckReadable is CheckReader for this binary.
 func CheckReadable(has uint32) error { return CheckReader("this program", Newest, has) }

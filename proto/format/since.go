@@ -8,8 +8,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Check returns [Require]'s error if m populates a field, at any depth, that is newer
-// than the cluster's format. With the newest format it does not look at m.
+// Check returns [Require]'s error if m populates a field, at any depth, that is newer than the
+// cluster's format. It skips the check if the cluster has the newest format.
 func Check(c *clusterpb.Cluster, m proto.Message) (err error) {
 	if Of(c) < Newest {
 		eachNewer(m.ProtoReflect(), Of(c), func(_ protoreflect.Message, f protoreflect.FieldDescriptor, needed uint32) {
@@ -19,7 +19,7 @@ func Check(c *clusterpb.Cluster, m proto.Message) (err error) {
 	return err
 }
 
-// Strip returns m, or a copy of it without the fields that [Check] refuses.
+// Strip returns m, or a copy of it without the fields that [Check] rejects.
 func Strip[M proto.Message](c *clusterpb.Cluster, m M) M {
 	if Check(c, m) == nil {
 		return m
@@ -73,7 +73,7 @@ func elementType(f protoreflect.FieldDescriptor) protoreflect.FieldDescriptor {
 	return f
 }
 
-// since returns the format that a field or an enum value names; 0 if it names none.
+// since returns the format that a field or enum value declares, or 0.
 func since(d protoreflect.Descriptor) (n uint32) {
 	switch d.(type) {
 	case protoreflect.FieldDescriptor:

@@ -52,8 +52,8 @@ func (s schema) add(m protoreflect.MessageDescriptor, format uint32) {
 	}
 }
 
-// TestFormatsDoNotChange fails for a field that is added without saying since when.
-// testdata/N.txt lists what format N added.
+// TestFormatsDoNotChange fails for a field that is added without a since option. testdata/N.txt
+// lists the additions of format N.
 func TestFormatsDoNotChange(t *testing.T) {
 	older := schema{}
 	for n := First; n <= Newest; n++ {

@@ -1,4 +1,4 @@
-// Package id makes and recognises the identifiers of objects.
+// Package id generates and validates object identifiers.
 package id
 
 import (
@@ -19,8 +19,7 @@ const (
 
 const digits = "0123456789abcdefghijklmnopqrstuvwxyz"
 
-// New returns a random identifier: 128 bits in base 36, 25 characters, in the
-// form people know from Docker.
+// New returns a random identifier in Docker's format: 128 bits in base 36, 25 characters.
 func New() string {
 	var b [16]byte
 	// crypto/rand.Read never fails since Go 1.24.
@@ -32,8 +31,8 @@ func New() string {
 // Valid reports whether s has the form of an identifier.
 func Valid(s string) bool { return len(s) == Length && strings.Trim(s, digits) == "" }
 
-// Few refuses a request that names more than Most objects; what says of which
-// kind. Errors are InvalidArgument.
+// Few returns InvalidArgument if a request names more than Most objects. what is their kind, for
+// the message.
 func Few(what string, ids []string) error {
 	if len(ids) > Most {
 		return fmt.Errorf("%d %s in a request: name %d at most: %w", len(ids), what, Most, errdefs.ErrInvalidArgument)

@@ -2,14 +2,14 @@ package image
 
 import "github.com/distribution/reference"
 
-// Familiar is the reference as people write it: nginx:latest.
+// Familiar returns the short form of the reference: nginx:latest.
 func (r Ref) Familiar() string {
 	short := r
 	short.Repository = r.FamiliarName()
 	return short.String()
 }
 
-// FamiliarName is the repository as people write it: nginx.
+// FamiliarName returns the short form of the repository: nginx.
 func (r Ref) FamiliarName() string {
 	named, err := reference.ParseNormalizedNamed(r.Repository)
 	if err != nil {
@@ -18,8 +18,7 @@ func (r Ref) FamiliarName() string {
 	return reference.FamiliarName(named)
 }
 
-// Familiar shortens a reference to what people write. What is no reference
-// stays as it is.
+// Familiar returns the short form of a reference. An invalid reference is returned unchanged.
 func Familiar(s string) string {
 	r, err := Parse(s)
 	if err != nil {
@@ -28,7 +27,7 @@ func Familiar(s string) string {
 	return r.Familiar()
 }
 
-// Brief is Familiar without the digest where a tag says enough for a list.
+// Brief is like Familiar but omits the digest if there is a tag. It is for lists.
 func Brief(s string) string {
 	r, err := Parse(s)
 	if err != nil {

@@ -2,13 +2,12 @@ package image
 
 import clusterpb "github.com/muster/muster/proto/cluster/v1"
 
-// Given reports whether a user gave the image to the cluster on the node that
-// holds it. Other nodes have copies at most, which do not say what a name stands
-// for.
+// Given reports whether a user loaded the image on the node that stores it. Other nodes have at
+// most copies, which do not determine how a name resolves.
 func Given(i *clusterpb.NodeImage) bool { return i.GetLoaded() && i.GetTaggedAt() > 0 }
 
-// HasTag reports whether a name under which a node holds an image is a tag, and not only
-// REPOSITORY@DIGEST. One that cannot be read counts as a tag.
+// HasTag reports whether the name of a node's image has a tag, rather than being only
+// REPOSITORY@DIGEST. An invalid name counts as tagged.
 func HasTag(name string) bool {
 	r, err := Parse(name)
 	return err != nil || r.Tag != ""

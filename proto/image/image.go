@@ -1,5 +1,4 @@
-// Package image holds the rules about image references, NAME[:TAG][@DIGEST],
-// and the words for why a registry did not give an image.
+// Package image parses image references, NAME[:TAG][@DIGEST], and describes registry errors.
 package image
 
 import (
@@ -10,25 +9,24 @@ import (
 	"github.com/opencontainers/go-digest"
 )
 
-// DefaultTag is what a reference with neither tag nor digest means.
+// DefaultTag is the tag implied by a reference with neither tag nor digest.
 const DefaultTag = "latest"
 
-// Ref is a reference as it was written, but for its name, which is in full.
-// The zero Ref is none.
+// Ref is an image reference as written, but with a fully qualified name. The zero value means no
+// reference.
 type Ref struct {
 	// Repository is the full name, such as docker.io/library/nginx.
 	Repository string
-	// Tag and Digest are empty where the reference has none. With both, the
-	// digest says what the content is, and the tag is there for people.
+	// Tag and Digest are empty if the reference has none. If both are set, the digest identifies the
+	// content and the tag is informational.
 	Tag    string
 	Digest digest.Digest
 }
 
-// Form is how references are written.
+// Form describes the syntax of a reference.
 const Form = "NAME[:TAG][@DIGEST], such as nginx:1.29"
 
-// FormError is what Parse says of something that is no reference. Its kind is
-// errdefs.ErrInvalidArgument.
+// FormError is the error of Parse for an invalid reference. Its kind is errdefs.ErrInvalidArgument.
 type FormError struct{ Written, Reason string }
 
 func (e *FormError) Error() string {
@@ -38,8 +36,8 @@ func (e *FormError) Error() string {
 // Unwrap returns the kind.
 func (e *FormError) Unwrap() error { return errdefs.ErrInvalidArgument }
 
-// Parse reads a reference as Docker does: docker.io is the registry of a name
-// without one. It is a *FormError for anything else.
+// Parse parses a reference as Docker does: the default registry is docker.io. It returns a
+// *FormError for an invalid reference.
 func Parse(s string) (Ref, error) {
 	named, err := reference.ParseNormalizedNamed(s)
 	if err != nil {
@@ -71,11 +69,11 @@ func RegistryOf(name string) string {
 	return ref.Registry()
 }
 
-// IsPinned reports whether the reference says what the content is.
+// IsPinned reports whether the reference has a digest.
 func (r Ref) IsPinned() bool { return r.Digest != "" }
 
-// Name is the full name that a node keeps the image under: with its tag, the
-// default one if need be; with the digest only where that is all there is.
+// Name returns the full name under which a node stores the image. It has the tag, or the default
+// tag. It has the digest only if the reference has a digest and no tag.
 func (r Ref) Name() string {
 	switch {
 	case r.Tag != "":
@@ -86,8 +84,8 @@ func (r Ref) Name() string {
 	return r.Repository + ":" + DefaultTag
 }
 
-// Exact is the full name of the content that the reference is pinned to,
-// without a tag, and Name for one that is not pinned. It is what is asked for.
+// Exact returns the full name to request from a registry: the repository and digest for a pinned
+// reference, and otherwise Name.
 func (r Ref) Exact() string {
 	if !r.IsPinned() {
 		return r.Name()
@@ -95,8 +93,8 @@ func (r Ref) Exact() string {
 	return r.Repository + "@" + r.Digest.String()
 }
 
-// Pin returns the reference with the digest of the content that it stands for
-// now, and with its tag, the default one if need be.
+// Pin returns the reference pinned to a digest. It keeps the tag, and adds the default tag if
+// needed.
 func (r Ref) Pin(content digest.Digest) Ref {
 	if r.Tag == "" && !r.IsPinned() {
 		r.Tag = DefaultTag
@@ -105,7 +103,7 @@ func (r Ref) Pin(content digest.Digest) Ref {
 	return r
 }
 
-// String is the whole reference, with its name in full.
+// String returns the complete reference with its fully qualified name.
 func (r Ref) String() string {
 	s := r.Repository
 	if r.Tag != "" {

@@ -92,7 +92,7 @@ func TestParse(t *testing.T) {
 func TestParseRefuses(t *testing.T) {
 	for _, s := range []string{
 		"", "NGINX", "nginx:", "nginx:::", "nginx@sha256:1", "nginx@" + content[:20], "a b", "/nginx",
-		strings.TrimPrefix(content, "sha256:"), // an image id is no name
+		strings.TrimPrefix(content, "sha256:"), // an image ID is not a name
 	} {
 		_, err := image.Parse(s)
 		if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), s) {
@@ -128,7 +128,7 @@ func TestPin(t *testing.T) {
 	}
 }
 
-// FuzzParse: what is read and written in full or in short is read as the same.
+// FuzzParse checks that a reference round-trips through both its full and its familiar form.
 func FuzzParse(f *testing.F) {
 	for _, s := range []string{"nginx", "nginx:1", "a.b:5000/c/d:e@" + content, "nginx@" + content, "NGINX", "docker.io/nginx", "localhost/x"} {
 		f.Add(s)

@@ -11,39 +11,38 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// LoadRemedy ends a sentence about an image that no registry gave.
+// LoadRemedy ends an error message about an image that could not be pulled.
 const LoadRemedy = `or give it to a node with "muster image load"`
 
-// plainHTTP is how net/http tells of a server without TLS, as text only.
+// plainHTTP is the net/http error for a server without TLS. It is available only as text.
 const plainHTTP = "server gave HTTP response to HTTPS client"
 
-// Refusal is why a registry did not give an image. As an error it is one line
-// that says what is wrong and what to do, of the kind errdefs.ErrNotFound (the
-// registry does not have it), ErrPermissionDenied (it wants another login) or
-// ErrUnavailable (it could not be asked: another time it may be).
+// Refusal describes why a registry did not return an image. Its message is one line with the
+// problem and the remedy. Its kind is errdefs.ErrNotFound (the image does not exist),
+// ErrPermissionDenied (another login is required) or ErrUnavailable (the request failed and may
+// succeed later).
 type Refusal struct {
-	// Registry is its host.
+	// Registry is the registry's host.
 	Registry string
-	// Err is what the registry's client said.
+	// Err is the error of the registry client.
 	Err error
-	// StatusCode is that of the registry's last answer, if Err comes from one
-	// that has no kind of its own; else 0.
+	// StatusCode is the status of the registry's last response, if Err comes from a response that has
+	// no error kind of its own. Otherwise it is 0.
 	StatusCode int
-	// Unauthorized: the client gave up since the registry wants a login that
-	// it does not have.
+	// Unauthorized is set if the registry requires a login that the client does not have.
 	Unauthorized bool
 }
 
-// NoAnswer is that a registry did not answer for so long.
+// NoAnswer is the error for a registry that did not respond within this duration.
 type NoAnswer time.Duration
 
-// Error tells for how long.
+// Error implements error.
 func (n NoAnswer) Error() string { return "no answer in " + time.Duration(n).String() }
 
-// wayThere is what to do where no registry was found behind the name.
+// wayThere is the remedy for an unreachable registry.
 const wayThere = "check the name, and how nodes get there (DNS, firewall, proxy)"
 
-// Error is the line, such as "registry docker.io does not have it; check the name".
+// Error returns a line such as "registry docker.io does not have it; check the name".
 func (r *Refusal) Error() string {
 	what, remedy, _ := r.judge()
 	return fmt.Sprintf("registry %s %s; %s", r.Registry, what, remedy)
@@ -62,7 +61,7 @@ func (r *Refusal) judge() (what, remedy string, kind error) {
 	case errdefs.IsNotFound(r.Err):
 		return "does not have it", "check the name", errdefs.ErrNotFound
 	case r.Unauthorized || errdefs.IsUnauthorized(r.Err) || errdefs.IsPermissionDenied(r.Err):
-		// Registries do not tell strangers what they have.
+		// Registries do not reveal to unauthenticated clients whether an image exists.
 		return "does not have it or wants a login",
 			"check the name, pass on the login of this client with --with-registry-auth", errdefs.ErrPermissionDenied
 	case r.StatusCode == http.StatusUnauthorized || r.StatusCode == http.StatusForbidden:

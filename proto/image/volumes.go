@@ -7,7 +7,7 @@ import (
 	"unicode"
 )
 
-// maxVolumeBytes bounds the paths of an image's volumes, together, in the cluster's state.
+// maxVolumeBytes limits the total length of an image's volume paths in the cluster state.
 const maxVolumeBytes = 2 << 10
 
 // Volumes returns the paths that an image's configuration declares as volumes, absolute and
@@ -22,8 +22,8 @@ func Volumes(declared map[string]struct{}) (paths []string) {
 	return slices.Compact(paths)
 }
 
-// RecordedVolumes is Volumes for the cluster's state: nil, as if they were not known, when
-// they are too long or cannot be shown.
+// RecordedVolumes is Volumes for the cluster state. It returns nil, as for unknown volumes, if the
+// paths are too long or not printable.
 func RecordedVolumes(declared map[string]struct{}) []string {
 	paths := Volumes(declared)
 	if all := strings.Join(paths, ""); len(all) > maxVolumeBytes || strings.ContainsFunc(all, func(r rune) bool { return !unicode.IsPrint(r) }) {

@@ -1,6 +1,5 @@
-// Package job holds the rules about the runs of a job: which one is current, and
-// how one begins, waits for its turn and ends. They are pure; the orchestrators,
-// the API, the state machine and the client all follow them.
+// Package job contains the pure rules for job runs: which run is current, and how a run starts,
+// queues and ends. The orchestrators, the API, the state machine and the client all use them.
 package job
 
 import (
@@ -18,10 +17,10 @@ const (
 	Replaced  = clusterpb.JobRun_STATE_REPLACED
 )
 
-// IsScheduled reports whether the spec is that of a job with a schedule.
+// IsScheduled reports whether the spec describes a job with a schedule.
 func IsScheduled(s *clusterpb.ServiceSpec) bool { return s.GetJob().GetSchedule() != "" }
 
-// Current returns the run that began last, or nil when none is kept.
+// Current returns the most recently started run, or nil if none is retained.
 func Current(s *clusterpb.JobStatus) *clusterpb.JobRun {
 	if n := len(s.GetRuns()); n > 0 {
 		return s.GetRuns()[n-1]
@@ -42,9 +41,9 @@ func Find(s *clusterpb.JobStatus, number uint64) *clusterpb.JobRun {
 	return nil
 }
 
-// IsOpen reports whether the current run may get further tasks. A job without a
-// schedule takes up an ended run again when it is scaled up or, if it is global,
-// when a node joins. A scheduled job leaves that to its next run.
+// IsOpen reports whether the current run may get more tasks. A job without a schedule reopens a
+// finished run when it is scaled up or, if it is global, when a node joins. A scheduled job waits
+// for its next run instead.
 func IsOpen(svc *clusterpb.Service) bool {
 	r := Current(svc.GetJob())
 	return r.GetState() == Running || r != nil && r.GetScheduledAt() == nil && !IsScheduled(svc.GetSpec())

@@ -11,7 +11,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// maxQueued is how many runs of a job may wait for their turn.
+// maxQueued is the maximum number of queued runs per job.
 const maxQueued = 10
 
 // Clone returns a copy of s, never nil, for the steps below to change in place.
@@ -19,14 +19,14 @@ func Clone(s *clusterpb.JobStatus) *clusterpb.JobStatus {
 	return cmp.Or(proto.CloneOf(s), new(clusterpb.JobStatus))
 }
 
-// Begin numbers a new run and makes it the current one, replacing any under way.
+// Begin numbers a new run and makes it the current one, replacing any run in progress.
 func Begin(s *clusterpb.JobStatus, r *clusterpb.JobRun, now time.Time) {
 	number(s, r)
 	start(s, r, now)
 }
 
-// Submit begins or queues a new run as the overlap policy says, or else returns
-// why it is skipped. busy tells that the current run is still at work.
+// Submit starts or queues a new run according to the overlap policy, or returns the reason why it
+// is skipped. busy means that the current run is still active.
 func Submit(s *clusterpb.JobStatus, r *clusterpb.JobRun, overlap clusterpb.JobPolicy_Overlap, busy bool, now time.Time) (skipped string) {
 	switch {
 	case !busy && len(s.GetQueue()) == 0, overlap == clusterpb.JobPolicy_OVERLAP_REPLACE:
@@ -42,7 +42,7 @@ func Submit(s *clusterpb.JobStatus, r *clusterpb.JobRun, overlap clusterpb.JobPo
 	return ""
 }
 
-// Dequeue begins the next queued run, and reports whether there was one.
+// Dequeue starts the next queued run, and reports whether there was one.
 func Dequeue(s *clusterpb.JobStatus, now time.Time) bool {
 	if len(s.GetQueue()) == 0 {
 		return false
@@ -52,7 +52,7 @@ func Dequeue(s *clusterpb.JobStatus, now time.Time) bool {
 	return true
 }
 
-// SetState ends a run that has begun or, with Running, takes it up again.
+// SetState ends a started run or, with Running, reopens it.
 func SetState(r *clusterpb.JobRun, to clusterpb.JobRun_State, now time.Time) {
 	switch to {
 	case r.GetState():
@@ -63,7 +63,7 @@ func SetState(r *clusterpb.JobRun, to clusterpb.JobRun_State, now time.Time) {
 	}
 }
 
-// Reschedule has the schedule followed from now on: earlier times get no run.
+// Reschedule restarts the schedule at now. Earlier scheduled times get no run.
 func Reschedule(s *clusterpb.JobStatus, now time.Time) {
 	s.CheckedAt, s.NextAt = timestamppb.New(now), nil
 }

@@ -1,8 +1,8 @@
-// Package jointoken makes and reads join tokens, MSTR-1-<digest>-<secret>.
+// Package jointoken creates and parses join tokens, MSTR-1-<digest>-<secret>.
 //
-// The digest pins the cluster's root certificate, so that a new node trusts
-// nobody it should not; the secret tells the cluster that the node was
-// invited, and as what. The form is Docker Swarm's with another prefix.
+// The digest pins the cluster's root certificate, so that a new node trusts only the intended
+// cluster. The secret authorizes the node to join and determines its role. The format is Docker
+// Swarm's with another prefix.
 package jointoken
 
 import (
@@ -29,18 +29,18 @@ const (
 	secretLength = 25
 )
 
-// Token is a join token taken apart.
+// Token is a parsed join token.
 type Token struct {
 	// Digest of the root certificate, see [Digest].
 	Digest string
-	// Secret that the cluster knows a role by.
+	// Secret identifies the role that the token grants.
 	Secret string
 }
 
 // String returns the token as users see it.
 func (t Token) String() string { return prefix + t.Digest + "-" + t.Secret }
 
-// Pins reports whether the token was made for the cluster with this root.
+// Pins reports whether the token was created for the cluster with this root.
 func (t Token) Pins(rootPEM []byte) bool {
 	d, err := Digest(rootPEM)
 	return err == nil && Equal(d, t.Digest)
@@ -80,14 +80,14 @@ func Digest(rootPEM []byte) (string, error) {
 	return base36(sum[:], digestLength), nil
 }
 
-// Equal compares secrets in a time that does not tell where they differ. An
-// empty secret equals nothing, so a cluster without one lets nobody in.
+// Equal compares secrets in constant time. An empty secret equals nothing, so a cluster without a
+// secret admits no node.
 func Equal(a, b string) bool {
 	return a != "" && subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1
 }
 
-// Parse reads a token. Its errors are of kind InvalidArgument and say what is
-// wrong without repeating the secret.
+// Parse parses a token. Its errors are of kind InvalidArgument and describe the problem without
+// quoting the secret.
 func Parse(s string) (Token, error) {
 	s = strings.TrimSpace(s)
 	const where = `"muster swarm join-token" on a manager prints one`
@@ -111,7 +111,7 @@ func Parse(s string) (Token, error) {
 	return Token{Digest: digest, Secret: secret}, nil
 }
 
-// checkPart names the part and what is wrong with it, but shows no secret.
+// checkPart validates one part of a token. Its errors name the part but never quote it.
 func checkPart(name, s string, length int) error {
 	if i := strings.IndexFunc(s, func(r rune) bool { return !strings.ContainsRune(digits, r) }); i >= 0 {
 		return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(

@@ -112,7 +112,7 @@ func TestMakeRefuses(t *testing.T) {
 	}
 }
 
-// FuzzParse: what is accepted means exactly what it says, and nothing panics.
+// FuzzParse checks that a valid token round-trips exactly and that no input causes a panic.
 func FuzzParse(f *testing.F) {
 	f.Add("MSTR-1-" + strings.Repeat("0", 50) + "-" + strings.Repeat("z", 25))
 	f.Add("SWMTKN-1-x-y")

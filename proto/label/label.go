@@ -1,10 +1,9 @@
-// Package label holds the rule by which filters select objects by their labels.
+// Package label matches objects against label filters.
 package label
 
 import "strings"
 
-// Match reports whether labels have everything that is wanted: KEY with any value, or
-// KEY=VALUE.
+// Match reports whether labels satisfy every filter in wanted: KEY with any value, or KEY=VALUE.
 func Match(labels map[string]string, wanted ...string) bool {
 	for _, want := range wanted {
 		key, value, hasValue := strings.Cut(want, "=")

@@ -1,6 +1,5 @@
-// Package lifecycle holds the rules about the states of tasks and nodes: their
-// order, which are final, which moves are legal, and what they mean. Workers,
-// managers, the state machine and the client all follow this one table.
+// Package lifecycle defines task and node states: their order, terminal states, legal transitions
+// and meaning. Workers, managers, the state machine and the client all use these rules.
 package lifecycle
 
 import (
@@ -27,12 +26,11 @@ const (
 	Orphaned  = clusterpb.TaskState_TASK_STATE_ORPHANED
 )
 
-// Ended reports whether a task in the observed state s has stopped for good.
+// Ended reports whether the observed state s is terminal.
 func Ended(s clusterpb.TaskState) bool { return s >= Complete }
 
-// EndedByItself reports whether a task in the observed state s stopped without
-// having been told to by the loss of its node or a manager: such an end is a
-// matter for the restart policy.
+// EndedByItself reports whether a task in the observed state s exited on its own, rather than
+// because a manager stopped it or its node was lost. The restart policy applies to such tasks.
 func EndedByItself(s clusterpb.TaskState) bool { return s == Complete || IsFailure(s) }
 
 // IsFailure reports whether a task in the observed state s ended in failure.
@@ -46,15 +44,15 @@ func Advances(current, next clusterpb.TaskState) bool {
 		return false
 	}
 	if Ended(current) {
-		// A task of a lost node may be reported late, but stays what it is.
+		// A late report about a task of a lost node does not change its terminal state.
 		return false
 	}
 	return next >= current
 }
 
-// Reportable reports whether a node may say of a task of its own that it is in
-// that state. That its node is lost is for managers to judge: such a task is
-// replaced at once, without the back-off of the restart policy.
+// Reportable reports whether a node may report this state for one of its tasks. Only managers may
+// declare a node lost, because its tasks are then replaced immediately, without the backoff of the
+// restart policy.
 func Reportable(s clusterpb.TaskState) bool {
 	_, known := clusterpb.TaskState_name[int32(s)]
 	return known && s >= Assigned && s != Remove && s != Orphaned
@@ -63,7 +61,7 @@ func Reportable(s clusterpb.TaskState) bool {
 // Raises reports whether next may follow current as the desired state.
 func Raises(current, next clusterpb.TaskState) bool { return next > current }
 
-// Name returns the state as people read it: "running".
+// Name returns the display name of a state: "running".
 func Name(s clusterpb.TaskState) string {
 	return strings.ToLower(strings.TrimPrefix(s.String(), "TASK_STATE_"))
 }

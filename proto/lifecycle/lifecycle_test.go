@@ -69,8 +69,8 @@ func TestWantedAndServing(t *testing.T) {
 	}
 }
 
-// TestReportable: what a node may say of its tasks. The others, and what a later
-// version may know, would be replaced without a back-off.
+// TestReportable checks which task states a node may report. A task in any other state, including
+// one added by a later version, would be replaced without backoff.
 func TestReportable(t *testing.T) {
 	for number := range clusterpb.TaskState_name {
 		s := clusterpb.TaskState(number)
@@ -86,8 +86,8 @@ func TestReportable(t *testing.T) {
 	}
 }
 
-// TestEndedByItself: what was stopped by a manager or lost with its node is no
-// matter for the restart policy.
+// TestEndedByItself checks that the restart policy does not apply to a task stopped by a manager or
+// lost with its node.
 func TestEndedByItself(t *testing.T) {
 	for number := range clusterpb.TaskState_name {
 		s := clusterpb.TaskState(number)
@@ -98,7 +98,8 @@ func TestEndedByItself(t *testing.T) {
 	}
 }
 
-// TestNewestFirst: of tasks of one moment any, but always the same.
+// TestNewestFirst checks that tasks with equal creation times have an arbitrary but deterministic
+// order.
 func TestNewestFirst(t *testing.T) {
 	made := func(id string, second int64) *clusterpb.Task {
 		return &clusterpb.Task{Id: id, CreatedAt: &timestamppb.Timestamp{Seconds: second}}

@@ -6,31 +6,30 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// NodeName is what people call a node: its host name, or its id until it has first
-// connected and told one.
+// NodeName returns the display name of a node: its hostname, or its ID until it has connected and
+// reported a hostname.
 func NodeName(n *clusterpb.Node) string { return cmp.Or(n.GetDescription().GetHostname(), n.GetId()) }
 
-// Connected reports whether the node has a session with the managers, be it well
-// or not.
+// Connected reports whether the node has a session with the managers, healthy or not.
 func Connected(n *clusterpb.Node) bool {
 	s := n.GetStatus().GetState()
 	return s == clusterpb.NodeStatus_STATE_READY || s == clusterpb.NodeStatus_STATE_UNWELL
 }
 
-// Down reports whether managers have given the node up: its tasks are replaced.
+// Down reports whether the managers have marked the node down, which causes its tasks to be
+// replaced.
 func Down(n *clusterpb.Node) bool { return n.GetStatus().GetState() == clusterpb.NodeStatus_STATE_DOWN }
 
-// Active reports whether the node's user lets it have new tasks.
+// Active reports whether the node's availability allows new tasks.
 func Active(n *clusterpb.Node) bool {
 	a := n.GetSpec().GetAvailability()
 	return a == clusterpb.NodeSpec_AVAILABILITY_ACTIVE || a == clusterpb.NodeSpec_AVAILABILITY_UNSPECIFIED
 }
 
-// TakesTasks reports whether the node can be given work, and may.
+// TakesTasks reports whether the node is both active and ready.
 func TakesTasks(n *clusterpb.Node) bool { return Active(n) && Well(n) }
 
-// Well reports whether the node can be given work: it is connected, and nothing
-// keeps it from working.
+// Well reports whether the node is ready for work: it is connected and has no disabling condition.
 func Well(n *clusterpb.Node) bool {
 	return n.GetStatus().GetState() == clusterpb.NodeStatus_STATE_READY
 }

@@ -6,14 +6,13 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Wanted reports whether managers want the task to run now or later: it is
-// neither asked to stop nor has it ended.
+// Wanted reports whether the task should run now or later: it is not being stopped and has not
+// ended.
 func Wanted(t *clusterpb.Task) bool {
 	return t.GetDesired() <= Running && !Ended(t.GetStatus().GetState())
 }
 
-// Serving reports whether the task takes connections: it runs, is ready,
-// and is not asked to stop.
+// Serving reports whether the task accepts connections: it is running, ready and not being stopped.
 func Serving(t *clusterpb.Task) bool {
 	return t.GetDesired() == Running && t.GetStatus().GetState() == Running && !t.GetStatus().GetUnready()
 }
@@ -24,32 +23,32 @@ func CountsAsRunning(t *clusterpb.Task, n *clusterpb.Node) bool {
 	return Serving(t) && !t.GetCanary() && !Down(n)
 }
 
-// Unready reports whether the task has served and is to run on, but takes no
-// connections for now.
+// Unready reports whether the task has served and should keep running, but currently accepts no
+// connections.
 func Unready(t *clusterpb.Task) bool {
 	return t.GetDesired() == Running && t.GetStatus().GetState() == Running && t.GetStatus().GetUnready()
 }
 
-// TakesConnections reports whether a task serves on its node n, which is nil when
-// there is none. One that turned unhealthy says so before it is stopped and failed.
+// TakesConnections reports whether a task serves on its node n, which is nil if there is none. A
+// task that becomes unhealthy reports that before it is stopped and marked failed.
 func TakesConnections(t *clusterpb.Task, n *clusterpb.Node) bool {
 	return Serving(t) && t.GetStatus().GetHealth().GetState() != clusterpb.HealthStatus_STATE_UNHEALTHY && n != nil && !Down(n)
 }
 
-// Asked reports whether the task had been asked to stop before it was seen to
-// end, as the tasks of a node are that is lost and comes back without them.
+// Asked reports whether a stop was requested before the task was observed to end. This is the case
+// for the tasks of a lost node that comes back without them.
 func Asked(t *clusterpb.Task) bool {
 	return t.GetDesired() > Running && t.GetDesiredAt().AsTime().Before(t.GetStatus().GetAppliedAt().AsTime())
 }
 
-// GivenUp reports whether managers let the newest task of a slot be as it ended:
-// they ask no more for it, and none follows.
+// GivenUp reports whether the managers have stopped restarting a slot: its newest task stays ended
+// and gets no replacement.
 func GivenUp(t *clusterpb.Task) bool {
 	return EndedByItself(t.GetStatus().GetState()) && t.GetDesired() == Shutdown && !Asked(t)
 }
 
-// NewestFirst orders the tasks of a slot by creation: each is made with a later
-// time than those before it, whoever leads.
+// NewestFirst orders the tasks of a slot by creation time. Each task gets a later time than its
+// predecessors, even across leader changes.
 func NewestFirst(a, b *clusterpb.Task) int {
 	return cmp.Or(
 		b.GetCreatedAt().AsTime().Compare(a.GetCreatedAt().AsTime()),

@@ -70,7 +70,7 @@ func parseFluentdAddress(s string) (a Address, err error) {
 	return a, nil
 }
 
-// parseEndpoint reads a base URL, like OTEL_EXPORTER_OTLP_ENDPOINT, or the full one.
+// parseEndpoint parses a base URL, as in OTEL_EXPORTER_OTLP_ENDPOINT, or a full URL.
 func parseEndpoint(s string) (Address, error) {
 	u, err := url.Parse(s)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || !validHost(u) || strings.ContainsAny(s, "@?#") {

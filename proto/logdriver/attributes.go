@@ -12,7 +12,7 @@ import (
 // Attributes are repeated with every line, and a line must fit into a datagram.
 const (
 	maxAttribute  = 1 << 10 // bytes of a name or a value
-	maxAttributes = 8 << 10 // bytes of all
+	maxAttributes = 8 << 10 // total bytes
 )
 
 // Selector selects labels or environment variables by name. The zero value selects none.
@@ -22,13 +22,13 @@ type Selector struct {
 }
 
 func (s Selector) selects(name string) bool {
-	// As in Docker, an empty pattern is none: it must not publish the whole environment.
+	// As in Docker, an empty pattern matches nothing. It must not expose the whole environment.
 	return slices.Contains(s.names, name) || s.pattern != nil && s.pattern.String() != "" && s.pattern.MatchString(name)
 }
 
-// Attributes returns the labels and variables (NAME=VALUE) of a container that the
-// options select. A variable wins over a label of the same name. Values are cut at
-// 1 KiB, and what exceeds 8 KiB in all, in order of names, is left out.
+// Attributes returns the labels and variables (NAME=VALUE) of a container that the options select.
+// A variable overrides a label of the same name. Values are truncated to 1 KiB. Attributes are
+// added in name order until the total would exceed 8 KiB.
 func (c Config) Attributes(labels map[string]string, env []string) map[string]string {
 	selected := make(map[string]string)
 	for name, value := range labels {

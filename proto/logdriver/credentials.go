@@ -18,7 +18,7 @@ const (
 	headersOption  = "otlp-headers"
 )
 
-// Set sets an option: among the credentials of d if it may hold one.
+// Set sets an option. An option that may contain a credential is stored in the credentials of d.
 func Set(d *clusterpb.LogDriver, key, value string) {
 	to := &d.Options
 	if key == headersOption {
@@ -30,9 +30,9 @@ func Set(d *clusterpb.LogDriver, key, value string) {
 	(*to)[key] = value
 }
 
-// KeepCredentials carries the credentials of old over to next if that has none:
-// readers never see them, so a spec that was read and written back lacks them.
-// Another receiver does not get them.
+// KeepCredentials copies the credentials of old to next if next has none. Readers never see them,
+// so they are missing from a spec that was read and written back. They are not copied if the
+// receiver changes.
 func KeepCredentials(next, old *clusterpb.LogDriver) {
 	same := Name(next) == Name(old) && next.GetOptions()[endpointOption] == old.GetOptions()[endpointOption]
 	if next != nil && same && len(next.GetCredentials()) == 0 {
@@ -40,7 +40,8 @@ func KeepCredentials(next, old *clusterpb.LogDriver) {
 	}
 }
 
-// allOptions joins options and credentials, and refuses either in the other's place.
+// allOptions merges options and credentials. It rejects a credential among the options and vice
+// versa.
 func allOptions(d *clusterpb.LogDriver) (map[string]string, error) {
 	all := maps.Collect(maps.All(d.GetOptions()))
 	if _, ok := all[headersOption]; ok {

@@ -1,5 +1,5 @@
-// Package logdriver defines the log drivers and their options. Managers refuse
-// what [Parse] refuses, and nodes act on the [Config] that it returns.
+// Package logdriver defines the log drivers and their options. Managers validate them with [Parse],
+// and nodes use the [Config] that it returns.
 package logdriver
 
 import (
@@ -46,19 +46,19 @@ const (
 // Config is a driver with its options parsed and their defaults filled in.
 type Config struct {
 	Name string
-	// MaxSize is the size of a log file in bytes, MaxFiles their number for one
-	// container. 0 is the node's own setting.
+	// MaxSize is the size of a log file in bytes, and MaxFiles is the number of files per container.
+	// 0 means the node's own setting.
 	MaxSize  int64
 	MaxFiles int
 	// Labels and Env select the attributes that are added to each line.
 	Labels, Env Selector
 
-	// Address is the receiver's. TLS applies if the address asks for it.
+	// Address is the receiver's address. TLS applies if the address uses TLS.
 	Address Address
 	TLS     TLS
-	// Timeout bounds one attempt to deliver; RetryWait is the first pause after one fails.
+	// Timeout limits one delivery attempt. RetryWait is the initial backoff after a failure.
 	Timeout, RetryWait time.Duration
-	// Compress asks for gzip: of json-file's rotated files, and of otlp's requests.
+	// Compress enables gzip for json-file's rotated files and for otlp's requests.
 	Compress bool
 
 	// Facility (0 to 23) and Format are syslog's. An empty format depends on the address.
@@ -70,8 +70,8 @@ type Config struct {
 	Headers map[string]string
 }
 
-// TLS says how to verify a receiver and to identify to it. The files are PEM files
-// on the node; without CAFile the node's own roots are trusted.
+// TLS configures verification of a receiver and client authentication. The files are PEM files on
+// the node. Without CAFile the node's system roots are trusted.
 type TLS struct {
 	CAFile, CertFile, KeyFile string
 	SkipVerify                bool
@@ -130,7 +130,7 @@ func (c *Config) parse(d *clusterpb.LogDriver) error {
 	return nil
 }
 
-// whyUnknown explains an option that the driver lacks.
+// whyUnknown explains an option that the driver does not support.
 func (c *Config) whyUnknown(key string) string {
 	if c.Name == None {
 		return "the log driver none keeps nothing"

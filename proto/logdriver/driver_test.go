@@ -10,7 +10,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// driver reads "NAME KEY=VALUE ...".
+// driver parses "NAME KEY=VALUE ...".
 func driver(s string) *clusterpb.LogDriver {
 	words := strings.Fields(s)
 	d := &clusterpb.LogDriver{Name: words[0]}

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	minSize  = 16 << 10 // no line is cut that is shorter
+	minSize  = 16 << 10 // shorter lines are never cut
 	maxSize  = 1 << 50
 	maxFiles = 1000
 )
@@ -23,15 +23,15 @@ const (
 const facilities = "kern user mail daemon auth syslog lpr news uucp cron authpriv ftp ntp audit alert clock " +
 	"local0 local1 local2 local3 local4 local5 local6 local7"
 
-// option stores a value, or says what is allowed.
+// option stores a value, or returns an error that describes the allowed values.
 type option func(value string) error
 
-// options returns those of the driver, each of which sets its field of c.
+// options returns the driver's options. Each sets its field of c.
 func (c *Config) options() map[string]option {
 	all := map[string]option{
 		"max-size":        into(&c.MaxSize, parseSize),
 		"max-file":        into(&c.MaxFiles, parseFiles),
-		TagOption:         func(string) error { return nil }, // only the whole spec tells whether it is valid
+		TagOption:         func(string) error { return nil }, // validated with the complete spec
 		"labels":          into(&c.Labels.names, parseList),
 		"labels-regex":    into(&c.Labels.pattern, regexp.Compile),
 		"env":             into(&c.Env.names, parseList),
@@ -81,7 +81,7 @@ func into[T any](field *T, parse func(string) (T, error)) option {
 	}
 }
 
-// neverBlocks accepts the one value of an option of Docker that says what always holds here.
+// neverBlocks accepts only the value of a Docker option that matches muster's fixed behavior.
 func neverBlocks(only string) option {
 	return func(s string) error {
 		if s != only {
@@ -91,8 +91,8 @@ func neverBlocks(only string) option {
 	}
 }
 
-// checkBufferSize accepts Docker's bound on the lines that queue up in memory in mode
-// non-blocking. Any bound holds here, since they wait on disk.
+// checkBufferSize accepts Docker's limit on the lines buffered in memory in non-blocking mode. Any
+// limit is satisfied, because lines are buffered on disk.
 func checkBufferSize(s string) error {
 	if _, err := units.RAMInBytes(s); err != nil {
 		return errors.New("use a size such as 4m")

@@ -1,9 +1,8 @@
-// Package logmerge puts what many sources of log lines give in order of time:
-// the tasks of a node, and the nodes that a manager asked.
+// Package logmerge merges log lines from many sources in time order. The sources are the tasks of a
+// node, or the nodes that a manager queried.
 //
-// Each source gives its own lines in order. So the next line of all is the
-// earliest of the first ones, once every source has a line or is at its end.
-// Who follows cannot wait for that, since a source may have nothing to say for
-// hours: a [Merge] with a window waits that long for a source that has no line,
-// and keeps a line until it is that old.
+// Each source delivers its own lines in order. Once every source has a line or has ended, the next
+// line is therefore the earliest of their first lines. A follower cannot wait for that, because a
+// source may be idle for hours. A [Merge] with a window waits only that long for an idle source,
+// and holds a line until it is that old.
 package logmerge

@@ -11,21 +11,21 @@ import (
 )
 
 const (
-	// room is how many bytes of lines a source may have waiting; then it waits.
+	// room is how many bytes of lines a source may have buffered before it blocks.
 	room = 128 << 10
 	// batch is how many bytes of lines are taken at a time.
 	batch = 64 << 10
-	// overhead is what a line counts beside its data.
+	// overhead is the size counted for each line in addition to its data.
 	overhead = 64
-	// forever is the wait for what no time changes.
+	// forever is the wait returned when only a change, not time, can release more lines.
 	forever = time.Hour
 )
 
-// ErrDropped is why a source is no longer heard.
+// ErrDropped is returned to a source that was dropped.
 var ErrDropped = errors.New("its lines are not waited for any more")
 
-// Merge puts lines of its sources in order of time. Sources put lines in from
-// goroutines of their own; one goroutine takes them out.
+// Merge merges the lines of its sources in time order. Each source adds lines from its own
+// goroutine, and one goroutine takes them out.
 type Merge struct {
 	window  time.Duration
 	changed chan struct{}
@@ -41,24 +41,24 @@ func New(window time.Duration) *Merge {
 	return &Merge{window: window, changed: make(chan struct{}, 1)}
 }
 
-// Source is one that gives lines in order of time.
+// Source delivers lines in time order.
 type Source struct {
 	merge   *Merge
 	space   chan struct{} // receives when lines were taken
-	dropped chan struct{} // closed when it is not heard any more
+	dropped chan struct{} // closed when the source is dropped
 
-	// The rest belongs to merge.mu.
+	// The remaining fields are guarded by merge.mu.
 	lines []line
 	size  int       // of lines, in bytes
-	empty time.Time // since when it has no line
+	empty time.Time // when the buffer became empty
 	ended bool
 }
 
 type line struct {
 	*logspb.LogMessage
 	at int64 // the message's time in Unix nanoseconds, which are cheap to compare
-	// from is when the line began to wait: when it was printed, or when it came
-	// if the clock of its node is ahead.
+	// from is the start of the line's wait: its timestamp, or its arrival time if the clock of its
+	// node is ahead.
 	from time.Time
 }
 
@@ -89,8 +89,8 @@ func (m *Merge) Stop() {
 // Changed receives when there may be more to take, or a source has ended.
 func (m *Merge) Changed() <-chan struct{} { return m.changed }
 
-// Put adds lines of a source. It waits while many of them are not taken yet. It
-// fails with ErrDropped once the source is dropped, and when ctx is done.
+// Put adds lines to a source. It blocks while the source's buffer is full. It fails with ErrDropped
+// once the source is dropped, and fails when ctx is done.
 func (s *Source) Put(ctx context.Context, messages ...*logspb.LogMessage) error {
 	for len(messages) > 0 && !s.add(messages, time.Now()) {
 		select {
@@ -123,15 +123,15 @@ func (s *Source) add(messages []*logspb.LogMessage, now time.Time) bool {
 	return true
 }
 
-// Searching says that a source without lines is still looking for some: the wait
-// for it starts again.
+// Searching signals that a source without lines is still searching for some. It restarts the wait
+// for that source.
 func (s *Source) Searching() {
 	s.merge.mu.Lock()
 	defer s.merge.mu.Unlock()
 	s.empty = time.Now()
 }
 
-// Close says that no more lines come.
+// Close marks the end of the source's lines.
 func (s *Source) Close() {
 	s.merge.mu.Lock()
 	defer s.merge.mu.Unlock()
@@ -140,7 +140,7 @@ func (s *Source) Close() {
 	signal(s.merge.changed)
 }
 
-// Drop no longer waits for a source, nor takes lines of it.
+// Drop stops waiting for a source and discards its lines.
 func (s *Source) Drop() {
 	s.merge.mu.Lock()
 	defer s.merge.mu.Unlock()
@@ -214,8 +214,8 @@ func (m *Merge) first() (first *Source) {
 	return first
 }
 
-// hold is how long the earliest line is to be kept, since a source without one
-// may still give an earlier one.
+// hold returns how long to hold back the earliest line, because an empty source may still deliver
+// an earlier one.
 func (m *Merge) hold(l line, now time.Time) (wait time.Duration) {
 	for _, s := range m.sources {
 		switch {

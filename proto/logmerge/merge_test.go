@@ -31,7 +31,7 @@ type scene struct {
 	zero time.Time
 }
 
-// put adds lines of a source, at so long after second 0.
+// put adds lines to a source, at the given offsets from second 0.
 func (s *scene) put(to *Source, at ...time.Duration) {
 	s.t.Helper()
 	for _, d := range at {
@@ -42,7 +42,7 @@ func (s *scene) put(to *Source, at ...time.Duration) {
 	}
 }
 
-// want checks what can be taken now, and how long until there may be more.
+// want checks the lines that Take returns now and the delay until more may be available.
 func (s *scene) want(lines string, wait time.Duration) {
 	s.t.Helper()
 	var got []string
@@ -61,7 +61,7 @@ func TestAllIsWaitedFor(t *testing.T) {
 		time.Sleep(time.Minute)
 		s.want("", forever)
 		s.put(s.b, 2, 3)
-		s.want("1ns 2ns 3ns", forever) // of equal ones that of the first source
+		s.want("1ns 2ns 3ns", forever) // on a tie the first source wins
 		s.put(s.a, 9)
 		s.want("3ns", forever)
 		s.b.Close()
@@ -80,15 +80,15 @@ func TestWindow(t *testing.T) {
 	const window = 300 * time.Millisecond
 	play(t, window, func(s *scene) {
 		s.put(s.a, 1, 3)
-		s.want("", window) // b may have as old ones
+		s.want("", window) // b may have equally old lines
 		time.Sleep(100 * time.Millisecond)
 		s.want("", 200*time.Millisecond)
 		s.put(s.b, 2)
-		s.want("1ns 2ns", window) // b has had one right now
+		s.want("1ns 2ns", window) // b just delivered a line
 		time.Sleep(window)
 		s.want("3ns", forever)
 
-		// A line of this moment waits until it is old enough.
+		// A line with the current time is delayed until it is old enough.
 		time.Sleep(time.Hour)
 		s.put(s.a, time.Since(s.zero))
 		s.want("", window)
@@ -103,7 +103,7 @@ func TestWindow(t *testing.T) {
 	})
 }
 
-// What the clock of a node says of the future is not waited for.
+// A future timestamp from a node whose clock is ahead does not extend the wait.
 func TestClockThatIsAhead(t *testing.T) {
 	play(t, time.Second, func(s *scene) {
 		s.put(s.a, 5*time.Hour)
@@ -155,7 +155,7 @@ func TestSilence(t *testing.T) {
 	})
 }
 
-// A batch is bounded, and the rest follows.
+// A batch has a size limit. The remaining lines follow in the next batch.
 func TestBatch(t *testing.T) {
 	play(t, 0, func(s *scene) {
 		s.b.Close()

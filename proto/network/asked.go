@@ -7,9 +7,9 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Unfit says why nobody can have the address in the network, to complete "address …";
-// "" when somebody can. It need not be in the range that addresses are given from:
-// what is beside that is given to nobody who does not ask for it.
+// Unfit returns the reason why an address cannot be assigned in the network, as a phrase that
+// completes "address …", or "" if it can. The address need not be in the allocation range:
+// addresses outside it are assigned only on request.
 func Unfit(n *clusterpb.Network, a netip.Addr) string {
 	name := n.GetSpec().GetName()
 	for _, s := range n.GetSpec().GetSubnets() {

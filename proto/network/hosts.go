@@ -12,27 +12,27 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// maxHostBits bounds the numbers of hosts: 24 bits are 16 million addresses. A
-// larger range is used up to there.
+// maxHostBits limits host numbers. 24 bits are 16 million addresses. Only that much of a larger
+// range is used.
 const maxHostBits = 24
 
-// FirstHost is the lowest number that a host has. 0 is the network itself, and 1
-// is left to gateways that people may put there.
+// FirstHost is the lowest host number. 0 is the network address, and 1 is left free for a user's
+// gateway.
 const FirstHost = 2
 
-// Hosts are the addresses that tasks and services of a network are given. Each
-// has a number, which counts from the start of the range in each subnet: the
-// IPv4 and the IPv6 address that are given together have the same.
+// Hosts are the addresses that can be allocated to a network's tasks and services. Each has a
+// number, which is its offset from the start of the range in each subnet. An IPv4 and an IPv6
+// address that are allocated together have the same number.
 type Hosts struct {
 	// Ranges are where the addresses come from, IPv4 then IPv6.
 	Ranges []netip.Prefix
 	// Last is the highest number; below FirstHost when there is no host.
 	Last uint32
-	// Reserved are numbers that nobody is given, in order.
+	// Reserved are the numbers that are never allocated, sorted.
 	Reserved []uint32
 }
 
-// HostsOf returns the hosts of a network. A subnet that cannot be read has none.
+// HostsOf returns the hosts of a network. A subnet that does not parse has none.
 func HostsOf(n *clusterpb.Network) Hosts {
 	var h Hosts
 	var reserved []netip.Addr
@@ -88,7 +88,7 @@ func lastHost(ranges []netip.Prefix) uint32 {
 // Len is how many hosts there can be.
 func (h Hosts) Len() int { return max(0, int(h.Last)-FirstHost+1-len(h.Reserved)) }
 
-// Full tells people that the network of that name has no address left to give.
+// Full returns the error message for the named network having no free address.
 func (h Hosts) Full(name string) string {
 	ranges := make([]string, len(h.Ranges))
 	for i, r := range h.Ranges {
@@ -97,7 +97,7 @@ func (h Hosts) Full(name string) string {
 	return fmt.Sprintf("network %s has no address left: all %d of %s are in use", name, h.Len(), strings.Join(ranges, " and "))
 }
 
-// Number returns the number of an address; not ok when it is none of a host.
+// Number returns the number of an address. ok is false if it is not a host address.
 func (h Hosts) Number(a netip.Addr) (n uint32, ok bool) {
 	for _, r := range h.Ranges {
 		if !r.Contains(a) {
@@ -120,7 +120,7 @@ func (h Hosts) At(n uint32) []netip.Addr {
 	for _, r := range h.Ranges {
 		base := r.Masked().Addr()
 		b := base.As16()
-		// Below the range's length there are only zeros: nothing is carried.
+		// The host bits of base are zero, so the addition cannot carry.
 		binary.BigEndian.PutUint32(b[12:], binary.BigEndian.Uint32(b[12:])+n)
 		a := netip.AddrFrom16(b)
 		if base.Is4() {

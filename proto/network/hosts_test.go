@@ -53,7 +53,7 @@ func TestHosts(t *testing.T) {
 	}
 }
 
-// TestHostsBelow: each host comes once, downwards and round.
+// TestHostsBelow checks that each host is yielded once, in descending order with wraparound.
 func TestHostsBelow(t *testing.T) {
 	h := HostsOf(&clusterpb.Network{Subnets: []string{"10.1.0.0/29"}})
 	for n, want := range map[uint32]string{

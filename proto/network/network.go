@@ -1,6 +1,5 @@
-// Package network holds the rules about networks: which one published ports
-// lead into, which of its addresses a task answers them on, and which addresses
-// of a network tasks and services are given.
+// Package network defines the rules for networks: which network published ports route to, on which
+// address a task serves them, and which addresses are allocated to tasks and services.
 package network
 
 import (
@@ -10,19 +9,17 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Ingress is the id of the network that published ports lead into, and its name from
-// the founding on. One that users make in its place has the id too, so that every part
-// knows it without looking it up.
+// Ingress is the ID of the network that published ports route to, and its name at bootstrap. A
+// user-created replacement gets the same ID, so no component has to look it up.
 const Ingress = "ingress"
 
-// Answering returns the addresses on which a task answers its published ports,
-// IPv4 then IPv6: those in the network that they lead into. There are none
-// when it is not attached to that.
+// Answering returns the addresses on which a task serves its published ports, IPv4 then IPv6. These
+// are its addresses in the ingress network. There are none if it is not attached to that network.
 func Answering(attachments []*clusterpb.Attachment) []string {
 	return In(attachments, Ingress).GetAddresses()
 }
 
-// In returns what a task or service has in a network, nil when it is not in it.
+// In returns the attachment of a task or service to a network, or nil if it is not attached.
 func In(attachments []*clusterpb.Attachment, networkID string) *clusterpb.Attachment {
 	for _, a := range attachments {
 		if a.GetNetworkId() == networkID {
@@ -32,8 +29,8 @@ func In(attachments []*clusterpb.Attachment, networkID string) *clusterpb.Attach
 	return nil
 }
 
-// Own returns what a task has in networks that its spec names: in those others
-// find it by name.
+// Own returns a task's attachments to the networks that its spec names. Other tasks can resolve it
+// by name in those networks.
 func Own(attachments []*clusterpb.Attachment) (own []*clusterpb.Attachment) {
 	for _, a := range attachments {
 		if a.GetNetworkId() != Ingress {
@@ -43,8 +40,8 @@ func Own(attachments []*clusterpb.Attachment) (own []*clusterpb.Attachment) {
 	return own
 }
 
-// Known returns the addresses by which others know a task: those in networks of
-// its own, and only without any those on which it answers published ports.
+// Known returns the addresses that identify a task to others: its addresses in its own networks or,
+// if it has none, its ingress addresses.
 func Known(attachments []*clusterpb.Attachment) []string {
 	if own := Own(attachments); len(own) > 0 {
 		return Addresses(own)
@@ -64,7 +61,7 @@ func Addresses(attachments []*clusterpb.Attachment) []string {
 	return all
 }
 
-// Subnets returns the prefixes in which anybody has an address of the network.
+// Subnets returns the network's current and former subnets, in which addresses may be in use.
 func Subnets(n *clusterpb.Network) []string {
 	return append(slices.Clip(n.GetSubnets()), n.GetFormer()...)
 }

@@ -7,23 +7,23 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Option is what can be said of a network beside its subnets, "--opt NAME=VALUE":
-// Docker calls it a driver option.
+// Option is a network setting other than its subnets, "--opt NAME=VALUE". Docker calls it a driver
+// option.
 type Option struct {
-	// Name is what specs have; it is Docker's, where Docker has the option.
+	// Name is the name stored in specs. It is Docker's name if Docker has the option.
 	Name string
-	// Short is what people may write instead of Name, "" for nothing.
+	// Short is an alias for Name, or "".
 	Short string
 	// Does completes "the network …" in help: "encrypts what its tasks send".
 	Does string
-	// Values tells what is allowed, "a number from 1280 to 9000", and Valid whether a
-	// value is. "--opt NAME" alone has the value "".
+	// Values describes the allowed values, such as "a number from 1280 to 9000". Valid reports
+	// whether a value is allowed. "--opt NAME" alone has the value "".
 	Values string
 	Valid  func(value string) bool
 }
 
-// options are all there are. To add one, add a line here, and read it where it counts:
-// nodes are told a network's options with its subnets.
+// options lists all options. To add one, add an entry here and read it where it applies. Nodes
+// receive a network's options together with its subnets.
 var options = []Option{ //nolint:gochecknoglobals // a constant
 	{
 		Name: mtu, Short: "mtu", Does: "has no packets of more bytes than that",
@@ -48,7 +48,7 @@ var options = []Option{ //nolint:gochecknoglobals // a constant
 
 const (
 	mtu = "com.docker.network.driver.mtu"
-	// leastMTU is what each link carries that IPv6 goes by (RFC 8200, 5).
+	// leastMTU is the minimum link MTU for IPv6 (RFC 8200, 5).
 	leastMTU = 1280
 
 	policy     = "policy"
@@ -57,18 +57,17 @@ const (
 	hostAccess = "host-access"
 )
 
-// MTU returns the size of the largest packet in a network with these options, in
-// bytes; 0 where they do not say.
+// MTU returns the MTU that these options set, in bytes, or 0 if they set none.
 func MTU(options map[string]string) uint32 {
-	n, _ := strconv.ParseUint(options[mtu], 10, 16) // the state holds valid ones
+	n, _ := strconv.ParseUint(options[mtu], 10, 16) // validated before it is stored
 	return uint32(n)
 }
 
-// Encrypted is the option by which a network is.
+// Encrypted is the option that enables encryption for a network.
 const Encrypted = "encrypted"
 
-// IsEncrypted reports whether the spec asks for encryption. Where published ports are
-// encrypted every network is, see Network.encrypted.
+// IsEncrypted reports whether the spec requests encryption. If published ports are encrypted, every
+// network is. See Network.encrypted.
 func IsEncrypted(n *clusterpb.NetworkSpec) bool { return isOn(n.GetOptions(), Encrypted) }
 
 // HasHostAccess reports whether tasks in a network with these options may call all
@@ -86,7 +85,7 @@ func isOn(options map[string]string, name string) bool {
 	return asked && is
 }
 
-// on reads a switch; the option's name alone stands for true.
+// on parses a boolean option. An option without a value is true.
 func on(value string) (is, ok bool) {
 	if value == "" {
 		return true, true
@@ -95,8 +94,8 @@ func on(value string) (is, ok bool) {
 	return is, err == nil
 }
 
-// Denies reports whether services in the network are called by those alone whom
-// they allow.
+// Denies reports whether the network's policy is default-deny: services accept only the clients
+// that they allow.
 func Denies(n *clusterpb.NetworkSpec) bool { return n.GetOptions()[policy] == policyDeny }
 
 // OptionNamed returns the option of that name, long or short.
@@ -109,7 +108,7 @@ func OptionNamed(name string) (o Option, known bool) {
 	return Option{}, false
 }
 
-// OptionNames names all options, as people write them; "none" when there is none.
+// OptionNames lists all options by their user-facing names, or returns "none".
 func OptionNames() string {
 	names := make([]string, 0, len(options))
 	for _, o := range options {

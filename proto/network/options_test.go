@@ -2,7 +2,7 @@ package network
 
 import "testing"
 
-// TestOptions: each option is found by its names alone, and tells what it takes.
+// TestOptions checks that option names are unique and that each option documents its values.
 func TestOptions(t *testing.T) {
 	names := make(map[string]bool)
 	for _, o := range options {

@@ -2,21 +2,20 @@ package network
 
 import clusterpb "github.com/muster/muster/proto/cluster/v1"
 
-// What a task can have instead of networks of the cluster. Specs name them like a
-// network, and alone.
+// Alternatives to cluster networks. A spec names one like a network, and cannot combine it with
+// others.
 const (
-	// Host is the network of the task's node itself: the task has what the node has,
-	// and no address of its own.
+	// Host is the node's own network. The task shares it and has no address of its own.
 	Host = "host"
-	// None is no network: the task reaches nobody but itself.
+	// None disables networking. The task can reach only itself.
 	None = "none"
 )
 
-// IsPredefined reports whether a network of that name is there on every node and no
-// object of the cluster.
+// IsPredefined reports whether name is a built-in network, which exists on every node and is not a
+// cluster object.
 func IsPredefined(name string) bool { return name == Host || name == None }
 
-// Predefined returns these networks as others are, in order of their ids.
+// Predefined returns the built-in networks as Network objects, sorted by ID.
 func Predefined() []*clusterpb.Network {
 	of := func(name string) *clusterpb.Network {
 		return &clusterpb.Network{Id: name, Spec: &clusterpb.NetworkSpec{Name: name}}
@@ -24,7 +23,7 @@ func Predefined() []*clusterpb.Network {
 	return []*clusterpb.Network{of(Host), of(None)}
 }
 
-// Instead returns which of them the task has, "" when it is in networks of the cluster.
+// Instead returns the predefined network that the task uses, or "" if it uses cluster networks.
 func Instead(t *clusterpb.TaskSpec) string {
 	for _, a := range t.GetNetworks() {
 		if IsPredefined(a.GetNetwork()) {

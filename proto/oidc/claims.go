@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// maxAge is how long after it was issued an ID token is accepted, whatever its own
-	// lifetime. It bounds how long the cluster has to remember that one was used.
+	// maxAge is how long after it was issued an ID token is accepted, regardless of its own lifetime.
+	// It limits how long the cluster must record that a token was used.
 	maxAge = 5 * time.Minute
 	// maxSkew is how far the provider's clock may be ahead.
 	maxSkew = time.Minute
@@ -26,11 +26,11 @@ const (
 	noncePrefix = "muster-"
 )
 
-// Nonce returns what a client asks the provider to put into the ID token, so that it is good
-// for one credential only. The device flow (RFC 8628) has no nonce, so a provider may ignore it.
+// Nonce returns the nonce that a client requests in the ID token, which binds the token to one
+// credential. The device flow (RFC 8628) has no nonce, so a provider may ignore it.
 func Nonce(credentialID string) string { return noncePrefix + credentialID }
 
-// Claims are those of an ID token whose signature, issuer, audience and expiry were verified.
+// Claims are the claims of an ID token whose signature, issuer, audience and expiry were verified.
 type Claims map[string]any
 
 // ParseClaims reads the payload of an ID token. The error is an Unauthenticated.
@@ -82,7 +82,7 @@ func (c Claims) checkName(claim string) error {
 	if c.text(claim) == "" {
 		return refused("the ID token has no claim %s to name the user: an admin can set other scopes or another claim", text.Quote(claim))
 	}
-	// Many providers let people enter any address. Some write the flag as a string.
+	// Many providers let users enter any address. Some encode the flag as a string.
 	if verified := c["email_verified"]; claim == emailClaim && verified != true && verified != "true" {
 		return refused("the provider has not verified the e-mail address %s", text.Quote(c.text(claim)))
 	}
@@ -99,7 +99,7 @@ func (c Claims) issuedAt() time.Time {
 	return time.Unix(int64(seconds), 0).UTC()
 }
 
-// groups reads a list or a single name, and leaves out what no setting could name.
+// groups reads a list or a single name. It omits names that are not valid in the settings.
 func (c Claims) groups(claim string) (groups []string) {
 	values, isList := c[claim].([]any)
 	if !isList {

@@ -61,7 +61,7 @@ func TestDigestIsPinned(t *testing.T) {
 	}
 }
 
-// FuzzClaims: whatever a provider says, it makes no user but one of its own that can be stored.
+// FuzzClaims checks that any claims produce only a storable user with the provider prefix.
 func FuzzClaims(f *testing.F) {
 	f.Add(`{"iat":1000,"sub":"1","name":"root","groups":["dev",1,"\u001b"]}`)
 	f.Add(`{"iat":1e300,"sub":[],"name":{},"groups":{},"email_verified":[]}`)

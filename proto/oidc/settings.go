@@ -1,6 +1,6 @@
-// Package oidc holds the rules of logins through an OpenID Connect provider: which settings
-// are valid, which claims make a user, and what becomes of that user when the settings
-// change or time passes. It is pure: manager/login verifies the tokens.
+// Package oidc defines the rules for logins through an OpenID Connect provider: validation of the
+// settings, mapping claims to a user, and how that user changes with the settings or over time. It
+// is pure. manager/login verifies the tokens.
 package oidc
 
 import (
@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// MaxCA bounds the certificates that verify the provider, in bytes.
+	// MaxCA limits the CA certificates that verify the provider, in bytes.
 	MaxCA = 64 << 10
 
 	defaultTTL, minTTL, maxTTL = 8 * time.Hour, time.Minute, 720 * time.Hour
@@ -33,7 +33,8 @@ const (
 	emailClaim = "email"
 )
 
-// ErrNoProvider refuses what needs a provider in a cluster that has none.
+// ErrNoProvider is returned for an operation that needs an identity provider if the cluster has
+// none.
 var ErrNoProvider = errdefs.ErrFailedPrecondition.WithMessage(`the cluster has no identity provider: an admin can set one with "muster auth oidc set"`)
 
 // TTL returns how long a login lasts.
@@ -44,7 +45,7 @@ func TTL(o *clusterpb.OIDC) time.Duration {
 	return o.GetTokenTtl().AsDuration()
 }
 
-// Scopes returns all scopes that a client asks for.
+// Scopes returns all scopes that a client requests.
 func Scopes(o *clusterpb.OIDC) []string {
 	switch scopes := o.GetScopes(); {
 	case len(scopes) == 0:
@@ -62,14 +63,15 @@ func UsernameClaim(o *clusterpb.OIDC) string { return cmp.Or(o.GetUsernameClaim(
 // GroupsClaim returns the claim that lists a user's groups.
 func GroupsClaim(o *clusterpb.OIDC) string { return cmp.Or(o.GetGroupsClaim(), "groups") }
 
-// digest stands for the settings that say whose tokens count and what they mean. The state
-// machine compares it, so it quotes in ASCII: %q goes by the Unicode version of the toolchain.
+// digest hashes the settings that determine which tokens are trusted and how they are interpreted.
+// The state machine compares it, so it quotes in ASCII: %q depends on the toolchain's Unicode
+// version.
 func digest(o *clusterpb.OIDC) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%+q %+q %+q %+q", o.GetIssuer(), o.GetClientId(), UsernameClaim(o), GroupsClaim(o)))
 	return fmt.Sprintf("%x", sum[:16])
 }
 
-// Validate refuses, as InvalidArgument, settings that cannot be stored. nil is valid.
+// Validate returns InvalidArgument for settings that cannot be stored. nil is valid.
 func Validate(o *clusterpb.OIDC) error {
 	if o == nil {
 		return nil

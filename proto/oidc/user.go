@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	// retention is how long an expired login is kept, so that its owner is told that it
-	// has expired rather than that it is unknown.
+	// retention is how long an expired login is kept, so that its owner gets an "expired" error
+	// rather than "unknown".
 	retention = time.Hour
-	// maxLogins bounds those of one user. The oldest makes room for a new one.
+	// maxLogins limits the logins of one user. A new login evicts the oldest.
 	maxLogins = 16
 )
 
 // Login returns the user to store after a login with a credential. claimed is the result of
-// [Claims.User], and users are all that the cluster has. The error is an Unauthenticated,
-// or an InvalidArgument for the id.
+// [Claims.User], and users are all users of the cluster. The error is an Unauthenticated, or an
+// InvalidArgument for the ID.
 func Login(c *clusterpb.Cluster, users iter.Seq[*clusterpb.User], claimed *clusterpb.User, credentialID string, now time.Time) (*clusterpb.User, error) {
 	u, identity := &clusterpb.User{Name: claimed.GetName()}, claimed.GetIdentity()
 	for other := range users {
@@ -42,7 +42,7 @@ func Login(c *clusterpb.Cluster, users iter.Seq[*clusterpb.User], claimed *clust
 		return nil, refused("user %s is disabled", u.GetName())
 	}
 	if u.GetIdentity().GetSettings() != identity.GetSettings() {
-		u.Credentials = nil // they may have been somebody else's
+		u.Credentials = nil // they may belong to a different person
 	}
 	u.Identity, u.Grants = identity, nil
 	u.Credentials = u.GetCredentials()[max(0, len(u.GetCredentials())+1-maxLogins):]
@@ -50,9 +50,9 @@ func Login(c *clusterpb.Cluster, users iter.Seq[*clusterpb.User], claimed *clust
 	return access.WithCredential(u, login, TTL(c.GetSpec().GetOidc()), now)
 }
 
-// checkBinding keeps a name and a subject together for as long as their user exists. Only the
-// subject is unique at the provider: somebody who took a name would share the roles of its
-// owner, and somebody who changed theirs would no longer be disabled.
+// checkBinding keeps a name bound to one subject for as long as the user exists. Only the subject
+// is unique at the provider. Without the binding, an account that took over a name would share its
+// owner's roles, and a renamed account would no longer be disabled.
 func checkBinding(known, claimed *clusterpb.User) error {
 	was, is := known.GetIdentity(), claimed.GetIdentity()
 	sameName, sameSubject := known.GetName() == claimed.GetName(), was.GetSubject() == is.GetSubject()
@@ -66,10 +66,10 @@ func checkBinding(known, claimed *clusterpb.User) error {
 	}
 }
 
-// Conform returns a provider's user as the settings, which may be nil, make it at now: with
-// the roles of its groups, and with logins that last no longer than the settings allow. It
-// returns nil if nothing is left to remember, and u itself if nothing changes or u is no
-// provider's. The state machine applies it, so it must stay the same within a state format.
+// Conform applies the settings, which may be nil, to a provider's user at now. It sets the roles of
+// the user's groups and caps logins at the allowed lifetime. It returns nil if the user can be
+// deleted, and u itself if nothing changes or u is not from a provider. The state machine applies
+// it, so its behavior must not change within a state format.
 func Conform(u *clusterpb.User, o *clusterpb.OIDC, now time.Time) *clusterpb.User {
 	if u.GetIdentity() == nil {
 		return u
@@ -98,8 +98,8 @@ func Conform(u *clusterpb.User, o *clusterpb.OIDC, now time.Time) *clusterpb.Use
 	return next
 }
 
-// Due returns the next time after now at which [Conform] may change a provider's user by
-// itself; zero if there is none.
+// Due returns the next time after now at which [Conform] may change a provider's user without a
+// settings change, or zero if there is none.
 func Due(u *clusterpb.User, now time.Time) (due time.Time) {
 	times := []time.Time{staleAt(u)}
 	for _, c := range u.GetCredentials() {

@@ -1,11 +1,10 @@
-// Package page cuts lists into pages, as AIP-158 says: a list is asked for with
-// a size and a token, and answered with a part and the token of the next one.
-// Thus no list is too long for a message, however many objects a cluster has.
+// Package page paginates lists as specified by AIP-158. A request has a page size and a token, and
+// the response has one page and the token of the next. A list therefore never exceeds the message
+// size limit, however many objects a cluster has.
 //
-// A list is ordered by a key that each of its objects has for ever, and a token
-// names the last key that was sent. So what exists from the first page to the
-// last is in the list once, whatever comes and goes meanwhile, and any manager
-// can go on with what another began.
+// A list is ordered by an immutable key, and a token contains the last key that was sent. An object
+// that exists from the first page to the last thus appears exactly once, regardless of concurrent
+// changes. Any manager can continue a list that another started.
 package page
 
 import (
@@ -20,23 +19,21 @@ import (
 )
 
 const (
-	// Most is how many objects a page has at most, and unless fewer are asked
-	// for.
+	// Most is the maximum and default number of objects per page.
 	Most = 1000
-	// MostBytes is the size in bytes from which on a page takes no further
-	// object.
+	// MostBytes is the size in bytes at which a page is full.
 	MostBytes = 4 << 20
 	// longestToken is the longest token in bytes: keys are ids and names.
 	longestToken = 4096
 )
 
-// Request is what asks for a page of a list.
+// Request is a request for one page of a list.
 type Request interface {
 	GetPageSize() int32
 	GetPageToken() string
 }
 
-// Page is the part of a list that is asked for.
+// Page is the requested part of a list.
 type Page struct {
 	list string
 	// After is the key of the last object of the page before; empty for the
@@ -46,8 +43,8 @@ type Page struct {
 	Most int
 }
 
-// Of reads which page of a list is asked for. A list is named by a word without
-// a line break. Errors are InvalidArgument.
+// Of parses a page request. list is the name of the list and must not contain a line break. Errors
+// are InvalidArgument.
 func Of(list string, r Request) (Page, error) {
 	p := Page{list: list, Most: Most}
 	if size := r.GetPageSize(); size < 0 {
@@ -67,7 +64,7 @@ func Of(list string, r Request) (Page, error) {
 	return p, nil
 }
 
-// token names the place in the list behind key.
+// token encodes the list position after key.
 func (p Page) token(key string) string {
 	return base64.RawURLEncoding.EncodeToString([]byte(p.list + "\n" + key))
 }
@@ -84,9 +81,9 @@ func (p Page) read(token string) (key string, ok bool) {
 	return key, ok && list == p.list && key != ""
 }
 
-// Cut returns the page of all, which is ordered by key and may begin anywhere
-// before the page, and the token of the next page, empty when there is none.
-// Only what is on the page is made a view of.
+// Cut returns the page from all, and the token of the next page, which is empty if there is none.
+// all must be ordered by key and may start anywhere before the page. view is called only for
+// objects on the page.
 func Cut[T any, V proto.Message](p Page, all iter.Seq[T], key func(T) string, view func(T) V) (views []V, next string) {
 	var size Size
 	last := ""
@@ -105,10 +102,10 @@ func Cut[T any, V proto.Message](p Page, all iter.Seq[T], key func(T) string, vi
 	return views, ""
 }
 
-// Size is how large what is to be sent has grown.
+// Size tracks the size of a response as it is built.
 type Size struct{ objects, bytes int }
 
-// Add counts an object in.
+// Add counts an object.
 func (s *Size) Add(m proto.Message) {
 	s.objects++
 	s.bytes += proto.Size(m)
@@ -117,7 +114,7 @@ func (s *Size) Add(m proto.Message) {
 // Full reports whether no further object may be added.
 func (s *Size) Full() bool { return s.objects >= Most || s.bytes >= MostBytes }
 
-// All asks for one page after the other and returns the whole list.
+// All requests every page in turn and returns the complete list.
 func All[T any](ask func(token string) (part []T, next string, err error)) ([]T, error) {
 	return Collect(Each(ask))
 }

@@ -66,8 +66,8 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// TestChangesBetweenPages: what is there all the time is listed once, though
-// what the token names is gone and others came.
+// TestChangesBetweenPages checks that an object that exists throughout is listed once, even if the
+// token's object is deleted and others are added.
 func TestChangesBetweenPages(t *testing.T) {
 	all := tasks(6, 0)
 	first, next := cut(t, all, &controlpb.ListTasksRequest{PageSize: 3})
@@ -109,7 +109,7 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestListThatDoesNotEnd: a client does not ask for the same page for ever.
+// TestListThatDoesNotEnd checks that a client does not request the same page forever.
 func TestListThatDoesNotEnd(t *testing.T) {
 	_, err := page.All(func(string) ([]int, string, error) { return []int{1}, "again", nil })
 	if !errdefs.IsInternal(err) {

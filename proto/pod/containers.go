@@ -12,16 +12,16 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-// Short names of the roles beside that of the main container.
+// Short names of the roles other than the main container's.
 const (
 	Init    = clusterpb.ContainerSpec_ROLE_INIT
 	Sidecar = clusterpb.ContainerSpec_ROLE_SIDECAR
 )
 
-// MainName is what users call the main container, which has no name in a spec.
+// MainName is the user-facing name of the main container, which has no name in a spec.
 const MainName = "main"
 
-// Several reports whether a task has containers beside the main one.
+// Several reports whether a task has containers besides the main one.
 func Several(t *clusterpb.TaskSpec) bool { return len(t.GetContainers()) > 1 }
 
 // At returns container i of the spec, or nil when there is none.
@@ -51,8 +51,8 @@ func StartOrder(t *clusterpb.TaskSpec) (order []int) {
 	return append(order, 0)
 }
 
-// ContainerID is what a node knows a container by: TASK.NAME, and for the main
-// container, whose name is empty, the id of the task.
+// ContainerID returns the ID of a container on its node: TASK.NAME, or the task ID for the main
+// container, whose name is empty.
 func ContainerID(taskID, name string) string {
 	if name == "" {
 		return taskID
@@ -60,8 +60,8 @@ func ContainerID(taskID, name string) string {
 	return taskID + "." + name
 }
 
-// DistinctID is a container's id for Docker's tools. They cut ids to 12 characters, in
-// which the containers of a task do not differ, so all but the main one get a hash.
+// DistinctID returns a container's ID for Docker's tools. They truncate IDs to 12 characters, which
+// are the same for all containers of a task, so all but the main one get a hash.
 func DistinctID(containerID string) string {
 	if containerID == TaskID(containerID) {
 		return containerID
@@ -76,10 +76,9 @@ func TaskID(containerID string) string {
 	return task
 }
 
-// Narrow returns the task as its container i sees it: with that container alone,
-// with its resources, and with its [ContainerID] as the id. Whatever handles a task
-// of one container can thus handle each container of a pod. A task of one container
-// is returned as it is.
+// Narrow returns a copy of the task with only container i, that container's resources, and its
+// [ContainerID] as the ID. Code for single-container tasks can thus handle each container of a pod.
+// A single-container task is returned unchanged.
 func Narrow(t *clusterpb.Task, i int) *clusterpb.Task {
 	if !Several(t.GetSpec()) {
 		return t
@@ -106,9 +105,9 @@ func Mounts(t *clusterpb.TaskSpec) (all []*clusterpb.Mount) {
 	return all
 }
 
-// Reservations returns what a task reserves of its node: the most that its
-// containers reserve at any one time. An init container runs beside the sidecars
-// before it, the main container beside all of them. The result must not be changed.
+// Reservations returns a task's effective reservations: the peak that its containers reserve at any
+// one time. An init container runs alongside the sidecars listed before it, and the main container
+// alongside all sidecars. The result must not be modified.
 func Reservations(t *clusterpb.TaskSpec) *clusterpb.Resources {
 	if !Several(t) {
 		return t.GetReservations()

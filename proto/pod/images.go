@@ -7,8 +7,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Images returns the images of a task as its spec names them, those that its
-// containers mount too, and the credential for the registry of each.
+// Images yields each image that a task's spec names, including mounted images, with its registry
+// credential.
 func Images(t *clusterpb.TaskSpec) iter.Seq2[string, string] {
 	return func(yield func(name, auth string) bool) {
 		for _, c := range t.GetContainers() {
@@ -24,7 +24,7 @@ func Images(t *clusterpb.TaskSpec) iter.Seq2[string, string] {
 	}
 }
 
-// Resolved returns what a spec's image was resolved to, or nil when it was not.
+// Resolved returns the resolution of a spec's image, or nil if it was not resolved.
 func Resolved(resolved []*clusterpb.ResolvedImage, image string) *clusterpb.ResolvedImage {
 	at := slices.IndexFunc(resolved, func(r *clusterpb.ResolvedImage) bool { return r.GetImage() == image })
 	if at < 0 {
@@ -33,8 +33,8 @@ func Resolved(resolved []*clusterpb.ResolvedImage, image string) *clusterpb.Reso
 	return resolved[at]
 }
 
-// Pinned returns what nodes fetch for a spec's image: the reference with its
-// digest, or the image as it is when it was not resolved.
+// Pinned returns the reference that nodes pull for a spec's image: the reference with its digest,
+// or the image unchanged if it was not resolved.
 func Pinned(resolved []*clusterpb.ResolvedImage, image string) string {
 	if r := Resolved(resolved, image); r != nil {
 		return r.GetPinned()

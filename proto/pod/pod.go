@@ -1,8 +1,8 @@
-// Package pod knows what a task is called, which containers it has, in which
-// order they run, what they reserve together and what their images stand for.
+// Package pod defines a task's name, its containers, their start order, their combined reservations
+// and their resolved images.
 //
-// The main container is the first of the spec, and the first of the status.
-// The task ends when it ends. The others are init containers and sidecars.
+// The main container is first in both the spec and the status. The task ends when it exits. The
+// others are init containers and sidecars.
 package pod
 
 import (
@@ -11,20 +11,19 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Name is what a task is called: SERVICE.SLOT.ID.
+// Name returns the full name of a task: SERVICE.SLOT.ID.
 func Name(t *clusterpb.Task) string { return ShortName(t) + "." + TaskID(t.GetId()) }
 
-// FullName is what a container of a task is called: the task's [Name], followed by
-// .CONTAINER unless it is the main one.
+// FullName returns the name of a task's container: the task's [Name], followed by .CONTAINER unless
+// it is the main one.
 func FullName(t *clusterpb.Task, c *clusterpb.ContainerSpec) string {
 	return ContainerID(Name(t), c.GetName())
 }
 
-// ShortName is what people call a task: SERVICE.SLOT.
+// ShortName returns the display name of a task: SERVICE.SLOT.
 func ShortName(t *clusterpb.Task) string { return t.GetServiceName() + "." + Slot(t) }
 
-// Slot is what a task's slot is called: its number or, in a global service, the
-// id of its node.
+// Slot returns the name of a task's slot: its number or, in a global service, the ID of its node.
 func Slot(t *clusterpb.Task) string {
 	if t.GetSlotNodeId() != "" {
 		return t.GetSlotNodeId()
@@ -35,14 +34,13 @@ func Slot(t *clusterpb.Task) string {
 // Main returns the main container, or nil when the spec has none.
 func Main(t *clusterpb.TaskSpec) *clusterpb.ContainerSpec { return At(t, 0) }
 
-// Image returns what nodes fetch for the main container: its image with the
-// digest it was resolved to, if it was.
+// Image returns the reference that nodes pull for the main container, with the digest if the image
+// was resolved.
 func Image(t *clusterpb.TaskSpec, resolved []*clusterpb.ResolvedImage) string {
 	return Pinned(resolved, Main(t).GetImage())
 }
 
-// MainStatus returns what is known about the main container, or nil before it
-// was started.
+// MainStatus returns the status of the main container, or nil before it was started.
 func MainStatus(s *clusterpb.TaskStatus) *clusterpb.ContainerStatus { return StatusAt(s, 0) }
 
 func at[T any](list []*T, i int) *T {

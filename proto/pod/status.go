@@ -4,7 +4,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Short names of the states of a container, in the order in which it passes them.
+// Short names of the container states, in lifecycle order.
 const (
 	Waiting  = clusterpb.ContainerStatus_STATE_UNSPECIFIED
 	Starting = clusterpb.ContainerStatus_STATE_STARTING
@@ -13,7 +13,7 @@ const (
 	Stopped  = clusterpb.ContainerStatus_STATE_STOPPED
 )
 
-// StatusAt returns what is known about container i of the spec, or nil.
+// StatusAt returns the status of container i of the spec, or nil.
 func StatusAt(s *clusterpb.TaskStatus, i int) *clusterpb.ContainerStatus {
 	return at(s.GetContainers(), i)
 }
@@ -34,12 +34,12 @@ func Ready(c *clusterpb.ContainerSpec, s *clusterpb.ContainerStatus) bool {
 	return c.GetReadiness() == nil || s.GetReadiness().GetState() == clusterpb.HealthStatus_STATE_HEALTHY
 }
 
-// ExitCode is the exit status of a task that has ended: that of the container that
-// made it fail, otherwise that of the main one. It is 0 if that container has none.
+// ExitCode returns the exit status of a finished task. It comes from the container that caused the
+// failure, or else from the main one. It is 0 if that container has none.
 func ExitCode(s *clusterpb.TaskStatus) int32 { return max(0, decisive(s).GetExitCode()) }
 
-// HasExitCode reports whether ExitCode is the status of a process. It is not in a task
-// that never started or was lost with its node.
+// HasExitCode reports whether ExitCode comes from a process. It does not for a task that never
+// started or was lost with its node.
 func HasExitCode(s *clusterpb.TaskStatus) bool {
 	c := decisive(s)
 	return Ended(c) && c.GetExitCode() >= 0

@@ -7,14 +7,14 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// MinPrefix is the shortest beginning of an id that names a task, so that a short name
-// of a service that is not there is hardly taken for one.
+// MinPrefix is the shortest ID prefix that selects a task, so that the short name of a missing
+// service is unlikely to match one.
 const MinPrefix = 4
 
-// Named returns the tasks, ended ones too, that a user means by TASK or SERVICE[.SLOT].
-// The first of these readings that fits any task counts: a task's id or full name, a
-// service's name or id, a slot, the beginning of a task's id. The slot of a global service
-// is also called by the name that hostname returns for its node.
+// Named returns the tasks, including ended ones, that match TASK or SERVICE[.SLOT]. The first
+// interpretation that matches any task wins: a task's ID or full name, a service's name or ID, a
+// slot, a task ID prefix. The slot of a global service also matches the name that hostname returns
+// for its node.
 func Named(tasks iter.Seq[*clusterpb.Task], name string, hostname func(nodeID string) string) []*clusterpb.Task {
 	var byID, byService, bySlot, byPrefix []*clusterpb.Task
 	for t := range tasks {

@@ -12,7 +12,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Destination is where a connection is to go.
+// Destination is the target of a connection.
 type Destination struct {
 	// Host is an IP address, or a name as it was written.
 	Host string
@@ -20,7 +20,7 @@ type Destination struct {
 	Port Key
 }
 
-// String is the destination as ParseDestination reads it.
+// String formats the destination in the syntax of ParseDestination.
 func (d Destination) String() string {
 	host := d.Host
 	if strings.Contains(host, ":") {
@@ -29,7 +29,7 @@ func (d Destination) String() string {
 	return host + ":" + d.Port.String()
 }
 
-// hostName is what can be looked up: 253 characters are the most that DNS has.
+// hostName matches a resolvable name. DNS allows at most 253 characters.
 var hostName = regexp.MustCompile(`^[A-Za-z0-9_]([A-Za-z0-9_.-]{0,252})$`)
 
 // ParseDestination reads ADDRESS:PORT[/PROTOCOL] or NAME:PORT[/PROTOCOL]. An IPv6
@@ -61,7 +61,7 @@ func ParseDestination(s string) (Destination, error) {
 		return wrong(fmt.Sprintf("port %q is not 1 to %d", number, Max))
 	}
 	p, ok := ParseProtocol(protocol)
-	if !ok || p == clusterpb.Port_PROTOCOL_SCTP { // few kernels have sockets of SCTP
+	if !ok || p == clusterpb.Port_PROTOCOL_SCTP { // few kernels support SCTP sockets
 		return wrong(fmt.Sprintf("protocol %q is neither tcp nor udp", protocol))
 	}
 	return Destination{Host: host, Port: Key{p, uint32(n)}}, nil

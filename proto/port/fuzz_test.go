@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-// FuzzDestination: what is accepted reads the same once it is printed.
+// FuzzDestination checks that a valid destination round-trips through String.
 func FuzzDestination(f *testing.F) {
 	f.Add("web:80")
 	f.Add("[fd00::1]:53/udp")

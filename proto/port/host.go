@@ -8,8 +8,8 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// ParseHostIP returns which addresses of a node a port with this host IP answers
-// on: one, or all of a family. The error is for people, and an invalid argument.
+// ParseHostIP returns the node addresses on which a port with this host IP is served: one address,
+// or all of a family. The error is a user-facing InvalidArgument.
 func ParseHostIP(s string) (netip.Prefix, error) {
 	a, err := netip.ParseAddr(s)
 	switch {
@@ -25,8 +25,8 @@ func ParseHostIP(s string) (netip.Prefix, error) {
 	return netip.PrefixFrom(a, a.BitLen()), nil
 }
 
-// Unbracketed returns what is in the brackets in which an IPv6 address stands before a
-// port, and anything else as it is.
+// Unbracketed strips the brackets from an IPv6 address, as written before a port. Other input is
+// returned unchanged.
 func Unbracketed(s string) string {
 	inner, opened := strings.CutPrefix(s, "[")
 	if inner, closed := strings.CutSuffix(inner, "]"); opened && closed && strings.Contains(inner, ":") {
@@ -35,7 +35,7 @@ func Unbracketed(s string) string {
 	return s
 }
 
-// HostText is the host IP as it stands before a published port, "*" for none.
+// HostText formats a host IP for display before a published port. It returns "*" for none.
 func HostText(hostIP string) string {
 	if hostIP == "" {
 		return "*"

@@ -21,15 +21,13 @@ func ParseMode(name string) (clusterpb.Port_Mode, bool) {
 	return clusterpb.Port_MODE_UNSPECIFIED, false
 }
 
-// HasHostMode reports whether only the nodes that run a task answer on the
-// port.
+// HasHostMode reports whether only the nodes that run a task serve the port.
 func HasHostMode(p *clusterpb.Port) bool { return p.GetMode() == clusterpb.Port_MODE_HOST }
 
-// IsMeshed reports whether every node answers on the port: not before it has
-// its number, and never in host mode, which concerns the task's node alone.
+// IsMeshed reports whether every node serves the port. It is false until a port number is
+// allocated, and always in host mode, which involves only the task's node.
 func IsMeshed(p *clusterpb.Port) bool { return !HasHostMode(p) && p.GetPublished() != 0 }
 
-// IsFixedOnHost reports whether the port is bound on the node itself under a
-// number that the user chose, so that two tasks with it cannot be on one node
-// at a time.
+// IsFixedOnHost reports whether the port is bound on the node itself with a user-chosen number. Two
+// tasks with such a port cannot run on one node at the same time.
 func IsFixedOnHost(p *clusterpb.Port) bool { return HasHostMode(p) && p.GetPublished() != 0 }

@@ -8,17 +8,17 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Wireguard is the UDP port on which nodes take what others have encrypted. Kernels
-// take none of their clients' ports from there, which begin at 32768, and neither
-// WireGuard's own users nor other container networks have it (51820, 51821, 51871).
+// Wireguard is the UDP port on which nodes receive encrypted traffic. It is below the kernel's
+// ephemeral ports, which start at 32768. It also avoids the ports of other WireGuard users and
+// container networks (51820, 51821, 51871).
 const Wireguard = 7947
 
 // maxHTTPPorts is for the dashboard and the metrics. A node that claims more would
 // keep services from publishing them.
 const maxHTTPPorts = 2
 
-// OfNode returns the ports on which the node says that it listens for the
-// cluster, each once, ordered. What is no address with a port says nothing.
+// OfNode returns the ports that the node reports listening on for the cluster, sorted and without
+// duplicates. Values that are not an address with a port are ignored.
 func OfNode(n *clusterpb.Node) []Key {
 	var own []Key
 	for _, addr := range []string{n.GetDescription().GetControlAddr(), n.GetRaftAddr()} {

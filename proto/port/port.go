@@ -1,5 +1,5 @@
-// Package port holds the rules about published ports: what one is known by,
-// what its protocols and modes are called, and which nodes answer on it.
+// Package port defines the rules for published ports: their keys, the names of protocols and modes,
+// and which nodes serve them.
 package port
 
 import (
@@ -19,10 +19,10 @@ type Published interface {
 	GetPublished() uint32
 }
 
-// Key is what a published port is known by: TCP and UDP have numbers of their
-// own. Keys can be compared and be those of a map.
+// Key identifies a published port. TCP and UDP have separate port numbers. Keys are comparable and
+// can be used as map keys.
 type Key struct {
-	// Protocol is never unspecified in a key that Of made.
+	// Protocol is never unspecified in a key returned by Of.
 	Protocol clusterpb.Port_Protocol
 	// Number is 1 to Max, or 0 where the cluster or the node is to choose one.
 	Number uint32
@@ -31,13 +31,13 @@ type Key struct {
 // Of returns the key of a port. One without a protocol is TCP.
 func Of(p Published) Key { return Key{Protocol(p), p.GetPublished()} }
 
-// TCP and UDP return the key of a port of that protocol.
+// TCP returns the key of a TCP port.
 func TCP(number uint32) Key { return Key{clusterpb.Port_PROTOCOL_TCP, number} }
 
-// UDP is as TCP is.
+// UDP returns the key of a UDP port.
 func UDP(number uint32) Key { return Key{clusterpb.Port_PROTOCOL_UDP, number} }
 
-// String is the port as people write it: "8111/tcp".
+// String formats the port as "8111/tcp".
 func (k Key) String() string {
 	return strconv.FormatUint(uint64(k.Number), 10) + "/" + ProtocolName(k.Protocol)
 }
@@ -47,19 +47,19 @@ func (k Key) Compare(other Key) int {
 	return cmp.Or(cmp.Compare(k.Protocol, other.Protocol), cmp.Compare(k.Number, other.Number))
 }
 
-// Compare orders what is published as Key.Compare does.
+// Compare orders published ports as Key.Compare does.
 func Compare[P Published](a, b P) int { return Of(a).Compare(Of(b)) }
 
 // Range is a range of port numbers, both ends included.
 type Range struct{ First, Last uint32 }
 
-// String is the range as people write it: "30000-32767".
+// String formats the range as "30000-32767".
 func (r Range) String() string { return fmt.Sprintf("%d-%d", r.First, r.Last) }
 
-// IngressRange is where a port of every node is chosen from when the user asks
-// for any: Docker's range.
+// IngressRange returns the range from which ingress ports are allocated if the user specifies none.
+// It is Docker's range.
 func IngressRange() Range { return Range{30000, 32767} }
 
-// HostRange is where a node chooses a port of its own from when the user asks
-// for any: the upper part of what Linux calls ephemeral, as Docker does.
+// HostRange returns the range from which a node allocates host-mode ports if the user specifies
+// none. As in Docker, it is the upper part of Linux's ephemeral range.
 func HostRange() Range { return Range{49153, Max} }

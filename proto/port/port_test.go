@@ -85,7 +85,8 @@ func TestProtocolNames(t *testing.T) {
 	}
 }
 
-// TestEveryProtocolHasItsName fails for a protocol that only the messages know.
+// TestEveryProtocolHasItsName fails for a protocol that is in the proto enum but has no name of its
+// own.
 func TestEveryProtocolHasItsName(t *testing.T) {
 	named := make(map[string]clusterpb.Port_Protocol)
 	for n := range clusterpb.Port_Protocol_name {

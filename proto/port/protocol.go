@@ -6,7 +6,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// protocols are all that ports can be published on, TCP first.
+// protocols lists the protocols of published ports, TCP first.
 var protocols = []struct { //nolint:gochecknoglobals // a constant
 	protocol clusterpb.Port_Protocol
 	name     string
@@ -49,8 +49,7 @@ func ParseProtocol(name string) (clusterpb.Port_Protocol, bool) {
 	return clusterpb.Port_PROTOCOL_UNSPECIFIED, false
 }
 
-// IPProtocol returns the protocol's number in an IP header, as the kernel
-// knows it; an unspecified protocol is TCP.
+// IPProtocol returns the protocol's number in an IP header. An unspecified protocol is TCP.
 func IPProtocol(p clusterpb.Port_Protocol) byte {
 	for _, known := range protocols {
 		if known.protocol == p {

@@ -1,8 +1,8 @@
-// Package resource has the rules about generic resources: what nodes have and
-// tasks reserve beside cores and memory, such as GPUs.
+// Package resource defines generic resources: resources other than CPU and memory that nodes offer
+// and tasks reserve, such as GPUs.
 //
-// They are Docker's. A node has an amount of a kind ("gpu=4"), or some that have
-// names ("gpu=UUID1", "gpu=UUID2"). A service asks for an amount, and each of its
-// tasks is told what it got by a variable: DOCKER_RESOURCE_GPU=2, or the names.
-// The cluster counts them; what they stand for is up to those who use them.
+// The model is Docker's. A node offers an amount of a kind ("gpu=4"), or named instances
+// ("gpu=UUID1", "gpu=UUID2"). A service requests an amount, and each task receives its allocation
+// in an environment variable: DOCKER_RESOURCE_GPU=2, or the names. The cluster only counts them.
+// Their meaning is up to the user.
 package resource

@@ -6,7 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// FuzzParse: what is accepted reads the same once it is printed.
+// FuzzParse checks that a valid resource round-trips through Format.
 func FuzzParse(f *testing.F) {
 	f.Add("gpu=2")
 	f.Add("gpu=UUID1")

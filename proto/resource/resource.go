@@ -12,8 +12,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Bounds of what a node may have and a service may ask for. A list is part of
-// each node's entry and of each task's.
+// Limits on node offers and service requests. The list is stored with each node and each task.
 const (
 	maxKinds  = 64
 	maxNames  = 1024
@@ -34,8 +33,7 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), errdefs.ErrInvalidArgument)
 }
 
-// Parse reads what a service asks for, KIND=AMOUNT. An error is
-// errdefs.ErrInvalidArgument.
+// Parse parses a service's request, KIND=AMOUNT. An error is errdefs.ErrInvalidArgument.
 func Parse(s string) (*clusterpb.GenericResource, error) {
 	kind, value, ok := split(s)
 	if !ok {
@@ -49,8 +47,8 @@ func Parse(s string) (*clusterpb.GenericResource, error) {
 	return r, CheckReserved([]*clusterpb.GenericResource{r})
 }
 
-// ParseOffer reads what a node has: of each kind KIND=AMOUNT, or KIND=NAME for each
-// one. An error is errdefs.ErrInvalidArgument.
+// ParseOffer parses a node's offer. Each kind is given as KIND=AMOUNT, or as one KIND=NAME per
+// instance. An error is errdefs.ErrInvalidArgument.
 func ParseOffer(list []string) (offer []*clusterpb.GenericResource, err error) {
 	for _, s := range list {
 		kind, value, ok := split(s)
@@ -73,14 +71,14 @@ func ParseOffer(list []string) (offer []*clusterpb.GenericResource, err error) {
 	return offer, CheckOffer(offer)
 }
 
-// split cuts KIND=VALUE; spaces around either do not count.
+// split splits KIND=VALUE and trims spaces around both.
 func split(s string) (kind, value string, ok bool) {
 	kind, value, ok = strings.Cut(s, "=")
 	kind, value = strings.TrimSpace(kind), strings.TrimSpace(value)
 	return kind, value, ok && kind != "" && value != ""
 }
 
-// CheckReserved refuses what no task could reserve.
+// CheckReserved validates a task's reservations.
 func CheckReserved(list []*clusterpb.GenericResource) error {
 	for _, r := range list {
 		if len(r.GetNames()) > 0 {
@@ -90,7 +88,7 @@ func CheckReserved(list []*clusterpb.GenericResource) error {
 	return check(list)
 }
 
-// CheckOffer refuses what no node can have.
+// CheckOffer validates a node's offer.
 func CheckOffer(list []*clusterpb.GenericResource) error {
 	for _, r := range list {
 		if len(r.GetNames()) > maxNames {
@@ -120,7 +118,7 @@ func check(list []*clusterpb.GenericResource) error {
 		if kind := r.GetKind(); kind == "cpu" || kind == "memory" {
 			return invalid("generic resource %s: every node has it, and --reserve-%s is for it", kind, kind)
 		}
-		// The variable that tells a task of them is in capitals.
+		// The environment variable is upper case, so kinds must differ in more than case.
 		if other, twice := seen[variable(r.GetKind())]; twice {
 			return invalid("generic resources %s and %s: each kind once, and not in two spellings", other, r.GetKind())
 		}
@@ -135,7 +133,7 @@ func check(list []*clusterpb.GenericResource) error {
 	return nil
 }
 
-// Put returns the list with r in the place of what there is of its kind.
+// Put returns the list with r added, replacing any entry of the same kind.
 func Put(list []*clusterpb.GenericResource, r *clusterpb.GenericResource) []*clusterpb.GenericResource {
 	if i := slices.IndexFunc(list, isOf(r.GetKind())); i >= 0 {
 		list = slices.Clone(list)
@@ -162,7 +160,7 @@ func find(list []*clusterpb.GenericResource, kind string) *clusterpb.GenericReso
 	return nil
 }
 
-// Format returns a resource as people write it: gpu=2, or gpu=UUID1,UUID2.
+// Format formats a resource as gpu=2 or gpu=UUID1,UUID2.
 func Format(r *clusterpb.GenericResource) string { return r.GetKind() + "=" + value(r) }
 
 func value(r *clusterpb.GenericResource) string {
@@ -172,10 +170,10 @@ func value(r *clusterpb.GenericResource) string {
 	return strconv.FormatInt(r.GetAmount(), 10)
 }
 
-// variable is what tells a task of what it has of a kind.
+// variable returns the name of the environment variable for a kind.
 func variable(kind string) string { return "DOCKER_RESOURCE_" + strings.ToUpper(kind) }
 
-// Env returns the variables that tell a task what it has, as Docker's do.
+// Env returns the environment variables that describe a task's allocation, as in Docker.
 func Env(has []*clusterpb.GenericResource) (env []string) {
 	for _, r := range has {
 		env = append(env, variable(r.GetKind())+"="+value(r))

@@ -11,7 +11,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// format writes a list as people write it.
+// format formats a list in the syntax that users write.
 func format(list []*clusterpb.GenericResource) string {
 	var texts []string
 	for _, r := range list {
@@ -20,7 +20,7 @@ func format(list []*clusterpb.GenericResource) string {
 	return strings.Join(texts, " ")
 }
 
-// offer reads what a node has, one KIND=VALUE a word.
+// offer parses a node's resources, one KIND=VALUE per word.
 func offer(t *testing.T, s string) []*clusterpb.GenericResource {
 	t.Helper()
 	list, err := ParseOffer(strings.Fields(s))
@@ -30,7 +30,7 @@ func offer(t *testing.T, s string) []*clusterpb.GenericResource {
 	return list
 }
 
-// want reads what a service asks for.
+// want parses the resources that a service requests.
 func want(t *testing.T, s string) (list []*clusterpb.GenericResource) {
 	t.Helper()
 	for f := range strings.FieldsSeq(s) {
@@ -105,7 +105,7 @@ func TestParseOffer(t *testing.T) {
 	}
 }
 
-// TestBounds: what comes by the API alone.
+// TestBounds checks invalid input that can arrive only through the API.
 func TestBounds(t *testing.T) {
 	var kinds []*clusterpb.GenericResource
 	for i := range maxKinds + 1 {
@@ -144,14 +144,14 @@ func TestEnv(t *testing.T) {
 	}
 }
 
-// TestStock has tasks take what they want, one after the other, of a node that may
-// offer something else by now.
+// TestStock reserves resources for tasks, one at a time, on a node whose resources may have changed
+// since.
 func TestStock(t *testing.T) {
 	for name, tt := range map[string]struct {
 		before, now string
-		takes       string // what tasks want, in turn
+		takes       string // the tasks' requests, in order
 		got         string
-		then, lacks string // what another wants, and what it lacks
+		then, lacks string // one more request, and its unmet part
 	}{
 		"an amount":                 {"gpu=4", "gpu=4", "gpu=2 gpu=1", "gpu=2 gpu=1", "gpu=2", "gpu=2"},
 		"all of it":                 {"gpu=4", "gpu=4", "gpu=3", "gpu=3", "gpu=1", ""},
@@ -191,8 +191,8 @@ func TestStock(t *testing.T) {
 	}
 }
 
-// TestANameThatTwoHold is free when neither does: a task that waits for another
-// to stop has what that one has.
+// TestANameThatTwoHold checks that a named resource shared by two tasks is free only when both
+// release it. A task that waits for another to stop shares its resources.
 func TestANameThatTwoHold(t *testing.T) {
 	s := NewStock(offer(t, "ssd=a ssd=b"))
 	a := offer(t, "ssd=a")

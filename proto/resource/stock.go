@@ -6,20 +6,20 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Stock is what of a node's generic resources is free, by kind. A node may offer
-// something else than it did when its tasks got theirs: names that it has no more
-// take nothing away, and of what has names now, an amount takes as many.
+// Stock tracks a node's free generic resources by kind. A node's offer may have changed since its
+// tasks were allocated. Names that it no longer offers consume nothing. An amount of a kind that is
+// now named consumes that many instances.
 type Stock map[string]*shelf
 
-// shelf is what there is of one kind.
+// shelf is the inventory of one kind.
 type shelf struct {
-	amount int64          // without names, all that are held taken away
-	names  []string       // that the node has for them
+	amount int64          // unnamed amount offered, minus the amount held
+	names  []string       // names that the node offers
 	held   map[string]int // how many tasks hold each: two only while one waits for the other
-	taken  int            // of names, how many are held
+	taken  int            // number of names that are held
 }
 
-// NewStock returns what a node has, all of it free; nil where that is nothing.
+// NewStock returns a node's offer with everything free, or nil if the offer is empty.
 func NewStock(offer []*clusterpb.GenericResource) Stock {
 	if len(offer) == 0 {
 		return nil
@@ -31,7 +31,7 @@ func NewStock(offer []*clusterpb.GenericResource) Stock {
 	return s
 }
 
-// Free is how many there are of a kind.
+// Free returns the free amount of a kind.
 func (s Stock) Free(kind string) int64 {
 	on := s[kind]
 	if on == nil {
@@ -47,7 +47,7 @@ func (s *shelf) free() int64 {
 	return int64(len(s.names)-s.taken) + s.amount
 }
 
-// Lacks returns what of it there are fewer than a task wants.
+// Lacks returns the requests that exceed the free amount.
 func (s Stock) Lacks(want []*clusterpb.GenericResource) (list []*clusterpb.GenericResource) {
 	for _, r := range want {
 		if r.GetAmount() > s.Free(r.GetKind()) {
@@ -57,8 +57,8 @@ func (s Stock) Lacks(want []*clusterpb.GenericResource) (list []*clusterpb.Gener
 	return list
 }
 
-// Pick returns what a task gets of what it wants, by name where there are names. It
-// takes nothing.
+// Pick selects the resources for a task's requests, by name for named kinds. It does not reserve
+// them.
 func (s Stock) Pick(want []*clusterpb.GenericResource) (got []*clusterpb.GenericResource) {
 	for _, r := range want {
 		on := s[r.GetKind()]
@@ -77,7 +77,7 @@ func (s Stock) Pick(want []*clusterpb.GenericResource) (got []*clusterpb.Generic
 	return got
 }
 
-// Has reports whether all that a task has is there and free.
+// Has reports whether all of a task's allocated resources exist and are free.
 func (s Stock) Has(has []*clusterpb.GenericResource) bool {
 	for _, r := range has {
 		on := s[r.GetKind()]
@@ -93,7 +93,7 @@ func (s Stock) Has(has []*clusterpb.GenericResource) bool {
 	return true
 }
 
-// Take takes what a task has.
+// Take reserves a task's allocated resources.
 func (s Stock) Take(has []*clusterpb.GenericResource) { s.move(has, 1) }
 
 // Return is the opposite of Take.
@@ -113,7 +113,7 @@ func (s Stock) move(has []*clusterpb.GenericResource, by int) {
 }
 
 func (s *shelf) moveName(name string, by int) {
-	if len(s.names) == 0 { // it is one of an amount by now
+	if len(s.names) == 0 { // the kind is now offered as an amount
 		s.amount -= int64(by)
 		return
 	}

@@ -1,5 +1,5 @@
-// Package role has the rules for the role of a node: what it should be, when a change is
-// complete, and which workers may replace a manager.
+// Package role defines the rules for node roles: the desired role, when a change is complete, and
+// which workers may replace a manager.
 package role
 
 import (
@@ -18,10 +18,11 @@ const (
 // Desired is the role that the node should have.
 func Desired(n *clusterpb.Node) clusterpb.NodeRole { return cmp.Or(n.GetSpec().GetRole(), n.GetRole()) }
 
-// Votes reports whether the node is a manager that has been given its vote.
+// Votes reports whether the node is a voting manager.
 func Votes(n *clusterpb.Node) bool { return n.GetRole() == Manager && n.GetRaftAddr() != "" }
 
-// Pending says what a change of the node's role waits for; "" if none is under way.
+// Pending describes the step that the node's role change is waiting for, or returns "" if no change
+// is in progress.
 func Pending(n *clusterpb.Node) string {
 	switch want := Desired(n); {
 	case n.GetRole() == Manager && want == Worker:

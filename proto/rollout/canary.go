@@ -5,23 +5,21 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// IsOnTrial reports whether t is a canary that no connections go to: one of all
-// replicas that is not promoted, or one of a rollout that was taken back or
-// overtaken. Others share the traffic. svc is nil when the service was removed.
+// IsOnTrial reports whether t is a canary that receives no traffic: an unpromoted blue-green
+// canary, or a canary of a rollout that was rolled back or superseded. Other canaries share the
+// traffic. svc is nil if the service was removed.
 func IsOnTrial(svc *clusterpb.Service, t *clusterpb.Task) bool {
 	return t.GetCanary() && (t.GetSpecVersion() != svc.GetSpecVersion() || IsBlueGreen(svc))
 }
 
-// TakeOver says what the promotion of canaries does to the service's tasks:
-// promoted are canaries no more and have their slots from now on, replaced are
-// asked to stop. Both happen in one step, so that no state leads connections to
-// both.
+// TakeOver returns the effect of canary promotion on the service's tasks. promoted tasks stop being
+// canaries and take over their slots, and replaced tasks are stopped. Both happen in one step, so
+// that no state routes traffic to both.
 //
-// A canary that does not serve right now leaves the old task to the updater,
-// unless the canaries are all replicas: then the old ones go together, though
-// not for nothing.
+// If a canary is not serving right now, its old task is left to the updater. In a blue-green
+// rollout all old tasks stop together instead, provided that at least one canary is serving.
 func TakeOver(svc *clusterpb.Service, tasks []*clusterpb.Task) (promoted, replaced []*clusterpb.Task) {
-	taken, serves := make(map[uint32]bool), false // slots, by whether the old tasks go
+	taken, serves := make(map[uint32]bool), false // by slot: whether the old tasks stop
 	for _, t := range tasks {
 		if !t.GetCanary() || t.GetSpecVersion() != svc.GetSpecVersion() {
 			continue

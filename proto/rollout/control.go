@@ -11,10 +11,10 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// The steps in this file are the user's. Each returns the next status of the
-// service's rollout, or errdefs.ErrFailedPrecondition and why it cannot be done.
+// The transitions in this file are requested by the user. Each returns the next status of the
+// service's rollout, or errdefs.ErrFailedPrecondition with the reason.
 
-// Pause stops a rollout that is under way.
+// Pause pauses a rollout that is in progress.
 func Pause(svc *clusterpb.Service) (*clusterpb.UpdateStatus, error) {
 	switch state := svc.GetUpdate().GetState(); {
 	case IsPaused(state):
@@ -25,9 +25,9 @@ func Pause(svc *clusterpb.Service) (*clusterpb.UpdateStatus, error) {
 	return pause(svc.GetUpdate(), "paused by the user"), nil
 }
 
-// Resume goes back to where the rollout was paused. Slots whose failure
-// paused it are tried again, what failed meanwhile is forgiven, and slots that
-// were begun have all of their progress deadline before them.
+// Resume returns the rollout to the state it was paused in. Slots whose failure paused it are
+// retried, failures during the pause are ignored, and started slots get a full progress deadline
+// again.
 func Resume(svc *clusterpb.Service, now time.Time) (*clusterpb.UpdateStatus, error) {
 	if !IsPaused(svc.GetUpdate().GetState()) {
 		return nil, cannot("no rollout is paused")
@@ -56,7 +56,7 @@ func pausedFrom(u *clusterpb.UpdateStatus) State {
 	return updating
 }
 
-// Promote lets the canaries that wait for it take over.
+// Promote promotes the canaries that are awaiting approval.
 func Promote(svc *clusterpb.Service) (*clusterpb.UpdateStatus, error) {
 	switch state := svc.GetUpdate().GetState(); {
 	case AwaitsPromotion(state):

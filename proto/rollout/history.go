@@ -13,7 +13,7 @@ import (
 // MaxHistory is how many earlier specs a service keeps.
 const MaxHistory = 10
 
-// Outcome is how a rollout ended that another spec has taken the place of.
+// Outcome is the result of a rollout that another spec has replaced.
 type Outcome = clusterpb.SpecRecord_Outcome
 
 const (
@@ -62,8 +62,7 @@ func Previous(svc *clusterpb.Service) *clusterpb.SpecRecord {
 	return last
 }
 
-// Ports returns the ports that the record's tasks had, those that were left open
-// filled in.
+// Ports returns the ports that the record's tasks had, including automatically allocated numbers.
 func Ports(r *clusterpb.SpecRecord) []*clusterpb.Port {
 	if len(r.GetPorts()) > 0 {
 		return r.GetPorts()
@@ -71,10 +70,9 @@ func Ports(r *clusterpb.SpecRecord) []*clusterpb.Port {
 	return r.GetSpec().GetPorts()
 }
 
-// Record returns the history of old with its present spec added, for a service
-// that goes on to specVersion, as a rollback or not. What leaves the rollout of
-// old behind says how that ended, in all records of the same tasks. The history
-// of old is left as it is.
+// Record returns the history of old with its current spec appended, for a service that moves to
+// specVersion, possibly as a rollback. If that ends the rollout of old, its outcome is set in all
+// records with the same spec version. The history of old is not modified.
 func Record(old *clusterpb.Service, specVersion uint64, rollback bool) []*clusterpb.SpecRecord {
 	history := append(slices.Clone(old.GetHistory()), Present(old))
 	if specVersion != old.GetSpecVersion() {
@@ -88,8 +86,8 @@ func Record(old *clusterpb.Service, specVersion uint64, rollback bool) []*cluste
 	return trim(history, specVersion)
 }
 
-// outcome is how the service's present rollout ends when another spec takes its
-// place, as a rollback or not.
+// outcome returns the result of the service's current rollout when another spec replaces it,
+// possibly as a rollback.
 func outcome(svc *clusterpb.Service, rollback bool) Outcome {
 	u := svc.GetUpdate()
 	switch {
@@ -107,14 +105,14 @@ func outcome(svc *clusterpb.Service, rollback bool) Outcome {
 	return wentThrough
 }
 
-// isWhole reports whether all slots had the tasks of a record.
+// isWhole reports whether a record's spec was rolled out to all slots.
 func isWhole(r *clusterpb.SpecRecord) bool {
 	is := r.GetOutcome()
 	return is == noOutcome || is == wentThrough || is == wentBack
 }
 
-// FellShort reports whether the rollout to specVersion is paused, or ended without having
-// reached all slots. It is false for one that the service does not remember.
+// FellShort reports whether the rollout to specVersion is paused, or ended without reaching all
+// slots. It is false for a rollout that is no longer in the history.
 func FellShort(svc *clusterpb.Service, specVersion uint64) bool {
 	if svc.GetSpecVersion() == specVersion {
 		return IsPaused(svc.GetUpdate().GetState())
@@ -122,9 +120,9 @@ func FellShort(svc *clusterpb.Service, specVersion uint64) bool {
 	return slices.ContainsFunc(svc.GetHistory(), func(r *clusterpb.SpecRecord) bool { return r.GetSpecVersion() == specVersion && !isWhole(r) })
 }
 
-// trim drops the oldest record that is too many, but never the one that leads
-// back from specVersion: whoever scales a service ten times while an update runs,
-// or tries ten specs that fail, must still be able to go back to what worked.
+// trim drops the oldest record if there are too many, but never the rollback target of specVersion.
+// A user who scales a service ten times during an update, or tries ten failing specs, must still be
+// able to roll back to the last working spec.
 func trim(history []*clusterpb.SpecRecord, specVersion uint64) []*clusterpb.SpecRecord {
 	if len(history) <= MaxHistory {
 		return history
@@ -136,8 +134,8 @@ func trim(history []*clusterpb.SpecRecord, specVersion uint64) []*clusterpb.Spec
 	return slices.Delete(slices.Clone(history), drop, drop+1)
 }
 
-// wayBack is the last record of other tasks than those of specVersion that was
-// rolled out whole, or else the last one of other tasks; nil when there is none.
+// wayBack returns the last completely rolled out record with a spec version other than specVersion,
+// or else the last record with another spec version. It returns nil if there is none.
 func wayBack(history []*clusterpb.SpecRecord, specVersion uint64) (found *clusterpb.SpecRecord) {
 	for _, r := range slices.Backward(history) {
 		switch {
@@ -151,13 +149,13 @@ func wayBack(history []*clusterpb.SpecRecord, specVersion uint64) (found *cluste
 	return found
 }
 
-// Earlier returns the record that a user's rollback goes back to: the one of
-// that number, or with 0 the one that Retreat finds. A service that was rolled
-// back already, by its user or the cluster, needs a number: twice in a row
-// must neither return to what was left nor go back further than anybody meant.
+// Earlier returns the target of a user's rollback: the record with that number or, for 0, the
+// record that Retreat finds. A service that was just rolled back, by the user or automatically,
+// requires a number. Otherwise a second rollback could return to the abandoned spec or go back
+// further than intended.
 //
-// It is errdefs.ErrNotFound for a number that is not kept, and
-// ErrFailedPrecondition when there is nothing to go back to without one.
+// The error is errdefs.ErrNotFound for a number that is not in the history, and
+// ErrFailedPrecondition if there is no target without a number.
 func Earlier(svc *clusterpb.Service, number uint64) (*clusterpb.SpecRecord, error) {
 	history, name := svc.GetHistory(), svc.GetSpec().GetName()
 	if number == 0 {
@@ -178,7 +176,7 @@ func Earlier(svc *clusterpb.Service, number uint64) (*clusterpb.SpecRecord, erro
 		name, number, history[0].GetNumber(), history[len(history)-1].GetNumber(), errdefs.ErrNotFound)
 }
 
-// previous is the record that a rollback without a number goes back to.
+// previous returns the target of a rollback without a number.
 func previous(svc *clusterpb.Service) (*clusterpb.SpecRecord, error) {
 	history, name := svc.GetHistory(), svc.GetSpec().GetName()
 	if len(history) == 0 {
@@ -196,10 +194,9 @@ func previous(svc *clusterpb.Service) (*clusterpb.SpecRecord, error) {
 	return back, nil
 }
 
-// Retreat returns the record of the spec that a failed rollout goes back to:
-// the last one of other tasks that was rolled out whole, or else the last one of
-// other tasks; nil when there is none. The number of replicas stays when it was
-// changed after the rollout began.
+// Retreat returns the rollback target of a failed rollout: the last completely rolled out record
+// with another spec version, or else the last record with another spec version. It returns nil if
+// there is none. The current replica count is kept if it was changed after the rollout started.
 func Retreat(svc *clusterpb.Service) *clusterpb.SpecRecord {
 	found := wayBack(svc.GetHistory(), svc.GetSpecVersion())
 	if found == nil {
@@ -212,7 +209,7 @@ func Retreat(svc *clusterpb.Service) *clusterpb.SpecRecord {
 	return back
 }
 
-// began is the first spec of the service's present rollout.
+// began returns the first spec of the service's current rollout.
 func began(svc *clusterpb.Service) *clusterpb.ServiceSpec {
 	for _, r := range svc.GetHistory() {
 		if r.GetSpecVersion() == svc.GetSpecVersion() {
@@ -222,9 +219,9 @@ func began(svc *clusterpb.Service) *clusterpb.ServiceSpec {
 	return svc.GetSpec()
 }
 
-// NextRestart numbers the restart that comes next: after all that the service
-// has had, also one that a rollback took back. Tasks of that one may still run,
-// and must not pass for tasks of the next.
+// NextRestart returns the number of the next restart. It is higher than all earlier ones, including
+// a restart that was rolled back. That restart's tasks may still be running and must not be
+// mistaken for tasks of the next.
 func NextRestart(svc *clusterpb.Service) uint64 {
 	last := svc.GetRestarts()
 	for _, r := range svc.GetHistory() {

@@ -18,7 +18,7 @@ const (
 	rolledBack  = clusterpb.SpecRecord_OUTCOME_ROLLED_BACK
 )
 
-// spec tells specs apart by a label.
+// spec returns a spec identified by a label.
 func spec(label string, replicas uint32) *clusterpb.ServiceSpec {
 	return &clusterpb.ServiceSpec{
 		Name: "web", Labels: map[string]string{"spec": label},
@@ -32,7 +32,7 @@ func record(number, version uint64, outcome rollout.Outcome, s *clusterpb.Servic
 	return &clusterpb.SpecRecord{Number: number, SpecVersion: version, Outcome: outcome, Spec: s, Images: images(labelOf(s))}
 }
 
-// images are what the image of the spec with that label stood for.
+// images returns the resolved images of the spec with the given label.
 func images(label string) []*clusterpb.ResolvedImage {
 	return []*clusterpb.ResolvedImage{{Image: "web", Pinned: "web@" + label}}
 }
@@ -55,8 +55,8 @@ func TestRecord(t *testing.T) {
 	}
 }
 
-// TestOutcomes: what a rollout came to is said once it is left, of all specs of
-// the same tasks; those that began no rollout are told apart.
+// TestOutcomes checks that a rollout's outcome is recorded once it is superseded, on all specs with
+// the same tasks. Specs that started no rollout are marked differently.
 func TestOutcomes(t *testing.T) {
 	failed := []*clusterpb.SlotUpdate{{Slot: 1, Failed: true}}
 	tests := map[string]struct {
@@ -114,8 +114,8 @@ func TestNextRestart(t *testing.T) {
 	}
 }
 
-// TestRecordKeepsAWayBack: a service that is scaled many times while an update
-// runs keeps the spec from before the update.
+// TestRecordKeepsAWayBack checks that a service scaled many times during an update keeps the spec
+// from before the update.
 func TestRecordKeepsAWayBack(t *testing.T) {
 	svc := service(updating, func(svc *clusterpb.Service) {
 		svc.Spec, svc.SpecVersion = spec("new", 1), 2
@@ -140,8 +140,8 @@ func TestRecordKeepsAWayBack(t *testing.T) {
 	}
 }
 
-// TestRecordKeepsWhatWasWhole: whoever tries one spec after the other, none of
-// which comes through, still goes back to the one that did.
+// TestRecordKeepsWhatWasWhole checks that after many failed specs a rollback still returns to the
+// last successful one.
 func TestRecordKeepsWhatWasWhole(t *testing.T) {
 	svc := service(never, func(svc *clusterpb.Service) { svc.Spec, svc.SpecVersion = spec("whole", 1), 1 })
 	for v := range uint64(3 * rollout.MaxHistory) {
@@ -156,7 +156,7 @@ func TestRecordKeepsWhatWasWhole(t *testing.T) {
 	}
 }
 
-// TestPortsOfARecord: those that were left open are kept as they were chosen.
+// TestPortsOfARecord checks that a record keeps automatically assigned published ports.
 func TestPortsOfARecord(t *testing.T) {
 	open, chosen := []*clusterpb.Port{{Target: 80}}, []*clusterpb.Port{{Target: 80, Published: 30000}}
 	for name, tt := range map[string]struct{ written, had []*clusterpb.Port }{

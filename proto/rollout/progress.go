@@ -9,7 +9,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Progress returns how far the slot is, or nil when it was not begun.
+// Progress returns the progress of a slot, or nil if its update has not started.
 func Progress(u *clusterpb.UpdateStatus, slot uint32) *clusterpb.SlotUpdate {
 	i, ok := slices.BinarySearchFunc(u.GetProgress(), slot, func(p *clusterpb.SlotUpdate, slot uint32) int {
 		return cmp.Compare(p.GetSlot(), slot)
@@ -20,19 +20,19 @@ func Progress(u *clusterpb.UpdateStatus, slot uint32) *clusterpb.SlotUpdate {
 	return u.GetProgress()[i]
 }
 
-// IsDeferred reports whether the rollout went on without the slot, because its new task
-// has no node for the same reason as the task before. TaskId is that new task.
+// IsDeferred reports whether the rollout continued without the slot, because its new task is
+// unschedulable for the same reason as the previous task. TaskId is that new task.
 func IsDeferred(p *clusterpb.SlotUpdate) bool {
 	return p.GetDoneAt() != nil && p.GetTaskId() != "" && !p.GetFailed()
 }
 
-// Sort brings the progress of u into the order of its slots.
+// Sort sorts the progress of u by slot.
 func Sort(u *clusterpb.UpdateStatus) { slices.SortStableFunc(u.GetProgress(), bySlot) }
 
 func bySlot(a, b *clusterpb.SlotUpdate) int { return cmp.Compare(a.GetSlot(), b.GetSlot()) }
 
-// Changes is how progress goes from old to next: the slots that are new or
-// differ, and those that are no more.
+// Changes returns the difference in progress from old to next: the slots that are new or changed,
+// and those that were removed.
 func Changes(old, next *clusterpb.UpdateStatus) (changed []*clusterpb.SlotUpdate, dropped []uint32) {
 	for _, p := range next.GetProgress() {
 		if was := Progress(old, p.GetSlot()); was == nil || !proto.Equal(was, p) {
@@ -47,8 +47,8 @@ func Changes(old, next *clusterpb.UpdateStatus) (changed []*clusterpb.SlotUpdate
 	return changed, dropped
 }
 
-// Merge is the progress that Changes were found for, in the order of slots. It
-// changes neither slice.
+// Merge applies the result of Changes to old and returns the progress sorted by slot. It modifies
+// neither slice.
 func Merge(old, changed []*clusterpb.SlotUpdate, dropped []uint32) []*clusterpb.SlotUpdate {
 	replaced := make(map[uint32]bool, len(changed)+len(dropped))
 	for _, p := range changed {
@@ -68,10 +68,9 @@ func Merge(old, changed []*clusterpb.SlotUpdate, dropped []uint32) []*clusterpb.
 	return merged
 }
 
-// Portion returns next, if what its progress differs in from old's takes no more
-// than most bytes. Otherwise it returns a first part of the step: old with as
-// many of those slots as fit, at least one. Where the rollout goes is decided
-// again when all of them are written down.
+// Portion returns next if its progress differs from old's by no more than most bytes. Otherwise it
+// returns a first part of the step: old with as many of the changed slots as fit, and at least one.
+// The rollout's next state is decided again once all of them are stored.
 func Portion(old, next *clusterpb.UpdateStatus, most int) (part *clusterpb.UpdateStatus, whole bool) {
 	changed, dropped := Changes(old, next)
 	size := 0

@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// TestChangesOfProgress: old and the changes make next, whatever they are, and
-// the portions of a step come to it too.
+// TestChangesOfProgress checks, for random statuses, that merging the changes into old yields next.
+// So does applying a step in portions.
 func TestChangesOfProgress(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	some := func() *clusterpb.UpdateStatus {

@@ -15,8 +15,8 @@ func IsRebalancing(svc *clusterpb.Service) bool {
 	return svc.GetRebalance() != nil && svc.GetRebalance().GetEndedAt() == nil
 }
 
-// CheckRebalance tells why no rebalance of the service can begin now. An error is
-// errdefs.ErrFailedPrecondition.
+// CheckRebalance returns errdefs.ErrFailedPrecondition if a rebalance of the service cannot start
+// now.
 func CheckRebalance(svc *clusterpb.Service) error {
 	why := busy(svc)
 	if svc.GetSpec().GetReplicated() == nil {
@@ -28,8 +28,8 @@ func CheckRebalance(svc *clusterpb.Service) error {
 	return fmt.Errorf("cannot rebalance service %s: %s: %w", svc.GetSpec().GetName(), why, errdefs.ErrFailedPrecondition)
 }
 
-// CheckRestart tells why a task cannot be restarted now. svc is its service, or nil. An
-// error is errdefs.ErrFailedPrecondition.
+// CheckRestart returns errdefs.ErrFailedPrecondition if a task cannot be restarted now. svc is its
+// service, or nil.
 func CheckRestart(svc *clusterpb.Service, t *clusterpb.Task) error {
 	why := busy(svc)
 	switch {
@@ -43,7 +43,7 @@ func CheckRestart(svc *clusterpb.Service, t *clusterpb.Task) error {
 	return fmt.Errorf("cannot restart task %s: %s: %w", pod.ShortName(t), why, errdefs.ErrFailedPrecondition)
 }
 
-// busy tells what is replacing tasks of the service already, or "".
+// busy describes the operation that is already replacing tasks of the service, or returns "".
 func busy(svc *clusterpb.Service) string {
 	switch {
 	case !IsOver(svc.GetUpdate().GetState()):

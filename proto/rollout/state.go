@@ -1,12 +1,11 @@
-// Package rollout holds the rules about a rollout: what its state means, which
-// steps lead from one to the next, and what a service goes back to. They are
-// pure; the updater, the API, the state machine and the client ask them.
+// Package rollout contains the pure rules for rollouts: the meaning of their states, the
+// transitions between them, and rollback targets. The updater, the API, the state machine and the
+// client all use them.
 package rollout
 
 import clusterpb "github.com/muster/muster/proto/cluster/v1"
 
-// State is where a rollout is. A service that was never updated has
-// STATE_UNSPECIFIED.
+// State is the phase of a rollout. A service that was never updated has STATE_UNSPECIFIED.
 type State = clusterpb.UpdateStatus_State
 
 const (
@@ -23,30 +22,30 @@ const (
 // HasNone reports whether the service was never updated.
 func HasNone(s State) bool { return s == never }
 
-// TakesSlots reports whether further slots may be brought to the new spec.
+// TakesSlots reports whether more slots may be updated to the new spec.
 func TakesSlots(s State) bool { return s == updating || s == rollbackStarted }
 
 // AwaitsPromotion reports whether all canaries run and wait for approval.
 func AwaitsPromotion(s State) bool { return s == canaries }
 
-// IsUnderWay reports whether the rollout is neither paused nor over: it takes
-// slots, or its canaries wait to be promoted.
+// IsUnderWay reports whether the rollout is neither paused nor over: it is updating slots, or its
+// canaries are awaiting promotion.
 func IsUnderWay(s State) bool { return TakesSlots(s) || AwaitsPromotion(s) }
 
-// IsPaused reports whether the rollout was stopped, by the user or since too
-// much failed, and goes on only when the user says so.
+// IsPaused reports whether the rollout was paused, by the user or by too many failures. Only the
+// user can resume it.
 func IsPaused(s State) bool { return s == paused || s == rollbackPaused }
 
-// IsOver reports whether every slot is what it should be, or was given up, or
-// there was never a rollout. As an outcome it says that a spec was rolled out whole.
+// IsOver reports whether every slot is up to date or was given up, or there was never a rollout. As
+// an outcome it means that a spec was rolled out completely.
 func IsOver(s State) bool { return s == never || s == completed || s == rollbackCompleted }
 
-// IsRollback reports whether the rollout leads back to an earlier spec, or has.
+// IsRollback reports whether the rollout is a rollback, in progress or completed.
 func IsRollback(s State) bool {
 	return s == rollbackStarted || s == rollbackPaused || s == rollbackCompleted
 }
 
-// Name is what people call a rollout that is not over; "" for others.
+// Name returns the display name of a rollout that is not over, and "" otherwise.
 func Name(s State) string {
 	switch s {
 	case updating:

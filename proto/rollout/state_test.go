@@ -20,7 +20,7 @@ const (
 	rollbackCompleted = clusterpb.UpdateStatus_STATE_ROLLBACK_COMPLETED
 )
 
-// meanings are the states for which each question is answered with yes.
+// meanings lists the states for which each predicate is true.
 var meanings = map[string]struct {
 	is  func(rollout.State) bool
 	yes []rollout.State
@@ -45,8 +45,8 @@ func TestStates(t *testing.T) {
 	}
 }
 
-// TestEveryStateIsOneOfThree fails for a new state of which nobody said whether
-// it goes on, waits for the user or is over.
+// TestEveryStateIsOneOfThree fails for a new state that is not classified as in progress, paused or
+// finished.
 func TestEveryStateIsOneOfThree(t *testing.T) {
 	for n := range clusterpb.UpdateStatus_State_name {
 		s, is := rollout.State(n), 0
@@ -79,7 +79,7 @@ func TestConfig(t *testing.T) {
 	}
 }
 
-// service is one whose rollout is in a state.
+// service returns a service whose rollout is in state s.
 func service(s rollout.State, changes ...func(*clusterpb.Service)) *clusterpb.Service {
 	svc := &clusterpb.Service{
 		Id: "s", SpecVersion: 2,

@@ -11,8 +11,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Begin returns the progress of a rollout that begins now, which is one back to
-// an earlier spec or not. The updater fills in the rest.
+// Begin returns the initial status of an update or rollback that starts now. The updater fills in
+// the rest.
 func Begin(rollback bool, message string, now time.Time) *clusterpb.UpdateStatus {
 	next := &clusterpb.UpdateStatus{State: updating, StartedAt: timestamppb.New(now), Message: message}
 	if rollback {
@@ -21,17 +21,17 @@ func Begin(rollback bool, message string, now time.Time) *clusterpb.UpdateStatus
 	return next
 }
 
-// The steps below are the updater's. Each returns the next status and leaves u
-// as it is.
+// The transitions below are made by the updater. Each returns the next status and does not modify
+// u.
 
-// Await lets the canaries, which have all proved themselves, wait for approval.
+// Await makes the rollout wait for approval after all canaries have passed.
 func Await(u *clusterpb.UpdateStatus, message string) *clusterpb.UpdateStatus {
 	next := proto.CloneOf(u)
 	next.State, next.Message = canaries, message
 	return next
 }
 
-// Proceed takes further slots after the canaries were promoted.
+// Proceed resumes updating slots after the canaries were promoted.
 func Proceed(u *clusterpb.UpdateStatus) *clusterpb.UpdateStatus {
 	next := proto.CloneOf(u)
 	if AwaitsPromotion(u.GetState()) {
@@ -40,17 +40,17 @@ func Proceed(u *clusterpb.UpdateStatus) *clusterpb.UpdateStatus {
 	return next
 }
 
-// Reconsider goes back from waiting for approval to making canaries: one was
-// lost with its node, or other ones are asked for, or none.
+// Reconsider returns from awaiting approval to creating canaries, because a canary was lost with
+// its node or the requested canaries changed.
 func Reconsider(u *clusterpb.UpdateStatus) *clusterpb.UpdateStatus {
 	next := Proceed(u)
 	next.Message = ""
 	return next
 }
 
-// Respecified is the rollout of old, whose spec becomes next without another one
-// beginning. Canaries that waited for approval wait no more when others are asked
-// for: whoever promotes them now would promote what did not run.
+// Respecified returns the rollout status of old when its spec changes to next without starting a
+// new rollout. Canaries stop awaiting approval if different canaries are requested. Otherwise a
+// promotion would approve tasks that never ran.
 func Respecified(old *clusterpb.Service, next *clusterpb.ServiceSpec) *clusterpb.UpdateStatus {
 	u, was := old.GetUpdate(), old.GetSpec()
 	switch {
@@ -68,14 +68,14 @@ func Respecified(old *clusterpb.Service, next *clusterpb.ServiceSpec) *clusterpb
 	return u
 }
 
-// Approve promotes the canaries as the service's policy says, and proceeds.
+// Approve promotes the canaries according to the service's policy, and proceeds.
 func Approve(u *clusterpb.UpdateStatus) *clusterpb.UpdateStatus {
 	next := Proceed(u)
 	next.Promoted, next.Message = true, "canaries promoted"
 	return next
 }
 
-// GiveUp pauses a rollout of which too much failed.
+// GiveUp pauses a rollout that has too many failures.
 func GiveUp(u *clusterpb.UpdateStatus, why string) *clusterpb.UpdateStatus {
 	what := "update"
 	if IsRollback(u.GetState()) {
@@ -105,24 +105,24 @@ func rollbackCause(u *clusterpb.UpdateStatus) string {
 	return causedBy + why
 }
 
-// TurnBack is a rollback that takes the place of the failed rollout u. Its
-// version makes sure that u has not changed meanwhile.
+// TurnBack returns a rollback that replaces the failed rollout u. Its version ensures that u has
+// not changed meanwhile.
 func TurnBack(u *clusterpb.UpdateStatus, why string, now time.Time) *clusterpb.UpdateStatus {
 	return &clusterpb.UpdateStatus{
 		State: rollbackStarted, StartedAt: timestamppb.New(now), Message: turnedBack + why, Version: u.GetVersion(),
 	}
 }
 
-// Strand pauses where it is a rollout that cannot turn back, since the earlier
-// spec is not to be had any more. u is what TurnBack returned.
+// Strand pauses a rollout that cannot be rolled back because the earlier spec is no longer usable.
+// u is the result of TurnBack.
 func Strand(u *clusterpb.UpdateStatus, why error) *clusterpb.UpdateStatus {
 	next := proto.CloneOf(u)
-	next.State, next.PausedFrom = paused, updating // the spec is still the update's: only that can go on
+	next.State, next.PausedFrom = paused, updating // the spec is still the update's, so only the update can resume
 	next.Message = "cannot roll back: " + why.Error()
 	return next
 }
 
-// Complete ends a rollout all of whose slots are done or given up.
+// Complete ends a rollout whose slots are all done or given up.
 func Complete(u *clusterpb.UpdateStatus, now time.Time) *clusterpb.UpdateStatus {
 	next := proto.CloneOf(u)
 	next.State, next.Message = completed, "update completed"

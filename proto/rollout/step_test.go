@@ -21,8 +21,7 @@ var (
 	before = timestamppb.New(now.Add(-time.Hour))
 )
 
-// TestSteps: each step returns the status that comes next and leaves the one it
-// was made from as it is.
+// TestSteps checks that each step returns the next status and does not modify its input.
 func TestSteps(t *testing.T) {
 	tests := map[string]struct {
 		from *clusterpb.UpdateStatus
@@ -110,7 +109,7 @@ func TestSteps(t *testing.T) {
 	}
 }
 
-// TestRespecified: canaries that wait are approved of as they are, or not at all.
+// TestRespecified checks that waiting canaries can be promoted only unchanged.
 func TestRespecified(t *testing.T) {
 	spec := func(replicas, canary uint32) *clusterpb.ServiceSpec {
 		return &clusterpb.ServiceSpec{
@@ -174,7 +173,7 @@ func TestPause(t *testing.T) {
 	}
 }
 
-// TestResume: whatever was paused goes on as it was.
+// TestResume checks that a paused rollout resumes in its previous state.
 func TestResume(t *testing.T) {
 	for n := range clusterpb.UpdateStatus_State_name {
 		s := rollout.State(n)

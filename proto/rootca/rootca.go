@@ -1,5 +1,5 @@
-// Package rootca says which root certificates the nodes of a cluster trust, and how
-// far a rotation has come. manager/ca/DESIGN.md describes the steps.
+// Package rootca determines which root certificates the nodes of a cluster trust, and the progress
+// of a CA rotation. manager/ca/DESIGN.md describes the steps.
 package rootca
 
 import (
@@ -28,8 +28,8 @@ func Signing(c *clusterpb.Cluster) []byte {
 	return c.GetRootCa()
 }
 
-// CrossSigned returns the PEM certificates that lead from the [Signing] root to the
-// earlier ones, newest first.
+// CrossSigned returns the PEM certificates that chain the [Signing] root to the earlier roots,
+// newest first.
 func CrossSigned(c *clusterpb.Cluster) [][]byte {
 	chain := c.GetCrossSigned()
 	if next := c.GetRootRotation().GetCrossSigned(); len(next) > 0 {
@@ -38,7 +38,7 @@ func CrossSigned(c *clusterpb.Cluster) [][]byte {
 	return chain[:min(len(chain), maxCrossSigned)]
 }
 
-// ExternalCAs returns those of s that sign with a root.
+// ExternalCAs returns the external CAs in s that sign with the given root.
 func ExternalCAs(s *clusterpb.ClusterSpec, rootPEM []byte) (found []*clusterpb.ExternalCA) {
 	for _, e := range s.GetExternalCas() {
 		if bytes.Equal(e.GetCaCert(), rootPEM) {
@@ -48,14 +48,14 @@ func ExternalCAs(s *clusterpb.ClusterSpec, rootPEM []byte) (found []*clusterpb.E
 	return found
 }
 
-// Digest stands for PEM roots in the settings that nodes are sent.
+// Digest returns the hash that identifies PEM roots in the settings sent to nodes.
 func Digest(roots []byte) []byte {
 	sum := sha256.Sum256(roots)
 	return sum[:]
 }
 
-// UpToDate reports whether the node trusts exactly the [Trusted] roots. It then has a
-// certificate of the [Signing] root too, since it gets both together.
+// UpToDate reports whether the node trusts exactly the [Trusted] roots. It then also has a
+// certificate from the [Signing] root, since it receives both together.
 func UpToDate(c *clusterpb.Cluster, n *clusterpb.Node) bool {
 	next, ok := bytes.CutPrefix(n.GetDescription().GetTrustedRoots(), c.GetRootCa())
 	return ok && bytes.Equal(next, c.GetRootRotation().GetRootCa())

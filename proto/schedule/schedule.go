@@ -1,9 +1,8 @@
-// Package schedule says when a cron expression fires in a time zone.
+// Package schedule computes when a cron expression fires in a time zone.
 //
-// Changes to and from daylight saving time are handled much as cron(8) does. A
-// time of day that the clocks skip fires at the moment they jump, and one that
-// they repeat fires the first time only. An expression that fires in every hour
-// keeps its pace, so it also fires in the repeated hour.
+// Daylight saving time changes are handled much as in cron(8). A time of day that the clocks skip
+// fires at the moment they jump, and a repeated time fires only the first time. An expression that
+// fires every hour keeps its interval, so it also fires in the repeated hour.
 package schedule
 
 import (
@@ -22,7 +21,7 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// Manual is the expression that never fires: its job runs only when a user asks.
+// Manual is the expression that never fires. Its job runs only on request.
 const Manual = "@manual"
 
 // Schedule is a parsed cron expression with its time zone.
@@ -48,7 +47,7 @@ func Parse(expression, zone string) (Schedule, error) {
 	if err != nil {
 		return Schedule{}, fmt.Errorf("schedule %s: %w: %w", text.Quote(expression), err, errdefs.ErrInvalidArgument)
 	}
-	// The machine's own zone would change with the leader.
+	// The host's local zone would change with the leader.
 	if s.zone, err = time.LoadLocation(zone); err != nil || zone == "Local" || zone == "localtime" {
 		return Schedule{}, fmt.Errorf("time zone %s: use an IANA name such as Europe/Berlin or UTC: %w", text.Quote(zone), errdefs.ErrInvalidArgument)
 	}
@@ -109,9 +108,8 @@ func sundayAsZero(expression string) string {
 	return strings.Join(fields, " ")
 }
 
-// Next returns the first time after t at which the schedule fires, or the zero
-// time if it does not within five years. An interval fires at its multiples in
-// UTC, whenever it is asked.
+// Next returns the first time after t at which the schedule fires, or the zero time if it does not
+// within five years. An interval fires at its multiples in UTC, regardless of when Next is called.
 func (s Schedule) Next(t time.Time) time.Time {
 	switch {
 	case s.every > 0:

@@ -9,21 +9,21 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// DefaultAddrPool is where networks are cut from. It avoids the low half of
-// 10.0.0.0/8, where most people number their machines.
+// DefaultAddrPool is the pool from which subnets are allocated. It avoids the lower half of
+// 10.0.0.0/8, which most host networks use.
 const DefaultAddrPool = "10.128.0.0/9"
 
-// The prefix lengths of subnets that are cut from pools. Of IPv4: 253 tasks and
-// services by default, 5 at least; of IPv6 always what is usual there.
+// Prefix lengths of subnets allocated from pools. An IPv4 subnet fits 253 tasks and services by
+// default, and at least 5. IPv6 subnets always have the standard length.
 const (
 	DefaultSubnetBits = 24
 	MaxSubnetBits     = 29
 	SubnetBits6       = 64
 )
 
-// NewAddrPools returns the pools that a new cluster is asked to have: prefixes,
-// and bits as the length of each subnet of IPv4, 0 for [DefaultSubnetBits]. One of
-// IPv4 is always among them. It refuses what could not all be used.
+// NewAddrPools returns the address pools for a new cluster. bits is the prefix length of each IPv4
+// subnet, or 0 for [DefaultSubnetBits]. The result always includes an IPv4 pool. It returns an
+// error unless all prefixes are usable.
 func NewAddrPools(prefixes []string, bits uint32) (pools []*clusterpb.AddrPool, err error) {
 	if bits == 0 {
 		bits = DefaultSubnetBits
@@ -70,9 +70,9 @@ func newAddrPool(p netip.Prefix, bits uint32) (*clusterpb.AddrPool, error) {
 	return &clusterpb.AddrPool{Prefix: p.String(), SubnetBits: bits}, nil
 }
 
-// AddrPools returns the pools that subnets of the cluster's networks are cut
-// from, in their order: what was said at its founding, else the default of each
-// family. That of IPv6 is the cluster's own (RFC 4193).
+// AddrPools returns, in order, the pools from which the cluster's subnets are allocated: those
+// configured at bootstrap, or else the default of each family. The IPv6 default is a unique local
+// prefix of the cluster (RFC 4193).
 func AddrPools(c *clusterpb.Cluster) (v4, v6 []*clusterpb.AddrPool) {
 	for _, p := range c.GetAddrPools() {
 		if prefix, err := netip.ParsePrefix(p.GetPrefix()); err == nil && prefix.Addr().Is6() {

@@ -12,11 +12,12 @@ import (
 	"github.com/muster/muster/proto/port"
 )
 
-// maxCallers is how many entries say who may call a service.
+// maxCallers limits the entries in a service's allow list.
 const maxCallers = 64
 
-// ParseCaller reads who may call a service: NAME, CIDR or IP, and behind it :PORT or
-// :PORT/PROTOCOL; IPv6 then in brackets. The error names what is allowed.
+// ParseCaller parses an allow list entry: NAME, CIDR or IP, optionally followed by :PORT or
+// :PORT/PROTOCOL. An IPv6 address with a port must be in brackets. The error describes the valid
+// syntax.
 func ParseCaller(s string) (*clusterpb.Caller, error) {
 	wrong := func() error {
 		return invalid("caller %s: use a service, a network or a prefix such as 10.1.0.0/24, and if need be :PORT[/PROTOCOL] behind it", text.Quote(s))
@@ -47,7 +48,7 @@ func ParseCaller(s string) (*clusterpb.Caller, error) {
 	return c, nil
 }
 
-// prefixOf reads a prefix, or an address as the prefix of that one.
+// prefixOf parses a prefix, or an address as a single-address prefix.
 func prefixOf(s string) (netip.Prefix, bool) {
 	if a, err := netip.ParseAddr(s); err == nil {
 		return netip.PrefixFrom(a, a.BitLen()), true
@@ -56,7 +57,7 @@ func prefixOf(s string) (netip.Prefix, bool) {
 	return p, err == nil
 }
 
-// CallerText is a caller as ParseCaller reads it.
+// CallerText is the inverse of ParseCaller.
 func CallerText(c *clusterpb.Caller) string {
 	if c.GetPort() == 0 {
 		return c.GetFrom()
@@ -68,13 +69,13 @@ func CallerText(c *clusterpb.Caller) string {
 	return from + ":" + port.Key{Protocol: c.GetProtocol(), Number: c.GetPort()}.String()
 }
 
-// IsGuarded reports whether not everybody in a network may call the service there.
+// IsGuarded reports whether a network policy restricts access to the service in a network.
 func IsGuarded(s *clusterpb.ServiceSpec, n *clusterpb.NetworkSpec) bool {
 	return len(s.GetAllowFrom()) > 0 || network.Denies(n)
 }
 
-// Admits reports whether a task may call a service on a port in a network: it is of the
-// service called by, and has these addresses there.
+// Admits reports whether a task may connect to a service on a port in a network. by is the name of
+// the task's service, and addrs are the task's addresses in that network.
 func Admits(s *clusterpb.ServiceSpec, n *clusterpb.NetworkSpec, by string, addrs []string, to port.Key) bool {
 	return !IsGuarded(s, n) || by == s.GetName() || slices.ContainsFunc(s.GetAllowFrom(), func(c *clusterpb.Caller) bool {
 		_, isPrefix := CallerPrefix(c)
@@ -90,7 +91,7 @@ func Admits(s *clusterpb.ServiceSpec, n *clusterpb.NetworkSpec, by string, addrs
 	})
 }
 
-// IsNetwork reports whether a caller of a service is all of one of its networks, and no
+// IsNetwork reports whether an allow list entry names one of the service's networks rather than a
 // service.
 func IsNetwork(s *clusterpb.ServiceSpec, c *clusterpb.Caller) bool {
 	return slices.ContainsFunc(s.GetTask().GetNetworks(), func(a *clusterpb.AttachmentSpec) bool { return a.GetNetwork() == c.GetFrom() })
@@ -110,7 +111,7 @@ func covers(prefix string, addrs []string) bool {
 	})
 }
 
-// CallerPrefix returns the addresses of a caller that is no name.
+// CallerPrefix returns the prefix of an allow list entry that is not a name.
 func CallerPrefix(c *clusterpb.Caller) (netip.Prefix, bool) {
 	p, err := netip.ParsePrefix(c.GetFrom())
 	return p, err == nil
@@ -130,7 +131,7 @@ func validateCaller(c *clusterpb.Caller) error {
 	return nil
 }
 
-// validateCallers checks who may call a service in its networks.
+// validateCallers validates a service's allow list.
 func validateCallers(s *clusterpb.ServiceSpec) error {
 	callers := s.GetAllowFrom()
 	if len(callers) > maxCallers {

@@ -11,7 +11,7 @@ import (
 )
 
 func TestParseCaller(t *testing.T) {
-	tests := map[string]string{ // "" is refused
+	tests := map[string]string{ // "" means rejected
 		"app": "app", "app:6379": "app:6379/tcp", "app:53/UDP": "app:53/udp",
 		"10.1.0.0/24": "10.1.0.0/24", "10.1.0.0/24:80": "10.1.0.0/24:80/tcp", "10.1.0.7": "10.1.0.7/32", "10.1.0.7:80": "10.1.0.7/32:80/tcp",
 		"fd00:1::/64": "fd00:1::/64", "[fd00:1::/64]:80/sctp": "[fd00:1::/64]:80/sctp", "FD00::7": "fd00::7/128",
@@ -84,7 +84,7 @@ func TestAdmits(t *testing.T) {
 		{"web:6379/udp", back, "web", false},
 		{"back", back, "web", true},
 		{"ops", back, "web", false},
-		{"ops", back, "ops", false}, // a service called as the network
+		{"ops", back, "ops", false}, // a service with the network's name
 		{"10.1.0.0/24", back, "web", true},
 		{"fd01::7", back, "web", true},
 		{"10.2.0.0/24", back, "web", false},

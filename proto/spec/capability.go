@@ -11,7 +11,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// AllCapabilities stands for every capability there is.
+// AllCapabilities is the wildcard for all capabilities.
 const AllCapabilities = "ALL"
 
 // Capabilities are the names of Linux's capabilities, by their numbers
@@ -35,9 +35,8 @@ func DefaultCapabilities() []string {
 	}
 }
 
-// Capability is the name under which specs have a capability that people write
-// in any case, with or without CAP_. One that Linux does not have is an invalid
-// argument.
+// Capability returns the canonical name of a capability, given in any case and with or without
+// CAP_. An unknown capability is an invalid argument.
 func Capability(name string) (string, error) {
 	full := strings.ToUpper(name)
 	if full == AllCapabilities || full == "CAP_"+AllCapabilities {
@@ -52,8 +51,7 @@ func Capability(name string) (string, error) {
 	return full, nil
 }
 
-// validateCapabilities refuses names that no node knows, which would have every
-// task rejected.
+// validateCapabilities rejects unknown names, which would cause every task to be rejected.
 func validateCapabilities(names ...string) error {
 	for _, name := range names {
 		full, err := Capability(name)
@@ -67,8 +65,7 @@ func validateCapabilities(names ...string) error {
 	return nil
 }
 
-// validateUlimits refuses limits that the kernel does not have, or would not set
-// (man 2 setrlimit).
+// validateUlimits rejects limits that the kernel does not have or would not set (man 2 setrlimit).
 func validateUlimits(limits []*clusterpb.Ulimit) error {
 	const names = "core cpu data fsize locks memlock msgqueue nice nofile nproc rss rtprio rttime sigpending stack"
 	for _, l := range limits {

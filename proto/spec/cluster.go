@@ -22,7 +22,7 @@ const (
 	SnapshotIntervalLimit   = 1_000_000_000
 )
 
-// MaxSnapshots is how many older raft snapshots a manager keeps beside the newest.
+// MaxSnapshots returns how many older raft snapshots a manager keeps in addition to the newest.
 func MaxSnapshots(c *clusterpb.ClusterSpec) uint64 {
 	if c == nil || c.MaxSnapshots == nil {
 		return DefaultMaxSnapshots
@@ -38,7 +38,7 @@ func SnapshotInterval(c *clusterpb.ClusterSpec) uint64 {
 	return c.GetSnapshotInterval()
 }
 
-// ValidateCluster refuses settings the cluster could not work with.
+// ValidateCluster rejects invalid cluster settings.
 func ValidateCluster(c *clusterpb.ClusterSpec) error {
 	if d := HeartbeatPeriod(c); d < 100*time.Millisecond || d > time.Minute {
 		return invalid("heartbeat period %s: use 100ms to 1m", d)
@@ -74,7 +74,7 @@ func DeadManagerTimeout(c *clusterpb.ClusterSpec) time.Duration {
 	return or(c.GetDeadManagerTimeout(), defaultDeadManagerTimeout)
 }
 
-// How many further names managers may have, and how many external CAs a cluster.
+// Limits on additional TLS names for managers and on external CAs.
 const maxTLSSANs, maxExternalCAs = 32, 8
 
 func validateCertificates(c *clusterpb.ClusterSpec) error {
@@ -121,8 +121,8 @@ func isTLSSAN(name string) bool {
 // maxTaints is how many taints a node may have, and a service tolerate.
 const maxTaints = 64
 
-// ValidateNode refuses labels that no constraint could name, and taints that no
-// service could tolerate.
+// ValidateNode rejects labels that no constraint could name, and taints that no service could
+// tolerate.
 func ValidateNode(n *clusterpb.NodeSpec) error {
 	if len(n.GetTaints()) > maxTaints {
 		return invalid("%d taints: at most %d", len(n.GetTaints()), maxTaints)

@@ -20,7 +20,7 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// Unconfined is the profile, of seccomp or AppArmor, that refuses nothing.
+// Unconfined is the seccomp or AppArmor profile that allows everything.
 const Unconfined = "unconfined"
 
 // Short names of the modes of namespaces.
@@ -36,7 +36,7 @@ var (
 	profileName = regexp.MustCompile(`^[^\s]{1,253}$`)
 )
 
-// validateConfinement refuses what a container cannot be kept to, or let free of.
+// validateConfinement rejects invalid isolation and privilege settings.
 func validateConfinement(t *clusterpb.TaskSpec) error {
 	c := pod.Main(t)
 	for _, check := range []error{
@@ -52,8 +52,8 @@ func validateConfinement(t *clusterpb.TaskSpec) error {
 	return nil
 }
 
-// validateNamespaces refuses what would change the node where a task is in a
-// namespace of it.
+// validateNamespaces rejects settings that would modify the node when a task shares a host
+// namespace.
 func validateNamespaces(t *clusterpb.TaskSpec) error {
 	for _, n := range []struct {
 		name string
@@ -85,7 +85,8 @@ func validateNamespaces(t *clusterpb.TaskSpec) error {
 // UsernsIDs is how many users, and how many groups, a user namespace has.
 const UsernsIDs = 1 << 16
 
-// validateUserns refuses what only the node's root could have.
+// validateUserns rejects settings that require the node's root user and so cannot work in a user
+// namespace.
 func validateUserns(t *clusterpb.TaskSpec) error {
 	if !t.GetUserns() {
 		return nil
@@ -109,8 +110,8 @@ func validateUserns(t *clusterpb.TaskSpec) error {
 	return nil
 }
 
-// highestID returns the highest number that a container's spec gives for a user or group,
-// of its process or of its files. Only the image knows what names stand for.
+// highestID returns the highest numeric user or group ID in a container's spec, for its process or
+// its secrets and configs. Names are skipped, because only the image can resolve them.
 func highestID(c *clusterpb.ContainerSpec) (highest uint32) {
 	for _, name := range slices.Concat(strings.Split(c.GetUser(), ":"), c.GetGroups()) {
 		if id, err := strconv.ParseUint(name, 10, 32); err == nil {
@@ -138,16 +139,16 @@ func HostNamespaces(t *clusterpb.TaskSpec) (names []string) {
 	return names
 }
 
-// seccompActions are what a profile may do about a system call. One that asks an
-// agent has nobody to ask.
+// seccompActions returns the actions allowed in a profile. The notify action is excluded because
+// there is no agent.
 func seccompActions() []specs.LinuxSeccompAction {
 	return []specs.LinuxSeccompAction{
 		specs.ActAllow, specs.ActErrno, specs.ActKill, specs.ActKillProcess, specs.ActKillThread, specs.ActLog, specs.ActTrace, specs.ActTrap,
 	}
 }
 
-// validateSeccomp refuses what is no profile of Docker's. Which of its rules hold
-// depends on the node, and names of calls that a kernel does not have are left out there.
+// validateSeccomp rejects a profile that is not in Docker's format. Which rules apply depends on
+// the node, which skips system calls that its kernel does not have.
 func validateSeccomp(profile string) error {
 	if profile == "" || profile == Unconfined {
 		return nil
@@ -200,8 +201,8 @@ func validateDevices(c *clusterpb.ContainerSpec) error {
 	return shape("device cgroup rule", deviceRule, maxDomain, `TYPE MAJOR:MINOR PERMISSIONS such as "c 13:* rwm"`, c.GetDeviceRules()...)
 }
 
-// validateDevicePath refuses what can be no device of a node in its one form. A node
-// looks through whole directories, and /proc has no end.
+// validateDevicePath requires a clean path under /dev. A node scans entire directories, and a scan
+// of /proc would never finish.
 func validateDevicePath(p string) error {
 	if !device.IsPath(p) || path.Clean(p) != p || len(p) > maxPath {
 		return invalid("device %s: use a path in /dev such as /dev/fuse", text.Quote(p))
@@ -209,13 +210,13 @@ func validateDevicePath(p string) error {
 	return nil
 }
 
-// DeviceTarget is where a container has a device.
+// DeviceTarget returns the path of a device inside the container.
 func DeviceTarget(d *clusterpb.Device) string { return cmp.Or(d.GetTarget(), d.GetPath()) }
 
-// DevicePermissions are what a container may do with a device.
+// DevicePermissions returns the container's permissions for a device.
 func DevicePermissions(d *clusterpb.Device) string { return cmp.Or(d.GetPermissions(), "rwm") }
 
-// confinementMeaning writes down in one way how the tasks of t are kept apart.
+// confinementMeaning normalizes the isolation settings of t.
 func confinementMeaning(t *clusterpb.TaskSpec) {
 	for _, mode := range []*clusterpb.NamespaceMode{&t.Pid, &t.Ipc, &t.Uts, &t.Cgroupns} {
 		*mode = cmp.Or(*mode, private)

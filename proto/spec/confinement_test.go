@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// TestConfinement: what no container can be kept to, and what would change the node
-// of a task, is refused with the value and what is allowed.
+// TestConfinement checks that settings that cannot be enforced on a container, or that would modify
+// the task's node, are rejected. The error names the value and the allowed values.
 func TestConfinement(t *testing.T) {
 	task := func(f func(*clusterpb.TaskSpec)) func(*clusterpb.ServiceSpec) {
 		return func(s *clusterpb.ServiceSpec) { f(s.GetTask()) }
@@ -110,7 +110,7 @@ func TestNumbers(t *testing.T) {
 	}
 }
 
-// TestSameConfinement: a default that is written down is the default.
+// TestSameConfinement checks that an explicit default equals an omitted one.
 func TestSameConfinement(t *testing.T) {
 	plain := func() *clusterpb.TaskSpec {
 		return &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{

@@ -8,7 +8,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// What an unset field means. Where Docker has a default, it is Docker's.
+// Defaults for unset fields. They match Docker's wherever Docker has one.
 const (
 	DefaultStopGracePeriod     = 10 * time.Second
 	DefaultDrainTimeout        = 10 * time.Second
@@ -29,7 +29,7 @@ const (
 	DefaultGossipPort          = 7946
 )
 
-// What an unset field of a readiness check means.
+// Defaults for unset fields of a readiness check.
 const (
 	DefaultReadinessInterval      = 5 * time.Second
 	DefaultReadinessTimeout       = 5 * time.Second
@@ -52,7 +52,7 @@ func StopGracePeriod(c *clusterpb.ContainerSpec) time.Duration {
 	return or(c.GetStopGracePeriod(), DefaultStopGracePeriod)
 }
 
-// DrainTimeout bounds how long established connections may go on before the stop signal.
+// DrainTimeout limits how long established connections may continue before the stop signal.
 func DrainTimeout(c *clusterpb.ContainerSpec) time.Duration {
 	return or(c.GetDrainTimeout(), DefaultDrainTimeout)
 }
@@ -83,7 +83,8 @@ func Parallelism(u *clusterpb.UpdateConfig) uint32 {
 	return u.GetParallelism()
 }
 
-// Monitor is how long after running a failure still counts.
+// Monitor returns how long after a task starts running its failure still counts against the
+// rollout.
 func Monitor(u *clusterpb.UpdateConfig) time.Duration { return or(u.GetMonitor(), DefaultMonitor) }
 
 // ProgressDeadline is how long a slot may take to run.
@@ -110,9 +111,9 @@ func HeartbeatPeriod(c *clusterpb.ClusterSpec) time.Duration {
 	return or(c.GetHeartbeatPeriod(), DefaultHeartbeatPeriod)
 }
 
-// LongestCertExpiry is how long any certificate of the cluster can be valid:
-// some may have been issued before the setting was lowered. An external CA decides
-// that by itself, so a century stands for it.
+// LongestCertExpiry returns the longest validity of any certificate in the cluster. Some may have
+// been issued before the setting was lowered. An external CA chooses the validity itself, so a
+// century is assumed for it.
 func LongestCertExpiry(c *clusterpb.Cluster) time.Duration {
 	if len(c.GetSpec().GetExternalCas()) > 0 {
 		return 100 * 365 * 24 * time.Hour

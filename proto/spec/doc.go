@@ -1,4 +1,3 @@
-// Package spec holds the rules about what users write: what is valid and
-// what an unset field means. The client checks with it before it calls, the
-// managers check again before they store.
+// Package spec validates user-written specs and defines the defaults of unset fields. The client
+// validates before it sends a request, and the managers validate again before they store it.
 package spec

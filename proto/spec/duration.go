@@ -7,18 +7,18 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 )
 
-// longest bounds the durations of a spec. Sums of some, and twice as much, which
-// restarts and rollouts reckon with, are far from where arithmetic overflows.
+// longest limits the durations in a spec. The sums and doublings that restarts and rollouts compute
+// then cannot overflow.
 const longest = 10 * 365 * 24 * time.Hour
 
-// timed is a duration with its name; one that is not set is 0. They are looked at
-// in an order, so that the same spec is refused with the same words each time.
+// timed is a named duration. An unset duration is 0. Durations are checked in a fixed order, so
+// that the same spec always yields the same error.
 type timed struct {
 	name string
 	*durationpb.Duration
 }
 
-// validateDurations refuses those that are below 0 or above most.
+// validateDurations rejects durations below 0 or above most.
 func validateDurations(what string, most time.Duration, list ...timed) error {
 	for _, t := range list {
 		if d := t.AsDuration(); d < 0 || d > most {
@@ -28,7 +28,7 @@ func validateDurations(what string, most time.Duration, list ...timed) error {
 	return nil
 }
 
-// Times is d n times, or the longest time there is when that would be longer.
+// Times returns d multiplied by n, saturating at the maximum duration.
 func Times(d time.Duration, n uint32) time.Duration {
 	if n > 0 && d > math.MaxInt64/time.Duration(n) {
 		return math.MaxInt64

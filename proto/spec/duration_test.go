@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// TestLongDurations: no duration is so long that what is reckoned with it overflows.
+// TestLongDurations checks that no accepted duration is long enough to overflow in calculations.
 func TestLongDurations(t *testing.T) {
 	const decade = 87600 * time.Hour
 	fields := map[string]func(s *clusterpb.ServiceSpec, d *durationpb.Duration){

@@ -18,11 +18,11 @@ import (
 
 const (
 	maxFileName = 64   // as in Docker
-	maxFiles    = 128  // of a container: each is a mount
-	maxPath     = 4095 // of Linux, without the NUL
+	maxFiles    = 128  // per container; each is a mount
+	maxPath     = 4095 // Linux limit, without the NUL
 )
 
-// fileName is what people call secrets and configs.
+// fileName matches valid names of secrets and configs.
 var fileName = regexp.MustCompile(`^[a-zA-Z0-9]([-_.a-zA-Z0-9]*[a-zA-Z0-9])?$`)
 
 const fileNameRule = "1 to 64 letters, digits, hyphens, underscores and dots, a letter or digit at either end"
@@ -38,9 +38,8 @@ func validateFileName(f interface {
 	return shape(file.Word(f.GetKind())+" name", fileName, maxFileName, fileNameRule, f.GetName())
 }
 
-// ValidateFile refuses a secret or config that could not be, naming the value
-// and what is allowed. Of a content no more is quoted than what is wrong in a
-// template.
+// ValidateFile rejects an invalid secret or config. The error names the value and the allowed
+// values. It never quotes the content, except for the invalid part of a template.
 func ValidateFile(f *clusterpb.FileSpec, content []byte) error {
 	if err := validateFileName(f); err != nil {
 		return err
@@ -84,8 +83,7 @@ func validateDriver(f *clusterpb.FileSpec, content []byte) error {
 	return shape("driver name", fileName, maxFileName, fileNameRule, f.GetDriver())
 }
 
-// validateFiles checks which secrets and configs a container names, and where it
-// wants them.
+// validateFiles validates a container's secret and config references and their targets.
 func validateFiles(list []*clusterpb.FileReference) error {
 	if len(list) > maxFiles {
 		return invalid("%d secrets and configs: a container can have %d", len(list), maxFiles)
@@ -104,7 +102,7 @@ func validateFiles(list []*clusterpb.FileReference) error {
 		if mode := file.Mode(ref); mode > 0o777 {
 			return invalid("%s: mode %#o: use 0 to 0777", name, mode)
 		}
-		if max(ref.GetUid(), ref.GetGid()) == math.MaxUint32 { // to the kernel it means no change
+		if max(ref.GetUid(), ref.GetGid()) == math.MaxUint32 { // the kernel treats this ID as "no change"
 			return invalid("%s: owner %d:%d: use numbers up to %d", name, ref.GetUid(), ref.GetGid(), uint32(math.MaxUint32-1))
 		}
 		for _, other := range list[:i] {
@@ -116,19 +114,19 @@ func validateFiles(list []*clusterpb.FileReference) error {
 	return nil
 }
 
-// namesFile reports whether a path can be that of a file, and leads nowhere up.
+// namesFile reports whether a path can name a file and has no ".." element.
 func namesFile(path string) bool {
 	parts := strings.Split(path, "/")
 	last := parts[len(parts)-1]
 	return last != "" && last != "." && !slices.Contains(parts, "..")
 }
 
-// within reports whether a path is another one, or in it.
+// within reports whether path is equal to or inside other.
 func within(path, other string) bool { return path == other || strings.HasPrefix(path, other+"/") }
 
-// ValidateFileTemplates fills in the templates in the secrets and configs of a
-// service for a task that might be, so that what cannot be filled in is refused
-// before there is one. read returns what is in one, and whether it has templates.
+// ValidateFileTemplates expands the templates in a service's secrets and configs for an example
+// task, so that errors are reported before any task exists. read returns the content of a secret or
+// config and whether it is a template.
 func ValidateFileTemplates(s *clusterpb.ServiceSpec, read func(*clusterpb.FileReference) (content []byte, isTemplate bool)) error {
 	for i := range s.GetTask().GetContainers() {
 		if err := validateFileTemplates(narrow(s, i), read); err != nil {
@@ -161,9 +159,9 @@ func validateFileTemplates(s *clusterpb.ServiceSpec, read func(*clusterpb.FileRe
 	return nil
 }
 
-// FillFile returns what is in file number n of a task with the templates filled
-// in. Those of the task's own spec are filled in already. read returns what is in
-// one of its files as the cluster keeps it.
+// FillFile returns the content of a task's secret or config number n, with its templates expanded.
+// The templates in the task's own spec must already be expanded. read returns the stored content of
+// one of the task's secrets or configs.
 func FillFile(t *clusterpb.Task, node template.Node, n int, read func(n int) ([]byte, error)) ([]byte, error) {
 	content, err := read(n)
 	if err != nil {
@@ -177,9 +175,9 @@ func FillFile(t *clusterpb.Task, node template.Node, n int, read func(n int) ([]
 	return []byte(filled), err
 }
 
-// fileCalls are the functions that templates in files have beside the others, as
-// in Docker: what is in another file of the container, by its target, and the
-// value of a variable.
+// fileCalls returns the additional template functions for secrets and configs, as in Docker. They
+// return the content of another secret or config of the container, by target, or the value of an
+// environment variable.
 func fileCalls(c *clusterpb.ContainerSpec, read func(n int) ([]byte, error)) map[string]template.Call {
 	other := func(kind clusterpb.FileKind) template.Call {
 		return func(target string) (string, error) {
@@ -190,7 +188,7 @@ func fileCalls(c *clusterpb.ContainerSpec, read func(n int) ([]byte, error)) map
 					return string(content), err
 				}
 			}
-			// The error has the call as it is written. What it came to may be a secret.
+			// The error already quotes the call as written. Its evaluated argument may be a secret.
 			return "", fmt.Errorf("the service has no such %s", file.Word(kind))
 		}
 	}

@@ -53,8 +53,7 @@ func TestFilesOfAService(t *testing.T) {
 	}
 }
 
-// TestTemplatesInFiles fills in what is in the files of a service as its tasks
-// would have them.
+// TestTemplatesInFiles expands the templates in a service's secrets and configs as its tasks would.
 func TestTemplatesInFiles(t *testing.T) {
 	contents := map[string]string{"key": "s3cret", "raw": "{{.Task.Slot}}"}
 	s := valid()
@@ -105,7 +104,8 @@ func TestTemplatesInFiles(t *testing.T) {
 	}
 }
 
-// TestBadTemplates are refused when a secret is made, for whatever service.
+// TestBadTemplates checks that a template invalid for any service is rejected when the secret is
+// created.
 func TestBadTemplates(t *testing.T) {
 	for in, want := range map[string]string{
 		"{{.Nope}}": "there is no .Nope", `{{secrets "x"}}`: `function "secrets" not defined`, "{{range 5}}{{end}}": "cannot be used", "{{": "unclosed action",

@@ -15,13 +15,13 @@ import (
 	"github.com/muster/muster/proto/port"
 )
 
-// MinHealthTime is the shortest interval or timeout of a health check, as in
-// Docker. Images may say less, which counts as nothing said.
+// MinHealthTime is the shortest interval or timeout of a health check, as in Docker. A smaller
+// value in an image is treated as unset.
 const MinHealthTime = time.Millisecond
 
-// Readiness returns the readiness check of a container with its defaults filled in,
-// or nil when it has none. They are shorter than those of a health check: a failure
-// costs no restart, and requests fail until it is noticed.
+// Readiness returns the readiness check of a container with its defaults filled in, or nil if it
+// has none. The defaults are shorter than for a health check: a failure causes no restart, and
+// requests fail until it is detected.
 func Readiness(c *clusterpb.ContainerSpec) *clusterpb.HealthCheck {
 	h := c.GetReadiness()
 	if h == nil {
@@ -47,7 +47,7 @@ func validateReadiness(h *clusterpb.HealthCheck) error {
 	return validateCheck("readiness", h)
 }
 
-// validateCheck checks a health or readiness check, as what says.
+// validateCheck validates a health or readiness check. what names it in errors.
 func validateCheck(what string, h *clusterpb.HealthCheck) error {
 	if h == nil {
 		return nil
@@ -94,8 +94,8 @@ func validateTest(what string, test []string) error {
 	return nil
 }
 
-// HTTPCheckURL returns where on a host the HTTP check of a task, PORT[/PATH],
-// asks. InvalidArgument when it is none.
+// HTTPCheckURL returns the URL on host for a task's HTTP check, PORT[/PATH]. It returns
+// InvalidArgument for an invalid check.
 func HTTPCheckURL(check, host string) (*url.URL, error) {
 	number, path, _ := strings.Cut(check, "/")
 	n, err := strconv.ParseUint(number, 10, 16)

@@ -18,7 +18,7 @@ const (
 	MaxRunHistory     = 100
 )
 
-// maxRunArgs bounds the arguments of one run, in bytes: those of all kept runs are
+// maxRunArgs limits the arguments of one run, in bytes. The arguments of all retained runs are
 // written in one log entry.
 const maxRunArgs = 4 << 10
 
@@ -36,8 +36,8 @@ func WithArgs(t *clusterpb.TaskSpec, args []string) *clusterpb.TaskSpec {
 	return t
 }
 
-// ValidateRun refuses to run a service that is not a job, or with arguments that
-// its spec could not have.
+// ValidateRun rejects a run of a service that is not a job, or with arguments that would make its
+// spec invalid.
 func ValidateRun(s *clusterpb.ServiceSpec, args []string) error {
 	if !IsJob(s) {
 		return invalid("service %s is %s: only jobs can be run", s.GetName(), Mode(s))

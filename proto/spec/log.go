@@ -13,16 +13,16 @@ import (
 	"github.com/muster/muster/proto/template"
 )
 
-// maxLogTag is where a tag is cut, in bytes.
+// maxLogTag is the length at which a tag is truncated, in bytes.
 const maxLogTag = 1 << 10
 
-// KeepsLogs reports whether anything is kept of what tasks of t print.
+// KeepsLogs reports whether the logs of t's tasks are stored.
 func KeepsLogs(t *clusterpb.TaskSpec) bool { return t.GetLog().GetName() != logdriver.None }
 
-// LogLimits returns how large a log file of a task may be, in bytes, and how many
-// there may be; 0 is what holds for all tasks of its node.
+// LogLimits returns the maximum size of a task's log file, in bytes, and the maximum number of
+// files. 0 means the node's default.
 func LogLimits(d *clusterpb.LogDriver) (size int64, files int) {
-	c, _ := logdriver.Parse(d) // what is not valid sets no limits
+	c, _ := logdriver.Parse(d) // an invalid driver sets no limits
 	return c.MaxSize, c.MaxFiles
 }
 
@@ -55,7 +55,7 @@ func validateLog(s *clusterpb.ServiceSpec) error {
 	return err
 }
 
-// logMeaning is a log driver with its name and limits spelled out. It changes d.
+// logMeaning normalizes a log driver by making its name and limits explicit. It modifies d.
 func logMeaning(d *clusterpb.LogDriver) *clusterpb.LogDriver {
 	if logdriver.Name(d) == logdriver.Local && len(d.GetOptions()) == 0 {
 		return nil

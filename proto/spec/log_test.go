@@ -6,7 +6,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// TestLogLimits: what is not said is 0, whoever reads it then.
+// TestLogLimits checks that an unset limit is 0 for every caller.
 func TestLogLimits(t *testing.T) {
 	for name, tt := range map[string]struct {
 		options map[string]string

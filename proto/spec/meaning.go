@@ -15,33 +15,32 @@ import (
 	"github.com/muster/muster/proto/port"
 )
 
-// SameTask reports whether tasks made from both specs, whose images stand for
-// what is given, would be alike: what counts is what a spec means and not how
-// it is written. A default that is spelled out is the default, and of lists
-// without an order the order does not count.
+// SameTask reports whether two specs, with their resolved images, would produce equivalent tasks.
+// It compares normalized specs: an explicit default equals an unset field, and the order of
+// unordered lists is ignored.
 //
-// What an image may say as well (its user, its working directory, its stop
-// signal, its health check) is another thing when it is spelled out.
+// For settings that an image can also supply (user, working directory, stop signal, health check),
+// an explicit value always differs from an unset one.
 func SameTask(a, b *clusterpb.TaskSpec, imagesOfA, imagesOfB []*clusterpb.ResolvedImage) bool {
 	return proto.Equal(meaning(a, imagesOfA), meaning(b, imagesOfB))
 }
 
-// SameButPlacement is SameTask for what runs, wherever it does.
+// SameButPlacement is like SameTask but ignores placement.
 func SameButPlacement(a, b *clusterpb.TaskSpec, imagesOfA, imagesOfB []*clusterpb.ResolvedImage) bool {
 	x, y := meaning(a, imagesOfA), meaning(b, imagesOfB)
 	x.Placement, y.Placement = nil, nil
 	return proto.Equal(x, y)
 }
 
-// SamePorts reports whether both lists publish the same of a task, in any order.
-// By which addresses every node answers, and whom, concerns no task.
+// SamePorts reports whether both lists publish the same ports of a task, in any order. The host IP
+// and allow list of an ingress port are ignored, because they do not affect tasks.
 func SamePorts(a, b []*clusterpb.Port) bool {
 	return slices.EqualFunc(inOrder(a), inOrder(b), func(p, q *clusterpb.Port) bool {
 		return proto.Equal(p, q) || !port.HasHostMode(p) && proto.Equal(openPort(p), openPort(q))
 	})
 }
 
-// openPort is the port as if it were for everybody.
+// openPort returns a copy of the port without its host IP and allow list.
 func openPort(p *clusterpb.Port) *clusterpb.Port {
 	p = proto.CloneOf(p)
 	p.HostIp, p.Allow = "", nil
@@ -55,7 +54,7 @@ func inOrder(ports []*clusterpb.Port) []*clusterpb.Port {
 	})
 }
 
-// meaning is a spec with everything spelled out, in one way. It is never nil.
+// meaning returns a normalized copy of a spec with all defaults explicit. It is never nil.
 func meaning(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage) *clusterpb.TaskSpec {
 	t = proto.CloneOf(t)
 	if t == nil {
@@ -81,7 +80,7 @@ func meaning(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage) *clusterp
 		slices.SortFunc(c.GetMounts(), func(a, b *clusterpb.Mount) int { return cmp.Compare(a.GetTarget(), b.GetTarget()) })
 		slices.SortFunc(c.GetUlimits(), func(a, b *clusterpb.Ulimit) int { return cmp.Compare(a.GetName(), b.GetName()) })
 	}
-	// What its service is called and reached by is told to the nodes, not to the task.
+	// Aliases and addresses of the service are sent to the nodes and do not affect the task.
 	for _, a := range t.GetNetworks() {
 		a.Aliases, a.Addresses = nil, nil
 	}
@@ -97,8 +96,8 @@ func meaning(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage) *clusterp
 	return t
 }
 
-// content is what an image stands for: its digest, wherever it is fetched from
-// and however it is named; the name while that is not known.
+// content returns the identity of an image: its digest, regardless of registry and name, or the
+// name if the digest is not known.
 func content(images []*clusterpb.ResolvedImage, name string) string {
 	pinned := pod.Pinned(images, name)
 	ref, err := image.Parse(pinned)

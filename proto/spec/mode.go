@@ -7,7 +7,7 @@ import (
 // Modes are all values of [Mode].
 func Modes() []string { return []string{"replicated", "global", "replicated-job", "global-job"} }
 
-// Mode is the kind of a service in the words of Docker's --mode.
+// Mode returns the mode of a service as a value of Docker's --mode.
 func Mode(s *clusterpb.ServiceSpec) string {
 	switch {
 	case s.GetGlobal() != nil:
@@ -20,23 +20,23 @@ func Mode(s *clusterpb.ServiceSpec) string {
 	return "replicated"
 }
 
-// IsGlobal reports whether the service has a task on each node, to its end or for
-// good, and not a number of them.
+// IsGlobal reports whether the service is a global service or global job, with one task on each
+// node rather than a replica count.
 func IsGlobal(s *clusterpb.ServiceSpec) bool { return s.GetGlobal() != nil || s.GetGlobalJob() != nil }
 
-// IsJob reports whether the service's tasks are to come to their end.
+// IsJob reports whether the service's tasks run to completion.
 func IsJob(s *clusterpb.ServiceSpec) bool {
 	return s.GetReplicatedJob() != nil || s.GetGlobalJob() != nil
 }
 
-// Replicas is how many slots the service asks for: replicas, or completions of a
-// job. A global one asks for none by number.
+// Replicas returns the desired number of slots: replicas, or completions of a job. It is 0 for a
+// global service.
 func Replicas(s *clusterpb.ServiceSpec) uint32 {
-	return s.GetReplicated().GetReplicas() + s.GetReplicatedJob().GetCompletions() // it is one of them
+	return s.GetReplicated().GetReplicas() + s.GetReplicatedJob().GetCompletions() // at most one is set
 }
 
-// SetReplicas asks for another number of slots. A service that is global is
-// replicated after that, which ValidateChange refuses.
+// SetReplicas sets the desired number of slots. It turns a global service into a replicated one,
+// which ValidateChange rejects.
 func SetReplicas(s *clusterpb.ServiceSpec, n uint32) {
 	if job := s.GetReplicatedJob(); job != nil {
 		s.Mode = &clusterpb.ServiceSpec_ReplicatedJob{
@@ -47,8 +47,7 @@ func SetReplicas(s *clusterpb.ServiceSpec, n uint32) {
 	s.Mode = &clusterpb.ServiceSpec_Replicated{Replicated: &clusterpb.ReplicatedMode{Replicas: n}}
 }
 
-// ValidateChange refuses to make a service another kind of service: it stays
-// what it was created as, as in Docker.
+// ValidateChange rejects a change of a service's mode. As in Docker, the mode is fixed at creation.
 func ValidateChange(was, next *clusterpb.ServiceSpec) error {
 	switch {
 	case Mode(was) == Mode(next):
@@ -77,8 +76,8 @@ func validateMode(s *clusterpb.ServiceSpec) error {
 	return nil
 }
 
-// validateGlobal refuses what says how many tasks there are, or where, of a
-// service that has one on each node.
+// validateGlobal rejects settings for the number or distribution of tasks, because a global service
+// has one task on each node.
 func validateGlobal(s *clusterpb.ServiceSpec) error {
 	p, canary := s.GetTask().GetPlacement(), s.GetUpdate().GetCanary()
 	switch {

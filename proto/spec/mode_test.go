@@ -7,8 +7,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// TestServicesKeepTheirMode: what says how many tasks there are to be is an error
-// of a global service, and never makes it another one.
+// TestServicesKeepTheirMode checks that a replica count on a global service is an error and never
+// changes its mode.
 func TestServicesKeepTheirMode(t *testing.T) {
 	replicated, global := valid(), valid()
 	onEachNode(global)

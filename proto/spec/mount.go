@@ -21,21 +21,22 @@ import (
 )
 
 const (
-	maxMounts     = 128 // of a container
-	maxVolumeName = 255 // of a file
+	maxMounts     = 128 // per container
+	maxVolumeName = 255 // file name limit
 	maxFileMode   = 0o7777
 )
 
 var volumeName = regexp.MustCompile(`^[a-zA-Z0-9][-_.a-zA-Z0-9]*$`)
 
-// ofProc are the files of /proc that something can be mounted over: those that lxcfs
-// has for containers. runc refuses all others.
+// ofProc lists the files in /proc that can be mounted over: those that lxcfs provides for
+// containers. runc rejects all others.
 const ofProc = "/proc/cpuinfo /proc/diskstats /proc/loadavg /proc/meminfo /proc/slabinfo /proc/stat /proc/swaps /proc/uptime"
 
-// MountPath is where a container has a mount.
+// MountPath returns the cleaned path of a mount inside the container.
 func MountPath(m *clusterpb.Mount) string { return path.Clean(m.GetTarget()) }
 
-// validateMounts checks what a container mounts, and where. Templates are filled in.
+// validateMounts validates a container's mount sources and targets. Templates must already be
+// expanded.
 func validateMounts(c *clusterpb.ContainerSpec) error {
 	if n := len(c.GetMounts()); n > maxMounts {
 		return invalid("%d mounts: a container can have %d", n, maxMounts)
@@ -73,7 +74,7 @@ func validateTarget(target string) error {
 	return text.CheckLine("mount target", target)
 }
 
-// validateSource checks what is mounted.
+// validateSource validates the source of a mount.
 func validateSource(m *clusterpb.Mount) error {
 	switch from := m.GetSource().(type) {
 	case *clusterpb.Mount_Volume:
@@ -123,7 +124,7 @@ func validateTmpfs(t *clusterpb.TmpfsMount) error {
 	return nil
 }
 
-// validateSubpath refuses what leads out of a volume or an image by its words alone.
+// validateSubpath rejects a subpath that lexically escapes its volume or image.
 func validateSubpath(sub string) error {
 	if sub != "" && !filepath.IsLocal(sub) || len(sub) > maxPath {
 		return invalid("subpath %s: use a relative path that does not lead out", text.Quote(sub))
@@ -131,7 +132,7 @@ func validateSubpath(sub string) error {
 	return text.CheckLine("subpath", sub)
 }
 
-// anyText reports whether is holds for any text of a mount.
+// anyText reports whether is returns true for any string in a mount.
 func anyText(m *clusterpb.Mount, is func(string) bool) bool {
 	found := errors.New("found")
 	return text.Each(m, func(_ protoreflect.FieldDescriptor, _ bool, s string) error {
@@ -177,21 +178,21 @@ func expandMount(m *clusterpb.Mount, e *template.Expander) (err error) {
 	return nil
 }
 
-// VolumesOf returns the names of the volumes that a task mounts on a node, but for
-// those without one. Without a node it leaves out those that are named after it.
+// VolumesOf returns the named volumes that a task mounts on a node. If n is nil, it omits volumes
+// whose name depends on the node.
 func VolumesOf(t *clusterpb.Task, n *clusterpb.Node) []string {
 	return volumesOf(t, n, func(*clusterpb.Mount) bool { return true })
 }
 
-// OwnVolumes are those of VolumesOf that no other task of its service has, which has so
-// many replicas.
+// OwnVolumes returns the volumes of VolumesOf that no other task of the service mounts, given the
+// service's replica count.
 func OwnVolumes(t *clusterpb.Task, replicas uint32) []string {
 	return volumesOf(t, nil, func(m *clusterpb.Mount) bool {
 		return replicas <= 1 || strings.Contains(m.GetVolume().GetVolume().GetName(), ".Task.")
 	})
 }
 
-// WritableVolumes are those of VolumesOf that the task can write to.
+// WritableVolumes returns the volumes of VolumesOf that the task can write to.
 func WritableVolumes(t *clusterpb.Task, n *clusterpb.Node) []string {
 	return volumesOf(t, n, func(m *clusterpb.Mount) bool { return !m.GetReadOnly() })
 }
@@ -207,7 +208,7 @@ func volumesOf(t *clusterpb.Task, n *clusterpb.Node, is func(*clusterpb.Mount) b
 			values.Node.ID = n.GetId() // the task may not be assigned yet
 			filled, err := template.New(values).Expand(name)
 			if err != nil {
-				continue // its node says so
+				continue // the task's node reports the error
 			}
 			name = filled
 		}
@@ -218,8 +219,7 @@ func volumesOf(t *clusterpb.Task, n *clusterpb.Node, is func(*clusterpb.Mount) b
 	return names
 }
 
-// spellOut gives a mount what it means without saying it. images are what images
-// stand for.
+// spellOut normalizes a mount by making its defaults explicit. images are the resolved images.
 func spellOut(m *clusterpb.Mount, images []*clusterpb.ResolvedImage) {
 	m.Target = MountPath(m)
 	if i := m.GetImage(); i != nil {

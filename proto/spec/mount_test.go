@@ -98,7 +98,7 @@ func TestMounts(t *testing.T) {
 	}
 }
 
-// TestMountsOfATask: what a template makes on a node is checked there.
+// TestMountsOfATask checks that a template expanded on a node is validated there.
 func TestMountsOfATask(t *testing.T) {
 	task := templated("")
 	m := volumeAt("/a", "data-{{.Node.Hostname}}", func(v *clusterpb.VolumeMount) {

@@ -11,15 +11,15 @@ import (
 	"github.com/muster/muster/proto/network"
 )
 
-// maxNetworks is how many networks a task can be in, beside that of published
-// ports: each is an address and a route of every task.
+// maxNetworks limits a task's networks, not counting the ingress network. Each adds an address and
+// a route to every task.
 const maxNetworks = 32
 
-// minHosts is what a network has room for at least: a service and its task.
+// minHosts is the minimum capacity of a network: one service and its task.
 const minHosts = 2
 
-// The largest subnets and pools: all of 10.0.0.0/8, and what a provider gets of IPv6.
-// What is in one is reached by nobody outside of the cluster's tasks.
+// The largest subnets and pools: all of 10.0.0.0/8, and the size of a provider's IPv6 allocation.
+// Addresses in them are unreachable unless they belong to the cluster's tasks.
 const (
 	minBits4 = 8
 	minBits6 = 32
@@ -36,15 +36,14 @@ func HasIPv6(n *clusterpb.NetworkSpec) bool {
 	})
 }
 
-// HasVirtual reports whether the service's name stands for addresses of its own, and
-// not for those of its tasks.
+// HasVirtual reports whether the service's name resolves to VIPs rather than to the addresses of
+// its tasks.
 func HasVirtual(s *clusterpb.ServiceSpec) bool {
 	return s.GetEndpointMode() != clusterpb.ServiceSpec_ENDPOINT_MODE_DNSRR
 }
 
-// VirtualIn returns the addresses that a service's name stands for in a network; nil
-// when it stands for those of its tasks. What else Service.virtual has there are
-// addresses that it was known by.
+// VirtualIn returns the VIPs that a service's name resolves to in a network, or nil if it resolves
+// to task addresses. Any other entries of Service.virtual for that network are former VIPs.
 func VirtualIn(s *clusterpb.Service, networkID string) *clusterpb.Attachment {
 	if !HasVirtual(s.GetSpec()) {
 		return nil
@@ -52,8 +51,8 @@ func VirtualIn(s *clusterpb.Service, networkID string) *clusterpb.Attachment {
 	return network.In(s.GetVirtual(), networkID)
 }
 
-// ValidateNetwork refuses a network that could not be, naming the value and what
-// is allowed.
+// ValidateNetwork rejects an invalid network spec. The error names the value and the allowed
+// values.
 func ValidateNetwork(n *clusterpb.NetworkSpec) error {
 	if err := validateName("network name", n.GetName()); err != nil {
 		return err
@@ -80,8 +79,8 @@ func ValidateNetwork(n *clusterpb.NetworkSpec) error {
 	return validateSubnets(n)
 }
 
-// validateIngress checks what is for the network of published ports alone, and what
-// that cannot be.
+// validateIngress reserves the ingress network's name and rejects settings that the ingress network
+// cannot have.
 func validateIngress(n *clusterpb.NetworkSpec) error {
 	if !n.GetIngress() {
 		if n.GetName() == network.Ingress {
@@ -106,12 +105,12 @@ func validateIngress(n *clusterpb.NetworkSpec) error {
 	return nil
 }
 
-// NotNamed says why no service names the network of published ports.
+// NotNamed returns the error message for a service that names the ingress network.
 func NotNamed(name string) string {
 	return "network " + name + " cannot be named: every task is in it, for published ports"
 }
 
-// validateOptions checks options by the table of them.
+// validateOptions checks options against the table of known options.
 func validateOptions(options map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(options)) {
 		o, known := network.OptionNamed(name)
@@ -127,8 +126,7 @@ func validateOptions(options map[string]string) error {
 	return nil
 }
 
-// validateSubnets checks the subnets that are asked for, and that they leave
-// addresses.
+// validateSubnets validates the requested subnets and checks that they have enough addresses.
 func validateSubnets(n *clusterpb.NetworkSpec) error {
 	families := make(map[bool]string)
 	asked := &clusterpb.Network{Spec: n}
@@ -155,7 +153,7 @@ func validateSubnets(n *clusterpb.NetworkSpec) error {
 	return nil
 }
 
-// validateParts checks what is said of a subnet: where it is, and what in it.
+// validateParts validates a subnet's prefix, range and reserved addresses.
 func validateParts(subnet netip.Prefix, s *clusterpb.SubnetSpec) error {
 	if err := checkUsable("subnet", subnet); err != nil {
 		return err
@@ -181,7 +179,7 @@ func validateParts(subnet netip.Prefix, s *clusterpb.SubnetSpec) error {
 	return nil
 }
 
-// prefix reads a prefix that must be written in its one form.
+// prefix parses a prefix that must be in canonical form.
 func prefix(what, s string) (netip.Prefix, error) {
 	p, err := netip.ParsePrefix(s)
 	if err != nil || p.Addr().Is4In6() {
@@ -193,7 +191,7 @@ func prefix(what, s string) (netip.Prefix, error) {
 	return p, nil
 }
 
-// checkUsable refuses a prefix that no network can have all of.
+// checkUsable rejects a prefix that overlaps a reserved range or is too large.
 func checkUsable(what string, p netip.Prefix) error {
 	for _, u := range []struct{ prefix, why string }{
 		{"0.0.0.0/8", "stands for no network"},
@@ -219,8 +217,7 @@ func checkUsable(what string, p netip.Prefix) error {
 	return nil
 }
 
-// validateAttachments checks which networks a service names, its names there and the
-// addresses that it asks for.
+// validateAttachments validates a service's networks, aliases and requested addresses.
 func validateAttachments(s *clusterpb.ServiceSpec) error {
 	list := s.GetTask().GetNetworks()
 	if len(list) > maxNetworks {
@@ -249,8 +246,8 @@ func validateAttachments(s *clusterpb.ServiceSpec) error {
 	return nil
 }
 
-// ValidateConnection refuses a network more than a task can be in, and what it cannot
-// have there when it enters by itself.
+// ValidateConnection validates connecting a single task to a network: the limit on networks, and
+// the aliases and addresses.
 func ValidateConnection(t *clusterpb.Task, a *clusterpb.AttachmentSpec) error {
 	if n := len(network.Own(t.GetAttachments())); n >= maxNetworks {
 		return invalid("the task is in %d networks already, and can be in no more", n)
@@ -276,8 +273,8 @@ func validateAliases(a *clusterpb.AttachmentSpec) error {
 	return nil
 }
 
-// validateAlias accepts a name or a domain name, unless that could hide the names of
-// another service's tasks: tasks.NAME, SLOT.NAME and NAME.SLOT.
+// validateAlias accepts a name or a domain name, unless it could shadow the names of another
+// service's tasks: tasks.NAME, SLOT.NAME and NAME.SLOT.
 func validateAlias(alias string) error {
 	labels := strings.Split(alias, ".")
 	if len(labels) == 1 {
@@ -293,7 +290,7 @@ func validateAlias(alias string) error {
 	return nil
 }
 
-// validateAddresses checks what can be said of addresses without the network.
+// validateAddresses runs the address checks that do not need the network.
 func validateAddresses(s *clusterpb.ServiceSpec, a *clusterpb.AttachmentSpec) error {
 	families := make(map[bool]string)
 	for _, given := range a.GetAddresses() {

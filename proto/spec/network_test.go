@@ -24,7 +24,7 @@ func TestValidateNetwork(t *testing.T) {
 	}
 	tests := map[string]struct {
 		spec *clusterpb.NetworkSpec
-		want string // a part of the refusal
+		want string // a substring of the error
 	}{
 		"only a name":         {with(), ""},
 		"all of it":           {with(subnet("10.1.0.0/24", "10.1.0.128/25", "10.1.0.129"), subnet("fd00:1::/64", "")), ""},
@@ -128,7 +128,8 @@ func TestNoAddressWithoutOne(t *testing.T) {
 	refusedWith(t, ValidateService(s), "address 10.1.0.9 in network back: with endpoint mode dnsrr a service has no address of its own; use vip")
 }
 
-// TestConnection: a task that enters networks by itself can be in as many as others.
+// TestConnection checks that the network limit also applies when a single task is connected to
+// networks.
 func TestConnection(t *testing.T) {
 	task := &clusterpb.Task{Attachments: []*clusterpb.Attachment{{NetworkId: "ingress"}}}
 	for i := range maxNetworks + 1 {

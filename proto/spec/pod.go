@@ -21,7 +21,7 @@ const (
 
 var containerName = regexp.MustCompile(`^[a-z0-9]+(-[a-z0-9]+)*$`)
 
-// validatePod checks the main container of a task and what all containers share.
+// validatePod validates the main container of a task and the settings that all containers share.
 func validatePod(t *clusterpb.TaskSpec) error {
 	if n := len(t.GetContainers()); n < 1 || n > maxContainers {
 		return invalid("the task has %d containers: 1 to %d are allowed", n, maxContainers)
@@ -90,8 +90,8 @@ func validateCompanion(s *clusterpb.ServiceSpec) error {
 	)
 }
 
-// StopTime is the longest that a task may take to stop: its connections drain, and
-// then one container after another has its grace period.
+// StopTime returns the longest time that a task may take to stop: the drain timeout plus each
+// container's grace period in turn.
 func StopTime(t *clusterpb.TaskSpec) time.Duration {
 	total := DrainTimeout(pod.Main(t))
 	for _, c := range t.GetContainers() {

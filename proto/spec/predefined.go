@@ -10,7 +10,7 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// validatePredefined refuses what a task without an address of its own cannot have.
+// validatePredefined rejects settings that are unavailable to a task without its own address.
 func validatePredefined(s *clusterpb.ServiceSpec) error {
 	t := s.GetTask()
 	name := network.Instead(t)

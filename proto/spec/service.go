@@ -19,24 +19,24 @@ import (
 const (
 	minMemory   = 4 << 20   // below this runc cannot start a process
 	minNanoCPUs = 1_000_000 // 0.001 core
-	// Above these the figures that a kernel is told would overflow.
+	// Larger values would overflow when passed to the kernel.
 	maxNanoCPUs = 10_000 * 1_000_000_000 // 10,000 cores
 	maxMemory   = 1 << 50                // 1 PiB
-	maxPids     = 1 << 22                // the kernel's PID_MAX_LIMIT: a cgroup takes no more
+	maxPids     = 1 << 22                // the kernel's PID_MAX_LIMIT, the most that a cgroup accepts
 	maxName     = 63                     // a DNS label
 	maxReplicas = 65_533                 // as many addresses as a /16 has for tasks
 )
 
-// objectName is what people call services and networks.
+// objectName matches valid names of services and networks.
 var objectName = regexp.MustCompile(`^[a-zA-Z0-9]([-_a-zA-Z0-9]*[a-zA-Z0-9])?$`)
 
-// invalid makes an error of the kind that means: the caller must change the input.
+// invalid returns an InvalidArgument error.
 func invalid(format string, args ...any) error {
 	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), errdefs.ErrInvalidArgument)
 }
 
-// ValidateService refuses a spec that could never run, naming the value and
-// what is allowed.
+// ValidateService rejects a spec that could never run. The error names the value and the allowed
+// values.
 func ValidateService(s *clusterpb.ServiceSpec) error {
 	if err := validateName("service name", s.GetName()); err != nil {
 		return err
@@ -130,7 +130,7 @@ func validateResources(what string, r *clusterpb.Resources) error {
 	return nil
 }
 
-// validateGeneric checks what tasks reserve beside cores and memory.
+// validateGeneric validates the task's generic resources.
 func validateGeneric(t *clusterpb.TaskSpec) error {
 	if limits := t.GetLimits().GetGeneric(); len(limits) > 0 {
 		return invalid("limit of generic resource %s: they can only be reserved", limits[0].GetKind())
@@ -192,11 +192,11 @@ func validateUpdate(what string, u *clusterpb.UpdateConfig) error {
 		timed{"delay", u.GetDelay()}, timed{"monitor", u.GetMonitor()}, timed{"progress deadline", u.GetProgressDeadline()})
 }
 
-// maxAllowed is how many prefixes may call a published port.
+// maxAllowed limits the prefixes in a published port's allow list.
 const maxAllowed = 256
 
-// ValidatePorts refuses ports out of range, a port published twice, and what is no
-// address or prefix.
+// ValidatePorts rejects ports that are out of range or published twice, and invalid addresses and
+// prefixes.
 func ValidatePorts(ports []*clusterpb.Port) error {
 	seen := make(map[port.Key]bool)
 	for _, p := range ports {
@@ -221,7 +221,7 @@ func ValidatePorts(ports []*clusterpb.Port) error {
 	return nil
 }
 
-// validateAccess checks by which addresses a port is called, and by whom.
+// validateAccess validates a port's host IP and allow list.
 func validateAccess(p *clusterpb.Port) error {
 	if p.GetHostIp() != "" {
 		if _, err := port.ParseHostIP(p.GetHostIp()); err != nil {

@@ -29,7 +29,7 @@ func onEachNode(s *clusterpb.ServiceSpec) {
 	s.Mode = &clusterpb.ServiceSpec_Global{Global: new(clusterpb.GlobalMode)}
 }
 
-// TestSameRefusal: of several faults of a spec the same is named each time.
+// TestSameRefusal checks that a spec with several errors always reports the same one.
 func TestSameRefusal(t *testing.T) {
 	bad := durationpb.New(-time.Second)
 	labels := map[string]string{"a b": "", "c d": "", "e f": "", "=": ""}
@@ -354,8 +354,8 @@ func TestValidateCluster(t *testing.T) {
 	}
 }
 
-// TestTextsOfASpec: a terminal's orders are refused in every field of a spec
-// that is not said to be free, those that come included.
+// TestTextsOfASpec checks that terminal escape sequences are rejected in every spec field that is
+// not marked as free text, including future fields.
 func TestTextsOfASpec(t *testing.T) {
 	const escape = "x\x1by"
 	var fill func(m protoreflect.Message, path string)
@@ -396,7 +396,7 @@ func dynamic(fd protoreflect.FieldDescriptor) protoreflect.Message {
 	return mt.New()
 }
 
-// hold puts a message into a spec, where there is a place for its type.
+// hold stores m in the spec field of its type, if there is one.
 func hold(s *clusterpb.ServiceSpec, m protoreflect.Message) *clusterpb.ServiceSpec {
 	switch m := m.Interface().(type) {
 	case *clusterpb.ServiceSpec:
@@ -476,7 +476,7 @@ func checked(h *clusterpb.HealthCheck) func(*clusterpb.ServiceSpec) {
 	return func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Health = h }
 }
 
-// logged gives the service a log driver with options, each a key and a value.
+// logged sets the service's log driver. options are key and value pairs.
 func logged(name string, options ...string) func(*clusterpb.ServiceSpec) {
 	return func(s *clusterpb.ServiceSpec) {
 		s.Task.Log = &clusterpb.LogDriver{Name: name, Options: make(map[string]string)}

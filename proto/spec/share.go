@@ -8,15 +8,15 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Bounds of what cgroups take, of either version.
+// Limits that both cgroup v1 and v2 accept.
 const (
 	minShares, maxShares = 2, 262_144
 	minWeight, maxWeight = 10, 1000
 	maxSwappiness        = 100
-	maxCPU               = 8191 // the most that Linux is built for
+	maxCPU               = 8191 // the most that Linux can be built for
 )
 
-// validateShares checks what a task may have of its node beyond amounts.
+// validateShares validates the swap, OOM, CPU share, cpuset and block I/O settings.
 func validateShares(limits, reservations *clusterpb.Resources) error {
 	if hasShares(reservations) {
 		return invalid("swap, shares, sets and devices are limits: they cannot be reserved")
@@ -60,14 +60,14 @@ func validateBlocks(blocks []*clusterpb.BlockLimit) error {
 	return nil
 }
 
-// hasShares reports whether r says more than amounts.
+// hasShares reports whether r sets any swap, OOM, CPU share, cpuset or block I/O field.
 func hasShares(r *clusterpb.Resources) bool {
 	return r != nil && (r.GetSwapBytes() != 0 || r.Swappiness != nil || r.GetCpuShares() != 0 || r.GetCpusetCpus() != "" || r.GetCpusetMems() != "" ||
 		r.GetBlkioWeight() != 0 || len(r.GetBlocks()) > 0 || r.GetOomKillDisable())
 }
 
-// Numbers reads a list of cores or memory nodes as the kernel writes it, "0-2,7";
-// of none it is nil. Not ok is what is no such list.
+// Numbers parses a list of cores or memory nodes in the kernel's format, "0-2,7". It returns nil
+// for an empty list. ok is false for an invalid list.
 func Numbers(list string) (numbers map[int]bool, ok bool) {
 	if list = strings.TrimSpace(list); list == "" || len(list) > maxDomain {
 		return nil, list == ""

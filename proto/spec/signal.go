@@ -11,8 +11,8 @@ import (
 // maxSignal is the last of Linux's signals (SIGRTMAX).
 const maxSignal = 64
 
-// Signal returns the signal of that name, with or without SIG, or number.
-// InvalidArgument when Linux has none.
+// Signal parses a signal name, with or without SIG, or a number. It returns InvalidArgument if
+// Linux has no such signal.
 func Signal(name string) (syscall.Signal, error) {
 	s, err := signal.ParseSignal(name)
 	if err != nil || s < 1 || s > maxSignal {

@@ -14,11 +14,12 @@ import (
 	"github.com/muster/muster/proto/template"
 )
 
-// Expand returns the task with the templates of its hostname, environment and mounts
-// filled in, or the task itself when it has none. The node's id is the task's.
-// It looks at the first container only: see [pod.Narrow] for the others.
-// An invalid argument is a template that cannot be filled in, or a result that
-// is no hostname or mount; nothing of the environment is quoted but what is wrong in it.
+// Expand returns the task with the templates in its hostname, environment and mounts expanded, or
+// the task itself if it has none. The node ID comes from the task. Only the first container is
+// expanded. See [pod.Narrow] for the others.
+//
+// It returns an invalid argument if a template cannot be expanded or yields an invalid hostname or
+// mount. Errors quote only the invalid part of an environment variable.
 func Expand(t *clusterpb.Task, node template.Node) (*clusterpb.Task, error) {
 	if !hasTemplates(t.GetSpec()) {
 		return t, nil
@@ -50,8 +51,8 @@ func Expand(t *clusterpb.Task, node template.Node) (*clusterpb.Task, error) {
 	return t, validateMounts(pod.Main(t.GetSpec()))
 }
 
-// envError is about a variable, by its place: what tasks say must not tell of
-// the environment, not even names.
+// envError identifies a variable by its position, because task statuses must not reveal the
+// environment, not even names.
 type envError struct {
 	at  int
 	err error
@@ -60,15 +61,15 @@ type envError struct {
 func (e *envError) Error() string { return fmt.Sprintf("environment variable %d: %v", e.at+1, e.err) }
 func (e *envError) Unwrap() error { return e.err }
 
-// NamesLabels reports whether templates, in the task's files too, may ask for
-// labels of the service.
+// NamesLabels reports whether any template, including those in the task's secrets and configs, may
+// reference the service's labels.
 func NamesLabels(t *clusterpb.TaskSpec, files []*clusterpb.ResolvedFile) bool {
 	return slices.ContainsFunc(files, (*clusterpb.ResolvedFile).GetTemplate) || anyTemplate(t, func(s string) bool { return strings.Contains(s, ".Service.Labels") })
 }
 
 func hasTemplates(t *clusterpb.TaskSpec) bool { return anyTemplate(t, template.Has) }
 
-// anyTemplate reports whether is holds for any text that can be a template.
+// anyTemplate reports whether is returns true for any string that can be a template.
 func anyTemplate(t *clusterpb.TaskSpec, is func(string) bool) bool {
 	return is(t.GetHostname()) || is(tagTemplate(t)) ||
 		slices.ContainsFunc(t.GetContainers(), func(c *clusterpb.ContainerSpec) bool { return slices.ContainsFunc(c.GetEnv(), is) }) ||
@@ -84,7 +85,7 @@ func valuesOf(t *clusterpb.Task, node template.Node) template.Values {
 	}
 }
 
-// example is a task of the service that might be, and its node.
+// example returns a hypothetical task of the service, and its node.
 func example(s *clusterpb.ServiceSpec) (*clusterpb.Task, template.Node) {
 	const id = "0123456789abcdefghijklmno"
 	t := &clusterpb.Task{
@@ -96,12 +97,11 @@ func example(s *clusterpb.ServiceSpec) (*clusterpb.Task, template.Node) {
 	return t, template.Node{Hostname: "node", Platform: template.Platform{OS: "linux", Architecture: "x86_64"}}
 }
 
-// validateTemplates fills in the templates for a task that might be, so that
-// what cannot be filled in is refused before there is one. What it would mount is
-// checked as it would be there.
+// validateTemplates expands the templates for an example task, so that errors are reported before
+// any task exists. It also validates the expanded mounts.
 func validateTemplates(s *clusterpb.ServiceSpec) error {
 	t, err := Expand(example(s))
-	if of := (*envError)(nil); errors.As(err, &of) { // its author knows it by name
+	if of := (*envError)(nil); errors.As(err, &of) { // the spec's author may see the name
 		name, _, _ := strings.Cut(pod.Main(s.GetTask()).GetEnv()[of.at], "=")
 		return fmt.Errorf("environment variable %s: %w", text.Quote(name), of.err)
 	}
@@ -111,7 +111,7 @@ func validateTemplates(s *clusterpb.ServiceSpec) error {
 	return validateMounts(pod.Main(t.GetSpec()))
 }
 
-// validateHostname refuses what no task can be called; none is the task's id.
+// validateHostname rejects an invalid hostname. An empty hostname defaults to the task's ID.
 func validateHostname(h string) error {
 	if h == "" {
 		return nil

@@ -52,7 +52,8 @@ func TestExpand(t *testing.T) {
 	}
 }
 
-// TestTemplatesOfServices: what no task could fill in is refused with the service.
+// TestTemplatesOfServices checks that service validation rejects a template that no task could
+// expand.
 func TestTemplatesOfServices(t *testing.T) {
 	tests := map[string]struct {
 		hostname string

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	maxHostname = 63  // of sethostname(2) one less
+	maxHostname = 63  // one less than the limit of sethostname(2)
 	maxDomain   = 253 // RFC 1035, 2.3.4, as text
 	maxLabelKey = 128
 )
@@ -28,15 +28,15 @@ var (
 	dnsOption = regexp.MustCompile(`^[-a-zA-Z0-9_]+(:[0-9]+)?$`)
 	account   = regexp.MustCompile(`^[^\s:]+(:[^\s:]+)?$`)
 	labelKey  = regexp.MustCompile(`^[^\s=]+$`)
-	// What constraints can name and compare (package constraint).
+	// The label names and values that constraints can match (package constraint).
 	nodeLabel      = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9\-_./]*$`)
 	nodeLabelValue = regexp.MustCompile(`^[A-Za-z0-9:\-_ .*()?+\[\]\\^$|/]*$`)
-	// Of these the kernel keeps one for each container (man 7 namespaces).
+	// The sysctls that the kernel keeps per container (man 7 namespaces).
 	namespaced = regexp.MustCompile(`^(net\.[^\s=]+|fs\.mqueue\.[a-z_]+|kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced))$`)
 )
 
-// free reports whether a field goes to a process of the service, or to its
-// reader, as it is. All other texts are a line.
+// free reports whether a field is passed verbatim to the service's processes or to API clients. All
+// other strings must be a single line.
 func free(fd protoreflect.FieldDescriptor) bool {
 	switch fd.FullName() {
 	case "cluster.v1.ContainerSpec.env", "cluster.v1.ContainerSpec.command", "cluster.v1.ContainerSpec.args",
@@ -49,8 +49,8 @@ func free(fd protoreflect.FieldDescriptor) bool {
 	return false
 }
 
-// validateTexts refuses what would steer a terminal, or add lines to a file of
-// the container, in any field of a spec.
+// validateTexts rejects strings, in any field of a spec, that could control a terminal or inject
+// lines into a file of the container.
 func validateTexts(s proto.Message) error {
 	if err := text.Check(s); err != nil {
 		return err
@@ -63,7 +63,7 @@ func validateTexts(s proto.Message) error {
 	})
 }
 
-// shape refuses values that do not look as they must.
+// shape rejects values that are too long or do not match form.
 func shape(what string, form *regexp.Regexp, longest int, allowed string, values ...string) error {
 	for _, v := range values {
 		if len(v) > longest || !form.MatchString(v) {
@@ -77,8 +77,7 @@ func validateLabels(what string, labels map[string]string) error {
 	return shape(what+" label", labelKey, maxLabelKey, "1 to 128 bytes without spaces and \"=\" for its name", slices.Sorted(maps.Keys(labels))...)
 }
 
-// ValidateNodeLabels refuses labels, of a node or its daemon, that no
-// constraint could name or compare.
+// ValidateNodeLabels rejects node or daemon labels that no constraint could match.
 func ValidateNodeLabels(labels map[string]string) error {
 	for _, k := range slices.Sorted(maps.Keys(labels)) {
 		for _, err := range []error{
@@ -93,9 +92,9 @@ func ValidateNodeLabels(labels map[string]string) error {
 	return nil
 }
 
-// validateNames checks what a task is called and what it calls others.
+// validateNames validates a task's hostname, extra hosts, DNS settings and sysctls.
 func validateNames(t *clusterpb.TaskSpec) error {
-	if h := t.GetHostname(); !template.Has(h) { // templates are checked by what they make
+	if h := t.GetHostname(); !template.Has(h) { // templates are validated after expansion
 		if err := validateHostname(h); err != nil {
 			return err
 		}
@@ -124,7 +123,7 @@ func validateNames(t *clusterpb.TaskSpec) error {
 		slices.Sorted(maps.Keys(t.GetSysctls()))...)
 }
 
-// validateWords checks what of a container the runtime reads.
+// validateWords validates the container settings that the runtime interprets.
 func validateWords(c *clusterpb.ContainerSpec) error {
 	if u := c.GetUser(); u != "" {
 		if err := shape("user", account, maxDomain, "NAME or UID, and :GROUP or :GID behind it", u); err != nil {

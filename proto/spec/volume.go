@@ -22,7 +22,7 @@ const (
 	maxVolumeSecrets = 16
 )
 
-// ValidateVolume refuses a volume that no node could make.
+// ValidateVolume rejects a volume that no node could create.
 func ValidateVolume(v *clusterpb.VolumeSpec) error {
 	if v.GetName() == "" {
 		return invalid("the volume has no name")
@@ -45,7 +45,7 @@ func validateVolume(v *clusterpb.VolumeSpec) error {
 	return validateVolumeOptions(v)
 }
 
-// validateVolumeOptions checks what a volume is made of, as Docker's driver "local" does.
+// validateVolumeOptions validates a volume's driver options, as Docker's "local" driver does.
 func validateVolumeOptions(v *clusterpb.VolumeSpec) error {
 	options := v.GetOptions()
 	for _, key := range slices.Sorted(maps.Keys(options)) {
@@ -67,7 +67,7 @@ func validateVolumeOptions(v *clusterpb.VolumeSpec) error {
 	return nil
 }
 
-// ValidateVolumePolicy refuses a policy that cannot hold for the volume.
+// ValidateVolumePolicy rejects a policy that is invalid for the volume.
 func ValidateVolumePolicy(v *clusterpb.VolumeSpec, p *clusterpb.VolumePolicy) error {
 	if err := validateTexts(p); err != nil {
 		return err
@@ -115,8 +115,9 @@ func validateTopologies(list []*clusterpb.Topology) error {
 	return nil
 }
 
-// NextTasks yields stand-ins for the next tasks of a service, with what the names of their
-// volumes depend on: one for each slot, also while none runs, and one in the place of each of its tasks.
+// NextTasks yields placeholders for the next tasks of a service, with the fields that their volume
+// names depend on. There is one for each slot, even if no task runs in it, and one to replace each
+// existing task.
 func NextTasks(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes iter.Seq[*clusterpb.Node]) iter.Seq[*clusterpb.Task] {
 	after := func(t *clusterpb.Task) *clusterpb.Task {
 		return &clusterpb.Task{
@@ -152,14 +153,14 @@ func furtherSlots(svc *clusterpb.Service, nodes iter.Seq[*clusterpb.Node]) (slot
 	return slots
 }
 
-// Covers reports whether one of the mounts is at a clean path or above it. An image's own
-// volume at that path is then left out.
+// Covers reports whether one of the mounts is at or above a clean path. A volume that the image
+// declares at that path is then omitted.
 func Covers(mounts []*clusterpb.Mount, at string) bool {
 	return slices.ContainsFunc(mounts, func(m *clusterpb.Mount) bool { return within(at, MountPath(m)) })
 }
 
-// AnonymousVolumes returns the paths at which the images of a service are known to declare
-// a volume that no mount covers, in order. Each goes with its task.
+// AnonymousVolumes returns, sorted, the paths at which the images of a service are known to declare
+// a volume that no mount covers. Each such volume is removed with its task.
 func AnonymousVolumes(svc *clusterpb.Service) (paths []string) {
 	for _, c := range svc.GetSpec().GetTask().GetContainers() {
 		for _, at := range pod.Resolved(svc.GetImages(), c.GetImage()).GetVolumes() {

@@ -10,7 +10,7 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// MaxRevisions is how many revisions a stack keeps, the present one included.
+// MaxRevisions is the number of revisions that a stack keeps, including the current one.
 const MaxRevisions = 10
 
 // Present returns the newest revision of a stack, or nil.
@@ -33,7 +33,7 @@ func RolledBack(r *clusterpb.StackRevision) (names []string) {
 	return names
 }
 
-// ServiceByName looks up a service, which knows how its rollouts ended.
+// ServiceByName looks up a service. The service records the outcome of its rollouts.
 type ServiceByName func(name string) (*clusterpb.Service, bool)
 
 // hasFailed reports whether a rollout to the revision was rolled back, paused or interrupted.
@@ -46,8 +46,8 @@ func hasFailed(r *clusterpb.StackRevision, byName ServiceByName) bool {
 	return false
 }
 
-// Append returns a copy of history with next added. The oldest revision makes room,
-// unless it is the last one that worked.
+// Append returns a copy of history with next added. A full history drops its oldest revision, or
+// the second oldest if the oldest is the last successful one.
 func Append(history []*clusterpb.StackRevision, next *clusterpb.StackRevision, byName ServiceByName) []*clusterpb.StackRevision {
 	kept := slices.Clone(history)
 	switch {
@@ -60,7 +60,8 @@ func Append(history []*clusterpb.StackRevision, next *clusterpb.StackRevision, b
 	return append(kept, next)
 }
 
-// lastGood returns the newest revision in which no rollout failed, else the newest.
+// lastGood returns the newest revision in which no rollout failed, or the newest revision if all
+// had failures.
 func lastGood(history []*clusterpb.StackRevision, byName ServiceByName) *clusterpb.StackRevision {
 	for _, r := range slices.Backward(history) {
 		if !hasFailed(r, byName) {
@@ -80,12 +81,12 @@ func Revision(s *clusterpb.Stack, number uint64) *clusterpb.StackRevision {
 	return nil
 }
 
-// Earlier returns the revision that a rollback restores: the one with that number, or
-// with 0 the last one before the present in which no rollout failed. As with services,
-// a second rollback in a row needs a number: it would return to what was just left.
+// Earlier returns the revision that a rollback restores. If number is 0, that is the last revision
+// before the current one in which no rollout failed. As with services, a second consecutive
+// rollback needs a number, because it would otherwise undo the first.
 //
-// It is errdefs.ErrNotFound for a number that is not kept, and ErrFailedPrecondition
-// when there is nothing to go back to.
+// It returns errdefs.ErrNotFound if the revision is not kept, and ErrFailedPrecondition if there is
+// no revision to roll back to.
 func Earlier(s *clusterpb.Stack, number uint64, byName ServiceByName) (*clusterpb.StackRevision, error) {
 	if r := Revision(s, number); r != nil {
 		return r, nil

@@ -1,5 +1,5 @@
-// Package stack has the rules of stacks that managers and clients share: what
-// belongs to one, what it may be called, and how its history is kept.
+// Package stack contains the stack rules shared by managers and clients: object ownership, valid
+// names and revision history.
 package stack
 
 import (
@@ -14,7 +14,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Label is the label whose value names the stack that owns an object. It is Docker's.
+// Label is Docker's label for the name of the stack that owns an object.
 const Label = "com.docker.stack.namespace"
 
 // The kinds of objects in a stack.
@@ -26,7 +26,7 @@ const (
 	Service = clusterpb.ObjectRef_KIND_SERVICE
 )
 
-// What can happen to an object.
+// The actions that can be applied to an object.
 const (
 	Keep   = clusterpb.ObjectChange_ACTION_KEEP
 	Create = clusterpb.ObjectChange_ACTION_CREATE
@@ -40,7 +40,7 @@ const maxName = 61
 
 var validName = regexp.MustCompile(`^[a-zA-Z0-9][-_a-zA-Z0-9]*$`)
 
-// ValidateName refuses, as InvalidArgument, a name that cannot begin the name of a service.
+// ValidateName returns InvalidArgument if name is not a valid prefix for a service name.
 func ValidateName(name string) error {
 	if len(name) > maxName || !validName.MatchString(name) {
 		return fmt.Errorf("stack name %s: use 1 to %d letters, digits, hyphens and underscores, a letter or digit first: %w",
@@ -52,12 +52,12 @@ func ValidateName(name string) error {
 // Of returns the name of the stack that owns the object with that spec; empty if none does.
 func Of(spec interface{ GetLabels() map[string]string }) string { return spec.GetLabels()[Label] }
 
-// Word is what people call an object of the kind: "service".
+// Word returns the display name of a kind, such as "service".
 func Word(kind clusterpb.ObjectRef_Kind) string {
 	return strings.ToLower(strings.TrimPrefix(kind.String(), "KIND_"))
 }
 
-// Name names an object as people do: "service shop_web".
+// Name returns the display name of an object, such as "service shop_web".
 func Name(ref *clusterpb.ObjectRef) string { return Word(ref.GetKind()) + " " + ref.GetName() }
 
 // Contains reports whether refs name the object of that kind and id.

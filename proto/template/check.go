@@ -7,7 +7,7 @@ import (
 	"text/template/parse"
 )
 
-// check refuses what a template may not have. Branches that are not taken count.
+// check rejects unsupported template constructs, even in branches that are not taken.
 func (v Values) check(n parse.Node) error {
 	switch n := n.(type) {
 	case *parse.ListNode:
@@ -44,7 +44,7 @@ func (v Values) checkPipe(p *parse.PipeNode) error {
 	return each(v, p.Cmds)
 }
 
-// each checks the parts of a node up to the first that may not be.
+// each checks the children of a node and returns the first error.
 func each[N parse.Node](v Values, nodes []N) error {
 	for _, n := range nodes {
 		if err := v.check(n); err != nil {

@@ -1,8 +1,8 @@
-// Package template fills in what a service's spec leaves to its tasks: Docker's
-// templates, such as {{.Node.Hostname}} and {{.Task.Slot}}.
+// Package template expands Docker's per-task templates in a service spec, such as
+// {{.Node.Hostname}} and {{.Task.Slot}}.
 //
-// They are Go's templates (text/template) without what could make them long or
-// endless: there are no variables, loops, definitions and formats. What is left
-// is known to be right before a task is made: fields, texts and numbers, the
-// functions join, index, len, and, or, not and comparisons, if and else.
+// The syntax is text/template without variables, loops, definitions and formatting, which could
+// produce large output or never terminate. The remainder can be validated before a task is created:
+// fields, strings, numbers, if and else, comparisons, and the functions join, index, len, and, or
+// and not.
 package template

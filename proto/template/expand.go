@@ -12,14 +12,14 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// MaxOutput bounds in bytes what all templates of one task make, on the way to
-// their results too.
+// MaxOutput limits the total output of one task's templates in bytes, including intermediate
+// results.
 const MaxOutput = 1 << 20
 
-// Has reports whether s is a template at all.
+// Has reports whether s contains a template.
 func Has(s string) bool { return strings.Contains(s, "{{") }
 
-// Expander fills in the templates of one task.
+// Expander expands the templates of one task.
 type Expander struct {
 	values Values
 	left   int // of MaxOutput
@@ -28,14 +28,14 @@ type Expander struct {
 // New returns an expander for a task.
 func New(v Values) *Expander { return &Expander{values: v, left: MaxOutput} }
 
-// With has templates call these functions too, by their names.
+// With makes additional functions available to templates, keyed by name.
 func (e *Expander) With(calls map[string]Call) *Expander {
 	e.values.calls = calls
 	return e
 }
 
-// Check refuses a template that could be filled in for no task of any service.
-// calls are the names of functions that there will be beside those that all have.
+// Check rejects a template that cannot be expanded for any task of any service. calls names the
+// functions that will be available in addition to the built-in ones.
 func Check(s string, calls ...string) error {
 	e := New(Values{anyLabel: true, calls: make(map[string]Call)})
 	for _, name := range calls {
@@ -45,11 +45,11 @@ func Check(s string, calls ...string) error {
 	return err
 }
 
-// errLong is what ends a template that makes too much.
+// errLong aborts a template that exceeds MaxOutput.
 var errLong = fmt.Errorf("the templates of a task make more than %d bytes", MaxOutput)
 
-// Expand returns s with everything filled in; a text without templates as it is.
-// Errors are invalid arguments, and quote of s no more than what is wrong.
+// Expand returns s with its templates expanded. Text without templates is returned unchanged.
+// Errors are InvalidArgument and quote only the invalid part of s.
 func (e *Expander) Expand(s string) (string, error) {
 	if !Has(s) {
 		return s, nil
@@ -65,7 +65,7 @@ func (e *Expander) Expand(s string) (string, error) {
 	return out.String(), nil
 }
 
-// parse reads a template and refuses what it may not have.
+// parse parses a template and rejects unsupported constructs.
 func (e *Expander) parse(s string) (*template.Template, error) {
 	funcs := template.FuncMap{"join": e.join}
 	for name, call := range e.values.calls {
@@ -102,7 +102,7 @@ func (e *Expander) join(separator string, parts ...string) (string, error) {
 	return strings.Join(parts, separator), nil
 }
 
-// spend takes bytes off what may still be made.
+// spend deducts n bytes from the remaining output budget.
 func (e *Expander) spend(n int) error {
 	if e.left -= n; e.left < 0 {
 		return errLong
@@ -110,7 +110,7 @@ func (e *Expander) spend(n int) error {
 	return nil
 }
 
-// limited is a Writer within what may still be made.
+// limited is a Writer that enforces the output budget.
 type limited struct {
 	*Expander
 	out *strings.Builder
@@ -123,10 +123,10 @@ func (l limited) Write(p []byte) (int, error) {
 	return l.out.Write(p)
 }
 
-// where is what text/template puts before what is wrong.
+// where matches the position prefix of text/template errors.
 var where = regexp.MustCompile(`^template: :\d+(:\d+)?: (executing "" at )?`)
 
-// refusal is err in our words, and short.
+// refusal converts err to a short InvalidArgument error without the text/template prefix.
 func refusal(err error) error {
 	why := where.ReplaceAllString(err.Error(), "")
 	if errors.Is(err, errLong) {

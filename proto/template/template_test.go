@@ -40,7 +40,8 @@ func TestExpand(t *testing.T) {
 	}
 }
 
-// TestRefused: what Docker does not know, and what could be endless or long.
+// TestRefused checks the rejection of templates that Docker does not support and of templates with
+// unbounded or large cost.
 func TestRefused(t *testing.T) {
 	tests := map[string]struct{ in, want string }{
 		"unfinished":              {"{{.Task.ID", "unclosed action"},

@@ -1,6 +1,6 @@
 package template
 
-// Values are what templates can name, as in Docker.
+// Values holds the fields that templates can reference, as in Docker.
 type Values struct {
 	Service Service
 	Node    Node
@@ -9,11 +9,11 @@ type Values struct {
 	*Container
 
 	calls map[string]Call
-	// anyLabel: which labels the service has is not known yet.
+	// anyLabel accepts every label, because the service's labels are not known yet.
 	anyLabel bool
 }
 
-// Call is a function for templates, beside those that all have.
+// Call is a template function in addition to the built-in ones.
 type Call func(string) (string, error)
 
 // Service is the task's service.
@@ -28,7 +28,7 @@ type Node struct {
 	Platform     Platform
 }
 
-// Platform is as Docker writes it: "linux" and "x86_64".
+// Platform uses Docker's notation, such as "linux" and "x86_64".
 type Platform struct {
 	OS, Architecture string
 }
@@ -45,12 +45,12 @@ type Container struct {
 	Hostname, DaemonName            string
 }
 
-// containerFields are the names of what Container has.
+// containerFields lists the fields of Container.
 const containerFields = ".ID .FullID .Name .ImageID .ImageFullID .ImageName .Hostname .DaemonName"
 
-// fields are the names of what Values has, but for labels.
+// fields lists the fields of Values, except for individual labels.
 const fields = ".Service.ID .Service.Name .Service.Labels .Node.ID .Node.Hostname " +
 	".Node.Platform.OS .Node.Platform.Architecture .Task.ID .Task.Name .Task.Slot"
 
-// functions are those of text/template that can be called, and Docker's join.
+// functions lists the allowed text/template functions and Docker's join.
 const functions = "join index len and or not eq ne lt le gt ge"

@@ -1,5 +1,5 @@
-// Package unlockkey makes and reads the key that unlocks managers. It is written as
-// Docker's is, so that scripts and secret scanners recognize it.
+// Package unlockkey generates and parses the key that unlocks managers. The key uses Docker's
+// format, so that scripts and secret scanners recognize it.
 package unlockkey
 
 import (

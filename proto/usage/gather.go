@@ -18,15 +18,14 @@ import (
 )
 
 const (
-	// nodeTimeout is how long one node may take to answer.
+	// nodeTimeout is the timeout for querying one node.
 	nodeTimeout = 5 * time.Second
-	// parallel is how many nodes are asked at a time.
+	// parallel is the number of nodes that are queried concurrently.
 	parallel = 64
 )
 
-// Gather asks several nodes at once through a manager, and returns their tasks in the
-// order of the nodes. Each node that is down, fails or takes more than 5 s is left out
-// and has a warning that names it.
+// Gather queries nodes concurrently through a manager and returns their tasks in node order. A node
+// that is down, fails or takes more than 5 s is omitted, with a warning that names it.
 func Gather(
 	ctx context.Context, client statspb.StatsServiceClient, nodes []*clusterpb.Node, request *statspb.ListStatsRequest,
 ) (tasks []*statspb.TaskStats, warnings []error) {
@@ -59,7 +58,7 @@ func ask(ctx context.Context, client statspb.StatsServiceClient, n *clusterpb.No
 	if errdefs.IsDeadlineExceeded(err) {
 		return nil, errdefs.ErrUnavailable.WithMessage("it did not answer in time")
 	}
-	// A node speaks only for itself, and only of what it was asked.
+	// A node may report only its own tasks, and only those that were requested.
 	tasks = slices.DeleteFunc(tasks, func(t *statspb.TaskStats) bool { return !Selects(request, t) })
 	for _, t := range tasks {
 		t.NodeId, t.NodeName = n.GetId(), cmp.Or(n.GetDescription().GetHostname(), t.GetNodeName())

@@ -13,11 +13,11 @@ import (
 	statspb "github.com/muster/muster/proto/stats/v1"
 )
 
-// Bounds of a node's answer: managers ask workers, which they do not trust with their memory.
+// Limits on a node's response. They protect a manager's memory from untrusted workers.
 const (
 	maxTasks     = 4096
 	maxPageBytes = 1 << 20
-	// On the wire, a task without its samples and a sample take no more than these.
+	// Maximum wire sizes of a task without its samples, and of one sample.
 	taskBytes, sampleBytes = 800, 170
 )
 
@@ -27,8 +27,8 @@ func Selects(r *statspb.ListStatsRequest, t *statspb.TaskStats) bool {
 		slices.Contains(r.GetServiceIds(), t.GetServiceId()) || slices.Contains(r.GetTaskIds(), t.GetTaskId())
 }
 
-// List returns all pages of one node's answer to request, which names no page. It is
-// ResourceExhausted if the answer has over 4,096 tasks, or more samples than were asked for.
+// List returns all pages of one node's response. request must not specify a page. List returns
+// ResourceExhausted if the response has over 4,096 tasks or more samples than requested.
 func List(ctx context.Context, client statspb.StatsServiceClient, request *statspb.ListStatsRequest) ([]*statspb.TaskStats, error) {
 	// One for each step that the window touches, one before it, and the latest.
 	samples := int(min(request.GetWindow().AsDuration().Abs(), Retention)/max(request.GetStep().AsDuration(), Period)) + 4

@@ -1,5 +1,5 @@
-// Package usage reads what tasks use of their nodes: it asks nodes for their samples
-// and turns the counters in them into rates.
+// Package usage reads the resource usage of tasks. It queries nodes for samples and converts their
+// counters to rates.
 package usage
 
 import (
@@ -17,7 +17,7 @@ const (
 	Retention = time.Hour
 )
 
-// Rate is the mean use between two samples.
+// Rate is the mean resource usage between two samples.
 type Rate struct {
 	// Cores is how many cores were busy: 0.5 is half of one.
 	Cores float64
@@ -44,7 +44,8 @@ func Between(a, b *statspb.Sample) Rate {
 	}
 }
 
-// increase is 0 for a counter that went back, as when a network device was replaced.
+// increase returns 0 for a counter that was reset, for example because a network device was
+// replaced.
 func increase(from, to uint64) float64 { return float64(to - min(from, to)) }
 
 // Mean returns the rate from a task's first sample to its last; false if it has only one.
@@ -63,13 +64,13 @@ func Latest(t *statspb.TaskStats) *statspb.Sample {
 	return nil
 }
 
-// MemoryLimit is the most memory that a task can have, in bytes: its limit, or else
-// all of its node's.
+// MemoryLimit returns the task's memory limit in bytes, or the node's total memory if the task has
+// no limit.
 func MemoryLimit(t *statspb.TaskStats) int64 {
 	return cmp.Or(t.GetLimitMemoryBytes(), t.GetNodeMemoryBytes())
 }
 
-// Slot is what follows the name of the service in the name of a task; see [pod.Slot].
+// Slot returns the part of a task's name that follows the service name; see [pod.Slot].
 func Slot(t *statspb.TaskStats) string {
 	return pod.Slot(&clusterpb.Task{Slot: t.GetSlot(), SlotNodeId: t.GetSlotNodeId()})
 }

@@ -38,7 +38,7 @@ func TestBetween(t *testing.T) {
 	}
 }
 
-// byName is a cluster whose nodes do what their ids say. The others have two pages.
+// byName is a fake cluster in which a node's ID selects its behavior. Other nodes return two pages.
 type byName struct{}
 
 func (byName) ListStats(ctx context.Context, r *statspb.ListStatsRequest, _ ...grpc.CallOption) (*statspb.ListStatsResponse, error) {

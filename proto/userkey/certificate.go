@@ -1,10 +1,9 @@
-// Package userkey holds the two forms in which a user keeps a private key: a token, and
-// a client certificate with its key file. Either is made by the client and proven in the
-// TLS handshake. The cluster stores only the hash of the public key, which is the id of
-// the credential.
+// Package userkey implements the two forms of a user's private key: a token, and a client
+// certificate with its key file. The client generates both and proves possession in the TLS
+// handshake. The cluster stores only the hash of the public key, which is the credential ID.
 //
-// The certificates sign themselves. Nothing in them but the key is believed, so they
-// outlive a rotation of the cluster's root and can never pass for a node's.
+// The certificates are self-signed, and only their public key is trusted. They therefore survive a
+// rotation of the cluster's root CA and can never be accepted as node certificates.
 package userkey
 
 import (
@@ -25,15 +24,15 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// unit is the organizational unit by which a certificate asks to be looked up as a user's.
+// unit is the organizational unit that marks a certificate for lookup as a user credential.
 const unit = "muster-user"
 
-// IsUser reports whether a certificate claims to be a user's. Anybody can make one that does.
+// IsUser reports whether a certificate claims to be a user's. Anyone can create such a certificate.
 func IsUser(cert *x509.Certificate) bool {
 	return slices.Equal(cert.Subject.OrganizationalUnit, []string{unit})
 }
 
-// ID returns the id of the credential that a certificate stands for.
+// ID returns the credential ID of a certificate.
 func ID(cert *x509.Certificate) string { return hash(cert.RawSubjectPublicKeyInfo) }
 
 // IsID reports whether s has the form of a credential's id.
@@ -46,8 +45,7 @@ func hash(publicKeyInfo []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// NewCertificate makes a key and its certificate. name and notAfter are only for people
-// who look at the file.
+// NewCertificate generates a key and its certificate. name and notAfter are informational only.
 func NewCertificate(name string, notAfter time.Time) (certPEM, keyPEM []byte, id string, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -65,7 +63,7 @@ func NewCertificate(name string, notAfter time.Time) (certPEM, keyPEM []byte, id
 		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), ID(cert), nil
 }
 
-// ParseCertificate reads a user's certificate in PEM. The error is an InvalidArgument.
+// ParseCertificate parses a user's PEM certificate. Errors are InvalidArgument.
 func ParseCertificate(certPEM []byte) (*x509.Certificate, error) {
 	block, _ := pem.Decode(certPEM)
 	if block == nil || block.Type != "CERTIFICATE" {

@@ -25,8 +25,8 @@ func NewToken() (t Token) {
 	return t
 }
 
-// ParseToken reads what [Token.Secret] wrote. The error, an InvalidArgument, does not
-// repeat the text.
+// ParseToken parses the output of [Token.Secret]. The error is InvalidArgument and does not quote
+// the input.
 func ParseToken(secret string) (t Token, err error) {
 	seed, err := hex.DecodeString(strings.TrimPrefix(secret, prefix))
 	copy(t.seed[:], seed)
@@ -36,19 +36,19 @@ func ParseToken(secret string) (t Token, err error) {
 	return t, nil
 }
 
-// Secret is the token as its user keeps it.
+// Secret returns the token in the form that the user stores.
 func (t Token) Secret() string { return prefix + hex.EncodeToString(t.seed[:]) }
 
-// String names the token without giving it away.
+// String identifies the token without revealing its secret.
 func (t Token) String() string { return "token " + t.ID() }
 
-// ID returns the id of the credential that the token stands for.
+// ID returns the credential ID of the token.
 func (t Token) ID() string {
 	info, _ := x509.MarshalPKIXPublicKey(t.key().Public()) // fails only for unknown types of keys
 	return hash(info)
 }
 
-// Certificate returns the client certificate by which a connection proves the token.
+// Certificate returns the client certificate that proves possession of the token.
 func (t Token) Certificate() (tls.Certificate, error) {
 	key := t.key()
 	cert, err := selfSigned(key, "token", time.Now().AddDate(1, 0, 0))

@@ -17,19 +17,19 @@ const (
 	Failed    = clusterpb.VolumeMove_PHASE_FAILED
 )
 
-// DefaultMaxDowntime is how long a move may keep tasks stopped unless the user says.
+// DefaultMaxDowntime is how long a move may keep tasks stopped by default.
 const DefaultMaxDowntime = 10 * time.Minute
 
-// Moving reports whether a move is under way.
+// Moving reports whether a move is in progress.
 func Moving(m *clusterpb.VolumeMove) bool { return Copying <= m.GetPhase() && m.GetPhase() <= Cleaning }
 
-// Transferring reports whether a move is under way whose target does not have the volume yet.
+// Transferring reports whether a move is in progress and its target does not have the volume yet.
 func Transferring(m *clusterpb.VolumeMove) bool { return Moving(m) && m.GetPhase() < Cleaning }
 
-// Frozen reports whether a move allows no task to have the volume.
+// Frozen reports whether a move prevents all tasks from using the volume.
 func Frozen(m *clusterpb.VolumeMove) bool { return Transferring(m) && m.GetPhase() > Copying }
 
-// Reversible reports whether a move is under way and can still be given up.
+// Reversible reports whether a move is in progress and can still be canceled.
 func Reversible(m *clusterpb.VolumeMove) bool { return Moving(m) && m.GetPhase() < Switching }
 
 // Allows reports whether a copy on that node counts as the volume. During a move that
@@ -44,7 +44,7 @@ func Allows(m *clusterpb.VolumeMove, nodeID string) bool {
 	return true
 }
 
-// Transfer returns what the target of a volume's move has reported of it, or nil.
+// Transfer returns the transfer status reported by the target of a volume's move, or nil.
 func Transfer(v *clusterpb.Volume, target *clusterpb.Node) *clusterpb.VolumeTransfer {
 	for _, held := range target.GetVolumes() {
 		if t := held.GetTransfer(); t != nil && held.GetSpec().GetName() == v.GetId() && t.GetMoveId() == v.GetMove().GetId() {

@@ -15,13 +15,13 @@ const (
 	Drain  = clusterpb.VolumePolicy_AVAILABILITY_DRAIN
 )
 
-// Availability returns that of a volume, which is active unless it was set.
+// Availability returns a volume's availability. The default is active.
 func Availability(v *clusterpb.Volume) clusterpb.VolumePolicy_Availability {
 	return cmp.Or(v.GetPolicy().GetAvailability(), Active)
 }
 
-// Evicts returns why the tasks that have a volume must stop, to follow its name in a
-// sentence; "" when they may go on.
+// Evicts returns the reason why tasks that use a volume must stop, or "" if they may keep running.
+// The reason is phrased to follow the volume's name.
 func Evicts(v *clusterpb.Volume) string {
 	switch {
 	case Frozen(v.GetMove()):
@@ -32,7 +32,7 @@ func Evicts(v *clusterpb.Volume) string {
 	return ""
 }
 
-// Unavailable is like Evicts, for why no new task gets the volume.
+// Unavailable is like Evicts, but returns the reason why new tasks cannot use the volume.
 func Unavailable(v *clusterpb.Volume) string {
 	switch {
 	case v.GetRemoved():
@@ -48,8 +48,8 @@ func SingleNode(v *clusterpb.Volume) bool {
 	return v.GetPolicy().GetScope() == clusterpb.VolumePolicy_SCOPE_SINGLE
 }
 
-// Excludes reports whether two tasks, each of which writes or only reads, may not have
-// a volume at the same time.
+// Excludes reports whether two tasks with the given write access may not use a volume at the same
+// time.
 func Excludes(v *clusterpb.Volume, oneWrites, otherWrites bool) bool {
 	sharing := v.GetPolicy().GetSharing()
 	return sharing == clusterpb.VolumePolicy_SHARING_NONE || sharing == clusterpb.VolumePolicy_SHARING_ONEWRITER && oneWrites && otherWrites
@@ -61,8 +61,8 @@ func Accessible(v *clusterpb.Volume, n *clusterpb.Node) bool {
 	return len(required) == 0 || rank(required, n) > 0
 }
 
-// Preference returns how much a volume prefers a node: 0 when it is in none of the
-// preferred topologies, and the more the earlier its first one is.
+// Preference scores a node for a volume. The score is 0 if the node is in no preferred topology.
+// Otherwise, the earlier its first matching topology, the higher the score.
 func Preference(v *clusterpb.Volume, n *clusterpb.Node) int {
 	return rank(v.GetPolicy().GetPreferred(), n)
 }

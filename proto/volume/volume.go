@@ -1,5 +1,5 @@
-// Package volume has the rules about volumes that managers, nodes and clients must
-// apply alike: what their options mean, who may use one, and the phases of a move.
+// Package volume contains the volume rules shared by managers, nodes and clients: the meaning of
+// options, access rules and the phases of a move.
 package volume
 
 import (
@@ -27,8 +27,8 @@ func Limit(s *clusterpb.VolumeSpec) int64 {
 	return max(n, 0)
 }
 
-// On returns the volume with that name as a node has it, or nil. A copy that the node
-// is still receiving does not count.
+// On returns the node's copy of the named volume, or nil. It ignores a copy that the node is still
+// receiving.
 func On(n *clusterpb.Node, name string) *clusterpb.NodeVolume {
 	for _, v := range n.GetVolumes() {
 		if v.GetSpec().GetName() == name && v.GetTransfer() == nil {
@@ -38,8 +38,8 @@ func On(n *clusterpb.Node, name string) *clusterpb.NodeVolume {
 	return nil
 }
 
-// Word returns an availability, scope, sharing or phase as people write it: "drain".
-// It is empty for one that is not specified.
+// Word returns the display name of an availability, scope, sharing mode or phase, such as "drain".
+// It returns "" for an unspecified value.
 func Word(value fmt.Stringer) string {
 	_, word, _ := strings.Cut(strings.ToLower(value.String()), "_")
 	return strings.TrimPrefix(word, "unspecified")

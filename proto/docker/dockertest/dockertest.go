@@ -1,4 +1,4 @@
-// Package dockertest holds objects to convert and show in tests.
+// Package dockertest provides fixtures for conversion and display tests.
 package dockertest
 
 import (
@@ -12,10 +12,10 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// Now is when the objects are looked at.
+// Now returns the fixed current time of the fixtures.
 func Now() time.Time { return time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC) }
 
-// Small is a service as most people have them.
+// Small returns a typical minimal service.
 func Small() *clusterpb.Service {
 	return &clusterpb.Service{
 		Id: "0123456789abcdefghijklmno", Version: 7, SpecVersion: 7,
@@ -134,7 +134,7 @@ func Node() *controlpb.NodeView {
 	}}
 }
 
-// Network is one with every field set, and who is in it.
+// Network returns a network with every field set, and its attached services.
 func Network() *controlpb.GetNetworkResponse {
 	return &controlpb.GetNetworkResponse{
 		Network: &clusterpb.Network{
